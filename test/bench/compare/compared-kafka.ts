@@ -4,6 +4,8 @@ import { KafkaTools, type ToolsJvm } from '../../compat/kafka-tools.ts';
 import { ApacheKafka } from '../../counterparts/apache-kafka.ts';
 import { type Contender, NODES, type Stoppable, trusting } from './contender.ts';
 
+const LED_TIMEOUT_MS = 30_000;
+
 /** Starts three nodes of Apache Kafka, with its defaults but for replication, as a peer to measure against. */
 export async function comparedKafka(
   parent: string,
@@ -24,6 +26,7 @@ export async function comparedKafka(
     createTopic: async (name, partitions) => {
       const shape = ['--partitions', `${partitions}`, '--replication-factor', `${NODES}`];
       await tools.run(topics, '--create', '--topic', name, ...shape);
+      await untilLed(tools, name);
     },
     deleteTopic: async (name) => {
       await tools.run(topics, '--delete', '--topic', name);
@@ -33,4 +36,21 @@ export async function comparedKafka(
     another: () => comparedKafka(parent, jvm, certificate),
     stop: () => cluster.stop(),
   };
+}
+
+/**
+ * Waits until every leader of a new topic knows its partition. One that refuses a producer's first batch and takes its second
+ * never takes the first, and the producer waits for that until its delivery timeout.
+ */
+async function untilLed(tools: KafkaTools, topic: string): Promise<void> {
+  const deadlineMs = performance.now() + LED_TIMEOUT_MS;
+  for (;;) {
+    try {
+      await tools.run('org.apache.kafka.tools.GetOffsetShell', '--topic', topic);
+      return;
+    } catch (error) {
+      // The node that was asked may not have heard of the topic yet.
+      if (performance.now() > deadlineMs) throw error;
+    }
+  }
 }
