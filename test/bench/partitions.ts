@@ -25,6 +25,7 @@ interface Place {
   readonly topic: string;
   readonly partition: number;
   readonly leader: number;
+  readonly replicas: readonly number[];
   readonly isr: readonly number[];
 }
 
@@ -51,7 +52,7 @@ try {
   await client.close();
   await cluster.down();
 
-  let lines = logLines();
+  const lines = logLines();
   const started = await timed(async () => {
     await Promise.all(cluster.nodes.map((node) => node.spawn()));
     const deadlineMs = Date.now() + START_TIMEOUT_MS;
@@ -66,23 +67,15 @@ try {
   console.log(`  then a record to each partition: ${seconds(writtenMs)}`);
   console.log(`  lines in the logs: ${logLines() - lines}`);
 
-  await untilWhole(client);
-  const victim = all[0]?.leader ?? 1;
-  const lost = all.filter(({ leader }) => leader === victim);
-  const calm = await write(client, lost);
-  lines = logLines();
-  await cluster.node(victim).end('kill');
-  const again = await write(client, lost);
-  report(`${lost.length} partitions of a killed node written again`, again.ms, FAILOVER_GOAL_MS);
-  console.log(
-    `  without a kill, writing to them takes ${seconds(calm.ms)}; half of them were written after ${seconds(again.halfMs)}`,
+  const kills: number[] = [];
+  for (const victim of [...cluster.nodes, ...cluster.nodes])
+    kills.push(await killAndRevive(client, victim.id));
+  const sorted = kills.toSorted((a, b) => a - b);
+  report(
+    'partitions of a killed node written again, median',
+    sorted[sorted.length >> 1] ?? 0,
+    FAILOVER_GOAL_MS,
   );
-  console.log(`  lines in the logs: ${logLines() - lines}`);
-  const back = await timed(async () => {
-    await cluster.start(victim);
-    await untilWhole(client);
-  });
-  console.log(`the killed node is back in all in-sync replicas after ${seconds(back.ms)}`);
   console.log(
     `load of the machine: ${loadavg()
       .map((load) => load.toFixed(1))
@@ -93,6 +86,29 @@ try {
   await client?.close();
   await Promise.all(cluster.nodes.map((node) => node.end('kill')));
   rmSync(dir, { recursive: true, force: true });
+}
+
+/** Kills a node once the leaders are balanced. Returns the time until each partition that it led has acknowledged a record. */
+async function killAndRevive(by: Odradek, victim: number): Promise<number> {
+  await until(by, ({ leader, isr, replicas }) => isr.length === NODES && leader === replicas[0]);
+  const lost = (await places(by)).filter(({ leader }) => leader === victim);
+  // The nodes may still be taking their roles.
+  await write(by, lost);
+  const calm = await write(by, lost);
+  const { leaderId } = await by.admin().describeQuorum();
+  const lines = logLines();
+  await cluster.node(victim).end('kill');
+  const again = await write(by, lost);
+  const who = `node ${victim}${victim === leaderId ? ', the active controller,' : ''}`;
+  console.log(`${who} killed: its ${lost.length} partitions written again after ${seconds(again.ms)}`);
+  console.log(`  half of them after ${seconds(again.halfMs)}; all without a kill: ${seconds(calm.ms)}`);
+  console.log(`  lines in the logs: ${logLines() - lines}`);
+  const back = await timed(async () => {
+    await cluster.start(victim);
+    await untilWhole(by);
+  });
+  console.log(`  back in all in-sync replicas after ${seconds(back.ms)}`);
+  return again.ms;
 }
 
 /** Sends a record to each of the partitions, some hundreds at a time. Returns how long that took. */
@@ -121,7 +137,13 @@ async function write(by: Odradek, to: readonly Place[]): Promise<{ ms: number; h
 async function places(of: Odradek | undefined): Promise<Place[]> {
   const described = (await of?.admin().describeTopics(topics.map(({ name }) => name))) ?? [];
   return described.flatMap(({ name: topic, partitions }) =>
-    partitions.map(({ partition, leader = -1, isr }) => ({ topic, partition, leader, isr })),
+    partitions.map(({ partition, leader = -1, replicas, isr }) => ({
+      topic,
+      partition,
+      leader,
+      replicas,
+      isr,
+    })),
   );
 }
 
