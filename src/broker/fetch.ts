@@ -33,6 +33,8 @@ export const fetch = serves(
     if (from.caller.encoding === 'kafka' && request.replicaState.replicaId >= 0) {
       throw new KafkaError('CLUSTER_AUTHORIZATION_FAILED', 'replicas do not fetch from this listener');
     }
+    // The sessions of followers are kept with the partitions that they watch.
+    if (request.replicaState.replicaId >= 0) return readPermitted(context, request, from);
     const usesTopicIds = !isOlder(from, TOPIC_IDS_SINCE);
     const begun = context.fetchSessions.begin(request, usesTopicIds, context.clock.monotonicMs());
     if (typeof begun === 'string') return { throttleTimeMs: 0, errorCode: ERROR_CODE[begun], responses: [] };
@@ -76,8 +78,9 @@ async function read(
     return { topic: name ?? '', topicId: topic.topicId, partitions };
   });
   const responses = unknown.length > 0 ? [...explained, ...unknown] : explained;
-  const { throttleTimeMs, errorCode } = fetched;
-  return { throttleTimeMs, errorCode, responses, nodeEndpoints: leaderEndpoints(context, leaders, from) };
+  const { throttleTimeMs, errorCode, sessionId = 0 } = fetched;
+  const nodeEndpoints = leaderEndpoints(context, leaders, from);
+  return { throttleTimeMs, errorCode, sessionId, responses, nodeEndpoints };
 }
 
 /** True for one of Kafka's clients that speaks an older version of Fetch. */

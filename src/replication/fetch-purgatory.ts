@@ -5,7 +5,15 @@
  */
 
 import type { Sample, Timer, Timers } from '../platform/ports.ts';
+import { ERROR_CODE } from '../protocol/errors.ts';
 import type { FetchRequest, FetchResponse } from '../protocol/messages/fetch.ts';
+import {
+  FollowerSession,
+  knownHighWatermark,
+  NEW_SESSION,
+  sessionIdAfter,
+  Watch,
+} from './follower-session.ts';
 import { REPLICATION_METRICS } from './metrics.ts';
 import type { Partition } from './partition.ts';
 import type { FetchedPartition } from './partition-follower-core.ts';
@@ -30,19 +38,17 @@ export interface FetchPurgatoryOptions {
  */
 export type ReserveAnswer = (bytesMax: number) => number;
 
-/** The high watermark in the fetch of a follower that can wait for news of it. */
-const UNWATCHED = Number.MAX_SAFE_INTEGER;
-
 /** One partition of a fetch. `answer` is set when no records are read for it: an error or a divergence. */
 interface Wanted {
   readonly topicId: string;
   readonly entry: FetchEntry;
   readonly partition: Partition | undefined;
-  readonly answer: ReturnType<PartitionLeader['admitFetch']>;
+  readonly answer?: ReturnType<PartitionLeader['admitFetch']>;
 }
 
 /** The result of one pass over the partitions of a fetch. */
 interface Pass {
+  readonly wanted: readonly Wanted[];
   readonly answers: FetchedPartition[];
   /** The part of the fetch's own limit that was granted. */
   readonly bytesMax: number;
@@ -55,15 +61,21 @@ interface Pass {
 class Fetch implements ParkedFetch {
   readonly fetcher: Fetcher;
   readonly reader: Reader;
-  readonly isFollower: boolean;
   readonly minBytes: number;
   readonly bytesMax: number;
-  readonly wanted: readonly Wanted[];
+  /** The partitions that the request names, but for those that the session watches. */
+  readonly named: Wanted[] = [];
+  /** Followers have one, consumers do not. */
+  readonly session: FollowerSession | undefined;
+  /** False for followers of releases that know of no sessions. */
+  readonly knowsSessions: boolean;
   readonly reserve: ReserveAnswer;
   readonly respond: (response: FetchResponse) => void;
+  readonly #onWoken: (fetch: Fetch) => void;
   timer: Timer | undefined;
-  /** Only `parked` fetches are registered with their partitions and can be woken. */
+  /** Only `parked` fetches can be woken. */
   state: 'new' | 'reading' | 'parked' | 'done' = 'new';
+  /** True when it was woken and has not been read again since. */
   isWoken = false;
   /** The time on the meter's clock at which it was parked. */
   parkedAt = 0;
@@ -72,28 +84,38 @@ class Fetch implements ParkedFetch {
 
   constructor(
     request: FetchRequest,
-    fetcher: Fetcher,
     bytesMax: number,
-    wanted: readonly Wanted[],
+    session: FollowerSession | undefined,
     reserve: ReserveAnswer,
     respond: (response: FetchResponse) => void,
+    onWoken: (fetch: Fetch) => void,
   ) {
-    this.fetcher = fetcher;
-    this.reader = fetcher.replicaId >= 0 ? 'follower' : consumerWith(request.isolationLevel);
-    this.isFollower = this.reader === 'follower';
+    const { replicaId, replicaEpoch } = request.replicaState;
+    this.fetcher = { replicaId, replicaEpoch, rackId: request.rackId };
+    this.reader = session ? 'follower' : consumerWith(request.isolationLevel);
     this.minBytes = request.minBytes;
     this.bytesMax = Math.min(request.maxBytes, bytesMax);
-    this.wanted = wanted;
+    this.session = session;
+    this.knowsSessions = (request.sessionId ?? 0) <= NEW_SESSION;
     this.reserve = reserve;
     this.respond = respond;
+    this.#onWoken = onWoken;
     this.isExpired = request.maxWaitMs <= 0;
+  }
+
+  wake(): void {
+    if (this.isWoken || this.state !== 'parked') return;
+    this.isWoken = true;
+    this.#onWoken(this);
   }
 }
 
 export class FetchPurgatory {
   readonly #options: FetchPurgatoryOptions;
   readonly #parked = new Set<Fetch>();
-  readonly #ofReplica = new Map<number, Fetch>();
+  /** By the id of the follower. */
+  readonly #sessions = new Map<number, FollowerSession>();
+  #lastSessionId = NEW_SESSION;
   #woken: Fetch[] = [];
   #isClosed = false;
 
@@ -103,35 +125,24 @@ export class FetchPurgatory {
 
   fetch(request: FetchRequest, reserve: ReserveAnswer = (bytesMax) => bytesMax): Promise<FetchResponse> {
     return new Promise((respond) => {
-      const { replicaId, replicaEpoch } = request.replicaState;
-      const fetcher = { replicaId, replicaEpoch, rackId: request.rackId };
-      const fetch = new Fetch(
-        request,
-        fetcher,
-        this.#options.limits.servedFetchBytesMax,
-        this.#admit(request, fetcher),
-        reserve,
-        respond,
-      );
-      if (fetch.isFollower) this.#supersede(fetch);
-      if (this.#isClosed || this.#parked.size >= this.#options.limits.parkedFetchesMax)
-        fetch.isExpired = true;
-      this.#read(fetch, Math.min(request.maxWaitMs, this.#options.limits.servedFetchWaitMsMax));
+      const { limits } = this.#options;
+      const isFollower = request.replicaState.replicaId >= 0;
+      const session = isFollower ? this.#sessionOf(request) : undefined;
+      if (isFollower && !session) {
+        respond({ throttleTimeMs: 0, errorCode: ERROR_CODE.FETCH_SESSION_ID_NOT_FOUND, responses: [] });
+        return;
+      }
+      const fetch = new Fetch(request, limits.servedFetchBytesMax, session, reserve, respond, this.#onWoken);
+      if (session) session.fetch = fetch;
+      this.#admit(fetch, request);
+      if (this.#isClosed || this.#parked.size >= limits.parkedFetchesMax) fetch.isExpired = true;
+      this.#read(fetch, Math.min(request.maxWaitMs, limits.servedFetchWaitMsMax));
     });
-  }
-
-  /** Reads these fetches again at the end of this turn, because an offset that they wait for has moved. */
-  wake(fetches: ReadonlySet<ParkedFetch>): void {
-    for (const parked of fetches) {
-      if (parked.isWoken || !(parked instanceof Fetch)) continue;
-      parked.isWoken = true;
-      if (this.#woken.push(parked) === 1) this.#options.timers.soon(() => this.#readWoken());
-    }
   }
 
   sample(sample: Sample): void {
     let followers = 0;
-    for (const { isFollower } of this.#parked) if (isFollower) followers++;
+    for (const { session } of this.#parked) if (session) followers++;
     sample(REPLICATION_METRICS.purgatory, this.#parked.size - followers, 'fetch');
     sample(REPLICATION_METRICS.purgatory, followers, 'replica_fetch');
   }
@@ -143,8 +154,7 @@ export class FetchPurgatory {
   }
 
   /** Checks each partition of a new request. A follower's position counts from this moment on. */
-  #admit({ topics }: FetchRequest, fetcher: Fetcher): Wanted[] {
-    const wanted: Wanted[] = [];
+  #admit({ fetcher, named, session }: Fetch, { topics }: FetchRequest): void {
     for (const { topicId, partitions } of topics) {
       for (const entry of partitions) {
         const partition = this.#options.find(topicId, entry.partition);
@@ -153,20 +163,39 @@ export class FetchPurgatory {
           typeof served === 'object'
             ? served.admitFetch(entry, fetcher)
             : fetchRefusal(partition, entry, served);
-        wanted.push({ topicId, entry, partition, answer });
+        if (partition && answer) session?.forget(partition);
+        if (partition && !answer && session) session.watch(partition, entry);
+        else named.push({ topicId, entry, partition, answer });
       }
     }
-    return wanted;
   }
 
-  /** A replica that sends a new fetch has given up its previous one. */
-  #supersede(fetch: Fetch): void {
-    const { replicaId } = fetch.fetcher;
-    const older = this.#ofReplica.get(replicaId);
-    this.#ofReplica.set(replicaId, fetch);
-    if (older?.state === 'parked') this.#respond(older, []);
-    else if (older) older.isExpired = true;
+  /** Returns the session that a follower's fetch begins or goes on with; undefined if that has ended. */
+  #sessionOf({ replicaState, sessionId = 0 }: FetchRequest): FollowerSession | undefined {
+    const known = this.#sessions.get(replicaState.replicaId);
+    const goesOn = sessionId < NEW_SESSION;
+    if (goesOn && known?.id !== sessionId) return undefined;
+    if (known) this.#supersede(known);
+    if (goesOn) return known;
+    known?.close();
+    this.#lastSessionId = sessionIdAfter(this.#lastSessionId);
+    const session = new FollowerSession(this.#lastSessionId);
+    this.#sessions.set(replicaState.replicaId, session);
+    return session;
   }
+
+  /** A replica that sends a new fetch has given up its previous one, so the answer to that settles nothing. */
+  #supersede(session: FollowerSession): void {
+    const older = session.fetch;
+    session.fetch = undefined;
+    if (!(older instanceof Fetch)) return;
+    if (older.state === 'parked') this.#respond(older, [], []);
+    else older.isExpired = true;
+  }
+
+  readonly #onWoken = (fetch: Fetch): void => {
+    if (this.#woken.push(fetch) === 1) this.#options.timers.soon(() => this.#readWoken());
+  };
 
   #readWoken(): void {
     const woken = this.#woken;
@@ -186,13 +215,14 @@ export class FetchPurgatory {
     const bytesMax = fetch.reserve(fetch.bytesMax);
     // The caller has more than enough unread answers already, so its fetch does not wait for more records.
     const isFinal = bytesMax <= 0 && fetch.bytesMax > 0;
-    this.#continue(fetch, { answers: [], bytesMax, bytes: 0, isFinal, waited: false }, waitMs);
+    const wanted = fetch.session ? [...fetch.named, ...fetch.session.due] : fetch.named;
+    this.#continue(fetch, { wanted, answers: [], bytesMax, bytes: 0, isFinal, waited: false }, waitMs);
   }
 
   /** Reads the remaining partitions of the pass, synchronously unless records come from the disk. */
   #continue(fetch: Fetch, pass: Pass, waitMs: number): void {
     const wasParked = fetch.state === 'parked';
-    for (let wanted = fetch.wanted[pass.answers.length]; wanted; wanted = fetch.wanted[pass.answers.length]) {
+    for (let wanted = pass.wanted[pass.answers.length]; wanted; wanted = pass.wanted[pass.answers.length]) {
       const answer = this.#readOne(fetch, wanted, pass);
       if (answer instanceof Promise) {
         pass.waited = true;
@@ -208,7 +238,7 @@ export class FetchPurgatory {
     }
     const isDone = fetch.isExpired || pass.isFinal || pass.bytes >= fetch.minBytes;
     fetch.reserve(isDone ? pass.bytes : 0);
-    if (isDone) this.#respond(fetch, pass.answers);
+    if (isDone) this.#respond(fetch, pass.wanted, pass.answers);
     else this.#park(fetch, pass.waited, waitMs);
   }
 
@@ -250,29 +280,40 @@ export class FetchPurgatory {
     fetch.timer = this.#options.timers.set(waitMs, () => this.#expire(fetch));
     fetch.parkedAt = this.#options.events.meter.now();
     this.#parked.add(fetch);
-    for (const { partition, entry } of fetch.wanted) {
-      const { waiters } = partition ?? {};
-      if (fetch.isFollower) waiters?.followerFetches.add(fetch);
-      if (!fetch.isFollower || knownHighWatermark(entry) < UNWATCHED) waiters?.consumerFetches.add(fetch);
-    }
-    if (waited) this.wake(new Set([fetch]));
+    for (const { partition } of fetch.named) partition?.waiters.consumerFetches.add(fetch);
+    if (waited) fetch.wake();
   }
 
-  #respond(fetch: Fetch, answers: readonly FetchedPartition[]): void {
+  #respond(fetch: Fetch, wanted: readonly Wanted[], answers: readonly FetchedPartition[]): void {
+    const { session } = fetch;
     if (fetch.state === 'parked') {
       this.#parked.delete(fetch);
-      for (const { partition } of fetch.wanted) {
-        partition?.waiters.followerFetches.delete(fetch);
-        partition?.waiters.consumerFetches.delete(fetch);
-      }
+      for (const { partition } of fetch.named) partition?.waiters.consumerFetches.delete(fetch);
       if (fetch.timer) this.#options.timers.clear(fetch.timer);
       const { meter, fetchWait, replicaFetchWait } = this.#options.events;
-      (fetch.isFollower ? replicaFetchWait : fetchWait).observe(meter.now() - fetch.parkedAt);
+      (session ? replicaFetchWait : fetchWait).observe(meter.now() - fetch.parkedAt);
     }
     fetch.state = 'done';
-    const { replicaId } = fetch.fetcher;
-    if (this.#ofReplica.get(replicaId) === fetch) this.#ofReplica.delete(replicaId);
-    fetch.respond({ throttleTimeMs: 0, errorCode: 0, responses: groupByTopic(fetch.wanted, answers) });
+    const sessionId = session?.fetch === fetch ? this.#settle(fetch, session, wanted, answers) : 0;
+    fetch.respond({ throttleTimeMs: 0, errorCode: 0, sessionId, responses: groupByTopic(wanted, answers) });
+  }
+
+  /** Tells a session what its follower is sent. Returns the id to go on with; 0 when the session ends here. */
+  #settle(
+    { fetcher, knowsSessions }: Fetch,
+    session: FollowerSession,
+    wanted: readonly Wanted[],
+    answers: readonly FetchedPartition[],
+  ): number {
+    session.fetch = undefined;
+    answers.forEach((answer, index) => {
+      const watch = wanted[index];
+      if (watch instanceof Watch) session.answered(watch, answer);
+    });
+    if (knowsSessions && !session.isEmpty) return session.id;
+    session.close();
+    this.#sessions.delete(fetcher.replicaId);
+    return 0;
   }
 }
 
@@ -283,10 +324,7 @@ function addAnswer(pass: Pass, { entry }: Wanted, answer: FetchedPartition): voi
   for (const run of answer.records) pass.bytes += run.byteLength;
 }
 
-/** The high watermark that a follower has, if consumers wait there for a higher one (KIP-1166). */
-const knownHighWatermark = ({ highWatermark = UNWATCHED }: FetchEntry): number => highWatermark;
-
-/** Answers are in the order of `wanted`, which is the order of the request. */
+/** Answers are in the order of `wanted`: for a consumer, that of its request. */
 function groupByTopic(
   wanted: readonly Wanted[],
   answers: readonly FetchedPartition[],

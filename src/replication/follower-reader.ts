@@ -45,7 +45,7 @@ export class FollowerReader extends PartitionReader implements FollowerReaders {
     const nowMs = this.#host.clock.monotonicMs();
     if (!this.#isInUse(nowMs)) this.#isCurrent = false;
     this.#readAtMs = nowMs;
-    if (!this.#isCurrent) this.#host.askLeader(this.#owner.assignment.leader);
+    if (!this.#isCurrent) this.#host.askLeader(this.#owner);
     const { logStartOffset, logEndOffset } = this.#log;
     const isCutOff = nowMs - this.#heardAtMs > this.#host.limits.replicaLagTimeMaxMs;
     const isHeld =
@@ -72,7 +72,7 @@ export class FollowerReader extends PartitionReader implements FollowerReaders {
     this.#heardAtMs = this.#host.clock.monotonicMs();
     if (this.#isCurrent && !hasNewHighWatermark) return false;
     this.#isCurrent = true;
-    this.#host.wakeFetches(this.#owner.waiters.consumerFetches);
+    this.#owner.waiters.wakeConsumers();
     return true;
   }
 

@@ -4,7 +4,6 @@ import type { Timers } from '../platform/ports.ts';
 import type { ChangingPartition } from './isr-updater.ts';
 import type { FollowerHost, PartitionFollower } from './partition-follower.ts';
 import type { PartitionId, ReplicaLogs } from './types.ts';
-import type { ParkedFetch } from './waiters.ts';
 
 export interface PartitionHost extends FollowerHost {
   readonly nodeId: number;
@@ -20,12 +19,10 @@ export interface PartitionHost extends FollowerHost {
   isLeader(partition: PartitionId, leaderEpoch: number): Promise<boolean>;
   /** Called when the partition's leader core has an ISR change to send. */
   isrChangeDue(partition: ChangingPartition): void;
-  /** Reads waiting fetches again, because the offset that they wait for has moved. */
-  wakeFetches(fetches: ReadonlySet<ParkedFetch>): void;
   startFollowing(followed: PartitionFollower): void;
   stopFollowing(followed: PartitionFollower): void;
-  /** Fetches from a leader at once, for news that a consumer here waits for. */
-  askLeader(leaderId: number): void;
+  /** Fetches a partition from its leader at once, for news that a consumer here waits for. */
+  askLeader(partition: PartitionId): void;
   /** Reports that this broker cannot lead the partition, so that the controller elects another replica. */
   cannotLead(partition: PartitionId, leaderEpoch: number): void;
   /** Reports to the controller that the local copy of a partition is damaged, or no longer is. */

@@ -79,7 +79,7 @@ export class PartitionLeader implements ChangingPartition {
     if (this.#isOver) return;
     if (core.highWatermark > this.#log.highWatermark) {
       this.#log.setHighWatermark(core.highWatermark);
-      this.#host.wakeFetches(this.#waiters.consumerFetches);
+      this.#waiters.wakeConsumers();
     }
     this.#waiters.commits.reach(core.acknowledgedOffset);
     if (this.#waiters.deletions.size > 0) this.#waiters.deletions.reach(core.lowWatermark);
@@ -174,7 +174,7 @@ export class PartitionLeader implements ChangingPartition {
       return this.#host.crash(asError(error));
     }
     const { baseOffset, endOffset } = written;
-    this.#host.wakeFetches(this.#waiters.followerFetches);
+    this.#waiters.wakeFollowers();
     const isAppendTime = this.#log.config.timestampType === 'LogAppendTime';
     const produced = this.#answer('NONE', null, baseOffset, isAppendTime ? nowWallMs : -1);
     // With `acks=0` nobody waits for an answer. When the disk falls behind, the request is held here, so that

@@ -173,7 +173,7 @@ export class Partition implements PartitionOwner {
     // Requests that wait for the high watermark (`acks=all`) are safe by construction. Those that wait for
     // this disk alone (`acks=1`) are abandoned, because their records may be lost.
     this.waiters.writes.abandon();
-    this.#host.wakeFetches(this.waiters.consumerFetches);
+    this.waiters.wakeConsumers();
   }
 
   /** Ends the role for good. The log stays on disk. */
@@ -259,13 +259,13 @@ export class Partition implements PartitionOwner {
     this.#led?.end();
     this.#led = undefined;
     if (this.#state !== 'corrupt') this.#state = 'opening';
-    this.#host.wakeFetches(this.waiters.consumerFetches);
+    this.waiters.wakeConsumers();
     if (!wasLeader) return;
     // A leader that leads the next epoch as well never truncates in between, so produce requests can go on
     // waiting for their offsets.
     const { leader } = this.#assignment;
     if (leader !== this.#host.nodeId) this.waiters.abandonChanges();
-    this.#host.wakeFetches(this.waiters.followerFetches);
+    this.waiters.wakeFollowers();
   }
 
   async #createLog(): Promise<void> {

@@ -8,7 +8,7 @@
  *   `isr-state.ts`) and `partition-follower-core.ts`. `divergence.ts` finds the offset at which two logs
  *   diverge.
  * - `replica-fetcher.ts` follows one leader broker; `fetch-purgatory.ts` serves fetches, also those of
- *   followers; produce requests wait in `waiters.ts`; `isr-updater.ts` sends ISR changes to the controller.
+ *   followers (`follower-session.ts`); produce requests wait in `waiters.ts`; `isr-updater.ts` sends ISR changes to the controller.
  *
  * May import `log/`, `protocol/` and `platform/` (types of the ports). It knows nothing of groups, nor of how
  * metadata is decided or stored: assignments come in as plain objects.
@@ -107,10 +107,9 @@ export class ReplicaManager {
       rackOf: options.rackOf ?? (() => null),
       isLeader: (partition, leaderEpoch) => this.#isrUpdater.isLeader(partition, leaderEpoch),
       isrChangeDue: (partition) => this.#isrUpdater.enqueue(partition),
-      wakeFetches: (fetches) => this.#purgatory.wake(fetches),
       startFollowing: (followed) => this.#fetcher(followed.core.leaderId).add(followed),
       stopFollowing: (followed) => this.#stopFollowing(followed),
-      askLeader: (leaderId) => this.#fetchers.get(leaderId)?.askSoon(),
+      askLeader: (partition) => this.#askLeader(partition),
       cannotLead: (partition, leaderEpoch) => options.onCannotLead?.(partition, leaderEpoch),
       canTellDamage: () => options.canTellDamage?.() ?? true,
       isDamageKnown: (partition) => options.isDamageKnown?.(partition) ?? true,
@@ -383,6 +382,11 @@ export class ReplicaManager {
     });
     this.#fetchers.set(leaderId, fetcher);
     return fetcher;
+  }
+
+  #askLeader({ topicId, partition }: PartitionId): void {
+    const followed = this.partition(topicId, partition)?.followed;
+    if (followed) this.#fetchers.get(followed.core.leaderId)?.askAgain(followed);
   }
 
   #stopFollowing(followed: PartitionFollower): void {

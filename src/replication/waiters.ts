@@ -4,8 +4,8 @@ import type { Clock, Timer, Timers } from '../platform/ports.ts';
 
 /** A fetch that waits for more records, as seen by the partitions that it waits on. */
 export interface ParkedFetch {
-  /** True when it was woken and has not been read again since. */
-  readonly isWoken: boolean;
+  /** Has it read again at the end of this turn, because an offset that it waits for has moved. */
+  wake(): void;
 }
 
 /**
@@ -31,6 +31,14 @@ export class PartitionWaiters {
 
   get produceCount(): number {
     return this.commits.size + this.writes.size;
+  }
+
+  wakeFollowers(): void {
+    for (const fetch of this.followerFetches) fetch.wake();
+  }
+
+  wakeConsumers(): void {
+    for (const fetch of this.consumerFetches) fetch.wake();
   }
 
   /** Gives up all changes that wait, since this broker will not acknowledge them any more. */

@@ -117,9 +117,9 @@ describe('fetch', () => {
       cluster.fetches
         .slice(since)
         .filter(({ from, to }) => from === 3 && to === 2)
-        .map(({ request: { topics, maxWaitMs } }) => [topics[0]?.partitions.length, maxWaitMs]);
-    // The other one, until that one is due again.
-    expect(asked()).toContainEqual([1, 5]);
+        .map(({ request: { topics, maxWaitMs } }) => [topics[0]?.partitions.length ?? 0, maxWaitMs]);
+    // The other one is still watched, and waited for until that one is due again.
+    expect(asked()).toContainEqual([0, 5]);
     cluster.publish();
     await cluster.run(2000);
     expect(asked().at(-1)).toEqual([2, 1000]);

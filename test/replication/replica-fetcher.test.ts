@@ -18,7 +18,7 @@ function setUp() {
     const isFirst = asked.length === 1;
     if (!isFirst) await new Promise<void>((resolve) => timers.set(maxWaitMs, resolve));
     const records = partitions.map((partitionIndex) => ({
-      partitionIndex,
+      ...{ partitionIndex, errorCode: 0, divergingEpoch: { epoch: -1 } },
       records: isFirst && partitionIndex === 0 ? [new Uint8Array(1)] : [],
     }));
     return { errorCode: 0, responses: [{ topicId: 't', partitions: records }] } as unknown as FetchResponse;
@@ -54,14 +54,13 @@ test('a partition that becomes due while the fetcher looks for the next one is a
   fetcher.stop();
 });
 
-test('the rest from quiet partitions ends also when the lively ones are gone', async () => {
+test('a leader of a release without sessions is asked for all partitions each time, last for those that had records', async () => {
   const { world, fetcher, asked, follower } = setUp();
-  const lively = follower(0);
-  // Its leader changes while its new records are synced.
-  Object.assign(lively, { synced: () => fetcher.remove(lively) });
-  fetcher.add(lively);
-  for (let partition = 1; partition < 3000; partition++) fetcher.add(follower(partition));
-  await world.run(world.nowMs + 1000);
-  expect(asked.slice(0, 2).map(({ length }) => length)).toEqual([3000, 2999]);
+  for (const partition of [0, 1, 2]) fetcher.add(follower(partition));
+  await world.run(world.nowMs + 100);
+  expect(asked).toEqual([
+    [0, 1, 2],
+    [1, 2, 0],
+  ]);
   fetcher.stop();
 });

@@ -63,18 +63,6 @@ describe('roles', () => {
     expect(cluster.world.nowMs - start).toBeLessThan(50);
   });
 
-  test('followers of many partitions without traffic fetch less often, and still at once when records come', async () => {
-    const cluster = await SimCluster.start({ partitions: 750 });
-    await cluster.run(5_000);
-    cluster.fetches.length = 0;
-    await cluster.run(12_000);
-    // Two followers, every 1.5 s.
-    expect(cluster.fetches.length).toBeLessThanOrEqual(16);
-    const startMs = cluster.world.nowMs;
-    expect(errorOf(await cluster.world.settle(cluster.produce(1, { partition: 749 })))).toBe('NONE');
-    expect(cluster.world.nowMs - startMs).toBeLessThan(50);
-  });
-
   test('logs go only with a removal; a replica that is unassigned keeps its log', async () => {
     const cluster = await SimCluster.start();
     await cluster.world.settle(cluster.produce(1));

@@ -1,0 +1,123 @@
+/**
+ * The leader's side of a follower's fetch session, after KIP-227. A follower names a partition once, and the leader watches
+ * that position until it has sent records or an error for it. So a fetch costs both brokers as much as has happened since the
+ * last one, however many partitions are quiet.
+ *
+ * A session needs no epochs: its follower sends the next fetch only once it has the last answer, and begins a new session
+ * whenever it gives one up. Only a position that a request names proves what the follower has; a watched one is only read from.
+ */
+
+import { ERROR_CODE } from '../protocol/errors.ts';
+import type { Partition } from './partition.ts';
+import type { FetchedPartition } from './partition-follower-core.ts';
+import type { PartitionLeader } from './partition-leader.ts';
+import type { FetchEntry } from './partition-reader.ts';
+import type { ParkedFetch } from './waiters.ts';
+
+/**
+ * The session id by which a follower asks for a session. Those that it gets lie below. Releases without these sessions know
+ * positive ids alone, those of consumers: they answer such a fetch in full, and without an id.
+ */
+export const NEW_SESSION = -1;
+const SESSION_ID_MIN = -0x8000_0000;
+/** The high watermark in the fetch of a follower that can wait for news of it. */
+const UNWATCHED = Number.MAX_SAFE_INTEGER;
+
+export const sessionIdAfter = (id: number): number => (id === SESSION_ID_MIN ? NEW_SESSION : id) - 1;
+
+/** The high watermark that a follower has, if consumers wait there for a higher one (KIP-1166). */
+export const knownHighWatermark = ({ highWatermark = UNWATCHED }: FetchEntry): number => highWatermark;
+
+/** True for an answer after which the follower has to name the partition again. */
+export function endsWatch({ errorCode, records, divergingEpoch }: FetchedPartition): boolean {
+  return errorCode !== ERROR_CODE.NONE || records.length > 0 || divergingEpoch.epoch >= 0;
+}
+
+/** The position that a follower named last for one partition. */
+export class Watch implements ParkedFetch {
+  readonly topicId: string;
+  readonly entry: FetchEntry;
+  readonly partition: Partition;
+  readonly #session: FollowerSession;
+  readonly #led: PartitionLeader | undefined;
+
+  constructor(session: FollowerSession, partition: Partition, entry: FetchEntry) {
+    this.topicId = partition.topicId;
+    this.entry = entry;
+    this.partition = partition;
+    this.#session = session;
+    this.#led = partition.led;
+    partition.waiters.followerFetches.add(this);
+    if (knownHighWatermark(entry) < UNWATCHED) partition.waiters.consumerFetches.add(this);
+  }
+
+  /** True when a read would end the watch, or bring a high watermark that the follower waits for. */
+  get hasNews(): boolean {
+    const { led, log } = this.partition;
+    if (led !== this.#led || log === undefined) return true;
+    return log.logEndOffset > this.entry.fetchOffset || log.highWatermark > knownHighWatermark(this.entry);
+  }
+
+  wake(): void {
+    this.#session.wake(this);
+  }
+
+  end(): void {
+    this.partition.waiters.followerFetches.delete(this);
+    this.partition.waiters.consumerFetches.delete(this);
+  }
+}
+
+export class FollowerSession {
+  readonly id: number;
+  /** The fetch under way. */
+  fetch: ParkedFetch | undefined;
+  readonly #watches = new Map<Partition, Watch>();
+  readonly #due = new Map<Partition, Watch>();
+
+  constructor(id: number) {
+    this.id = id;
+  }
+
+  get isEmpty(): boolean {
+    return this.#watches.size === 0;
+  }
+
+  /**
+   * The partitions of the next answer: those that were named or woken since the last one. Those for which that had no room
+   * come first, also if they are named again, so that none starves.
+   */
+  get due(): Iterable<Watch> {
+    return this.#due.values();
+  }
+
+  watch(partition: Partition, entry: FetchEntry): void {
+    this.#watches.get(partition)?.end();
+    const watch = new Watch(this, partition, entry);
+    this.#watches.set(partition, watch);
+    this.#due.set(partition, watch);
+  }
+
+  forget(partition: Partition): void {
+    const watch = this.#watches.get(partition);
+    if (!watch) return;
+    watch.end();
+    this.#watches.delete(partition);
+    this.#due.delete(partition);
+  }
+
+  wake(watch: Watch): void {
+    this.#due.set(watch.partition, watch);
+    this.fetch?.wake();
+  }
+
+  /** Takes note of what the follower is sent. */
+  answered(watch: Watch, answer: FetchedPartition): void {
+    if (endsWatch(answer)) this.forget(watch.partition);
+    else if (!watch.hasNews) this.#due.delete(watch.partition);
+  }
+
+  close(): void {
+    for (const watch of this.#watches.values()) watch.end();
+  }
+}
