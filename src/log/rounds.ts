@@ -1,6 +1,6 @@
 /**
  * The group commit: each log has at most one round of writes and a sync in flight, and whatever arrives for it meanwhile
- * joins its next. No log waits for the syncs of the others.
+ * joins its next. A log waits for the syncs of others only while hundreds are written at once.
  */
 
 import type { Timers } from '../platform/ports.ts';
@@ -13,6 +13,12 @@ export interface RoundLog {
   flush(): Promise<'done' | 'disk-full'>;
 }
 
+/**
+ * Enough to keep the disk busy. A round that waits for it holds several kilobytes of promises and frames; with thousands of
+ * them, these outlive the young generation, and collecting them took a third of a node's CPU time.
+ */
+export const RUNNING_MAX = 128;
+
 export class Rounds {
   readonly #timers: Timers;
   readonly #diskFullRetryMs: number;
@@ -20,6 +26,8 @@ export class Rounds {
   readonly #onError: (error: unknown) => void;
   readonly #dirty = new Set<RoundLog>();
   readonly #running = new Map<RoundLog, Promise<void>>();
+  /** Logs whose round begins when another one ends, in this order. */
+  readonly #waiting = new Set<RoundLog>();
   #isScheduled = false;
   #isStopped = false;
   #idleWaiters: (() => void)[] = [];
@@ -58,8 +66,10 @@ export class Rounds {
   /** Leaves a closed log out from now on. Resolves once no round works on it. */
   async drop(log: RoundLog): Promise<void> {
     this.#dirty.delete(log);
+    this.#waiting.delete(log);
     await this.#running.get(log);
     this.#dirty.delete(log);
+    this.#waiting.delete(log);
   }
 
   /** Resolves once no round is running or due. Logs that wait for a full disk do not count. */
@@ -78,11 +88,18 @@ export class Rounds {
   #start(log: RoundLog): void {
     if (this.#isStopped || this.#running.has(log)) return;
     this.#dirty.delete(log);
+    if (this.#running.size >= RUNNING_MAX) {
+      this.#waiting.add(log);
+      return;
+    }
+    this.#waiting.delete(log);
     const startedAt = this.#events.meter.now();
     const round = log.flush().then(
       (outcome) => {
         this.#events.roundSeconds.observe(this.#events.meter.now() - startedAt);
         this.#running.delete(log);
+        const [next] = this.#waiting;
+        if (next) this.#start(next);
         if (outcome === 'disk-full') this.#timers.set(this.#diskFullRetryMs, () => this.request(log));
         else if (log.isDirty || this.#dirty.has(log)) this.#start(log);
         this.#wakeIdle();

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { PartitionLog } from '../../src/log/partition-log.ts';
+import { RUNNING_MAX } from '../../src/log/rounds.ts';
 import { batch, TestNode, TOPIC } from './support.ts';
 
 async function manyLogs(node: TestNode, count: number): Promise<PartitionLog[]> {
@@ -26,6 +27,30 @@ describe('group commit', () => {
     expect(published.sort()).toEqual(
       logs.flatMap(({ partition }) => [`${partition}:1`, `${partition}:3`]).sort(),
     );
+  });
+
+  test('of very many logs, some wait for their turn, and a removed one gives it up', async () => {
+    const node = new TestNode(1);
+    const directory = await node.open();
+    const logs = await node.settle(
+      Promise.all(
+        Array.from({ length: RUNNING_MAX + 20 }, (_, i) => directory.create(TOPIC, i, node.config)),
+      ),
+    );
+    node.node.disk.latency.syncMs = 10;
+    for (const log of logs) log.appendAsLeader(batch(['a']), 1, 0);
+    await node.world.run(node.world.nowMs + 0.01);
+    for (const log of logs) log.appendAsLeader(batch(['b']), 1, 0);
+    const removed = directory.remove(TOPIC, RUNNING_MAX);
+    const published: [number, number][] = [];
+    for (const log of logs) log.onSynced = () => published.push([log.partition, log.syncedOffset]);
+    const kept = logs.filter(({ partition }) => partition !== RUNNING_MAX);
+    for (const log of kept) await node.sync(log);
+    await node.settle(removed);
+    expect(kept.map(({ syncedOffset }) => syncedOffset)).toEqual(kept.map(() => 2));
+    // Those that waited write both records in their first round.
+    expect(published.filter(([, offset]) => offset === 1)).toHaveLength(RUNNING_MAX);
+    expect(published.filter(([partition]) => partition === RUNNING_MAX)).toEqual([]);
   });
 
   test('a truncation holds up no other log, however long it reads', async () => {
