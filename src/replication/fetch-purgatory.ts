@@ -7,13 +7,7 @@
 import type { Sample, Timer, Timers } from '../platform/ports.ts';
 import { ERROR_CODE } from '../protocol/errors.ts';
 import type { FetchRequest, FetchResponse } from '../protocol/messages/fetch.ts';
-import {
-  FollowerSession,
-  knownHighWatermark,
-  NEW_SESSION,
-  sessionIdAfter,
-  Watch,
-} from './follower-session.ts';
+import { FollowerSession, knownHighWatermark, NEW_SESSION, sessionIdAfter } from './follower-session.ts';
 import { REPLICATION_METRICS } from './metrics.ts';
 import type { Partition } from './partition.ts';
 import type { FetchedPartition } from './partition-follower-core.ts';
@@ -306,10 +300,7 @@ export class FetchPurgatory {
     answers: readonly FetchedPartition[],
   ): number {
     session.fetch = undefined;
-    answers.forEach((answer, index) => {
-      const watch = wanted[index];
-      if (watch instanceof Watch) session.answered(watch, answer);
-    });
+    session.answered(wanted, answers);
     if (knowsSessions && !session.isEmpty) return session.id;
     session.close();
     this.#sessions.delete(fetcher.replicaId);

@@ -18,6 +18,10 @@ type Topic = FetchRequest['topics'][number];
 
 /** A fetch for partitions that were refused waits for a millisecond per so many of them, since their leader is busy. */
 const PARTITIONS_PER_RETRY_MS = 100;
+/** One fetch names no more quiet partitions again. Thousands at once would hold up the records of the others for as long. */
+const RENEWED_MAX = 250;
+/** But when fetches take long, a partition is late by no more than this share, or it would be taken for one that lags. */
+const RENEWAL_DELAY_MAX = 1 / 3;
 
 export class FollowedPartitions {
   readonly #partitionBytesMax: number;
@@ -87,14 +91,20 @@ export class FollowedPartitions {
     for (const followed of settled) this.#due.add(followed);
   }
 
-  /** Returns what the next request names: the partitions that are due, and those that were last named by `renewedUpToMs`. */
-  ask(nowMs: number, renewedUpToMs: number): Topic[] {
+  /**
+   * Returns what the next request names: the partitions that are due, and those that were named `renewalMs` ago. It
+   * stops once the leader watches `askedMax`.
+   */
+  ask(nowMs: number, renewalMs: number, askedMax: number): Topic[] {
+    let renewed = 0;
     for (const { followed, atMs } of this.#asked.values()) {
-      if (atMs > renewedUpToMs) break;
+      const dueMs = renewed++ < RENEWED_MAX ? renewalMs : renewalMs * (1 + RENEWAL_DELAY_MAX);
+      if (nowMs - atMs < dueMs) break;
       this.#due.add(followed);
     }
     const topics = new Map<string, Topic>();
     for (const followed of this.#due) {
+      if (this.#asked.size >= askedMax) break;
       this.#asked.delete(followed);
       if (followed.retryAtMs > nowMs || this.busy.has(followed)) continue;
       this.#due.delete(followed);
@@ -105,6 +115,17 @@ export class FollowedPartitions {
       if (topic.partitions.push(this.#entry(followed, position, nowMs)) === 1) topics.set(topicId, topic);
     }
     return [...topics.values()];
+  }
+
+  /**
+   * The longest that a fetch may wait if the next ones are to name quiet partitions a few at a time. It ends halfway to the
+   * longest delay, so that those which become due meanwhile share them.
+   */
+  untilRenewalMs(nowMs: number, renewalMs: number): number {
+    const [oldest] = this.#asked.values();
+    if (!oldest || this.#asked.size <= RENEWED_MAX) return Number.POSITIVE_INFINITY;
+    const ageMs = nowMs - oldest.atMs;
+    return ageMs >= renewalMs ? 0 : renewalMs * (1 + RENEWAL_DELAY_MAX / 2) - ageMs;
   }
 
   /** The time at which to ask for the first partition that ends its backoff after `afterMs`; infinity if none does. */

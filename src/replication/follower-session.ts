@@ -33,29 +33,44 @@ export function endsWatch({ errorCode, records, divergingEpoch }: FetchedPartiti
   return errorCode !== ERROR_CODE.NONE || records.length > 0 || divergingEpoch.epoch >= 0;
 }
 
-/** The position that a follower named last for one partition. */
+/**
+ * The position that a follower named last for one partition. It lives as long as the leader epoch, and is armed anew by each
+ * fetch that names the partition, since a busy one is named hundreds of times a second.
+ */
 export class Watch implements ParkedFetch {
   readonly topicId: string;
-  readonly entry: FetchEntry;
   readonly partition: Partition;
+  entry: FetchEntry;
+  /** `due`: a part of the next answer. `spent`: the follower has to name the partition again. */
+  state: 'quiet' | 'due' | 'spent' = 'spent';
   readonly #session: FollowerSession;
-  readonly #led: PartitionLeader | undefined;
+  #led: PartitionLeader | undefined;
 
   constructor(session: FollowerSession, partition: Partition, entry: FetchEntry) {
     this.topicId = partition.topicId;
-    this.entry = entry;
     this.partition = partition;
+    this.entry = entry;
     this.#session = session;
-    this.#led = partition.led;
     partition.waiters.followerFetches.add(this);
-    if (knownHighWatermark(entry) < UNWATCHED) partition.waiters.consumerFetches.add(this);
   }
 
-  /** True when a read would end the watch, or bring a high watermark that the follower waits for. */
+  get isEpochOver(): boolean {
+    return this.partition.led !== this.#led;
+  }
+
+  /** True when a read would spend the watch, or bring a high watermark that the follower waits for. */
   get hasNews(): boolean {
-    const { led, log } = this.partition;
-    if (led !== this.#led || log === undefined) return true;
+    const { log } = this.partition;
+    if (this.isEpochOver || log === undefined) return true;
     return log.logEndOffset > this.entry.fetchOffset || log.highWatermark > knownHighWatermark(this.entry);
+  }
+
+  moveTo(entry: FetchEntry): void {
+    const { led, waiters } = this.partition;
+    this.entry = entry;
+    this.#led = led;
+    if (knownHighWatermark(entry) < UNWATCHED) waiters.consumerFetches.add(this);
+    else waiters.consumerFetches.delete(this);
   }
 
   wake(): void {
@@ -63,6 +78,7 @@ export class Watch implements ParkedFetch {
   }
 
   end(): void {
+    this.state = 'spent';
     this.partition.waiters.followerFetches.delete(this);
     this.partition.waiters.consumerFetches.delete(this);
   }
@@ -73,7 +89,7 @@ export class FollowerSession {
   /** The fetch under way. */
   fetch: ParkedFetch | undefined;
   readonly #watches = new Map<Partition, Watch>();
-  readonly #due = new Map<Partition, Watch>();
+  #due: Watch[] = [];
 
   constructor(id: number) {
     this.id = id;
@@ -87,37 +103,49 @@ export class FollowerSession {
    * The partitions of the next answer: those that were named or woken since the last one. Those for which that had no room
    * come first, also if they are named again, so that none starves.
    */
-  get due(): Iterable<Watch> {
-    return this.#due.values();
+  get due(): readonly Watch[] {
+    return this.#due.filter(isDue);
   }
 
   watch(partition: Partition, entry: FetchEntry): void {
-    this.#watches.get(partition)?.end();
-    const watch = new Watch(this, partition, entry);
+    const watch = this.#watches.get(partition) ?? new Watch(this, partition, entry);
     this.#watches.set(partition, watch);
-    this.#due.set(partition, watch);
+    watch.moveTo(entry);
+    this.#makeDue(watch);
   }
 
   forget(partition: Partition): void {
-    const watch = this.#watches.get(partition);
-    if (!watch) return;
-    watch.end();
+    this.#watches.get(partition)?.end();
     this.#watches.delete(partition);
-    this.#due.delete(partition);
   }
 
   wake(watch: Watch): void {
-    this.#due.set(watch.partition, watch);
-    this.fetch?.wake();
+    if (watch.state !== 'spent') {
+      this.#makeDue(watch);
+      this.fetch?.wake();
+    } else if (watch.isEpochOver) this.forget(watch.partition);
   }
 
-  /** Takes note of what the follower is sent. */
-  answered(watch: Watch, answer: FetchedPartition): void {
-    if (endsWatch(answer)) this.forget(watch.partition);
-    else if (!watch.hasNews) this.#due.delete(watch.partition);
+  /** Takes note of what the follower is sent for the partitions that were read. */
+  answered(read: readonly object[], answers: readonly FetchedPartition[]): void {
+    answers.forEach((answer, index) => {
+      const watch = read[index];
+      if (!(watch instanceof Watch)) return;
+      if (!endsWatch(answer)) watch.state = watch.hasNews ? 'due' : 'quiet';
+      else if (watch.isEpochOver) this.forget(watch.partition);
+      else watch.state = 'spent';
+    });
+    this.#due = this.#due.filter(isDue);
   }
 
   close(): void {
     for (const watch of this.#watches.values()) watch.end();
   }
+
+  #makeDue(watch: Watch): void {
+    if (watch.state !== 'due') this.#due.push(watch);
+    watch.state = 'due';
+  }
 }
+
+const isDue = ({ state }: Watch): boolean => state === 'due';

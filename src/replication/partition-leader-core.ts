@@ -180,8 +180,10 @@ export class PartitionLeaderCore {
       return false;
     }
     this.#replicaCount = assignment.replicas.length;
-    const known = new Map(this.#followers.map((follower) => [follower.brokerId, follower]));
-    this.#followers = this.#followersOf(assignment.replicas, (id) => known.get(id) ?? newFollower(id, NEVER));
+    this.#followers = this.#followersOf(
+      assignment.replicas,
+      (id) => this.#follower(id) ?? newFollower(id, NEVER),
+    );
     this.#forgetThoseWhoLeft(before);
     this.#advanceHighWatermark(nowMs);
     return true;
@@ -194,7 +196,7 @@ export class PartitionLeaderCore {
 
   /** Takes in a follower's fetch in this leader epoch, after its position was found to agree with the log. */
   onFollowerFetch(fetch: FollowerFetch, nowMs: number): FollowerFetchResult {
-    const follower = this.#followers.find(({ brokerId }) => brokerId === fetch.brokerId);
+    const follower = this.#follower(fetch.brokerId);
     if (!follower) return 'notAReplica';
     // The fetch was sent before that broker restarted, so it proves nothing about the log of the new process
     // (KIP-903).
@@ -340,6 +342,10 @@ export class PartitionLeaderCore {
       follower.lastCaughtUpMs = NEVER;
       follower.goal = NO_GOAL;
     }
+  }
+
+  #follower(id: number): FollowerState | undefined {
+    return this.#followers.find(({ brokerId }) => brokerId === id);
   }
 
   #followersOf(replicas: readonly number[], state: (id: number) => FollowerState): readonly FollowerState[] {

@@ -36,6 +36,8 @@ const TIMEOUT_MS_MAX = 60_000;
 /** With more partitions than this, quiet ones are named less often, in proportion, but every `RENEWAL_MS_MAX` at least. */
 const PARTITIONS_PER_WAIT = 500;
 const RENEWAL_MS_MAX = 4_000;
+/** A leader that did not answer is probably dead, and this broker busy taking over. The others follow once it has answered. */
+const PARTITIONS_AFTER_FAILURE_MAX = 100;
 
 export class ReplicaFetcher {
   readonly #options: ReplicaFetcherOptions;
@@ -110,7 +112,8 @@ export class ReplicaFetcher {
     const round = ++this.#round;
     const nowMs = clock.monotonicMs();
     if (this.#sessionId === NEW_SESSION) this.#followed.settleAll();
-    const topics = this.#followed.ask(nowMs, nowMs - this.#renewalMs);
+    const askedMax = this.#failures > 0 ? PARTITIONS_AFTER_FAILURE_MAX : Number.POSITIVE_INFINITY;
+    const topics = this.#followed.ask(nowMs, this.#renewalMs, askedMax);
     if (!this.#followed.isAnyAsked) {
       this.#state = 'idle';
       // Partitions that became due meanwhile count as well: nothing else would ask for them.
@@ -196,10 +199,13 @@ export class ReplicaFetcher {
   #request(topics: FetchRequest['topics'], nowMs: number): FetchRequest {
     const { nodeId, brokerEpoch, limits } = this.#options;
     // The wait ends when the first partition that backs off is due again, even if the others have no new records.
-    const untilRetryMs = Math.ceil(this.#followed.earliestRetryMs(nowMs) - nowMs);
+    const untilRetryMs = this.#followed.earliestRetryMs(nowMs) - nowMs;
+    const untilDueMs = Math.ceil(
+      Math.min(untilRetryMs, this.#followed.untilRenewalMs(nowMs, this.#renewalMs)),
+    );
     return {
       replicaState: { replicaId: nodeId, replicaEpoch: brokerEpoch() },
-      maxWaitMs: this.#isBehind ? 0 : Math.max(0, Math.min(limits.fetchWaitMsMax, untilRetryMs)),
+      maxWaitMs: this.#isBehind ? 0 : Math.max(0, Math.min(limits.fetchWaitMsMax, untilDueMs)),
       minBytes: 1,
       maxBytes: this.#bytesMax,
       isolationLevel: 0,

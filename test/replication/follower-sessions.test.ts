@@ -48,6 +48,14 @@ describe('a follower of many partitions', () => {
     expect(cluster.assignment(9).partitionEpoch).toBe(partitionEpoch);
   });
 
+  test('names them again a few hundred at a time', async () => {
+    const cluster = await SimCluster.start({ partitions: 1500 });
+    await cluster.run(2_000);
+    cluster.fetches.length = 0;
+    await cluster.run(6_000);
+    expect(Math.max(...cluster.fetches.map(({ request }) => namedIn(request).length))).toBe(250);
+  });
+
   test('gets again what came with an answer that was lost', async () => {
     const cluster = await SimCluster.start({ partitions: 2000 });
     cluster.cut.add('1>2');

@@ -8,20 +8,25 @@ import { ReplicaFetcher } from '../../src/replication/replica-fetcher.ts';
 import { DEFAULT_REPLICATION_LIMITS } from '../../src/replication/types.ts';
 
 /** A fetcher, and the partitions that each of its requests names. The first answer has a record of partition 0. */
-function setUp() {
+function setUp({ failures = 0, answerMs = 0, sessionId = 0 } = {}) {
   const world = new SimWorld({ seed: 1 });
   const { clock, timers, logger } = world.node('follower').platform;
   const asked: number[][] = [];
   const fetchFrom = async (_: number, { topics, maxWaitMs }: FetchRequest): Promise<FetchResponse> => {
     const partitions = topics.flatMap((topic) => topic.partitions.map(({ partition }) => partition));
     asked.push(partitions);
+    if (asked.length <= failures) throw new Error('no connection');
     const isFirst = asked.length === 1;
-    if (!isFirst) await new Promise<void>((resolve) => timers.set(maxWaitMs, resolve));
+    if (!isFirst) await new Promise<void>((resolve) => timers.set(maxWaitMs + answerMs, resolve));
     const records = partitions.map((partitionIndex) => ({
       ...{ partitionIndex, errorCode: 0, divergingEpoch: { epoch: -1 } },
       records: isFirst && partitionIndex === 0 ? [new Uint8Array(1)] : [],
     }));
-    return { errorCode: 0, responses: [{ topicId: 't', partitions: records }] } as unknown as FetchResponse;
+    return {
+      errorCode: 0,
+      sessionId,
+      responses: [{ topicId: 't', partitions: records }],
+    } as unknown as FetchResponse;
   };
   const fetcher = new ReplicaFetcher({
     ...{ leaderId: 1, nodeId: 2, clock, timers, logger, fetchFrom, limits: DEFAULT_REPLICATION_LIMITS },
@@ -62,5 +67,21 @@ test('a leader of a release without sessions is asked for all partitions each ti
     [0, 1, 2],
     [1, 2, 0],
   ]);
+  fetcher.stop();
+});
+
+test('a leader that did not answer is asked for few partitions, and for the rest once it has', async () => {
+  const { world, fetcher, asked, follower } = setUp({ failures: 2, sessionId: -2 });
+  for (let partition = 0; partition < 3000; partition++) fetcher.add(follower(partition));
+  await world.run(world.nowMs + 500);
+  expect(asked.map(({ length }) => length)).toEqual([3000, 100, 100, 2900]);
+  fetcher.stop();
+});
+
+test('quiet partitions are named again in time, however long each fetch takes', async () => {
+  const { world, fetcher, asked, follower } = setUp({ answerMs: 1_000, sessionId: -2 });
+  for (let partition = 0; partition < 3000; partition++) fetcher.add(follower(partition));
+  await world.run(world.nowMs + DEFAULT_REPLICATION_LIMITS.replicaLagTimeMaxMs * 0.6);
+  expect(new Set(asked.slice(1).flat()).size).toBe(3000);
   fetcher.stop();
 });
