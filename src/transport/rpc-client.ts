@@ -110,8 +110,9 @@ export class RpcClient {
   }
 
   #callOf(asked: Omit<Call, 'deadline' | 'correlationId'>, timeoutMs: number): Call {
+    const { api, request, answered, resolve, reject } = asked;
     const deadline = this.#deadlines.set(timeoutMs, () => this.#expire(call, timeoutMs));
-    const call: Call = { ...asked, deadline, correlationId: undefined };
+    const call: Call = { api, request, answered, resolve, reject, deadline, correlationId: undefined };
     return call;
   }
 

@@ -1,7 +1,8 @@
-import type { Socket } from 'node:net';
+import type { connect, Socket } from 'node:net';
 import { WebSocket } from 'ws';
 import type { Connection, ConnectionHandlers, Dialer, Timers } from '../platform/ports.ts';
 import { nodeTimers } from '../platform/timers.ts';
+import { connectWithLargeReads } from './large-reads.ts';
 import { type Sockets, systemSockets } from './sockets.ts';
 import type { Pem } from './tls.ts';
 import { WsConnection } from './ws-connection.ts';
@@ -27,17 +28,26 @@ export interface WsDialerOptions {
   readonly timers?: Timers;
   /** The certificate to show, and the authorities to trust, for `wss:`; by default those of the system. */
   readonly identity?: { readonly pem: Pem } | undefined;
+  /** Reads `ws:` connections in large pieces. That takes Node.js itself, and clients also run in Bun and Deno. */
+  readonly hasLargeReads?: boolean;
 }
 
 /** Opens WebSocket connections from Node.js. */
 export class WsDialer implements Dialer {
   protected readonly sockets: Sockets;
   protected readonly timers: Timers;
+  readonly #hasLargeReads: boolean;
   readonly #heartbeat: Heartbeat;
   readonly #identity: { readonly pem: Pem } | undefined;
 
-  constructor({ sockets = systemSockets, timers = nodeTimers, identity }: WsDialerOptions = {}) {
+  constructor({
+    sockets = systemSockets,
+    timers = nodeTimers,
+    identity,
+    hasLargeReads = false,
+  }: WsDialerOptions = {}) {
     this.#identity = identity;
+    this.#hasLargeReads = hasLargeReads;
     this.sockets = sockets;
     this.timers = timers;
     this.#heartbeat = new Heartbeat(timers);
@@ -52,6 +62,8 @@ export class WsDialer implements Dialer {
     const ws = new WebSocket(url, {
       ...webSocketOptions(options.messageBytesMax),
       ...this.#identity?.pem,
+      ...(this.#hasLargeReads &&
+        url.startsWith('ws:') && { createConnection: connectWithLargeReads as typeof connect }),
       handshakeTimeout: options.connectTimeoutMs,
       // The mask protects proxies from scripts in browsers, which may choose the bytes (RFC 6455 section
       // 10.3). This is no browser, and with the zero mask neither side copies or touches the record batches.

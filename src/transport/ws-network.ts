@@ -63,7 +63,7 @@ export class WsNetwork extends WsDialer implements Network {
   readonly #options: WsNetworkOptions;
 
   constructor(options: WsNetworkOptions) {
-    super(options);
+    super({ ...options, hasLargeReads: true });
     this.#options = options;
   }
 
