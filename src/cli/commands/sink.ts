@@ -1,7 +1,7 @@
 import type { Argv } from 'yargs';
 import type { Odradek } from '../../client/node.ts';
-import { collectMoreOften } from '../../platform/heap.ts';
 import { createLogger } from '../../platform/logger.ts';
+import { collectMoreOften } from '../../platform/v8-flags.ts';
 import type { SinkConfig } from '../../sinks/index.ts';
 import { kinds } from '../../sinks/kinds.ts';
 import { withConnection } from '../connection.ts';

@@ -10,6 +10,16 @@ export function collectLessOften(): void {
 }
 
 /**
+ * Keeps the helper threads of V8 from taking the cores that requests wait for. A fail-over runs much code for the first time, and
+ * a quarter of its CPU time went into optimizing that with all that it calls inlined (V8's own limit is 920 bytes). Threads that
+ * share a collection of new objects wait for each other whenever one of them gets no core.
+ */
+export function spareHelperThreads(): void {
+  setFlagsFromString('--max-inlined-bytecode-size-cumulative=200');
+  setFlagsFromString('--no-parallel-scavenge');
+}
+
+/**
  * Lets this process allocate no more than a fifth of what the last full garbage collection left before the next one begins, and
  * keeps the space of new objects small. A sink drops whole batches all the time, and would otherwise take twice the memory.
  */
