@@ -63,7 +63,7 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const)
   process.once(signal, () => stop().then(() => process.exit(130)));
 try {
   const contenders = await (values.before ? startBuilds(values.before) : startPeers());
-  await warmUp(contenders, say);
+  await warmUp(contenders, values.quick ? 'quick' : 'whole', say);
   const minutes = Number(values.minutes ?? (values.quick ? QUICK_MINUTES : Number.POSITIVE_INFINITY));
   const minutesMax = minutes - (performance.now() - startedMs) / 60_000;
   const results = await takeTurns(trials, contenders, { rounds, minutesMax, say });

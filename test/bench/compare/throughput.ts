@@ -12,7 +12,7 @@ const WARM_UP = { records: 30_000, recordBytes: 1024, props: ['linger.ms=0'] };
 /** The code for large ones comes next. While it is compiled, a gigabyte takes twice the CPU time that it takes from then on. */
 const BULK = { records: 500_000, recordBytes: 1024, props: ['batch.size=65536', 'linger.ms=5'] };
 /** With less than this in the warm-up, everything is made shorter in proportion, or a run would take too long. */
-const FULL_RECORDS_PER_SECOND = 5_000;
+const FULL_RECORDS_PER_SECOND = { quick: 5_000, whole: 2_000 };
 const SHARE_MIN = 0.1;
 
 /** The share of the records that this machine can carry now. It is the same for every contender of a run. */
@@ -38,11 +38,15 @@ interface Production extends Load {
 }
 
 /** Writes to every contender for the first time. */
-export async function warmUp(contenders: readonly Contender[], say: (line: string) => void): Promise<void> {
+export async function warmUp(
+  contenders: readonly Contender[],
+  kind: keyof typeof FULL_RECORDS_PER_SECOND,
+  say: (line: string) => void,
+): Promise<void> {
   for (const contender of contenders) {
     const { recordsPerSecond } = await producing(WARM_UP)(contender);
     say(`warm-up  ${contender.name.padEnd(20)} ${Math.round(recordsPerSecond)} records/s`);
-    share = Math.max(SHARE_MIN, Math.min(share, recordsPerSecond / FULL_RECORDS_PER_SECOND));
+    share = Math.max(SHARE_MIN, Math.min(share, recordsPerSecond / FULL_RECORDS_PER_SECOND[kind]));
   }
   for (const contender of contenders) {
     // This topic stays: while a disk frees so many bytes, other writes wait for it.
@@ -50,7 +54,7 @@ export async function warmUp(contenders: readonly Contender[], say: (line: strin
     const { cpuSecondsPerGb } = await metered(contender, BULK, () => produce(contender, topic, BULK));
     say(`warm-up  ${contender.name.padEnd(20)} ${cpuSecondsPerGb.toFixed(1)} s/GB`);
   }
-  if (share < 1) say(`this machine is slow now: ${Math.round(100 * share)} % of the records are sent`);
+  if (share < 1) say(`to end in time, ${Math.round(100 * share)} % of the records are sent`);
 }
 
 /** Apache Kafka's own `ProducerPerformance` writes to a new topic. Its first tenth warms up, and does not count. */

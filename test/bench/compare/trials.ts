@@ -7,17 +7,23 @@ const KIB = 1024;
 const BATCHES = ['batch.size=65536', 'linger.ms=5'];
 const quick = true;
 
-const rate = (name: string): Row => ({ name, unit: 'records/s', better: 'higher', goal: 1 });
-const cpu = (name: string): Row => ({
+const rate = (name: string, goal = 1): Row => ({ name, unit: 'records/s', better: 'higher', goal });
+const cpu = (name: string, goal = 1): Row => ({
   name: `${name}: CPU of the nodes`,
   unit: 's/GB',
   better: 'lower',
-  goal: 1,
+  goal,
 });
-const time = (name: string): Row => ({ name, unit: 'ms', better: 'lower', goal: 1 });
+const time = (name: string, goal = 1): Row => ({ name, unit: 'ms', better: 'lower', goal });
 
-const throughput = (name: string) => ({ recordsPerSecond: rate(name), cpuSecondsPerGb: cpu(name) });
-const latency = (name: string) => ({ p50Ms: time(`${name}, p50`), p99Ms: time(`${name}, p99`) });
+const throughput = (name: string, goal = 1, cpuGoal = 1) => ({
+  recordsPerSecond: rate(name, goal),
+  cpuSecondsPerGb: cpu(name, cpuGoal),
+});
+const latency = (name: string, goal = 1) => ({
+  p50Ms: time(`${name}, p50`, goal),
+  p99Ms: time(`${name}, p99`, goal),
+});
 
 /** kcat writes so many records of 100 bytes. */
 export const linesTrial = (records: number): Trial =>
@@ -25,14 +31,22 @@ export const linesTrial = (records: number): Trial =>
 
 /** Every trial of `make compare`, in the order of the table. */
 export const TRIALS: readonly Trial[] = [
-  trial(throughput('produce 100 B'), producing({ records: 1_000_000, recordBytes: 100, props: BATCHES }), {
-    quick,
-  }),
-  trial(throughput('produce 1 KiB'), producing({ records: 300_000, recordBytes: KIB, props: BATCHES }), {
-    quick,
-  }),
   trial(
-    throughput('produce 16 KiB'),
+    throughput('produce 100 B', 1.5),
+    producing({ records: 1_000_000, recordBytes: 100, props: BATCHES }),
+    {
+      quick,
+    },
+  ),
+  trial(
+    throughput('produce 1 KiB', 1.5, 0.33),
+    producing({ records: 300_000, recordBytes: KIB, props: BATCHES }),
+    {
+      quick,
+    },
+  ),
+  trial(
+    throughput('produce 16 KiB', 1.5),
     producing({ records: 20_000, recordBytes: 16 * KIB, props: ['batch.size=131072'] }),
     { quick },
   ),
@@ -48,17 +62,17 @@ export const TRIALS: readonly Trial[] = [
     throughput('produce 1 KiB, 600 partitions'),
     producing({ records: 300_000, recordBytes: KIB, props: BATCHES, partitions: 600 }),
   ),
-  trial(latency('send to ack, 1,000/s'), pacing({ perSecond: 1_000, seconds: 4, recordBytes: KIB }), {
+  trial(latency('send to ack, 1,000/s', 0.5), pacing({ perSecond: 1_000, seconds: 4, recordBytes: KIB }), {
     quick,
   }),
-  trial(latency('send to ack, 5,000/s'), pacing({ perSecond: 5_000, seconds: 4, recordBytes: KIB }), {
+  trial(latency('send to ack, 5,000/s', 0.5), pacing({ perSecond: 5_000, seconds: 4, recordBytes: KIB }), {
     quick,
   }),
   trial(
     latency('send to poll, 1,000/s'),
     pacing({ perSecond: 1_000, seconds: 4, recordBytes: KIB, until: 'poll' }),
   ),
-  trial(throughput('kcat reads 1 KiB'), reading({ records: 400_000, recordBytes: KIB }), { quick }),
+  trial(throughput('kcat reads 1 KiB', 1.3), reading({ records: 400_000, recordBytes: KIB }), { quick }),
   trial(
     throughput('read while produced, 1 KiB'),
     readingWhileProducing({ records: 300_000, recordBytes: KIB, props: BATCHES }),
