@@ -73,11 +73,10 @@ function withReplicas(partition: PartitionImage, { replicas, reassignment }: Ass
 
 /** Brings the leader, the ISR and the ELR as near to the goal as the partition's replicas allow. */
 function advance(before: PartitionImage, wanted: PartitionGoal): PartitionImage {
-  const goal = {
-    ...wanted,
-    isr: wanted.isr.filter((id) => before.replicas.includes(id)),
-    minIsr: Math.min(wanted.minIsr, replicationFactorOf(before)),
-  };
+  const isReplica = (id: number) => before.replicas.includes(id);
+  const minIsr = Math.min(wanted.minIsr, replicationFactorOf(before));
+  const isPossible = minIsr === wanted.minIsr && wanted.isr.every(isReplica);
+  const goal = isPossible ? wanted : { ...wanted, isr: wanted.isr.filter(isReplica), minIsr };
   const { leader, isr, unclean } = elect(before, goal);
   // Every trusted replica holds the records below the high watermark, which stands still while the ISR is
   // smaller than min.insync.replicas.

@@ -23,13 +23,15 @@ export interface PartitionChange {
 
 /** Returns the elections and ISR changes among records, in their order, whatever the reason for them was. */
 export function partitionChanges(base: MetadataImage, records: readonly MetadataRecord[]): PartitionChange[] {
-  const newest = new Map<string, PartitionImage>();
+  // By topic id and partition: a text as the key of each would take longer than all the rest.
+  const newest = new Map<string, PartitionImage[]>();
   const changes: PartitionChange[] = [];
   for (const record of records) {
     if (record.type !== 'Partition') continue;
-    const key = `${record.topicId} ${record.partition}`;
-    const before = newest.get(key) ?? base.partition(record.topicId, record.partition);
-    newest.set(key, record);
+    const ofTopic = newest.get(record.topicId) ?? [];
+    const before = ofTopic[record.partition] ?? base.partition(record.topicId, record.partition);
+    ofTopic[record.partition] = record;
+    newest.set(record.topicId, ofTopic);
     const isrShrank = before?.isr.some((id) => !record.isr.includes(id)) ?? false;
     const isrGrew = before !== undefined && record.isr.some((id) => !before.isr.includes(id));
     const election = electionOf(before, record);

@@ -108,25 +108,18 @@ class NodeFile implements DiskFile {
     return this.#other;
   }
 
-  async #write(handle: FileHandle, position: number, parts: readonly Uint8Array[]): Promise<void> {
-    let left = parts.filter((part) => part.length > 0);
-    let done = 0;
-    while (left.length > 0) {
-      const bytesWritten = await this.#writev(handle, left, position + done);
-      if (bytesWritten === 0)
-        throw new DiskError('EIO', this.#path, `nothing could be written to ${this.#path}`);
-      done += bytesWritten;
-      left = skipBytes(left, bytesWritten);
-    }
-  }
-
   /** Uses the callback of Node.js: its promises double the CPU time of a small write, which is most of what a record costs. */
-  #writev({ fd }: FileHandle, parts: readonly Uint8Array[], position: number): Promise<number> {
+  #write(handle: FileHandle, position: number, all: readonly Uint8Array[]): Promise<void> {
+    const parts = all.filter((part) => part.length > 0);
+    const bytes = parts.reduce((sum, part) => sum + part.length, 0);
+    if (bytes === 0) return Promise.resolve();
     return new Promise((resolve, reject) => {
-      writev(fd, parts, position, (error, bytesWritten) => {
+      writev(handle.fd, parts, position, (error, written) => {
         ended(call);
         if (error) reject(diskError(this.#path, error));
-        else resolve(bytesWritten);
+        else if (written === bytes) resolve();
+        else if (written > 0) resolve(this.#write(handle, position + written, skipBytes(parts, written)));
+        else reject(new DiskError('EIO', this.#path, `nothing could be written to ${this.#path}`));
       });
       const call = began(this.#path);
     });

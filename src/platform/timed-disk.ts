@@ -33,11 +33,11 @@ class TimedFile implements DiskFile {
   }
 
   sync(): Promise<void> {
-    return this.#timed(() => this.#file.sync());
+    return this.#timed(this.#meter.now(), this.#file.sync());
   }
 
   writeDurably(position: number, parts: readonly Uint8Array[]): Promise<void> {
-    return this.#timed(() => this.#file.writeDurably(position, parts));
+    return this.#timed(this.#meter.now(), this.#file.writeDurably(position, parts));
   }
 
   read(position: number, length: number): Promise<Uint8Array> {
@@ -60,9 +60,7 @@ class TimedFile implements DiskFile {
     return this.#file.close();
   }
 
-  async #timed(sync: () => Promise<void>): Promise<void> {
-    const startedAt = this.#meter.now();
-    await sync();
-    this.#seconds.observe(this.#meter.now() - startedAt);
+  #timed(startedAt: number, synced: Promise<void>): Promise<void> {
+    return synced.then(() => this.#seconds.observe(this.#meter.now() - startedAt));
   }
 }

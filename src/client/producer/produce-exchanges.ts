@@ -195,12 +195,15 @@ function answersOf(
   { topicIds }: ProduceExchange,
   { responses }: ProduceResponse,
 ): { readonly batch: ProducerBatch; readonly topicId: string; readonly answer: Answer }[] {
+  const answers = new Map(
+    responses.map(({ topicId, partitionResponses }) => [
+      topicId,
+      new Map(partitionResponses.map((answer) => [answer.index, answer])),
+    ]),
+  );
   return work.batches.map((batch) => {
     const topicId = topicIds.get(batch.topic) as string;
-    const answer = responses
-      .find((topic) => topic.topicId === topicId)
-      ?.partitionResponses.find(({ index }) => index === batch.partition);
-    return { batch, topicId, answer: answer ?? missing(batch.partition) };
+    return { batch, topicId, answer: answers.get(topicId)?.get(batch.partition) ?? missing(batch.partition) };
   });
 }
 
