@@ -12,7 +12,16 @@ export async function comparedKafka(
   jvm: ToolsJvm,
   certificate: Certificate,
 ): Promise<Contender & Stoppable> {
-  const cluster = await ApacheKafka.start({ parent, jvm, certificate, nodes: NODES, java: ['-Xmx1g'] });
+  // A disk that frees a deleted topic holds up synced writes. By default that comes a minute later, in the turn of another.
+  const settings = { 'log.segment.delete.delay.ms': '0' };
+  const cluster = await ApacheKafka.start({
+    parent,
+    jvm,
+    certificate,
+    settings,
+    nodes: NODES,
+    java: ['-Xmx1g'],
+  });
   const { bootstrap, tools, tlsBootstrap } = cluster;
   const topics = 'org.apache.kafka.tools.TopicCommand';
   return {

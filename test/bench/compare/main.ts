@@ -13,6 +13,7 @@ import { kafkaClassPath } from '../../compat/kafka-jars.ts';
 import { ToolsJvm } from '../../compat/kafka-tools.ts';
 import { comparedKafka } from './compared-kafka.ts';
 import type { Contender, Stoppable } from './contender.ts';
+import { pacing } from './latency.ts';
 import { OdradekCluster } from './odradek-cluster.ts';
 import { withTable } from './page.ts';
 import { resultTable } from './table.ts';
@@ -64,6 +65,9 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const)
 try {
   const contenders = await (values.before ? startBuilds(values.before) : startPeers());
   await warmUp(contenders, values.quick ? 'quick' : 'whole', say);
+  // Whoever came first would wait for the compiler of the producer's own JVM.
+  for (const contender of contenders)
+    await pacing({ perSecond: 2_000, seconds: 2, recordBytes: 1024 })(contender);
   const minutes = Number(values.minutes ?? (values.quick ? QUICK_MINUTES : Number.POSITIVE_INFINITY));
   const minutesMax = minutes - (performance.now() - startedMs) / 60_000;
   const results = await takeTurns(trials, contenders, { rounds, minutesMax, say });

@@ -101,7 +101,7 @@ export function writingLines(load: Load) {
   return (contender: Contender): Promise<Throughput> =>
     withTopic(contender, PARTITIONS, async (topic) => {
       const file = join(tmpdir(), `odradek-lines-${process.pid}`);
-      await writeFile(file, lines(load));
+      await writeFile(file, [...lines(load)].join(''));
       try {
         const args = ['-P', '-t', topic, '-X', 'acks=all', '-l', file];
         return await metered(contender, load, () => kcat(contender, args));

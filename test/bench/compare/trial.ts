@@ -14,6 +14,8 @@ export interface Trial {
   readonly rows: readonly Row[];
   /** Belongs to `QUICK=1`. */
   readonly quick: boolean;
+  /** Takes long, and the contenders differ by far more than two rounds would. */
+  readonly once: boolean;
   /** Returns one figure for each row. */
   measure(contender: Contender): Promise<readonly number[]>;
 }
@@ -22,12 +24,13 @@ export interface Trial {
 export function trial<Figure extends string>(
   rows: Readonly<Record<Figure, Row>>,
   measure: (contender: Contender) => Promise<Readonly<Record<NoInfer<Figure>, number>>>,
-  { quick = false } = {},
+  { quick = false, once = false } = {},
 ): Trial {
   const figures = Object.keys(rows) as Figure[];
   return {
     rows: figures.map((figure) => rows[figure]),
     quick,
+    once,
     measure: async (contender) => {
       const measured = await measure(contender);
       return figures.map((figure) => measured[figure]);

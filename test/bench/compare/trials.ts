@@ -6,6 +6,7 @@ import { type Row, type Trial, trial } from './trial.ts';
 const KIB = 1024;
 const BATCHES = ['batch.size=65536', 'linger.ms=5'];
 const quick = true;
+const once = true;
 
 const rate = (name: string, goal = 1): Row => ({ name, unit: 'records/s', better: 'higher', goal });
 const cpu = (name: string, goal = 1): Row => ({
@@ -94,6 +95,7 @@ export const TRIALS: readonly Trial[] = [
   trial(
     { pauseMs: time('SIGKILL of a leader: pause') },
     losingLeader({ perSecond: 200, seconds: 20, recordBytes: KIB }),
+    { once },
   ),
   trial(
     {
@@ -101,5 +103,6 @@ export const TRIALS: readonly Trial[] = [
       idleMegabytes: { name: 'idle memory of a node', unit: 'MB', better: 'lower', goal: 1 },
     },
     starting,
+    { once },
   ),
 ];

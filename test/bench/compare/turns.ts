@@ -27,6 +27,7 @@ export async function takeTurns(
     const minutes = (performance.now() - startedMs) / 60_000;
     if (round > 1 && (minutes * round) / (round - 1) > minutesMax) break;
     for (const [index, trial] of trials.entries()) {
+      if (trial.once && round > 1) continue;
       for (const contender of round % 2 === 1 ? contenders : contenders.toReversed()) {
         // Apache Kafka leaves its writes to the system. Whoever comes next and syncs its own would wait for those as well.
         execFileSync('sync');
