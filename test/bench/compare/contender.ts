@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import type { Certificate } from '../../../src/cli/cluster/certificates.ts';
 import type { KafkaTools } from '../../compat/kafka-tools.ts';
@@ -48,4 +49,11 @@ export function cpuSeconds({ pids }: Contender): number {
       .split(' ');
     return sum + (Number(fields[11]) + Number(fields[12])) / TICKS_PER_SECOND;
   }, 0);
+}
+
+/** Has the system forget the pages of the segments that the nodes have open. */
+export function dropCachedSegments({ pids }: Contender): void {
+  execFileSync('sync');
+  const open = [...pids.map((pid) => `/proc/${pid}/fd`), '-ignore_readdir_race', '-lname', '*.log'];
+  execFileSync('find', [...open, '-exec', 'dd', 'if={}', 'iflag=nocache', 'count=0', 'status=none', ';']);
 }

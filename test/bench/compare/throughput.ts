@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type Contender, cpuSeconds } from './contender.ts';
+import { type Contender, cpuSeconds, dropCachedSegments } from './contender.ts';
 import { newTopic, PARTITIONS, withTopic } from './topics.ts';
 
 /** Just-in-time compilers, those of Apache Kafka more than ours, need many small requests before they are done. */
@@ -69,8 +69,11 @@ export function producing({ partitions = PARTITIONS, ...production }: Production
     });
 }
 
-/** kcat reads a topic from its start to its end. The topic is written once for each contender. */
-export function reading(load: Load) {
+/**
+ * kcat reads a topic from its start to its end. The topic is written once for each contender. The system may drop any part of it
+ * from its page cache between two turns, so each turn begins with all of it there, or with none.
+ */
+export function reading(load: Load, from: 'memory' | 'disk') {
   const written = new Map<Contender, Promise<string>>();
   const write = async (contender: Contender): Promise<string> => {
     const topic = await newTopic(contender, PARTITIONS);
@@ -81,6 +84,8 @@ export function reading(load: Load) {
     const topic = written.get(contender) ?? write(contender);
     written.set(contender, topic);
     const args = readAll(await topic, scaled(load).records);
+    if (from === 'memory') await kcat(contender, args);
+    else dropCachedSegments(contender);
     return metered(contender, scaled(load), () => kcat(contender, args));
   };
 }

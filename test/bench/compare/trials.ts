@@ -73,7 +73,10 @@ export const TRIALS: readonly Trial[] = [
     latency('send to poll, 1,000/s'),
     pacing({ perSecond: 1_000, seconds: 4, recordBytes: KIB, until: 'poll' }),
   ),
-  trial(throughput('kcat reads 1 KiB', 1.3), reading({ records: 400_000, recordBytes: KIB }), { quick }),
+  trial(throughput('kcat reads 1 KiB', 1.3), reading({ records: 400_000, recordBytes: KIB }, 'memory'), {
+    quick,
+  }),
+  trial(throughput('kcat reads 1 KiB from disk'), reading({ records: 400_000, recordBytes: KIB }, 'disk')),
   trial(
     throughput('read while produced, 1 KiB'),
     readingWhileProducing({ records: 300_000, recordBytes: KIB, props: BATCHES }),
