@@ -106,9 +106,9 @@ bench: build ## Records a second that this client produces and consumes, and thr
 	@$(call bundle,test/bench/throughput)
 	@node dist/test/bench/throughput.js $(RECORDS)
 
-bench-background: build ## Produce while logs are compacted, and move partitions at a throttle (MEBIBYTES=1024; three minutes)
+bench-background: build ## Produce while logs are compacted, and move partitions at a throttle (MEBIBYTES=1024, at RATE=16 a second; three minutes)
 	@$(call bundle,test/bench/background)
-	@node dist/test/bench/background.js $(MEBIBYTES)
+	@node dist/test/bench/background.js $(or $(MEBIBYTES),1024) $(RATE)
 
 bench-browser: build ## What a page in Chromium can produce, acks=all on three nodes (a quarter of a minute)
 	@$(call bundle,test/bench/browser)
