@@ -15,7 +15,7 @@
  */
 
 import type { CheckOptions, ProducerEntry, SentMarker, Verification } from '../log/producer-states.ts';
-import type { Clock, Logger, Meter, Sample, Timer, Timers } from '../platform/ports.ts';
+import type { Clock, Logger, Meter, Timer, Timers } from '../platform/ports.ts';
 import { ERROR_CODE, type ErrorName } from '../protocol/errors.ts';
 import type { FetchRequest, FetchResponse } from '../protocol/messages/fetch.ts';
 import { CopyThrottle } from './copy-throttle.ts';
@@ -29,6 +29,7 @@ import type { DeletedRecords, PartitionLeader, ProducedPartition } from './parti
 import { consumerWith, type EpochEndOffset, type ListedOffset } from './partition-reader.ts';
 import { produceRefusal } from './refusals.ts';
 import { ReplicaFetcher } from './replica-fetcher.ts';
+import { sampleReplicas } from './replica-samples.ts';
 import { ReplicationEvents } from './replication-events.ts';
 import {
   type AssignmentDelta,
@@ -116,7 +117,8 @@ export class ReplicaManager {
       damageChanged: (partition, isDamaged) => this.#onDamageChanged(partition, isDamaged),
     };
     events.meter.onScrape((sample) => {
-      this.#sample(sample);
+      sample(M.copying, this.#host.copies.count);
+      sampleReplicas(this.partitions(), sample);
       this.#purgatory.sample(sample);
     });
     this.#scheduleTick();
@@ -334,41 +336,6 @@ export class ReplicaManager {
     else if (known) await known.remove();
     // This log is from before a restart, and its topic was removed while this broker was down.
     else if (this.#options.logs.get(topicId, partition)) await this.#options.logs.remove(topicId, partition);
-  }
-
-  /** Samples the metrics of all replicas in one pass over them. */
-  #sample(sample: Sample): void {
-    sample(M.copying, this.#host.copies.count);
-    const states = { leader: 0, follower: 0, opening: 0, idle: 0, corrupt: 0, closed: 0 };
-    const lags = new Map<number, number>();
-    let underReplicated = 0;
-    let underMinIsr = 0;
-    let produces = 0;
-    for (const partition of this.partitions()) {
-      const { led, log, state, assignment } = partition;
-      states[state]++;
-      const { topicName, replicationFactor } = assignment;
-      const index = String(partition.partition);
-      if (log) sample(M.sizeBytes, log.sizeBytes, topicName, index);
-      if (!led || !log) continue;
-      produces += partition.waiters.produceCount;
-      if (led.core.isr.size < replicationFactor) underReplicated++;
-      if (!led.core.hasEnoughReplicas) underMinIsr++;
-      sample(M.startOffset, log.logStartOffset, topicName, index);
-      sample(M.endOffset, log.logEndOffset, topicName, index);
-      sample(M.highWatermark, log.highWatermark, topicName, index);
-      sample(M.lastStableOffset, log.lastStableOffset, topicName, index);
-      for (const { brokerId, fetchOffset } of led.core.describeFollowers()) {
-        const lag = log.logEndOffset - Math.max(fetchOffset, log.logStartOffset);
-        lags.set(brokerId, Math.max(lag, lags.get(brokerId) ?? 0));
-      }
-    }
-    const { closed: _, ...shown } = states;
-    for (const [state, count] of Object.entries(shown)) sample(M.replicas, count, state);
-    for (const [follower, lag] of lags) sample(M.followerLag, lag, String(follower));
-    sample(M.underReplicated, underReplicated);
-    sample(M.underMinIsr, underMinIsr);
-    sample(M.purgatory, produces, 'produce');
   }
 
   #fetcher(leaderId: number): ReplicaFetcher {
