@@ -60,7 +60,7 @@ const kcat = memberProcess(({ kafka, groupId, topic }) => [
 
 const clients: Record<string, StartMember | undefined> = {
   kafkajs,
-  'platformatic-classic': platformatic({}),
+  'platformatic-classic': platformatic({ sessionTimeout: 15_000 }),
   'platformatic-consumer': platformatic({ groupProtocol: 'consumer' }),
   'confluent-range': confluent({}),
   'confluent-cooperative-sticky': confluent({ 'partition.assignment.strategy': 'cooperative-sticky' }),

@@ -6,18 +6,28 @@ const [folder, bootstrap, groupId, topic, config] = process.argv.slice(2);
 const { Consumer } = await import(`${folder}/dist/index.js`);
 
 const log = (...words) => console.error(new Date().toISOString(), ...words);
-const consumer = new Consumer({
-  clientId: 'platformatic',
-  groupId,
-  bootstrapBrokers: bootstrap.split(','),
-  ...JSON.parse(config),
-});
-for (const event of ['join', 'rebalance', 'rejoin', 'leave', 'autocommit:error'])
-  consumer.on(`consumer:group:${event}`, (payload) =>
-    log(event, JSON.stringify(payload?.assignments ?? payload?.error?.message ?? '')),
-  );
-consumer.on('client:broker:disconnect', () => log('disconnected'));
+function create() {
+  const created = new Consumer({
+    clientId: 'platformatic',
+    groupId,
+    bootstrapBrokers: bootstrap.split(','),
+    ...JSON.parse(config),
+  });
+  for (const event of ['join', 'rebalance', 'rejoin', 'leave', 'autocommit:error'])
+    created.on(`consumer:group:${event}`, (payload) =>
+      log(event, JSON.stringify(payload?.assignments ?? payload?.error?.message ?? '')),
+    );
+  created.on('client:broker:disconnect', () => log('disconnected'));
+  return created;
+}
 
+/** This client never looks for another coordinator once the metadata no longer name its own. */
+async function hasLostCoordinator() {
+  const metadata = await consumer.metadata({ topics: [topic] }).catch(() => undefined);
+  return consumer.coordinatorId !== null && metadata?.brokers.has(consumer.coordinatorId) === false;
+}
+
+let consumer = create();
 let stream;
 let isStopping = false;
 /** Reads until the stream fails, as it does when a node dies, and then with another one. */
@@ -30,6 +40,11 @@ async function read() {
     } catch (error) {
       log('stream', error.message, (error.errors ?? []).map(({ message }) => message).join('; '));
       await new Promise((resolve) => setTimeout(resolve, 200));
+      if ((await hasLostCoordinator()) && !isStopping) {
+        log('replaced');
+        consumer.close(true).catch((refusal) => log(refusal.message));
+        consumer = create();
+      }
     }
   }
 }
