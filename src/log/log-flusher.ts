@@ -54,6 +54,15 @@ export class LogFlusher implements RoundLog {
     this.#rounds.request(this);
   }
 
+  /** Lets what was just appended wait for a later request. */
+  defer(): void {
+    this.#rounds.defer(this);
+  }
+
+  requestDeferred(): void {
+    if (this.#rounds.isDeferred(this)) this.request();
+  }
+
   /** Resolves once the present truncation or reset is on disk. */
   cut(): Promise<void> {
     this.request();

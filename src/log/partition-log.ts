@@ -159,6 +159,7 @@ export class PartitionLog {
     leaderEpoch: number,
     nowWallMs: number,
     options: CheckOptions = {},
+    round: 'next' | 'deferred' = 'next',
   ): LeaderAppend {
     this.#checkLeader(leaderEpoch);
     const { budget, freeSpace, limits } = this.#context;
@@ -170,8 +171,14 @@ export class PartitionLog {
         `the disk does not keep up: more than ${limits.unwrittenBytesMax} bytes wait for it; try again later`,
       );
     const result = appendLeaderBatch(this.#state, batch, leaderEpoch, nowWallMs, options);
-    if (!result.duplicate) this.flusher.request();
+    if (round === 'deferred') this.flusher.defer();
+    else this.flusher.request();
     return result;
+  }
+
+  /** Begins to write the batches that were appended as `deferred`. Until then they only join rounds that others ask for. */
+  writeDeferred(): void {
+    this.flusher.requestDeferred();
   }
 
   /**

@@ -25,6 +25,8 @@ export class Rounds {
   readonly #events: LogEvents;
   readonly #onError: (error: unknown) => void;
   readonly #dirty = new Set<RoundLog>();
+  /** Logs with appends for which nobody has asked for a round yet. */
+  readonly #deferred = new Set<RoundLog>();
   readonly #running = new Map<RoundLog, Promise<void>>();
   /** Logs whose round begins when another one ends, in this order. */
   readonly #waiting = new Set<RoundLog>();
@@ -58,6 +60,15 @@ export class Rounds {
     });
   }
 
+  /** Notes appends that need no round until there is a request for one. */
+  defer(log: RoundLog): void {
+    this.#deferred.add(log);
+  }
+
+  isDeferred(log: RoundLog): boolean {
+    return this.#deferred.has(log);
+  }
+
   /** Reports that the disk failed outside of a round, so that the process ends. */
   fail(error: unknown): void {
     this.#onError(error);
@@ -65,6 +76,7 @@ export class Rounds {
 
   /** Leaves a closed log out from now on. Resolves once no round works on it. */
   async drop(log: RoundLog): Promise<void> {
+    this.#deferred.delete(log);
     this.#dirty.delete(log);
     this.#waiting.delete(log);
     await this.#running.get(log);
@@ -74,6 +86,7 @@ export class Rounds {
 
   /** Resolves once no round is running or due. Logs that wait for a full disk do not count. */
   async idle(): Promise<void> {
+    for (const log of this.#deferred) this.request(log);
     while (!this.#isStopped && (this.#isScheduled || this.#running.size > 0)) {
       await new Promise<void>((resolve) => this.#idleWaiters.push(resolve));
     }
@@ -93,6 +106,7 @@ export class Rounds {
       return;
     }
     this.#waiting.delete(log);
+    this.#deferred.delete(log);
     const startedAt = this.#events.meter.now();
     const round = log.flush().then(
       (outcome) => {
@@ -101,7 +115,7 @@ export class Rounds {
         const [next] = this.#waiting;
         if (next) this.#start(next);
         if (outcome === 'disk-full') this.#timers.set(this.#diskFullRetryMs, () => this.request(log));
-        else if (log.isDirty || this.#dirty.has(log)) this.#start(log);
+        else if (this.#dirty.has(log) || (log.isDirty && !this.#deferred.has(log))) this.#start(log);
         this.#wakeIdle();
       },
       (error) => this.#onError(error),

@@ -4,7 +4,7 @@
  * one of its partitions moves. Several moves in one turn of the event loop wake a fetch once.
  */
 
-import type { Sample, Timer, Timers } from '../platform/ports.ts';
+import type { Clock, Sample, Timer, Timers } from '../platform/ports.ts';
 import { ERROR_CODE } from '../protocol/errors.ts';
 import type { FetchRequest, FetchResponse } from '../protocol/messages/fetch.ts';
 import { FollowerSession, knownHighWatermark, NEW_SESSION, sessionIdAfter } from './follower-session.ts';
@@ -19,6 +19,7 @@ import type { ReplicationLimits } from './types.ts';
 import type { ParkedFetch } from './waiters.ts';
 
 export interface FetchPurgatoryOptions {
+  readonly clock: Clock;
   readonly timers: Timers;
   readonly limits: ReplicationLimits;
   readonly events: ReplicationEvents;
@@ -119,7 +120,7 @@ export class FetchPurgatory {
 
   fetch(request: FetchRequest, reserve: ReserveAnswer = (bytesMax) => bytesMax): Promise<FetchResponse> {
     return new Promise((respond) => {
-      const { limits } = this.#options;
+      const { clock, limits } = this.#options;
       const isFollower = request.replicaState.replicaId >= 0;
       const session = isFollower ? this.#sessionOf(request) : undefined;
       if (isFollower && !session) {
@@ -130,7 +131,10 @@ export class FetchPurgatory {
       if (session) session.fetch = fetch;
       this.#admit(fetch, request);
       if (this.#isClosed || this.#parked.size >= limits.parkedFetchesMax) fetch.isExpired = true;
-      this.#read(fetch, Math.min(request.maxWaitMs, limits.servedFetchWaitMsMax));
+      const waitMs = Math.min(request.maxWaitMs, limits.servedFetchWaitMsMax);
+      const mayGather = !fetch.isExpired && fetch.named.length === 0;
+      if (mayGather && session?.gathering.begin(clock.monotonicMs())) this.#park(fetch, false, waitMs);
+      else this.#read(fetch, waitMs);
     });
   }
 
@@ -173,7 +177,7 @@ export class FetchPurgatory {
     if (goesOn) return known;
     known?.close();
     this.#lastSessionId = sessionIdAfter(this.#lastSessionId);
-    const session = new FollowerSession(this.#lastSessionId);
+    const session = new FollowerSession(this.#lastSessionId, this.#options.timers);
     this.#sessions.set(replicaState.replicaId, session);
     return session;
   }
@@ -182,6 +186,7 @@ export class FetchPurgatory {
   #supersede(session: FollowerSession): void {
     const older = session.fetch;
     session.fetch = undefined;
+    session.gathering.cancel();
     if (!(older instanceof Fetch)) return;
     if (older.state === 'parked') this.#respond(older, [], []);
     else older.isExpired = true;
@@ -300,7 +305,7 @@ export class FetchPurgatory {
     answers: readonly FetchedPartition[],
   ): number {
     session.fetch = undefined;
-    session.answered(wanted, answers);
+    session.answered(wanted, answers, this.#options.clock.monotonicMs());
     if (knowsSessions && !session.isEmpty) return session.id;
     session.close();
     this.#sessions.delete(fetcher.replicaId);

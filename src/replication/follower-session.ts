@@ -7,7 +7,9 @@
  * whenever it gives one up. Only a position that a request names proves what the follower has; a watched one is only read from.
  */
 
+import type { Timers } from '../platform/ports.ts';
 import { ERROR_CODE } from '../protocol/errors.ts';
+import { Gathering } from './gathering.ts';
 import type { Partition } from './partition.ts';
 import type { FetchedPartition } from './partition-follower-core.ts';
 import type { PartitionLeader } from './partition-leader.ts';
@@ -73,8 +75,8 @@ export class Watch implements ParkedFetch {
     else waiters.consumerFetches.delete(this);
   }
 
-  wake(): void {
-    this.#session.wake(this);
+  wake(producedBatches = Number.POSITIVE_INFINITY): void {
+    this.#session.wake(this, producedBatches);
   }
 
   end(): void {
@@ -86,13 +88,15 @@ export class Watch implements ParkedFetch {
 
 export class FollowerSession {
   readonly id: number;
+  readonly gathering: Gathering;
   /** The fetch under way. */
   fetch: ParkedFetch | undefined;
   readonly #watches = new Map<Partition, Watch>();
   #due: Watch[] = [];
 
-  constructor(id: number) {
+  constructor(id: number, timers: Timers) {
     this.id = id;
+    this.gathering = new Gathering(timers, () => this.fetch?.wake());
   }
 
   get isEmpty(): boolean {
@@ -119,15 +123,18 @@ export class FollowerSession {
     this.#watches.delete(partition);
   }
 
-  wake(watch: Watch): void {
+  wake(watch: Watch, producedBatches: number): void {
+    this.gathering.appended(producedBatches);
     if (watch.state !== 'spent') {
       this.#makeDue(watch);
-      this.fetch?.wake();
+      if (!this.gathering.isUnderWay) this.fetch?.wake();
     } else if (watch.isEpochOver) this.forget(watch.partition);
   }
 
   /** Takes note of what the follower is sent for the partitions that were read. */
-  answered(read: readonly object[], answers: readonly FetchedPartition[]): void {
+  answered(read: readonly object[], answers: readonly FetchedPartition[], nowMs: number): void {
+    const batches = answers.reduce((sum, { records }) => sum + records.length, 0);
+    this.gathering.sent(batches, nowMs);
     answers.forEach((answer, index) => {
       const watch = read[index];
       if (!(watch instanceof Watch)) return;

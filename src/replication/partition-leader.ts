@@ -40,6 +40,13 @@ export interface PartitionOwner extends PartitionId {
 
 export type CurrentLeader = FetchedPartition['currentLeader'];
 
+interface Written {
+  readonly baseOffset: number;
+  readonly endOffset: number;
+  /** Unset for a marker, which does not wait for other records to gather. */
+  readonly batches?: number;
+}
+
 const NO_LEADER = { leaderId: -1, leaderEpoch: -1 } as const;
 /** Asks DeleteRecords to delete every committed record. */
 const UP_TO_HIGH_WATERMARK = -1;
@@ -90,10 +97,13 @@ export class PartitionLeader implements ChangingPartition {
   end(): void {
     this.#isOver = true;
     this.reader.end();
+    this.#log.writeDeferred();
   }
 
   /** Takes over new metadata of the same leader epoch. */
   update(assignment: PartitionAssignment): void {
+    // The followers that deferred records waited for may have left the ISR.
+    this.#log.writeDeferred();
     this.core.update(assignment, this.#host.clock.monotonicMs());
     this.afterStep();
   }
@@ -104,6 +114,8 @@ export class PartitionLeader implements ChangingPartition {
   }
 
   tick(nowMs: number): void {
+    // The followers may have stopped fetching.
+    this.#log.writeDeferred();
     this.core.tick(nowMs);
     this.afterStep();
   }
@@ -118,12 +130,14 @@ export class PartitionLeader implements ChangingPartition {
     return this.#append(acks, timeoutMs, (nowWallMs) => {
       let baseOffset = -1;
       let endOffset = -1;
+      // What waits for the followers anyway is written when they are sent it, in as few syncs as they need.
+      const round = acks === -1 && this.core.isr.size > 1 ? 'deferred' : 'next';
       for (const run of records) {
-        const appended = this.#log.appendAsLeader(run, this.core.leaderEpoch, nowWallMs, options);
+        const appended = this.#log.appendAsLeader(run, this.core.leaderEpoch, nowWallMs, options, round);
         if (baseOffset < 0) baseOffset = appended.baseOffset;
         endOffset = appended.lastOffset + 1;
       }
-      return { baseOffset, endOffset };
+      return { baseOffset, endOffset, batches: records.length };
     });
   }
 
@@ -154,7 +168,7 @@ export class PartitionLeader implements ChangingPartition {
   #append(
     acks: number,
     timeoutMs: number,
-    write: (nowWallMs: number) => { readonly baseOffset: number; readonly endOffset: number },
+    write: (nowWallMs: number) => Written,
   ): ProducedPartition | Promise<ProducedPartition> {
     const { core } = this;
     const { limits, clock } = this.#host;
@@ -165,7 +179,7 @@ export class PartitionLeader implements ChangingPartition {
       return this.#refuse('REQUEST_TIMED_OUT', message);
     }
     const nowWallMs = clock.wallMs();
-    let written: ReturnType<typeof write>;
+    let written: Written;
     try {
       written = write(nowWallMs);
     } catch (error) {
@@ -173,8 +187,8 @@ export class PartitionLeader implements ChangingPartition {
       if (error instanceof KafkaError) return this.#refuse(error.code, this.#explain(error));
       return this.#host.crash(asError(error));
     }
-    const { baseOffset, endOffset } = written;
-    this.#waiters.wakeFollowers();
+    const { baseOffset, endOffset, batches } = written;
+    this.#waiters.wakeFollowers(batches);
     const isAppendTime = this.#log.config.timestampType === 'LogAppendTime';
     const produced = this.#answer('NONE', null, baseOffset, isAppendTime ? nowWallMs : -1);
     // With `acks=0` nobody waits for an answer. When the disk falls behind, the request is held here, so that

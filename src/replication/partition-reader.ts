@@ -82,6 +82,7 @@ export class PartitionReader {
     };
     if (fetchOffset >= endOffset || bytesMax <= 0)
       return answer({ records: NO_RECORDS, nextOffset: fetchOffset });
+    if (reader === 'follower') this.#log.writeDeferred();
     // The records may have been deleted since the follower named this position.
     if (reader === 'follower' && fetchOffset < this.#log.logStartOffset) return this.startOver(entry);
     return this.#read(fetchOffset, bytesMax, endOffset, answer);

@@ -94,6 +94,7 @@ export class ReplicaManager {
     const events = new ReplicationEvents(options.meter);
     this.#events = events;
     this.#purgatory = new FetchPurgatory({
+      clock,
       timers,
       limits: this.#limits,
       events,

@@ -97,7 +97,10 @@ export interface ReplicaLog extends LogView {
     leaderEpoch: number,
     nowWallMs: number,
     options: CheckOptions,
+    round: 'next' | 'deferred',
   ): { readonly baseOffset: number; readonly lastOffset: number; readonly duplicate: boolean };
+  /** Begins to write the batches that were appended as `deferred`. */
+  writeDeferred(): void;
   /** Appends the end of a transaction, unless it is there; returns the offset below which it is. */
   appendMarker(marker: SentMarker, leaderEpoch: number, nowWallMs: number): number;
   producer(producerId: number): ProducerEntry | undefined;
@@ -165,7 +168,7 @@ export interface ReplicationLimits {
   readonly fetchWaitMsMax: number;
   /** `replica.fetch.response.max.bytes` */
   readonly fetchBytesMax: number;
-  /** `replica.fetch.max.bytes` */
+  /** `replica.fetch.max.bytes`. Twice Kafka's: a follower that gets half of it takes itself to be behind, and then nothing gathers. */
   readonly fetchPartitionBytesMax: number;
   readonly fetchBackoffMsMin: number;
   readonly fetchBackoffMsMax: number;
@@ -187,7 +190,7 @@ export const DEFAULT_REPLICATION_LIMITS: ReplicationLimits = {
   alterBackoffMsMax: 1_000,
   fetchWaitMsMax: 1_000,
   fetchBytesMax: 8 * 2 ** 20,
-  fetchPartitionBytesMax: 2 ** 20,
+  fetchPartitionBytesMax: 2 * 2 ** 20,
   fetchBackoffMsMin: 50,
   fetchBackoffMsMax: 1_000,
   servedFetchBytesMax: 32 * 2 ** 20,

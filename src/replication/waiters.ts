@@ -5,7 +5,7 @@ import type { Clock, Timer, Timers } from '../platform/ports.ts';
 /** A fetch that waits for more records, as seen by the partitions that it waits on. */
 export interface ParkedFetch {
   /** Has it read again at the end of this turn, because an offset that it waits for has moved. */
-  wake(): void;
+  wake(producedBatches?: number): void;
 }
 
 /**
@@ -33,8 +33,9 @@ export class PartitionWaiters {
     return this.commits.size + this.writes.size;
   }
 
-  wakeFollowers(): void {
-    for (const fetch of this.followerFetches) fetch.wake();
+  /** With `producedBatches`, a fetch that gathers records may go on waiting. */
+  wakeFollowers(producedBatches?: number): void {
+    for (const fetch of this.followerFetches) fetch.wake(producedBatches);
   }
 
   wakeConsumers(): void {

@@ -11,6 +11,35 @@ async function manyLogs(node: TestNode, count: number): Promise<PartitionLog[]> 
 }
 
 describe('group commit', () => {
+  test('a deferred append begins no round, also after one that is under way, until somebody asks', async () => {
+    const node = new TestNode(1);
+    const [log] = (await manyLogs(node, 1)) as [PartitionLog];
+    log.appendAsLeader(batch(['a']), 1, 0);
+    await node.sync(log);
+    log.appendAsLeader(batch(['b']), 1, 0);
+    await node.world.run(node.world.nowMs + 0.01);
+    log.appendAsLeader(batch(['c']), 1, 0, {}, 'deferred');
+    await node.world.run(node.world.nowMs + 1_000);
+    expect(log.syncedOffset).toBe(2);
+    log.writeDeferred();
+    await node.world.run(node.world.nowMs + 1_000);
+    expect(log.syncedOffset).toBe(3);
+  });
+
+  test('a stop writes what was deferred, and is clean', async () => {
+    const node = new TestNode(1);
+    const directory = await node.open();
+    await node.settle(directory.lossTold());
+    const log = await node.settle(directory.create(TOPIC, 0, node.config));
+    log.appendAsLeader(batch(['a']), 1, 0, {}, 'deferred');
+    await node.settle(directory.close());
+    node.node.powerLoss();
+    node.node.restart();
+    const again = await node.open();
+    expect(again.cleanShutdown).toBe(true);
+    expect(again.get(TOPIC, 0)?.logEndOffset).toBe(1);
+  });
+
   test('one round at a time: what arrives meanwhile joins the next, and everything is published after its sync', async () => {
     const node = new TestNode(1);
     node.node.disk.latency.syncMs = 10;
