@@ -286,8 +286,12 @@ export class SimDisk {
     };
     const sync = () => this.#sync(owner, path, file, () => open);
     return {
-      read: (position, length) =>
-        run('read', this.#transferMs(this.latency.readMs, length), () => file.read(position, length)),
+      read: (position, length, into) =>
+        run('read', this.#transferMs(this.latency.readMs, length), () => {
+          const bytes = file.read(position, length);
+          into?.set(bytes);
+          return into?.subarray(0, bytes.length) ?? bytes;
+        }),
       write,
       writeDurably: (position, parts) => write(position, parts).then(sync),
       sync,

@@ -1,4 +1,5 @@
 import type { Logger, Platform, Timer } from '../../src/platform/ports.ts';
+import { Slabs } from '../../src/platform/slabs.ts';
 import { SimDisk } from './disk.ts';
 import { type Incarnation, type Machine, SimCrash, type SimEvent } from './event.ts';
 import type { SimNetwork } from './network.ts';
@@ -156,6 +157,7 @@ export class SimNode implements Machine {
       random: { float: () => random.float(), bytes: (length) => random.bytes(length) },
       network: this.#network.portFor(owner),
       disk: this.disk.portFor(owner),
+      slabs: new Slabs({ isSpoiling: true }),
       logger,
       crash: (error) => {
         if (owner.alive) {

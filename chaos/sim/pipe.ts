@@ -85,7 +85,7 @@ export class SimPipe {
       get bufferedBytes() {
         return pipe.#bufferedBytes(end);
       },
-      send: (parts) => pipe.#send(end, parts),
+      send: (parts, onSent) => pipe.#send(end, parts, onSent),
       setReading: (reading) => {
         end.reading = reading;
         if (reading) pipe.#schedulePump(pipe.#peer(end), 0);
@@ -192,7 +192,7 @@ export class SimPipe {
     for (const parts of end.unsent.splice(0)) this.#send(end, parts);
   }
 
-  #send(end: End, parts: readonly Uint8Array[]): void {
+  #send(end: End, parts: readonly Uint8Array[], onSent?: () => void): void {
     if (end.side?.owner.alive !== true) return;
     if (end.state === 'connecting') end.unsent.push(parts);
     if (end.state !== 'open') return;
@@ -202,15 +202,17 @@ export class SimPipe {
     if (this.#broken || random.chance(lossRate)) return;
     const sum = checksum(parts);
     const isChecked = this.#sent++ % SENDS_PER_CHECK === 0;
+    const isRepeated = this.#options.mayRepeat && random.chance(duplicateRate);
+    let underWay = isRepeated ? 2 : 1;
     const arrive = (bytes: Uint8Array) => {
       if (isChecked && checksum(parts) !== sum) {
         throw new Error(`${end.nodeName} changed a buffer that it had sent to ${this.#peer(end).nodeName}`);
       }
+      if (--underWay === 0) onSent?.();
       this.#receive(this.#peer(end), bytes);
     };
-    const isRepeated = this.#options.mayRepeat && random.chance(duplicateRate);
     this.#hasRepeated ||= isRepeated;
-    for (let copies = isRepeated ? 2 : 1; copies > 0; copies -= 1) {
+    for (let copies = underWay; copies > 0; copies -= 1) {
       // A copy each, since a receiver may write into what it got.
       const bytes = this.#corruptByChance(concatenate(parts));
       this.#transmit(end, 'message', bytes.length, () => arrive(bytes), sum);

@@ -9,6 +9,8 @@ export interface RequestContext {
   readonly apiVersion: number;
   /** Announces how large the answer may get. Returns how many of these bytes may be sent to the caller. */
   reserveAnswer(bytesMax: number): number;
+  /** Calls `fn` once the answer has left, if it ever does. */
+  afterSent?(fn: () => void): void;
   readonly caller: {
     /** Ids rise in the order in which connections were made. */
     readonly connectionId: number;

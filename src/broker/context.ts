@@ -9,6 +9,7 @@ import type { GroupCoordinator } from '../coordinator/coordinator.ts';
 import type { TransactionCoordinator } from '../coordinator/transactions/coordinator.ts';
 import type { BrokerImage, MetadataImage } from '../metadata/image.ts';
 import type { Clock, Disk, Logger, Timers } from '../platform/ports.ts';
+import type { Slabs } from '../platform/slabs.ts';
 import type { Api } from '../protocol/api.ts';
 import type { DescribeQuorumResponse } from '../protocol/messages/describe-quorum.ts';
 import type { ReplicaManager } from '../replication/replica-manager.ts';
@@ -33,6 +34,7 @@ export interface BrokerContext {
   /** The disk of the partitions' logs. */
   readonly disk: Pick<Disk, 'space'>;
   readonly fetchSessions: FetchSessionCache;
+  readonly slabs: Slabs;
   readonly offsetsLog: OffsetsLog;
   /** Both answer NOT_COORDINATOR by themselves wherever this node is not the active controller. */
   readonly coordinator: GroupCoordinator;

@@ -1,4 +1,5 @@
 import { topicAsked, unknownTopic } from '../metadata/topic-asked.ts';
+import type { Slabs } from '../platform/slabs.ts';
 import { COMPRESSION } from '../protocol/compression.ts';
 import { ERROR_CODE, KafkaError } from '../protocol/errors.ts';
 import { Fetch, type FetchRequest, type FetchResponse } from '../protocol/messages/fetch.ts';
@@ -64,6 +65,7 @@ async function read(
 ): Promise<FetchResponse> {
   const { asked, names, unknown } = byId(context, request);
   const fetched = await fetchAll(context, asked, (bytesMax) => from.reserveAnswer(bytesMax));
+  from.afterSent?.(() => giveBack(context.slabs, fetched));
   const found = isOlder(from, ZSTD_SINCE) ? fetched.responses.map(upToZstd) : fetched.responses;
   const leaders = new Set<number>();
   const explained = found.map((topic): TopicAnswer => {
@@ -81,6 +83,16 @@ async function read(
   const { throttleTimeMs, errorCode, sessionId = 0 } = fetched;
   const nodeEndpoints = leaderEndpoints(context, leaders, from);
   return { throttleTimeMs, errorCode, sessionId, responses, nodeEndpoints };
+}
+
+/** The batches that were read from the disk for a partition lie in one slab, the first perhaps apart. */
+function giveBack(slabs: Slabs, { responses }: FetchResponse): void {
+  for (const { partitions } of responses) {
+    for (const { records } of partitions) {
+      const last = records.at(-1);
+      if (last) slabs.giveBack(last);
+    }
+  }
 }
 
 /** True for one of Kafka's clients that speaks an older version of Fetch. */

@@ -1,6 +1,7 @@
 /** The objects and settings that all logs of one directory share. */
 
 import type { Clock, Disk, Logger } from '../platform/ports.ts';
+import type { Slabs } from '../platform/slabs.ts';
 import type { FilePool } from './file-pool.ts';
 import type { FreeSpace } from './free-space.ts';
 import type { IndexCache } from './index-cache.ts';
@@ -15,6 +16,7 @@ export interface LogContext {
   readonly events: LogEvents;
   readonly limits: LogLimits;
   readonly pool: FilePool;
+  readonly slabs: Slabs;
   readonly budget: TailBudget;
   readonly indexCache: IndexCache;
   readonly freeSpace: FreeSpace;

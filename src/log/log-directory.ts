@@ -24,6 +24,7 @@ import type {
   Sample,
   Timers,
 } from '../platform/ports.ts';
+import { Slabs } from '../platform/slabs.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import { Cleaner } from './compaction/cleaner.ts';
 import { Coalesced, isDiskFull, makeFolder, severalAtOnce } from './file-helpers.ts';
@@ -53,6 +54,7 @@ export interface LogDirectoryOptions {
   readonly startDisk?: Disk;
   /** See `Platform`. */
   readonly startCompactionThread?: () => BackgroundThread;
+  readonly slabs?: Slabs | undefined;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly random: Random;
@@ -81,6 +83,8 @@ export class LogDirectory {
    * a sync (`flush` = `os`): the last stop was clean, or the machine never went down.
    */
   readonly cleanShutdown: boolean;
+  /** What a log reads from the disk lies in these. */
+  readonly slabs: Slabs;
   /** Returns whether logs may be compacted now. Set by the layer above. */
   mayCompact: () => boolean = () => true;
   readonly #options: LogDirectoryOptions;
@@ -133,6 +137,7 @@ export class LogDirectory {
     this.#options = o;
     this.#marks = marks;
     this.cleanShutdown = marks.nothingLost;
+    this.slabs = o.slabs ?? new Slabs();
     const { disk, clock, timers, random, logger, dir } = o;
     const limits = { ...DEFAULT_LOG_LIMITS, ...o.limits };
     this.#limits = limits;
@@ -150,6 +155,7 @@ export class LogDirectory {
       events,
       limits,
       pool: new FilePool(disk, limits.openFilesMax, (error) => void this.#fail(error)),
+      slabs: this.slabs,
       budget: new TailBudget(limits.tailCacheBytesMax),
       indexCache: new IndexCache(limits.indexCacheBytesMax),
       freeSpace: new FreeSpace(disk, dir, limits.diskFreeBytesMin, (isLow) => this.#trash.hurry(isLow)),

@@ -70,8 +70,8 @@ export class LogFiles {
     return this.#pool.use(this.#segmentPath(baseOffset), {}, (file) => file.size());
   }
 
-  read(baseOffset: number, position: number, length: number): Promise<Uint8Array> {
-    return this.#pool.use(this.#segmentPath(baseOffset), {}, (file) => file.read(position, length));
+  read(baseOffset: number, position: number, length: number, into?: Uint8Array): Promise<Uint8Array> {
+    return this.#pool.use(this.#segmentPath(baseOffset), {}, (file) => file.read(position, length, into));
   }
 
   write(baseOffset: number, position: number, parts: readonly Uint8Array[], sync: boolean): Promise<void> {

@@ -247,7 +247,8 @@ export class LogReader {
     for (;;) {
       // Read no more than the segment has: a request for 50 MB of a short segment must not cost 50 MB.
       const wantedBytes = Math.min(chunkBytes, segment.sizeBytes - from.position);
-      const bytes = await this.#files.read(segment.baseOffset, from.position, wantedBytes);
+      const slab = this.#context.slabs.lend(wantedBytes);
+      const bytes = await this.#files.read(segment.baseOffset, from.position, wantedBytes, slab);
       const batches = new Collector(offset, bytesMax, stopOffset);
       const scan = scanBatches(bytes, from.offset, (header, at) => {
         if (batches.visit(header, bytes, at)) this.#checkEpoch(segment, header);

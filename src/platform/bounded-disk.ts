@@ -62,8 +62,8 @@ class BoundedFile implements DiskFile {
     this.#calls = calls;
   }
 
-  read(position: number, length: number): Promise<Uint8Array> {
-    return this.#calls.run(() => this.#file.read(position, length));
+  read(position: number, length: number, into?: Uint8Array): Promise<Uint8Array> {
+    return this.#calls.run(() => this.#file.read(position, length, into));
   }
 
   write(position: number, parts: readonly Uint8Array[]): Promise<void> {

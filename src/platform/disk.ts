@@ -74,9 +74,9 @@ class NodeFile implements DiskFile {
     this.#isDurable = isDurable;
   }
 
-  async read(position: number, length: number): Promise<Uint8Array> {
+  async read(position: number, length: number, into?: Uint8Array): Promise<Uint8Array> {
     // Not from Buffer's shared pool: a slice kept by a caller would pin, and could alias, its neighbours.
-    const buffer = Buffer.allocUnsafeSlow(length);
+    const buffer = into ?? Buffer.allocUnsafeSlow(length);
     let done = 0;
     while (done < length) {
       const { bytesRead } = await this.#attempt(

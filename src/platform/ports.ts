@@ -5,6 +5,8 @@
  * number, or opens a file or a socket.
  */
 
+import type { Slabs } from './slabs.ts';
+
 export interface Clock {
   /** Milliseconds since the Unix epoch. May jump; use it for record timestamps and logs alone. */
   wallMs(): number;
@@ -71,9 +73,9 @@ export interface Connection {
   readonly bufferedBytes: number;
   /**
    * Queues one message. The parts are not copied: do not change them afterwards. A closed connection drops
-   * it.
+   * it. `onSent` tells that the parts are no longer used; it may never be called.
    */
-  send(parts: readonly Uint8Array[]): void;
+  send(parts: readonly Uint8Array[], onSent?: () => void): void;
   /** Stops (or resumes) delivering messages, so that the kernel pushes back on the sender. */
   setReading(reading: boolean): void;
   close(reason?: string): void;
@@ -165,8 +167,8 @@ export interface Network extends Dialer, Acceptor {}
 
 /** One open file. Concurrent reads are fine; writes and truncations of one file are the caller's to order. */
 export interface DiskFile {
-  /** Up to `length` bytes at `position`; shorter only at the end of the file. */
-  read(position: number, length: number): Promise<Uint8Array>;
+  /** Up to `length` bytes at `position`; shorter only at the end of the file. They may be put `into` so much memory. */
+  read(position: number, length: number, into?: Uint8Array): Promise<Uint8Array>;
   /**
    * Writes all parts one after the other at `position` (short writes are completed). Not durable until
    * `sync`.
@@ -308,6 +310,8 @@ export interface Platform {
   readonly openFilesMax?: number | undefined;
   /** Keeps a folder for this process; rejects if another has it. Left out if nobody starts a node twice. */
   readonly lockFolder?: (path: string) => Promise<void>;
+  /** Memory for records on their way from the disk to a socket; a node has its own by default. */
+  readonly slabs?: Slabs;
   readonly logger: Logger;
   /** If it is left out, nothing is measured. */
   readonly meter?: Meter;

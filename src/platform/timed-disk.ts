@@ -40,8 +40,8 @@ class TimedFile implements DiskFile {
     return this.#timed(this.#meter.now(), this.#file.writeDurably(position, parts));
   }
 
-  read(position: number, length: number): Promise<Uint8Array> {
-    return this.#file.read(position, length);
+  read(position: number, length: number, into?: Uint8Array): Promise<Uint8Array> {
+    return this.#file.read(position, length, into);
   }
 
   write(position: number, parts: readonly Uint8Array[]): Promise<void> {

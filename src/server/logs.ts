@@ -19,10 +19,10 @@ const LOG_FILES_MAX = 16_384;
 /** Opens the logs of a node's partitions, and recovers them. */
 export function openLogs({ dataDir, limits }: NodeConfig, platform: Platform): Promise<LogDirectory> {
   const { disk, clock, timers, random, logger, crash, meter, openFilesMax } = platform;
-  const { startDisk, startCompactionThread } = platform;
+  const { slabs, startDisk, startCompactionThread } = platform;
   return LogDirectory.open({
     disk: boundedDisk(timedDisk(disk, meter, 'partitions'), PARTITION_DISK_CALLS_MAX),
-    ...{ clock, timers, random, logger, crash, meter },
+    ...{ clock, timers, random, logger, crash, meter, slabs },
     ...(startDisk && { startDisk }),
     ...(startCompactionThread && { startCompactionThread }),
     dir: `${dataDir}/log`,

@@ -343,6 +343,7 @@ export class OdradekNode {
     return {
       ...this.#ports(),
       fetchSessions,
+      slabs: this.logs.slabs,
       disk: this.#platform.disk,
       offsetsLog: new OffsetsLog(() => this.store.image, this.#platform.clock),
       refusals: new Refusals(this.#ports()),

@@ -67,7 +67,7 @@ export class LifeDisk implements Disk {
 
   #wrap(file: DiskFile): DiskFile {
     return {
-      read: (position, length) => this.#run(() => file.read(position, length)),
+      read: (position, length, into) => this.#run(() => file.read(position, length, into)),
       write: (position, parts) => this.#run(() => file.write(position, parts)),
       writeDurably: (position, parts) => this.#run(() => file.writeDurably(position, parts)),
       sync: () => this.#run(() => file.sync()),

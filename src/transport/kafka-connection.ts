@@ -69,10 +69,16 @@ export class KafkaConnection implements Connection {
     return this.#socket.writableLength;
   }
 
-  send(parts: readonly Uint8Array[]): void {
+  send(parts: readonly Uint8Array[], onSent?: () => void): void {
     if (this.#closing) return;
     this.#cork();
-    for (const part of mergeSmallParts(parts)) this.#socket.write(part, this.#account);
+    const written = (error?: Error | null) => {
+      this.#account();
+      if (!error) onSent?.();
+    };
+    const merged = mergeSmallParts(parts);
+    for (const [index, part] of merged.entries())
+      this.#socket.write(part, index === merged.length - 1 ? written : undefined);
     this.#account();
   }
 

@@ -72,6 +72,7 @@ interface Started {
   /** The time on the meter's clock at which the handler was done. */
   answeredAt: number;
   reservedBytes: number;
+  onSent: (() => void) | undefined;
 }
 
 /** The server's side of one connection: from frames to handlers and back. */
@@ -248,7 +249,13 @@ export class RpcConnection implements Caller {
     this.#inFlightRequests += 1;
     this.#inFlightBytes += bytes;
     this.#isExclusive = !request.mayOverlap();
-    const started: Started = { outcome: undefined, events: undefined, answeredAt: 0, reservedBytes: 0 };
+    const started: Started = {
+      outcome: undefined,
+      events: undefined,
+      answeredAt: 0,
+      reservedBytes: 0,
+      onSent: undefined,
+    };
     if (this.#options.wire.isOrdered) this.#unsent.push(started);
     void this.#serve(request, receivedAt, started).then((outcome) => {
       this.#inFlightRequests -= 1;
@@ -280,13 +287,13 @@ export class RpcConnection implements Caller {
     }
   }
 
-  #finish({ events: seen, answeredAt }: Started, outcome: Outcome): void {
+  #finish({ events: seen, answeredAt, onSent }: Started, outcome: Outcome): void {
     if (this.#closed || outcome === 'nothing') return;
     if (outcome === 'close') {
       this.#connection.close('a request could not be answered');
       return;
     }
-    this.#connection.send(outcome);
+    this.#connection.send(outcome, onSent);
     const { events } = this.#options;
     events.bytesSent.add(bytesOf(outcome));
     seen?.sendSeconds.observe(events.meter.now() - answeredAt);
@@ -315,7 +322,10 @@ export class RpcConnection implements Caller {
       seen.queueSeconds.observe(startedAt - receivedAt);
       const { clientId, apiVersion } = request;
       const reserveAnswer = (bytesMax: number) => this.#reserve(started, bytesMax);
-      const context = { caller: this, clientId, apiVersion, reserveAnswer };
+      const afterSent = (fn: () => void) => {
+        started.onSent = fn;
+      };
+      const context = { caller: this, clientId, apiVersion, reserveAnswer, afterSent };
       const response = await handler(request.decode(api), context);
       started.answeredAt = meter.now();
       seen.handleSeconds.observe(started.answeredAt - startedAt);

@@ -40,6 +40,8 @@ interface RequestContext {
    * that the caller must take that first.
    */
   reserveAnswer(bytesMax: number): number;
+  /** Calls `fn` once the bytes of the answer are no longer used. It may never be called; a later `fn` replaces it. */
+  afterSent(fn: () => void): void;
 }
 
 /**

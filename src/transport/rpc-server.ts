@@ -341,7 +341,7 @@ function originalOf(connection: Connection, { remote, isEncrypted, subject }: Or
     get bufferedBytes() {
       return connection.bufferedBytes;
     },
-    send: (parts) => connection.send(parts),
+    send: (parts, onSent) => connection.send(parts, onSent),
     setReading: (reading) => connection.setReading(reading),
     close: (reason) => connection.close(reason),
   };

@@ -110,7 +110,7 @@ export class WsConnection implements Connection, Watched {
     return this.#reading;
   }
 
-  send(parts: readonly Uint8Array[]): void {
+  send(parts: readonly Uint8Array[], onSent?: () => void): void {
     if (this.#closing) return;
     if (!this.#opened) {
       this.#unsent.push(parts);
@@ -120,11 +120,15 @@ export class WsConnection implements Connection, Watched {
     this.#cork();
     this.#drainOwed = true;
     this.#messages += 1;
+    const written = (error?: Error) => {
+      this.#sent();
+      if (!error) onSent?.();
+    };
     const fragments = mergeSmallParts(parts);
     const last = fragments.length - 1;
     for (const [index, fragment] of fragments.entries()) {
       const options = { binary: true, fin: index === last };
-      if (index === last) this.#ws.send(fragment, options, this.#sent);
+      if (index === last) this.#ws.send(fragment, options, written);
       else this.#ws.send(fragment, options);
     }
     this.#account();

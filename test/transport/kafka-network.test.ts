@@ -222,6 +222,22 @@ describe('KafkaNetwork', () => {
     await vi.waitFor(() => expect(received().length).toBe(30_000_000));
   });
 
+  test('a sender may use its bytes again when it is told so, however slow the reader is', async () => {
+    const bytes = new Uint8Array(30_000_000).fill(7);
+    const onSent = vi.fn(() => bytes.fill(0));
+    const { listener, accepted } = await echoServer({
+      onMessage: (connection) => connection.send([Uint8Array.of(7), bytes], onSent),
+    });
+    const { socket, received } = dial(listener.port);
+    socket.pause();
+    socket.write(framed(body(20)));
+    await vi.waitFor(() => expect(accepted[0]?.bufferedBytes).toBeGreaterThan(10_000_000));
+    socket.resume();
+    await vi.waitFor(() => expect(received().length).toBe(30_000_001));
+    expect(received().includes(0)).toBe(false);
+    expect(onSent).toHaveBeenCalledOnce();
+  });
+
   test('what was sent before a close still arrives', async () => {
     const { listener } = await echoServer({
       onMessage: (connection, frame) => {

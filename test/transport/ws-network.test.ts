@@ -72,6 +72,18 @@ describe('WsNetwork', () => {
     expect(part.every((byte) => byte === 7)).toBe(true);
   });
 
+  test('a sender may use its bytes again when it is told so', async () => {
+    const { url, accepted } = await echoServer();
+    const client = dial(url);
+    await client.opened;
+    const bytes = new Uint8Array(30_000_000).fill(7);
+    const onSent = vi.fn(() => bytes.fill(0));
+    accepted[0]?.send([Uint8Array.of(7), bytes], onSent);
+    await client.received(1);
+    expect(client.messages[0]?.includes(0)).toBe(false);
+    expect(onSent).toHaveBeenCalledOnce();
+  });
+
   test('nothing listening is refused; a socket that never answers times out; others are not WebSockets', async () => {
     const silent = createServer();
     const sockets: Socket[] = [];

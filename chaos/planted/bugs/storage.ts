@@ -12,6 +12,16 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     seedsMax: 50,
   },
   {
+    name: 'slab given back before its records are sent',
+    row: 'use after free',
+    file: 'src/transport/rpc-connection.ts',
+    replace: 'this.#connection.send(outcome, onSent);',
+    by: 'this.#connection.send(outcome); onSent?.();',
+    scenario: 'short',
+    seedsMax: 50,
+    trips: 'changed a buffer that it had sent',
+  },
+  {
     name: 'sync that found no room taken for late',
     row: 'failed fsync (PostgreSQL 2018, ATC 20)',
     file: 'src/log/log-writer.ts',

@@ -13,6 +13,7 @@ import { TransactionCoordinator } from '../../../src/coordinator/transactions/co
 import { MetadataImage } from '../../../src/metadata/image.ts';
 import type { MetadataRecord } from '../../../src/metadata/records.ts';
 import type { DiskSpace } from '../../../src/platform/ports.ts';
+import { Slabs } from '../../../src/platform/slabs.ts';
 import type { Api } from '../../../src/protocol/api.ts';
 import { decodeRequestBody, decodeRequestHeader, encodeRequest } from '../../../src/protocol/codec.ts';
 import { ERROR_CODE } from '../../../src/protocol/errors.ts';
@@ -140,6 +141,7 @@ export function resetWorld(): void {
       image: () => world.image,
     }),
     disk: { space: async () => world.space ?? Promise.reject(new Error('no answer')) },
+    slabs: new Slabs(),
     fetchSessions: new FetchSessionCache(fakeRandom),
     offsetsLog: new OffsetsLog(() => world.image, time),
     coordinator: groups,

@@ -1,0 +1,50 @@
+import { expect, test } from 'vitest';
+import { Slabs } from '../../src/platform/slabs.ts';
+
+const MIB = 2 ** 20;
+
+test('a slab is lent again once a view of it has come back, and not before', () => {
+  const slabs = new Slabs();
+  const first = slabs.lend(1000);
+  expect(slabs.lend(1000).buffer).not.toBe(first.buffer);
+  slabs.giveBack(first.subarray(10, 20));
+  expect(slabs.lend(2000).buffer).not.toBe(first.buffer);
+  const again = slabs.lend(900);
+  expect(again.buffer).toBe(first.buffer);
+  expect(again).toHaveLength(900);
+});
+
+test('a slab that comes back twice is lent once', () => {
+  const slabs = new Slabs();
+  const slab = slabs.lend(64);
+  slabs.giveBack(slab);
+  slabs.giveBack(slab);
+  expect(slabs.lend(64).buffer).not.toBe(slabs.lend(64).buffer);
+});
+
+test('memory of others is neither taken nor spoilt', () => {
+  const slabs = new Slabs({ isSpoiling: true });
+  const foreign = new Uint8Array(64);
+  slabs.giveBack(foreign);
+  expect(foreign).toEqual(new Uint8Array(64));
+  expect(slabs.lend(64).buffer).not.toBe(foreign.buffer);
+});
+
+test('a spoiling pool leaves nothing of what a slab held', () => {
+  const slabs = new Slabs({ isSpoiling: true });
+  const slab = slabs.lend(64).fill(1);
+  slabs.giveBack(slab.subarray(0, 1));
+  expect(slab).not.toContain(1);
+});
+
+test.each([
+  [MIB, 16],
+  [1024, 64],
+])('of slabs of %i bytes, %i are kept', (bytes, kept) => {
+  const slabs = new Slabs();
+  const lendAll = () => Array.from({ length: 100 }, () => slabs.lend(bytes));
+  const first = lendAll();
+  for (const slab of first) slabs.giveBack(slab);
+  const known = new Set(first.map(({ buffer }) => buffer));
+  expect(lendAll().filter(({ buffer }) => known.has(buffer))).toHaveLength(kept);
+});
