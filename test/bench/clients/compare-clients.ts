@@ -23,6 +23,9 @@ interface Client {
   readonly isOurs?: boolean;
 }
 
+// Where Confluent's client cannot fetch its native part, it compiles that: with this, against the libraries of the system.
+process.env.CKJS_LINKING ??= 'dynamic';
+
 const CLIENTS: readonly Client[] = [
   { program: 'odradek', folder: resolve('.'), isOurs: true },
   { program: 'kafkajs', folder: resolve('node_modules/kafkajs') },
