@@ -1,5 +1,5 @@
-import { execFileSync } from 'node:child_process';
 import type { Contender } from './contender.ts';
+import { untilQuiet } from './quiet.ts';
 import { figureText, type Result } from './table.ts';
 import type { Trial } from './trial.ts';
 
@@ -29,8 +29,7 @@ export async function takeTurns(
     for (const [index, trial] of trials.entries()) {
       if (trial.once && round > 1) continue;
       for (const contender of round % 2 === 1 ? contenders : contenders.toReversed()) {
-        // Apache Kafka leaves its writes to the system. Whoever comes next and syncs its own would wait for those as well.
-        execFileSync('sync');
+        await untilQuiet();
         // One that fails, as when a busy machine starts a node too late, must not cost the figures of all others.
         const figures = await trial.measure(contender).catch((error: Error) => {
           say(`round ${round}  ${contender.name.padEnd(20)} ${trial.rows[0]?.name} failed: ${error.message}`);
