@@ -171,8 +171,9 @@ export class PartitionLog {
         `the disk does not keep up: more than ${limits.unwrittenBytesMax} bytes wait for it; try again later`,
       );
     const result = appendLeaderBatch(this.#state, batch, leaderEpoch, nowWallMs, options);
-    if (round === 'deferred') this.flusher.defer();
-    else this.flusher.request();
+    if (!result.duplicate) this.flusher.defer();
+    // This includes a repeated batch whose first copy is still deferred.
+    if (round === 'next') this.writeDeferred();
     return result;
   }
 

@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import type { PartitionLog } from '../../src/log/partition-log.ts';
 import { RUNNING_MAX } from '../../src/log/rounds.ts';
 import { batch, TestNode, TOPIC } from './support.ts';
@@ -24,6 +24,20 @@ describe('group commit', () => {
     log.writeDeferred();
     await node.world.run(node.world.nowMs + 1_000);
     expect(log.syncedOffset).toBe(3);
+  });
+
+  test('a repeated batch begins a round only for one that is still deferred', async () => {
+    const node = new TestNode(1);
+    const [log] = (await manyLogs(node, 1)) as [PartitionLog];
+    const flush = vi.spyOn(log.flusher, 'flush');
+    const sent = () => batch(['a'], { producerId: 7, producerEpoch: 0, baseSequence: 0 });
+    log.appendAsLeader(sent(), 1, 0, {}, 'deferred');
+    for (let repeated = 0; repeated < 2; repeated++) {
+      expect(log.appendAsLeader(sent(), 1, 0).duplicate).toBe(true);
+      await node.world.run(node.world.nowMs + 1_000);
+      expect(log.syncedOffset).toBe(1);
+    }
+    expect(flush).toHaveBeenCalledOnce();
   });
 
   test('a stop writes what was deferred, and is clean', async () => {
