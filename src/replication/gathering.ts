@@ -9,7 +9,7 @@ import type { Timer, Timers } from '../platform/ports.ts';
 
 /** Not each batch is replaced. The share is rounded down, so a fetch that confirms a single one never waits. */
 const AWAITED_SHARE = 0.75;
-/** If nothing comes, a round takes this share longer. PostgreSQL advises the same for its `commit_delay`. */
+/** If nothing comes, a round takes this share longer. */
 const ROUND_SHARE = 0.5;
 const WAIT_MS_MAX = 10;
 

@@ -1,4 +1,4 @@
-/** A leader and its followers sync as seldom as they can without making a producer wait. */
+/** A leader and its followers share rounds of syncs, and wait only a little for that. */
 
 import { describe, expect, test, vi } from 'vitest';
 import { Gathering } from '../../src/replication/gathering.ts';

@@ -5,7 +5,7 @@
  */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { cpus, tmpdir } from 'node:os';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { makeCertificate } from '../../../src/cli/cluster/certificates.ts';
@@ -16,6 +16,7 @@ import type { Contender, Stoppable } from './contender.ts';
 import { pacing } from './latency.ts';
 import { OdradekCluster } from './odradek-cluster.ts';
 import { withTable } from './page.ts';
+import { idleShare } from './quiet.ts';
 import { resultTable } from './table.ts';
 import { warmUp } from './throughput.ts';
 import { linesTrial, TRIALS } from './trials.ts';
@@ -51,7 +52,8 @@ if (trials.length === 0) {
   process.exit(2);
 }
 const dir = mkdtempSync(join(tmpdir(), 'odradek-compare-'));
-const isCalm = await isIdle();
+// Figures last only if nothing else needs the processors. Ask before the clusters start.
+const isCalm = (await idleShare(2_000)) > IDLE_SHARE_MIN;
 const jvm = new ToolsJvm({
   classes: compiled('PacedProducer', 'Transactions'),
   secondsMax: TOOL_SECONDS_MAX,
@@ -78,14 +80,6 @@ try {
     writeFileSync(values.docs, withTable(readFileSync(values.docs, 'utf8'), table, names));
 } finally {
   await stop();
-}
-
-/** Figures last only if nothing else needs the processors. Ask before the clusters start. */
-async function isIdle(): Promise<boolean> {
-  const idleMs = () => cpus().reduce((sum, { times }) => sum + times.idle, 0);
-  const before = { idleMs: idleMs(), atMs: performance.now() };
-  await new Promise((resolve) => setTimeout(resolve, 2_000));
-  return idleMs() - before.idleMs > IDLE_SHARE_MIN * cpus().length * (performance.now() - before.atMs);
 }
 
 async function stop(): Promise<void> {
