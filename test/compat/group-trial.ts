@@ -17,6 +17,8 @@ const WATCH_INTERVAL_MS = 200;
 /** After each change, this many records are written to each partition before the next. */
 const NEW_RECORDS = 30;
 const CATCH_UP_MS = 60_000;
+/** The members stay this long for their last commits. Some clients send those only when they leave. */
+const LAST_COMMITS_MS = 15_000;
 /** A record may be noted this long after its offset was committed, because pipes and event loops take time. */
 const NOTED_LATE_MS_MAX = 2_000;
 /** The clients' own logs of the last run. */
@@ -207,11 +209,22 @@ export class GroupTrial {
     await Promise.all(groupIds.map(restart));
   }
 
+  /** A rebalance that is under way refuses commits, so a member must have the time to send its last one again. */
+  async #lastCommits(): Promise<void> {
+    const deadlineMs = Date.now() + LAST_COMMITS_MS;
+    const isOpen = (reading: Reading) => reading.notCommitted(this.#ends).length > 0;
+    while ([...this.#readings.values()].some(isOpen) && Date.now() < deadlineMs) {
+      await sleep(WATCH_INTERVAL_MS);
+      await this.#seeCommitted();
+    }
+  }
+
   /** Stops to write, and has all members leave once they have read everything. */
   async finish(): Promise<ReadonlyMap<string, Verdict>> {
     this.#isWriting = false;
     await this.#written;
     await this.#catchUp('the end');
+    await this.#lastCommits();
     await Promise.all([...this.#members.values()].flat().map((leave) => leave()));
     await this.#seeCommitted();
     const verdicts = [...this.#readings].map(([groupId, reading]): [string, Verdict] => {

@@ -8,10 +8,11 @@ import signal
 import sys
 import time
 
-from confluent_kafka import Consumer
+from confluent_kafka import Consumer, KafkaError
 
 bootstrap, group, topic, config = sys.argv[1:]
 stopping = False
+uncommitted = False
 
 
 def stop(*_):
@@ -23,6 +24,14 @@ def log(*words):
     print(time.strftime("%H:%M:%S"), *words, file=sys.stderr, flush=True)
 
 
+def on_commit(error, offsets):
+    """A cooperative member reads on during a rebalance, and its commits of the old generation are refused (KIP-429)."""
+    global uncommitted
+    if error and error.code() != KafkaError._NO_OFFSET:
+        log("commit", error, offsets)
+        uncommitted = True
+
+
 signal.signal(signal.SIGTERM, stop)
 consumer = Consumer(
     {
@@ -30,7 +39,7 @@ consumer = Consumer(
         "group.id": group,
         "auto.offset.reset": "earliest",
         "enable.auto.commit": False,
-        "on_commit": lambda error, offsets: log("commit", error, offsets) if error else None,
+        "on_commit": on_commit,
         "error_cb": lambda error: log("error", error),
         **json.loads(config),
     }
@@ -48,6 +57,7 @@ while not stopping:
             log("record", message.error())
         else:
             print(message.partition(), message.offset(), flush=True)
-    if any(not message.error() for message in messages):
+    if uncommitted or any(not message.error() for message in messages):
+        uncommitted = False
         consumer.commit(asynchronous=True)
 consumer.close()
