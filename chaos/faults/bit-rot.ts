@@ -1,5 +1,5 @@
 import * as fc from 'fast-check';
-import { splitBatches } from '../../src/protocol/record-batch.ts';
+import { scanBatches } from '../../src/log/batch-scan.ts';
 import type { ClusterNode } from '../cluster/sim-cluster.ts';
 import { meet, type Restart, readableFiles } from './damaged-file.ts';
 import { type FaultContext, faultKind, HELD_BACK, type TakeBack } from './fault.ts';
@@ -77,9 +77,10 @@ function soundPosition(bytes: Uint8Array, fromEnd: number, path: string): number
   if (!path.endsWith('.log')) return position;
   const EPOCH_AT = 12;
   const EPOCH_BYTES = 4;
-  for (const batch of splitBatches(bytes)) {
-    const at = position - (batch.byteOffset - bytes.byteOffset);
-    if (at >= EPOCH_AT && at < EPOCH_AT + EPOCH_BYTES) return position + EPOCH_BYTES;
-  }
-  return position;
+  let sound = position;
+  scanBatches(bytes, Number.parseInt(path.slice(path.lastIndexOf('/') + 1), 10), (_, batchAt) => {
+    const at = position - batchAt;
+    if (at >= EPOCH_AT && at < EPOCH_AT + EPOCH_BYTES) sound += EPOCH_BYTES;
+  });
+  return sound;
 }

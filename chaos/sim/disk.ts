@@ -1,3 +1,4 @@
+import { blockEnd, blockStart, pad } from '../../src/platform/blocks.ts';
 import { FileTree } from '../../src/platform/file-tree.ts';
 import { type Disk, DiskError, type DiskFile } from '../../src/platform/ports.ts';
 import { type DurableFile, SimFile, type Survival } from './disk-file.ts';
@@ -49,6 +50,7 @@ interface InFlightWrite {
   readonly file: SimFile;
   readonly position: number;
   readonly bytes: Uint8Array;
+  readonly isDirect: boolean;
 }
 
 /** The size that a disk without a limit tells. */
@@ -211,9 +213,9 @@ export class SimDisk {
 
   /** The process is gone: of each write under way, a prefix reached the page cache. */
   processCrash(): void {
-    for (const { file, position, bytes } of this.#inFlight) {
-      const length = this.#random.pick([0, bytes.length, this.#random.between(0, bytes.length)]);
-      if (length > 0) file.write(position, bytes.slice(0, length));
+    for (const write of this.#inFlight) {
+      const { length } = write.bytes;
+      writePrefix(write, this.#random.pick([0, length, this.#random.between(0, length)]));
     }
     this.#inFlight.clear();
   }
@@ -265,10 +267,11 @@ export class SimDisk {
       };
       return this.#run(owner, operation, path, delayMs, ifOpen, onFault);
     };
-    const write = (position: number, parts: readonly Uint8Array[]) => {
-      const bytes = concatenate(parts);
-      const sum = checksum([bytes]);
-      const write: InFlightWrite = { file, position, bytes };
+    const write = (position: number, parts: readonly Uint8Array[], isDirect = false) => {
+      const sum = checksum(parts);
+      const end = parts.reduce((at, part) => at + part.length, position);
+      const bytes = concatenate(isDirect ? [...parts, pad(new Uint8Array(blockEnd(end) - end))] : parts);
+      const write: InFlightWrite = { file, position, bytes, isDirect };
       if (owner.alive) this.#inFlight.add(write);
       const act = () => {
         if (checksum(parts) !== sum) {
@@ -278,7 +281,7 @@ export class SimDisk {
         this.#write(write, path);
       };
       const onFault = ({ isShort }: DiskFault) => {
-        if (isShort) file.write(position, bytes.slice(0, this.#random.between(0, bytes.length)));
+        if (isShort) writePrefix(write, this.#random.between(0, bytes.length));
       };
       return run('write', this.#transferMs(this.latency.writeMs, bytes.length), act, onFault).finally(() =>
         this.#inFlight.delete(write),
@@ -293,7 +296,7 @@ export class SimDisk {
           return into?.subarray(0, bytes.length) ?? bytes;
         }),
       write,
-      writeDurably: (position, parts) => write(position, parts).then(sync),
+      writeDurably: (position, parts, way) => write(position, parts, way === 'direct').then(sync),
       sync,
       truncate: (length) => run('truncate', this.latency.writeMs, () => file.truncate(length)),
       size: () => run('read', this.latency.readMs, () => file.length),
@@ -323,7 +326,7 @@ export class SimDisk {
       return;
     }
     const fits = Math.max(0, bytes.length - (growth - Math.max(0, roomBytes)));
-    if (fits > 0) file.write(position, bytes.slice(0, fits));
+    writePrefix(write, fits);
     throw new DiskError(
       'ENOSPC',
       path,
@@ -388,6 +391,12 @@ export class SimDisk {
     if (match !== undefined) match.timesLeft -= 1;
     return match?.fault;
   }
+}
+
+/** Carries out the beginning of a write. A direct one ends between two blocks, wherever it is interrupted. */
+function writePrefix({ file, position, bytes, isDirect }: InFlightWrite, bytesMax: number): void {
+  const length = isDirect ? blockStart(position + bytesMax) - position : bytesMax;
+  if (length > 0) file.write(position, bytes.slice(0, length));
 }
 
 function emptyTree(): FileTree<SimFile> {

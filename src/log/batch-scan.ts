@@ -114,6 +114,8 @@ export interface Damage {
   readonly validBehind: boolean;
   /** The file ends within the batch. */
   readonly isCutShort: boolean;
+  /** The rest of the file is what a direct write leaves behind its last batch. */
+  readonly isPadding: boolean;
   /** A sector of the broken part was never written. */
   readonly unwrittenSector: boolean;
   /** The machine lost power since the log was open, so that unsynced writes may be there in part. */
@@ -122,7 +124,7 @@ export interface Damage {
 }
 
 export interface Verdict {
-  readonly verdict: 'torn' | 'corrupt';
+  readonly verdict: 'padding' | 'torn' | 'corrupt';
   readonly reason: string;
 }
 
@@ -131,6 +133,8 @@ export function judgeDamage(damage: Damage): Verdict {
   if (damage.offset < damage.recoveryPoint) {
     return { verdict: 'corrupt', reason: 'below the synced checkpoint' };
   }
+  if (!damage.validBehind && damage.isPadding)
+    return { verdict: 'padding', reason: 'it fills the last block' };
   if (!damage.validBehind && damage.pageCacheLost) {
     // A replica that lost its page cache proves nothing by what it still has: it enters the ISR by catching
     // up (KIP-966).

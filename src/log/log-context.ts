@@ -20,6 +20,8 @@ export interface LogContext {
   readonly budget: TailBudget;
   readonly indexCache: IndexCache;
   readonly freeSpace: FreeSpace;
+  /** Returns whether a segment may end in padding. */
+  mayPad(): boolean;
   /** Writes the offsets of every log of the directory. Calls made during a write share the next one. */
   persistOffsets(): Promise<void>;
   /** Notes on disk that a sync failed. Until there was a clean stop, no start may trust the page cache. */

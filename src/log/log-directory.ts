@@ -87,6 +87,8 @@ export class LogDirectory {
   readonly slabs: Slabs;
   /** Returns whether logs may be compacted now. Set by the layer above. */
   mayCompact: () => boolean = () => true;
+  /** Returns whether a segment may end in padding, as direct writes leave it. Set by the layer above. */
+  mayPad: () => boolean = () => true;
   readonly #options: LogDirectoryOptions;
   readonly #marks: StopMarks;
   readonly #limits: LogLimits;
@@ -159,6 +161,7 @@ export class LogDirectory {
       budget: new TailBudget(limits.tailCacheBytesMax),
       indexCache: new IndexCache(limits.indexCacheBytesMax),
       freeSpace: new FreeSpace(disk, dir, limits.diskFreeBytesMin, (isLow) => this.#trash.hurry(isLow)),
+      mayPad: () => this.mayPad(),
       persistOffsets: () => this.#offsetsCheckpoint.run(),
       doubtPageCache: () => this.#marks.failed(),
       moveToTrash: (folder) => this.#moveToTrash(folder),

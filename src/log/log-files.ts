@@ -28,6 +28,9 @@ export interface FolderListing {
   readonly isUnfinished: boolean;
 }
 
+/** A `direct` write is synced too, and leaves padding. */
+export type WriteWay = 'unsynced' | 'synced' | 'direct';
+
 export class LogFiles {
   readonly folder: string;
   readonly #disk: Disk;
@@ -74,11 +77,12 @@ export class LogFiles {
     return this.#pool.use(this.#segmentPath(baseOffset), {}, (file) => file.read(position, length, into));
   }
 
-  write(baseOffset: number, position: number, parts: readonly Uint8Array[], sync: boolean): Promise<void> {
-    return this.#pool.use(this.#segmentPath(baseOffset), { create: true, durable: sync }, async (file) => {
-      if (!sync) return file.write(position, parts);
+  write(baseOffset: number, position: number, parts: readonly Uint8Array[], way: WriteWay): Promise<void> {
+    const durable = way !== 'unsynced';
+    return this.#pool.use(this.#segmentPath(baseOffset), { create: true, durable }, async (file) => {
+      if (!durable) return file.write(position, parts);
       try {
-        await file.writeDurably(position, parts);
+        await file.writeDurably(position, parts, way === 'direct' ? way : undefined);
       } catch (error) {
         // The file is too short where the bytes found no room. Otherwise it was the sync that failed.
         const endPosition = parts.reduce((end, part) => end + part.length, position);

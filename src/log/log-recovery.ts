@@ -218,7 +218,8 @@ class Recovery {
       if (isWhole && endOffset >= this.#promisedOffset) continue;
       const verdict = await this.#judge(segment, sizeBytes, nextBase !== undefined);
       state.restore(segments, endOffset);
-      if (verdict.verdict === 'torn') await this.#cutTail(segment, i, verdict);
+      if (verdict.verdict === 'padding') await this.#files.truncate(base, segment.sizeBytes);
+      else if (verdict.verdict === 'torn') await this.#cutTail(segment, i, verdict);
       else this.#fail(verdict, i + 1);
       break;
     }
@@ -286,7 +287,7 @@ class Recovery {
     });
     // A write that never completed leaves sectors that can be read, so this is not a torn tail.
     if (damage === undefined) return { verdict: 'corrupt', reason: 'the disk cannot read it' };
-    const { validBehind, unwrittenSector, isCutShort } = damage;
+    const { validBehind, unwrittenSector, isCutShort, isPadding } = damage;
     return judgeDamage({
       offset: endOffset,
       recoveryPoint: this.#promisedOffset,
@@ -294,6 +295,7 @@ class Recovery {
       validBehind: validBehind || hasNext,
       unwrittenSector: unwrittenSector && !hasNext,
       isCutShort,
+      isPadding,
       pageCacheLost: this.#options.pageCacheLost,
       flush: this.#state.config.flush,
     });

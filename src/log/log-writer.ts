@@ -8,7 +8,7 @@ import { KafkaError } from '../protocol/errors.ts';
 import { FailedSync, isDiskFull } from './file-helpers.ts';
 import { agreeBelow, type EpochStart } from './leader-epochs.ts';
 import type { LogContext } from './log-context.ts';
-import type { LogFiles } from './log-files.ts';
+import type { LogFiles, WriteWay } from './log-files.ts';
 import type { LogReader } from './log-reader.ts';
 import type { LogState, PendingWrite, RolledSegment } from './log-state.ts';
 import type { Segment } from './segment.ts';
@@ -18,11 +18,15 @@ import { scanSegment } from './segment-scan.ts';
 const SCANNED_BYTES_MAX = 64 * 2 ** 10;
 
 export class LogWriter {
+  /** The last batches came from another replica. */
+  isFollowing = false;
   readonly #state: LogState;
   readonly #files: LogFiles;
   readonly #reader: LogReader;
   readonly #context: LogContext;
   readonly #onError: (error: unknown) => void;
+  /** Where the padding of a direct write begins. Only the last file of a log may have any. */
+  #padding: { readonly segment: Segment; readonly position: number } | undefined;
   /** Set after a reset: only the checkpoint can tell where an empty log starts. */
   #mustTellStart = false;
   /**
@@ -86,6 +90,7 @@ export class LogWriter {
   async close(): Promise<void> {
     const state = this.#state;
     await this.exclusively(() => this.#finishRolled());
+    await this.exclusively(() => this.#cutPadding());
     const { active } = state;
     if (state.logEndOffset === state.cleanEndOffset && state.generation === 0) return;
     if (state.failed !== undefined || (!active.created && state.segments.length === 1)) return;
@@ -251,12 +256,38 @@ export class LogWriter {
       throw new Error(`a full disk lost what segment ${baseOffset} had from offset ${nextOffset} on`);
   }
 
+  /**
+   * Consumers that lag read from the leader's page cache, while that of a follower would only push it out. A segment stays with
+   * direct writes once it has begun, since each change of the way costs a sync.
+   */
+  #wayOf(segment: Segment, bytes: number): WriteWay {
+    if (this.#state.flush !== 'sync') return 'unsynced';
+    const { directWriteBytesMin } = this.#context.limits;
+    if (!this.isFollowing || directWriteBytesMin === 0) return 'synced';
+    if (this.#padding?.segment === segment) return 'direct';
+    return bytes >= directWriteBytesMin && this.#context.mayPad() ? 'direct' : 'synced';
+  }
+
+  async #cutPadding(): Promise<void> {
+    if (this.#padding === undefined) return;
+    const { segment, position } = this.#padding;
+    await this.#orDoubt(segment, this.#files.truncate(segment.baseOffset, position));
+    this.#padding = undefined;
+  }
+
   /** Writes batches to their segment. Returns whether they are durable, too. */
   async #write({ segment, position, parts }: PendingWrite): Promise<boolean> {
-    const sync = this.#state.flush === 'sync';
+    const bytes = parts.reduce((sum, part) => sum + part.length, 0);
+    const way = this.#wayOf(segment, bytes);
+    const sync = way !== 'unsynced';
+    // Any other write may end amid the padding when the process is killed, and would then look whole, but wrong.
+    if (this.#padding && (way !== 'direct' || this.#padding.segment !== segment))
+      await this.exclusively(() => this.#cutPadding());
     segment.mayExist = true;
+    if (way === 'direct') this.#padding = { segment, position };
     try {
-      await this.#files.write(segment.baseOffset, position, parts, sync);
+      await this.#files.write(segment.baseOffset, position, parts, way);
+      if (way === 'direct') this.#padding = { segment, position: position + bytes };
       if (!sync && segment !== this.#state.active) await this.#sync(segment);
     } catch (thrown) {
       const error = await this.#noted(segment, thrown);
@@ -293,6 +324,7 @@ export class LogWriter {
 
   async #finish({ segment, index, producers }: RolledSegment): Promise<void> {
     const { baseOffset, endOffset } = segment;
+    if (this.#padding?.segment === segment) await this.#cutPadding();
     if (endOffset > this.#state.durableOffset) await this.#sync(segment);
     try {
       if (index !== undefined && !segment.removed) await this.#files.writeIndex(baseOffset, index.encode());
@@ -309,6 +341,7 @@ export class LogWriter {
   /** Carries out `state.cut` on disk. This may begin again after a failure or a further cut. */
   async #carryOutCut(generation: number): Promise<void> {
     const state = this.#state;
+    await this.#cutPadding();
     if (state.cut?.kind === 'truncate' && state.cut.at === undefined) await this.#locateCut(generation);
     // Write the snapshots first: the producer states before the cut will be read from them.
     await this.#finishRolled();

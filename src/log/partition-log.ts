@@ -209,6 +209,7 @@ export class PartitionLog {
    */
   appendAsFollower(records: Uint8Array): { lastOffset: number } {
     this.#checkWritable();
+    this.writer.isFollowing = true;
     try {
       return { lastOffset: appendFollowerRecords(this.#state, records, this.#context.clock.wallMs()) };
     } finally {
@@ -426,6 +427,7 @@ export class PartitionLog {
     if (last !== undefined && last.epoch > leaderEpoch)
       this.#fail(new Error(`epoch ${last.epoch} in the log of epoch ${leaderEpoch}`), last.startOffset);
     this.#checkWritable();
+    this.writer.isFollowing = false;
   }
 
   #checkWritable(): void {

@@ -1,5 +1,6 @@
 /** Walks a segment's file in large chunks, batch by batch, checking each. */
 
+import { isPadding, PADDING_MARK } from '../platform/blocks.ts';
 import { hasUnwrittenSector } from '../platform/sectors.ts';
 import type { RecordBatchHeader } from '../protocol/record-batch.ts';
 import { type Damage, findValidBatch, isCutShort, scanBatches } from './batch-scan.ts';
@@ -61,7 +62,7 @@ export async function scanSegment(
       if (visit(header, start + at, batch) === 'stop') isStopped = true;
     });
     if (scan.nextOffset > (from.rewriteFrom ?? Number.POSITIVE_INFINITY))
-      await files.write(baseOffset, position, [bytes.subarray(0, scan.consumedBytes)], false);
+      await files.write(baseOffset, position, [bytes.subarray(0, scan.consumedBytes)], 'unsynced');
     position += scan.consumedBytes;
     offset = scan.nextOffset;
     const isOver = scan.stop === 'broken' || scan.neededBytes > from.endPosition - position;
@@ -94,18 +95,31 @@ export async function inspectDamage(
   files: LogFiles,
   baseOffset: number,
   at: { readonly position: number; readonly offset: number; readonly endPosition: number },
-): Promise<Pick<Damage, 'validBehind' | 'unwrittenSector' | 'isCutShort'> & { validAt: number }> {
+): Promise<
+  Pick<Damage, 'validBehind' | 'unwrittenSector' | 'isCutShort' | 'isPadding'> & { validAt: number }
+> {
   let unwrittenSector = false;
   let cutShort = at.position >= at.endPosition;
+  let padding = false;
   for (let position = at.position; position < at.endPosition; position += SEARCH_BYTES) {
     const length = Math.min(SEARCH_BYTES + BATCH_BYTES_MAX, at.endPosition - position);
     const bytes = await files.read(baseOffset, position, length);
-    if (position === at.position)
-      cutShort = position + length === at.endPosition && isCutShort(bytes, at.offset);
+    if (position === at.position && position + length === at.endPosition) {
+      cutShort = isCutShort(bytes, at.offset);
+      padding = isPadding(bytes, position);
+    }
+    // Where a direct write went over padding, a sector that it missed still has that.
+    if (position === at.position && bytes[0] === PADDING_MARK) bytes[0] = 0;
     const next = findValidBatch(bytes, position === at.position ? 1 : 0, at.offset);
     unwrittenSector ||= hasUnwrittenSector(next < 0 ? bytes : bytes.subarray(0, next), position);
     if (next >= 0)
-      return { validBehind: true, validAt: position + next, unwrittenSector, isCutShort: cutShort };
+      return {
+        validBehind: true,
+        validAt: position + next,
+        unwrittenSector,
+        isCutShort: cutShort,
+        isPadding: false,
+      };
   }
-  return { validBehind: false, validAt: -1, unwrittenSector, isCutShort: cutShort };
+  return { validBehind: false, validAt: -1, unwrittenSector, isCutShort: cutShort, isPadding: padding };
 }

@@ -70,8 +70,8 @@ class BoundedFile implements DiskFile {
     return this.#calls.run(() => this.#file.write(position, parts));
   }
 
-  writeDurably(position: number, parts: readonly Uint8Array[]): Promise<void> {
-    return this.#calls.run(() => this.#file.writeDurably(position, parts));
+  writeDurably(position: number, parts: readonly Uint8Array[], way?: 'direct'): Promise<void> {
+    return this.#calls.run(() => this.#file.writeDurably(position, parts, way));
   }
 
   sync(): Promise<void> {

@@ -11,8 +11,9 @@ import {
   stat,
   statfs,
 } from 'node:fs/promises';
-import { platform, uptime } from 'node:os';
+import { platform, release, uptime } from 'node:os';
 import { dirname } from 'node:path';
+import { DirectAppends, hasSafeDirectWrites } from './direct-appends.ts';
 import { began, ended, underWay } from './disk-calls.ts';
 import { type Disk, DiskError, type DiskFile } from './ports.ts';
 import { removeGently } from './removal.ts';
@@ -23,6 +24,7 @@ const BOOT_ID_PATH = '/proc/sys/kernel/random/boot_id';
  * costs more than the disk does. On macOS, such a write stays in the cache of the disk.
  */
 const HAS_DURABLE_WRITES = platform() === 'linux';
+const HAS_DIRECT_WRITES = hasSafeDirectWrites(platform(), release());
 
 export const nodeDisk: Disk = {
   open: async (path, options) => {
@@ -67,6 +69,8 @@ class NodeFile implements DiskFile {
   readonly #isDurable: boolean;
   /** The same file, opened a second time for the other kind of writes, where that is possible. */
   #other: Promise<FileHandle | undefined> | undefined;
+  /** The same file, opened for direct writes; null once they have proven impossible. */
+  #direct: { readonly file: NodeFile; readonly appends: DirectAppends } | null | undefined;
 
   constructor(path: string, handle: FileHandle, isDurable: boolean) {
     this.#path = path;
@@ -89,11 +93,35 @@ class NodeFile implements DiskFile {
   }
 
   async write(position: number, parts: readonly Uint8Array[]): Promise<void> {
+    this.#direct?.appends.forget();
     return this.#write((await this.#handleFor(false)) ?? this.#handle, position, parts);
   }
 
-  writeDurably(position: number, parts: readonly Uint8Array[]): Promise<void> {
+  writeDurably(position: number, parts: readonly Uint8Array[], way?: 'direct'): Promise<void> {
+    if (way === 'direct' && HAS_DIRECT_WRITES && this.#direct !== null)
+      return this.#writeDirectly(position, parts);
+    this.#direct?.appends.forget();
     return this.#isDurable ? this.#write(this.#handle, position, parts) : this.#writeDurably(position, parts);
+  }
+
+  async #writeDirectly(position: number, parts: readonly Uint8Array[]): Promise<void> {
+    if (this.#direct === undefined) this.#direct = await this.#openDirect();
+    try {
+      if (this.#direct) return await this.#direct.appends.append(position, parts);
+    } catch (error) {
+      // Some file systems take the flag, and then refuse the writes (open(2), "O_DIRECT").
+      if (!(error instanceof DiskError) || error.code !== 'EINVAL') throw error;
+      await this.#direct?.file.close();
+      this.#direct = null;
+    }
+    return this.writeDurably(position, parts);
+  }
+
+  async #openDirect(): Promise<{ file: NodeFile; appends: DirectAppends } | null> {
+    const handle = await openAgain(this.#handle, flagsFor(true) | constants.O_DIRECT);
+    if (!handle) return null;
+    const file = new NodeFile(this.#path, handle, true);
+    return { file, appends: new DirectAppends(file) };
   }
 
   async #writeDurably(position: number, parts: readonly Uint8Array[]): Promise<void> {
@@ -104,7 +132,7 @@ class NodeFile implements DiskFile {
 
   #handleFor(isDurable: boolean): FileHandle | Promise<FileHandle | undefined> {
     if (isDurable === this.#isDurable) return this.#handle;
-    this.#other ??= openAgain(this.#handle, isDurable);
+    this.#other ??= openAgain(this.#handle, flagsFor(isDurable));
     return this.#other;
   }
 
@@ -130,6 +158,7 @@ class NodeFile implements DiskFile {
   }
 
   truncate(length: number): Promise<void> {
+    this.#direct?.appends.forget();
     return this.#attempt(this.#handle.truncate(length));
   }
 
@@ -141,6 +170,7 @@ class NodeFile implements DiskFile {
     await this.#attempt(this.#handle.close());
     const other = await this.#other;
     if (other) await this.#attempt(other.close());
+    await this.#direct?.file.close();
   }
 
   #attempt<T>(operation: Promise<T>): Promise<T> {
@@ -150,11 +180,11 @@ class NodeFile implements DiskFile {
 
 /**
  * Opens a file again by its descriptor, since the name may be that of another by now. Returns undefined when no more files
- * may be open.
+ * may be open, or the file system does not know a flag.
  */
-async function openAgain({ fd }: FileHandle, isDurable: boolean): Promise<FileHandle | undefined> {
+async function openAgain({ fd }: FileHandle, flags: number): Promise<FileHandle | undefined> {
   if (!HAS_DURABLE_WRITES) return undefined;
-  return open(`/proc/self/fd/${fd}`, flagsFor(isDurable)).catch(() => undefined);
+  return open(`/proc/self/fd/${fd}`, flags).catch(() => undefined);
 }
 
 const flagsFor = (isDurable: boolean): number => constants.O_RDWR | (isDurable ? constants.O_DSYNC : 0);

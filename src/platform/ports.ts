@@ -177,8 +177,11 @@ export interface DiskFile {
   /**
    * Writes like `write`, and resolves once these bytes are durable. What was written before and not synced need not
    * be. After a failure, the state of these bytes is unknown, as after one of `sync`.
+   *
+   * A `direct` write goes past the page cache where the system can do that, and then leaves padding (`blocks.ts`). It must
+   * append: only padding may lie behind `position`, and nothing else may change the file meanwhile.
    */
-  writeDurably(position: number, parts: readonly Uint8Array[]): Promise<void>;
+  writeDurably(position: number, parts: readonly Uint8Array[], way?: 'direct'): Promise<void>;
   /**
    * fdatasync. After a failure the state of the file is unknown: the caller must end the process, never
    * retry.

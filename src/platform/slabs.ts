@@ -1,8 +1,8 @@
 /**
- * Memory for records that are read from a disk only to be sent. V8 begins a full garbage collection whenever 64 MB of buffers
+ * Memory for records on their way from or to a disk. V8 begins a full garbage collection whenever 64 MB of buffers
  * have piled up, and a broker that serves old records makes too few other objects for the cheap collections to come first.
  *
- * A slab belongs to one answer, and comes back once the kernel has taken that. One that never comes back is collected like any
+ * A slab belongs to one answer or write, and comes back once the kernel has taken that. One that never comes back is collected like any
  * other buffer, so only the usual path has to give it back.
  */
 
@@ -11,15 +11,22 @@ const FREE_BYTES_MAX = 16 * 2 ** 20;
 const FREE_SLABS_MAX = 64;
 const RUBBISH = 0xdb;
 
+interface SlabOptions {
+  /** Fills each slab with rubbish when it comes back, so that a test notices whoever still uses it. */
+  readonly isSpoiling?: boolean;
+  readonly allocate?: (bytes: number) => ArrayBuffer;
+}
+
 export class Slabs {
+  readonly #allocate: (bytes: number) => ArrayBuffer;
   readonly #isSpoiling: boolean;
   readonly #lent = new WeakSet<ArrayBufferLike>();
   /** Their sizes are powers of two. The one that came back last is lent first, since the CPU may still have it cached. */
   readonly #free: ArrayBufferLike[] = [];
   #freeBytes = 0;
 
-  /** `isSpoiling` fills each slab with rubbish when it comes back, so that a test notices whoever still uses it. */
-  constructor({ isSpoiling = false } = {}) {
+  constructor({ isSpoiling = false, allocate = (bytes) => new ArrayBuffer(bytes) }: SlabOptions = {}) {
+    this.#allocate = allocate;
     this.#isSpoiling = isSpoiling;
   }
 
@@ -27,7 +34,7 @@ export class Slabs {
   lend(bytes: number): Uint8Array {
     const slabBytes = 2 ** Math.ceil(Math.log2(Math.max(bytes, 1)));
     const slab = this.#take(this.#free.findLastIndex(({ byteLength }) => byteLength === slabBytes));
-    const lent = slab ?? new ArrayBuffer(slabBytes);
+    const lent = slab ?? this.#allocate(slabBytes);
     this.#lent.add(lent);
     return new Uint8Array(lent, 0, bytes);
   }

@@ -36,8 +36,8 @@ class TimedFile implements DiskFile {
     return this.#timed(this.#meter.now(), this.#file.sync());
   }
 
-  writeDurably(position: number, parts: readonly Uint8Array[]): Promise<void> {
-    return this.#timed(this.#meter.now(), this.#file.writeDurably(position, parts));
+  writeDurably(position: number, parts: readonly Uint8Array[], way?: 'direct'): Promise<void> {
+    return this.#timed(this.#meter.now(), this.#file.writeDurably(position, parts, way));
   }
 
   read(position: number, length: number, into?: Uint8Array): Promise<Uint8Array> {

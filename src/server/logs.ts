@@ -28,6 +28,7 @@ export function openLogs({ dataDir, limits }: NodeConfig, platform: Platform): P
     dir: `${dataDir}/log`,
     limits: {
       tailCacheBytesMax: limits.tailCacheBytesMax,
+      directWriteBytesMin: limits.directWriteBytesMin,
       diskFreeBytesMin: limits.diskFreeBytesMin,
       retentionIntervalMs: limits.retentionCheckMs,
       compactionIntervalMs: limits.compactionCheckMs,

@@ -56,6 +56,8 @@ const UUID_BYTES = 16;
  * know the file that a crash leaves in the middle of a replacement of segments.
  */
 const COMPACTION_SINCE = 6;
+/** An older release takes the padding that a killed follower leaves in a segment for corruption. */
+const PADDING_SINCE = 9;
 /** The catalogue level from which on consumers are sent to followers in their rack: older followers refuse them. */
 const FOLLOWERS_SERVE_SINCE = 6;
 
@@ -105,6 +107,7 @@ export class OdradekNode {
     this.logs = logs;
     this.store = new MetadataStore(config.catalogueVersion);
     logs.mayCompact = () => this.store.catalogueLevel() >= COMPACTION_SINCE;
+    logs.mayPad = () => this.store.catalogueLevel() >= PADDING_SINCE;
     this.#platform = platform;
     this.#logger = platform.logger;
     this.#identity = identity;

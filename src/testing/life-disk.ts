@@ -69,7 +69,7 @@ export class LifeDisk implements Disk {
     return {
       read: (position, length, into) => this.#run(() => file.read(position, length, into)),
       write: (position, parts) => this.#run(() => file.write(position, parts)),
-      writeDurably: (position, parts) => this.#run(() => file.writeDurably(position, parts)),
+      writeDurably: (position, parts, way) => this.#run(() => file.writeDurably(position, parts, way)),
       sync: () => this.#run(() => file.sync()),
       truncate: (length) => this.#run(() => file.truncate(length)),
       size: () => this.#run(() => file.size()),

@@ -84,13 +84,16 @@ describe('damage', () => {
     validBehind: false,
     unwrittenSector: false,
     isCutShort: false,
+    isPadding: false,
     pageCacheLost: true,
     flush: 'sync',
   };
-  test.each<[string, Partial<Damage>, 'torn' | 'corrupt']>([
+  test.each<[string, Partial<Damage>, string]>([
     ['at the very end', {}, 'torn'],
     ['at the very end, cut short', { pageCacheLost: false, isCutShort: true }, 'torn'],
     ['at the very end, whole, and the power never failed', { pageCacheLost: false }, 'corrupt'],
+    ['padding', { pageCacheLost: false, isPadding: true }, 'padding'],
+    ['padding where a synced batch is due', { isPadding: true, recoveryPoint: 51 }, 'corrupt'],
     ['below the synced checkpoint', { recoveryPoint: 51 }, 'corrupt'],
     ['below it, whatever else', { recoveryPoint: 51, unwrittenSector: true, flush: 'os' }, 'corrupt'],
     ['before a valid batch', { validBehind: true }, 'corrupt'],

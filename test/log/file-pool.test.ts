@@ -14,12 +14,12 @@ describe('what is written goes to the file of that name, not to one that a read 
       await world.settle(platform.disk.mkdir(FOLDER));
       const pool = new FilePool(platform.disk, 10, (error) => expect.fail(String(error)));
       const files = new LogFiles(platform.disk, pool, FOLDER);
-      await world.settle(files.write(0, 0, [Uint8Array.of(1)], true));
+      await world.settle(files.write(0, 0, [Uint8Array.of(1)], 'synced'));
       const read = () => files.read(0, 0, 1).catch(() => {});
       const removed = files.removeSegment(0);
       const reads = [read(), removed.then(read)];
       await world.settle(removed);
-      await world.settle(files.write(0, 0, [Uint8Array.of(2)], true));
+      await world.settle(files.write(0, 0, [Uint8Array.of(2)], 'synced'));
       await world.settle(Promise.all(reads));
       expect(disk.peek(SEGMENT)).toEqual(Uint8Array.of(2));
     }

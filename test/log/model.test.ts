@@ -94,7 +94,13 @@ class Run {
     this.node = new TestNode(
       seed,
       { segmentBytes: 2000, indexIntervalBytes: 300, retentionBytes: 6000, flush },
-      { tailCacheBytesMax: 1500, coldReadBytes: 500, openFilesMax: 2, indexCacheBytesMax: 600 },
+      {
+        tailCacheBytesMax: 1500,
+        coldReadBytes: 500,
+        openFilesMax: 2,
+        indexCacheBytesMax: 600,
+        directWriteBytesMin: 500,
+      },
     );
   }
 

@@ -151,6 +151,8 @@ describe.each(FORMATS)('%s', (name) => {
       ...(data.streams?.topics ?? []),
     ];
     expect(names.sort()).toEqual([...written, ...others].sort());
+    // A replica that does not open is copied anew, which no client would notice.
+    expect(world.log.filter(({ message }) => message.includes('corrupt'))).toEqual([]);
   });
 
   test('goes on where it was: a retry is recognized, and new records come behind the old', async () => {

@@ -7,7 +7,7 @@
  * Real processes write it: records of every codec, several segments, a log whose start was deleted, groups with members of
  * both protocols, an idempotent producer, transactions that were committed, aborted and left open, a compacted table, a
  * partition on its way to another node, a user with a right and a client with a quota, an application of Kafka Streams, and a metadata
- * snapshot with entries behind it. Two nodes are killed, one is stopped in order. It needs java, and the jars that the tests of
+ * snapshot with entries behind it. Two nodes are killed, with padding in the segments that they follow; one is stopped in order. It needs java, and the jars that the tests of
  * test/compat/ have fetched.
  */
 import { execFileSync, spawn } from 'node:child_process';
@@ -26,6 +26,7 @@ const env = {
   ODRADEK_SECURITY_ACLS: 'true',
   ODRADEK_SECURITY_SUPER_USERS: 'User:ANONYMOUS',
   ODRADEK_LIMITS_RAFT_SNAPSHOT_ENTRIES: '12',
+  ODRADEK_LIMITS_DIRECT_WRITE_BYTES_MIN: '1',
   ODRADEK_LIMITS_RETENTION_CHECK_MS: '200',
   ODRADEK_LIMITS_COMPACTION_CHECK_MS: '200',
 };

@@ -101,10 +101,9 @@ export class LogDump {
         await this.#batch(batch);
       }
       if (damage) {
-        isDamaged = true;
         const recoveryPoint = checkpoint?.recoveryPoint ?? 0;
         const context = { recoveryPoint, flush: checkpoint?.flush ?? 'sync', nextBase } as const;
-        await this.#damage(file, damage, context);
+        if (await this.#damage(file, damage, context)) isDamaged = true;
       }
     }
     if (verifier && !isDamaged) {
@@ -135,11 +134,12 @@ export class LogDump {
     }
   }
 
+  /** Returns false if it is mere padding. */
   async #damage(
     file: string,
     damage: WalkedDamage,
     log: { recoveryPoint: number; flush: 'sync' | 'os'; nextBase: number | undefined },
-  ): Promise<void> {
+  ): Promise<boolean> {
     const { position, endPosition, offset, problem } = damage;
     const hasNext = log.nextBase !== undefined;
     const { verdict, reason } = judgeDamage({
@@ -148,12 +148,15 @@ export class LogDump {
       validBehind: damage.validBehind || hasNext,
       unwrittenSector: damage.unwrittenSector && !hasNext,
       isCutShort: damage.isCutShort,
+      isPadding: damage.isPadding,
       pageCacheLost: this.#pageCacheLost,
       flush: log.flush,
     });
+    if (verdict === 'padding') return false;
     const row = { type: 'damage', file, position, endPosition, offset, verdict, reason, problem };
     if (verdict === 'corrupt') await this.#corruption(row);
     else await this.#out.write(row);
+    return true;
   }
 
   async #gap(path: string, endOffset: number, base: number): Promise<void> {

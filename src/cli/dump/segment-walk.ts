@@ -29,6 +29,7 @@ export interface WalkedDamage {
   readonly validBehind: boolean;
   readonly unwrittenSector: boolean;
   readonly isCutShort: boolean;
+  readonly isPadding: boolean;
 }
 
 /** The contents of one chunk of the file. Damage, if there is any, stands behind the batches. */

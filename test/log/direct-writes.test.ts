@@ -1,0 +1,149 @@
+import { describe, expect, test } from 'vitest';
+import type { PartitionLog } from '../../src/log/partition-log.ts';
+import { BLOCK_BYTES } from '../../src/platform/blocks.ts';
+import { stampBatch } from '../../src/protocol/record-batch.ts';
+import { batch, FOLDER, TestNode, TOPIC } from './support.ts';
+
+const LIMITS = { directWriteBytesMin: 1000 };
+const FIRST = `${FOLDER}/${'0'.repeat(20)}.log`;
+
+/** Appends a batch of one value of so many bytes, as a follower does. */
+function follow(log: PartitionLog, valueBytes: number): void {
+  const bytes = batch(['x'.repeat(valueBytes)]);
+  stampBatch(bytes, 0, log.logEndOffset, 1);
+  log.appendAsFollower(bytes);
+}
+
+const sizes = ({ node }: TestNode) =>
+  [...node.disk.files()].flatMap(([path, size]) => (path.endsWith('.log') ? [size] : []));
+const paddingBytes = (node: TestNode, log: PartitionLog) =>
+  sizes(node).reduce((sum, size) => sum + size, 0) - log.sizeBytes;
+const hasSaid = ({ world }: TestNode, text: string) =>
+  world.log.some(({ message }) => message.includes(text));
+
+async function padded(seed = 1, config = {}) {
+  const node = new TestNode(seed, config, LIMITS);
+  const directory = await node.open();
+  const log = await node.settle(directory.create(TOPIC, 0, node.config));
+  follow(log, 1500);
+  await node.sync(log);
+  return { node, directory, log };
+}
+
+describe('a follower writes directly', () => {
+  test('from its first large write on, small ones too', async () => {
+    const node = new TestNode(1, {}, LIMITS);
+    const log = await node.openLog();
+    const paddedAfter = async (valueBytes: number) => {
+      follow(log, valueBytes);
+      await node.sync(log);
+      return sizes(node)[0] === BLOCK_BYTES;
+    };
+    expect([await paddedAfter(100), await paddedAfter(1500), await paddedAfter(100)]).toEqual([
+      false,
+      true,
+      true,
+    ]);
+  });
+
+  test.each([
+    ['with flush=os', { flush: 'os' as const }, LIMITS, true],
+    ['where it is turned off', {}, { directWriteBytesMin: 0 }, true],
+    ['while an older release may still read its files', {}, LIMITS, false],
+  ])('but not %s', async (_, config, limits, mayPad) => {
+    const node = new TestNode(1, config, limits);
+    const directory = await node.open();
+    directory.mayPad = () => mayPad;
+    const log = await node.settle(directory.create(TOPIC, 0, node.config));
+    follow(log, 1500);
+    await node.sync(log);
+    expect(paddingBytes(node, log)).toBe(0);
+  });
+});
+
+describe('the padding goes', () => {
+  test('when the replica leads', async () => {
+    const { node, log } = await padded();
+    log.appendAsLeader(batch(['x'.repeat(1500)]), 2, 0);
+    await node.sync(log);
+    expect(paddingBytes(node, log)).toBe(0);
+  });
+
+  test('when a segment is closed by its age, with nothing behind it', async () => {
+    const { node, directory, log } = await padded(1, { segmentMs: 1000, isCompacted: true });
+    await node.world.run(node.world.nowMs + 2000);
+    await node.settle(directory.applyRetention(node.node.platform.clock.wallMs()));
+    await node.world.run(node.world.nowMs + 100);
+    expect([log.segmentCount, paddingBytes(node, log)]).toEqual([2, 0]);
+  });
+
+  test('at a clean stop', async () => {
+    const { node, directory, log } = await padded();
+    await node.settle(directory.close());
+    expect(paddingBytes(node, log)).toBe(0);
+  });
+
+  test('at the start after a kill, which takes it for no damage', async () => {
+    const { node } = await padded();
+    const log = await node.reopenLog('process');
+    expect([log.failed, log.logEndOffset, paddingBytes(node, log)]).toEqual([undefined, 1, 0]);
+    expect(hasSaid(node, 'torn tail')).toBe(false);
+  });
+});
+
+test('a last batch that reads as zeros is lost, not padding', async () => {
+  const { node, log } = await padded();
+  const position = log.sizeBytes;
+  follow(log, 100);
+  await node.sync(log);
+  node.node.disk.misdirect(FIRST, position, BLOCK_BYTES, BLOCK_BYTES - position);
+  expect((await node.reopenLog('process')).failed).toBe('corrupt');
+});
+
+describe.each(['process', 'power'] as const)('after the %s has ended at any step', (kind) => {
+  /** Small and large writes, two new segments, a truncation, and a change of the role. */
+  const acts: ((log: PartitionLog) => unknown)[] = [
+    (log) => follow(log, 200),
+    (log) => [100, 100, 2500, 100, 100].map((valueBytes) => follow(log, valueBytes)),
+    (log) => follow(log, 3000),
+    (log) => [1500, 4000].map((valueBytes) => follow(log, valueBytes)),
+    (log) => log.truncateTo(log.logEndOffset - 1),
+    (log) => follow(log, 1100),
+    (log) => log.appendAsLeader(batch(['x'.repeat(300)]), 2, 0),
+  ];
+
+  test('the log is sound, and has all that was synced', async () => {
+    for (let seed = 0, stepsMax = 0; seed < 6; ) {
+      const { node, log } = await padded(1000 * seed + stepsMax, { segmentBytes: 6000 });
+      const synced = () => new Promise((resolve) => (log.onSynced = resolve));
+      let isOver = false;
+      const play = async () => {
+        for (const act of acts) {
+          await act(log);
+          while (log.syncedOffset < log.logEndOffset) await synced();
+        }
+        isOver = true;
+      };
+      void play();
+      for (let steps = 0; steps < stepsMax && !isOver; steps++) await node.world.step();
+      const { syncedOffset } = log;
+      const again = await node.reopenLog(kind);
+      expect([seed, stepsMax, again.failed]).toEqual([seed, stepsMax, undefined]);
+      expect((await node.readAll(again)).length).toBeGreaterThanOrEqual(syncedOffset);
+      expect(paddingBytes(node, again)).toBe(0);
+      [seed, stepsMax] = isOver ? [seed + 1, 0] : [seed, stepsMax + 1];
+    }
+  });
+});
+
+test('a full disk loses nothing that was synced, and the follower goes on once there is room', async () => {
+  for (let room = 0; room < 3 * BLOCK_BYTES; room += 1500) {
+    const { node, log } = await padded(room);
+    node.node.disk.capacityBytes = node.node.disk.usedBytes + room;
+    follow(log, 4 * BLOCK_BYTES);
+    expect(await node.world.runUntil(() => log.isDiskFull, 1000)).toBe(true);
+    node.node.disk.clearFaults();
+    await node.sync(log);
+    expect(await node.readAll(await node.reopenLog('power'))).toHaveLength(2);
+  }
+});
