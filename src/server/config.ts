@@ -135,6 +135,11 @@ const limits = z.strictObject({
   retentionCheckMs: ms(100, 24 * 3600 * 1000)
     .default(60_000)
     .describe('How often `retention.ms` and `retention.bytes` of the topics are applied to the logs.'),
+  trashDelayMs: ms(0, 24 * 3600 * 1000)
+    .default(60_000)
+    .describe(
+      'How long the files of a deleted or moved partition stay in `log/.trash` before their room is freed.',
+    ),
   compactionCheckMs: ms(100, 24 * 3600 * 1000)
     .default(15_000)
     .describe('How often the cleaner looks for logs of topics with `cleanup.policy=compact` to compact.'),

@@ -31,6 +31,7 @@ export function openLogs({ dataDir, limits }: NodeConfig, platform: Platform): P
       directWriteBytesMin: limits.directWriteBytesMin,
       diskFreeBytesMin: limits.diskFreeBytesMin,
       retentionIntervalMs: limits.retentionCheckMs,
+      trashDelayMs: limits.trashDelayMs,
       compactionIntervalMs: limits.compactionCheckMs,
       scrubIntervalMs: limits.scrubIntervalMs,
       scrubBytesPerSecondMax: limits.scrubBytesPerSecondMax,

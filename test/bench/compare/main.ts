@@ -89,7 +89,9 @@ async function stop(): Promise<void> {
 }
 
 async function startPeers(): Promise<Contender[]> {
-  const odradek = await started('Odradek', OdradekCluster.start({ checkout: '.', ...parts }));
+  // As in Apache Kafka here, a deleted topic is freed between the turns, not a minute later in that of another row.
+  const env = { ODRADEK_LIMITS_TRASH_DELAY_MS: '0' };
+  const odradek = await started('Odradek', OdradekCluster.start({ checkout: '.', env, ...parts }));
   const kafka = await started('Apache Kafka', comparedKafka(dir, jvm, certificate));
   return [odradek.withTopics('Odradek', 'sync'), odradek.withTopics('Odradek, flush=os', 'os'), kafka];
 }

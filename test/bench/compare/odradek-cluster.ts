@@ -16,6 +16,8 @@ interface Build {
   readonly parent: string;
   readonly jvm: ToolsJvm;
   readonly certificate: Certificate;
+  /** Settings of the nodes. An older build refuses those that it does not know. */
+  readonly env?: Readonly<Record<string, string>>;
 }
 
 /** Three nodes of a build of Odradek, started through its own `bin/cluster`. */
@@ -72,12 +74,12 @@ export class OdradekCluster implements Stoppable {
   }
 }
 
-async function run({ checkout, certificate }: Build, dir: string, ...command: string[]): Promise<void> {
+async function run({ checkout, certificate, env }: Build, dir: string, ...command: string[]): Promise<void> {
   const { certFile, keyFile } = certificate;
   const tls = {
     ...{ ODRADEK_SECURITY_TLS_CERT_FILE: certFile, ODRADEK_SECURITY_TLS_KEY_FILE: keyFile },
     ODRADEK_SECURITY_TLS_MODE: 'allowed',
   };
   const args = [join(resolve(checkout), 'bin/cluster'), ...command, '--dir', dir];
-  await promisify(execFile)(process.execPath, args, { env: { ...process.env, ...tls } });
+  await promisify(execFile)(process.execPath, args, { env: { ...process.env, ...tls, ...env } });
 }

@@ -1,5 +1,6 @@
 import { execFileSync } from 'node:child_process';
-import { cpus } from 'node:os';
+import { statfsSync } from 'node:fs';
+import { cpus, tmpdir } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 const LOOK_MS = 150;
@@ -18,10 +19,14 @@ export async function idleShare(ms: number): Promise<number> {
 
 /**
  * Waits for what the last turn left behind, so that the next contender does not pay for it. Apache Kafka leaves its writes to the
- * system, and a cluster may still be deleting a topic after it has answered.
+ * system, and a cluster may still be deleting a topic after it has answered, which keeps the disk busy more than the processors.
  */
 export async function untilQuiet(): Promise<void> {
   execFileSync('sync');
   const deadlineMs = performance.now() + WAIT_MS_MAX;
-  while (performance.now() < deadlineMs) if ((await idleShare(LOOK_MS)) >= IDLE_SHARE_MIN) return;
+  const freeBlocks = () => statfsSync(tmpdir()).bavail;
+  while (performance.now() < deadlineMs) {
+    const before = freeBlocks();
+    if ((await idleShare(LOOK_MS)) >= IDLE_SHARE_MIN && freeBlocks() <= before) return;
+  }
 }
