@@ -33,7 +33,7 @@ const RETENTION_CHECK_MS = 2000;
 const COMPACTION_CHECK_MS = 500;
 const SCRUB_INTERVAL_MS = 10_000;
 /** So low that followers write in both ways. */
-const DIRECT_WRITE_BYTES_MIN = 300;
+const DIRECT_BYTES_PER_SECOND_MIN = 1000;
 
 /** Clients saw what a correct cluster cannot show. */
 class HistoryAnomaly extends Error {
@@ -115,7 +115,7 @@ async function run(world: SimWorld, plan: Plan): Promise<RunResult> {
       retentionCheckMs: RETENTION_CHECK_MS,
       compactionCheckMs: COMPACTION_CHECK_MS,
       scrubIntervalMs: SCRUB_INTERVAL_MS,
-      directWriteBytesMin: DIRECT_WRITE_BYTES_MIN,
+      directBytesPerSecondMin: DIRECT_BYTES_PER_SECOND_MIN,
     },
     // With 1, the last replica in sync may lose its disk while the others are cut off: more than any system repairs.
     topicDefaults: { minInsyncReplicas: 2 },

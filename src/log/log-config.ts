@@ -62,8 +62,8 @@ export interface LogLimits {
    * Beyond that, leaders refuse to append.
    */
   readonly unwrittenBytesMax: number;
-  /** From a synced write of this size on, a follower writes its segment past the page cache; 0: never. */
-  readonly directWriteBytesMin: number;
+  /** A follower that syncs so much of a log in a second writes its segment past the page cache; 0: never. */
+  readonly directBytesPerSecondMin: number;
   /** A cold read takes at least this many bytes from the disk at once. */
   readonly coldReadBytes: number;
   /** Files kept open between uses, over the whole directory. */
@@ -98,7 +98,7 @@ export interface LogLimits {
 export const DEFAULT_LOG_LIMITS: LogLimits = {
   tailCacheBytesMax: 8 * 2 ** 20,
   unwrittenBytesMax: 256 * 2 ** 20,
-  directWriteBytesMin: 32 * 2 ** 10,
+  directBytesPerSecondMin: 32 * 2 ** 10,
   coldReadBytes: 256 * 2 ** 10,
   openFilesMax: 512,
   indexCacheBytesMax: 8 * 2 ** 20,

@@ -14,6 +14,7 @@ import type { FilePool } from './file-pool.ts';
 import type { EpochStart } from './leader-epochs.ts';
 import type { Segment } from './segment.ts';
 import { type EncodedIndex, SegmentIndex } from './segment-index.ts';
+import type { WriteWay } from './write-ways.ts';
 
 const EPOCHS_FILE = 'leader-epoch-checkpoint';
 const OFFSET_DIGITS = 20;
@@ -27,9 +28,6 @@ export interface FolderListing {
   /** A crash left files half made, or the replacement of segments unfinished. */
   readonly isUnfinished: boolean;
 }
-
-/** A `direct` write is synced too, and leaves padding. */
-export type WriteWay = 'unsynced' | 'synced' | 'direct';
 
 export class LogFiles {
   readonly folder: string;

@@ -8,18 +8,18 @@ import { KafkaError } from '../protocol/errors.ts';
 import { FailedSync, isDiskFull } from './file-helpers.ts';
 import { agreeBelow, type EpochStart } from './leader-epochs.ts';
 import type { LogContext } from './log-context.ts';
-import type { LogFiles, WriteWay } from './log-files.ts';
+import type { LogFiles } from './log-files.ts';
 import type { LogReader } from './log-reader.ts';
 import type { LogState, PendingWrite, RolledSegment } from './log-state.ts';
 import type { Segment } from './segment.ts';
 import { scanSegment } from './segment-scan.ts';
+import { WriteWays } from './write-ways.ts';
 
 /** A log with no more than this in its last segment is scanned at the next start, even after a clean stop. */
 const SCANNED_BYTES_MAX = 64 * 2 ** 10;
 
 export class LogWriter {
-  /** The last batches came from another replica. */
-  isFollowing = false;
+  readonly ways: WriteWays;
   readonly #state: LogState;
   readonly #files: LogFiles;
   readonly #reader: LogReader;
@@ -42,6 +42,7 @@ export class LogWriter {
     context: LogContext,
     onError: (error: unknown) => void,
   ) {
+    this.ways = new WriteWays(context);
     this.#state = state;
     this.#files = files;
     this.#reader = reader;
@@ -256,18 +257,6 @@ export class LogWriter {
       throw new Error(`a full disk lost what segment ${baseOffset} had from offset ${nextOffset} on`);
   }
 
-  /**
-   * Consumers that lag read from the leader's page cache, while that of a follower would only push it out. A segment stays with
-   * direct writes once it has begun, since each change of the way costs a sync.
-   */
-  #wayOf(segment: Segment, bytes: number): WriteWay {
-    if (this.#state.flush !== 'sync') return 'unsynced';
-    const { directWriteBytesMin } = this.#context.limits;
-    if (!this.isFollowing || directWriteBytesMin === 0) return 'synced';
-    if (this.#padding?.segment === segment) return 'direct';
-    return bytes >= directWriteBytesMin && this.#context.mayPad() ? 'direct' : 'synced';
-  }
-
   async #cutPadding(): Promise<void> {
     if (this.#padding === undefined) return;
     const { segment, position } = this.#padding;
@@ -278,7 +267,7 @@ export class LogWriter {
   /** Writes batches to their segment. Returns whether they are durable, too. */
   async #write({ segment, position, parts }: PendingWrite): Promise<boolean> {
     const bytes = parts.reduce((sum, part) => sum + part.length, 0);
-    const way = this.#wayOf(segment, bytes);
+    const way = this.ways.next(this.#state.flush, bytes, this.#padding?.segment === segment);
     const sync = way !== 'unsynced';
     // Any other write may end amid the padding when the process is killed, and would then look whole, but wrong.
     if (this.#padding && (way !== 'direct' || this.#padding.segment !== segment))

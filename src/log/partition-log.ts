@@ -209,7 +209,7 @@ export class PartitionLog {
    */
   appendAsFollower(records: Uint8Array): { lastOffset: number } {
     this.#checkWritable();
-    this.writer.isFollowing = true;
+    this.writer.ways.isFollowing = true;
     try {
       return { lastOffset: appendFollowerRecords(this.#state, records, this.#context.clock.wallMs()) };
     } finally {
@@ -427,7 +427,7 @@ export class PartitionLog {
     if (last !== undefined && last.epoch > leaderEpoch)
       this.#fail(new Error(`epoch ${last.epoch} in the log of epoch ${leaderEpoch}`), last.startOffset);
     this.#checkWritable();
-    this.writer.isFollowing = false;
+    this.writer.ways.isFollowing = false;
   }
 
   #checkWritable(): void {

@@ -1,6 +1,6 @@
 /**
  * Appends to a file that is open with O_DIRECT. The kernel then takes whole blocks only, from memory that begins at a page. In
- * return it need not allocate, fill and write back pages of its cache, which is a third of what a follower does.
+ * return it need not allocate, fill and write back pages of its cache.
  */
 
 import { BLOCK_BYTES, blockEnd, blockStart, pad } from './blocks.ts';

@@ -15,6 +15,7 @@ import { platform, release, uptime } from 'node:os';
 import { dirname } from 'node:path';
 import { DirectAppends, hasSafeDirectWrites } from './direct-appends.ts';
 import { began, ended, underWay } from './disk-calls.ts';
+import { openFilesMax } from './open-files.ts';
 import { type Disk, DiskError, type DiskFile } from './ports.ts';
 import { removeGently } from './removal.ts';
 
@@ -25,6 +26,8 @@ const BOOT_ID_PATH = '/proc/sys/kernel/random/boot_id';
  */
 const HAS_DURABLE_WRITES = platform() === 'linux';
 const HAS_DIRECT_WRITES = hasSafeDirectWrites(platform(), release());
+/** Each takes a second descriptor, beside those that the logs and the connections count on. */
+let directFilesLeft = (openFilesMax() ?? 1024) / 8;
 
 export const nodeDisk: Disk = {
   open: async (path, options) => {
@@ -69,8 +72,9 @@ class NodeFile implements DiskFile {
   readonly #isDurable: boolean;
   /** The same file, opened a second time for the other kind of writes, where that is possible. */
   #other: Promise<FileHandle | undefined> | undefined;
-  /** The same file, opened for direct writes; null once they have proven impossible. */
-  #direct: { readonly file: NodeFile; readonly appends: DirectAppends } | null | undefined;
+  #appends: DirectAppends | undefined;
+  /** The same file, opened for `#appends`. Without it they go through the page cache, and pad all the same. */
+  #direct: NodeFile | undefined;
 
   constructor(path: string, handle: FileHandle, isDurable: boolean) {
     this.#path = path;
@@ -93,35 +97,44 @@ class NodeFile implements DiskFile {
   }
 
   async write(position: number, parts: readonly Uint8Array[]): Promise<void> {
-    this.#direct?.appends.forget();
+    this.#appends?.forget();
     return this.#write((await this.#handleFor(false)) ?? this.#handle, position, parts);
   }
 
   writeDurably(position: number, parts: readonly Uint8Array[], way?: 'direct'): Promise<void> {
-    if (way === 'direct' && HAS_DIRECT_WRITES && this.#direct !== null)
-      return this.#writeDirectly(position, parts);
-    this.#direct?.appends.forget();
+    if (way === 'direct' && HAS_DIRECT_WRITES) return this.#append(position, parts);
+    this.#appends?.forget();
     return this.#isDurable ? this.#write(this.#handle, position, parts) : this.#writeDurably(position, parts);
   }
 
-  async #writeDirectly(position: number, parts: readonly Uint8Array[]): Promise<void> {
-    if (this.#direct === undefined) this.#direct = await this.#openDirect();
+  async #append(position: number, parts: readonly Uint8Array[]): Promise<void> {
+    this.#appends ??= new DirectAppends((await this.#openDirect()) ?? this);
     try {
-      if (this.#direct) return await this.#direct.appends.append(position, parts);
+      await this.#appends.append(position, parts);
     } catch (error) {
       // Some file systems take the flag, and then refuse the writes (open(2), "O_DIRECT").
-      if (!(error instanceof DiskError) || error.code !== 'EINVAL') throw error;
-      await this.#direct?.file.close();
-      this.#direct = null;
+      if (!this.#direct || !(error instanceof DiskError) || error.code !== 'EINVAL') throw error;
+      await this.#closeDirect();
+      this.#appends = new DirectAppends(this);
+      await this.#appends.append(position, parts);
     }
-    return this.writeDurably(position, parts);
   }
 
-  async #openDirect(): Promise<{ file: NodeFile; appends: DirectAppends } | null> {
+  async #openDirect(): Promise<NodeFile | undefined> {
+    if (directFilesLeft < 1) return undefined;
+    directFilesLeft -= 1;
     const handle = await openAgain(this.#handle, flagsFor(true) | constants.O_DIRECT);
-    if (!handle) return null;
-    const file = new NodeFile(this.#path, handle, true);
-    return { file, appends: new DirectAppends(file) };
+    if (handle) this.#direct = new NodeFile(this.#path, handle, true);
+    else directFilesLeft += 1;
+    return this.#direct;
+  }
+
+  async #closeDirect(): Promise<void> {
+    const direct = this.#direct;
+    this.#direct = undefined;
+    this.#appends = undefined;
+    if (direct) directFilesLeft += 1;
+    await direct?.close();
   }
 
   async #writeDurably(position: number, parts: readonly Uint8Array[]): Promise<void> {
@@ -157,8 +170,8 @@ class NodeFile implements DiskFile {
     return this.#attempt(this.#handle.datasync());
   }
 
-  truncate(length: number): Promise<void> {
-    this.#direct?.appends.forget();
+  async truncate(length: number): Promise<void> {
+    await this.#closeDirect();
     return this.#attempt(this.#handle.truncate(length));
   }
 
@@ -170,7 +183,7 @@ class NodeFile implements DiskFile {
     await this.#attempt(this.#handle.close());
     const other = await this.#other;
     if (other) await this.#attempt(other.close());
-    await this.#direct?.file.close();
+    await this.#closeDirect();
   }
 
   #attempt<T>(operation: Promise<T>): Promise<T> {

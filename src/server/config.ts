@@ -119,10 +119,10 @@ const limits = z.strictObject({
   tailCacheBytesMax: bytes(0)
     .default(8 * 1024 * 1024)
     .describe('Memory for the newest batches, from which followers and consumers at the end are served.'),
-  directWriteBytesMin: bytes(0)
+  directBytesPerSecondMin: bytes(0)
     .default(32 * 1024)
     .describe(
-      'From a write of this size on, a follower writes past the page cache (Linux 6.7 and later); 0: never, for followers that serve consumers who lag.',
+      'A follower that gets so much of a partition in a second writes it past the page cache (Linux 6.7 and later); 0: never.',
     ),
   fetchBytesMax: bytes(1024)
     .default(8 * 1024 * 1024)

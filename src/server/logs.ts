@@ -28,7 +28,7 @@ export function openLogs({ dataDir, limits }: NodeConfig, platform: Platform): P
     dir: `${dataDir}/log`,
     limits: {
       tailCacheBytesMax: limits.tailCacheBytesMax,
-      directWriteBytesMin: limits.directWriteBytesMin,
+      directBytesPerSecondMin: limits.directBytesPerSecondMin,
       diskFreeBytesMin: limits.diskFreeBytesMin,
       retentionIntervalMs: limits.retentionCheckMs,
       trashDelayMs: limits.trashDelayMs,

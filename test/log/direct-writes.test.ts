@@ -4,7 +4,7 @@ import { BLOCK_BYTES } from '../../src/platform/blocks.ts';
 import { stampBatch } from '../../src/protocol/record-batch.ts';
 import { batch, FOLDER, TestNode, TOPIC } from './support.ts';
 
-const LIMITS = { directWriteBytesMin: 1000 };
+const LIMITS = { directBytesPerSecondMin: 1000 };
 const FIRST = `${FOLDER}/${'0'.repeat(20)}.log`;
 
 /** Appends a batch of one value of so many bytes, as a follower does. */
@@ -31,24 +31,23 @@ async function padded(seed = 1, config = {}) {
 }
 
 describe('a follower writes directly', () => {
-  test('from its first large write on, small ones too', async () => {
+  test('once it has got enough within a second, and then stays with it', async () => {
     const node = new TestNode(1, {}, LIMITS);
     const log = await node.openLog();
-    const paddedAfter = async (valueBytes: number) => {
-      follow(log, valueBytes);
+    const isPaddedAfter = async (pauseMs: number) => {
+      await node.world.run(node.world.nowMs + pauseMs);
+      follow(log, 500);
       await node.sync(log);
       return sizes(node)[0] === BLOCK_BYTES;
     };
-    expect([await paddedAfter(100), await paddedAfter(1500), await paddedAfter(100)]).toEqual([
-      false,
-      true,
-      true,
-    ]);
+    const found = [];
+    for (const pauseMs of [0, 1100, 1100, 100, 5000]) found.push(await isPaddedAfter(pauseMs));
+    expect(found).toEqual([false, false, false, true, true]);
   });
 
   test.each([
     ['with flush=os', { flush: 'os' as const }, LIMITS, true],
-    ['where it is turned off', {}, { directWriteBytesMin: 0 }, true],
+    ['where it is turned off', {}, { directBytesPerSecondMin: 0 }, true],
     ['while an older release may still read its files', {}, LIMITS, false],
   ])('but not %s', async (_, config, limits, mayPad) => {
     const node = new TestNode(1, config, limits);

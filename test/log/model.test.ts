@@ -99,7 +99,7 @@ class Run {
         coldReadBytes: 500,
         openFilesMax: 2,
         indexCacheBytesMax: 600,
-        directWriteBytesMin: 500,
+        directBytesPerSecondMin: 500,
       },
     );
   }

@@ -1,5 +1,5 @@
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
-import { platform, release, tmpdir } from 'node:os';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterAll, expect, test } from 'vitest';
@@ -19,14 +19,6 @@ test.each([
   ['darwin', '24.1.0', false],
 ])('direct writes on %s %s: %s', (system, version, isSafe) => {
   expect(hasSafeDirectWrites(system, version)).toBe(isSafe);
-});
-
-test.skipIf(!hasSafeDirectWrites(platform(), release()))('a direct write fills its last block', async () => {
-  const file = await nodeDisk.open(`${folder}/one`, { create: true });
-  await file.writeDurably(0, [Uint8Array.of(1, 2), Uint8Array.of(3)], 'direct');
-  await file.close();
-  const bytes = await readFile(`${folder}/one`);
-  expect([[...bytes.subarray(0, 3)], isPadding(bytes.subarray(3), 3)]).toEqual([[1, 2, 3], true]);
 });
 
 test('direct appends amid other changes and reads leave what was written, and at most padding behind it', async () => {
