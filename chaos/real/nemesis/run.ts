@@ -52,8 +52,12 @@ const VOLUME_MIB_PER_MINUTE = 6;
 const REST_TIMEOUT_MS = 120_000;
 const SEND_TIMEOUT_MS = 120_000;
 const TOPIC_CONFIGS = { 'min.insync.replicas': '2', 'segment.bytes': '262144' };
-/** A wiped voter gets its seat back soon, so that a run sees many. */
-const SETTINGS = ['limits.wipedVoterTimeoutMs=3000', 'autoCreateTopics=false'];
+/** A wiped voter gets its seat back soon, so that a run sees many, and followers write directly at this pace too. */
+const SETTINGS = [
+  'limits.wipedVoterTimeoutMs=3000',
+  'limits.directBytesPerSecondMin=1000',
+  'autoCreateTopics=false',
+];
 const ANOMALIES_SHOWN = 20;
 
 /** Tortures a cluster of real processes while clients use it, and judges what they saw. @throws ChaosFailure */
