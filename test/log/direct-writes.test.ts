@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { PartitionLog } from '../../src/log/partition-log.ts';
-import { BLOCK_BYTES } from '../../src/platform/blocks.ts';
+import { BLOCK_BYTES, pad } from '../../src/platform/blocks.ts';
 import { stampBatch } from '../../src/protocol/record-batch.ts';
 import { batch, FOLDER, TestNode, TOPIC } from './support.ts';
 
@@ -97,6 +97,17 @@ test('a last batch that reads as zeros is lost, not padding', async () => {
   await node.sync(log);
   node.node.disk.misdirect(FIRST, position, BLOCK_BYTES, BLOCK_BYTES - position);
   expect((await node.reopenLog('process')).failed).toBe('corrupt');
+});
+
+test('a write that the power ended before its first sector is torn, though later batches are there', async () => {
+  const { node, log } = await padded();
+  const position = log.sizeBytes;
+  for (let i = 0; i < 10; i++) follow(log, 100);
+  await node.sync(log);
+  const file = await node.settle(node.node.platform.disk.open(FIRST));
+  await node.settle(file.writeDurably(position, [pad(new Uint8Array(512 - (position % 512)))]));
+  const again = await node.reopenLog('power');
+  expect([again.failed, again.logEndOffset]).toEqual([undefined, 1]);
 });
 
 describe.each(['process', 'power'] as const)('after the %s has ended at any step', (kind) => {

@@ -1,4 +1,4 @@
-import { constants, readFileSync } from 'node:fs';
+import { constants, existsSync, readdirSync, readFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { platform, release, tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -58,3 +58,20 @@ test.skipIf(!hasSafeDirectWrites(platform(), release())).each([
   expect([[...bytes.subarray(0, 3)], isPadding(bytes.subarray(3), 3)]).toEqual([[1, 2, 3], true]);
   expect(system.directWrites).toBe(directWrites);
 });
+
+test.skipIf(!hasSafeDirectWrites(platform(), release()))(
+  'a file whose padding is cut off gives its second descriptor back',
+  async () => {
+    const folder = await mkdtemp(join(tmpdir(), 'odradek-disk-'));
+    onTestFinished(() => rm(folder, { recursive: true }));
+    system.refuses = 'nothing';
+    const descriptors = () =>
+      readdirSync('/proc/self/fd').filter((fd) => existsSync(`/proc/self/fd/${fd}`) && isDirect(Number(fd)));
+    const file = await nodeDisk.open(`${folder}/x`, { create: true });
+    await file.writeDurably(0, [Uint8Array.of(1)], 'direct');
+    expect(descriptors()).toHaveLength(1);
+    await file.truncate(1);
+    expect(descriptors()).toEqual([]);
+    await file.close();
+  },
+);
