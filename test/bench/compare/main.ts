@@ -34,6 +34,7 @@ const { values } = parseArgs({
   },
 });
 const QUICK_MINUTES = 5;
+const quietMsMax = values.quick ? 1_000 : 10_000;
 const IDLE_SHARE_MIN = 0.9;
 /** Apache Kafka's own producer sometimes waits for ever, when this machine was busy while the nodes started. */
 const TOOL_SECONDS_MAX = 150;
@@ -72,7 +73,7 @@ try {
     await pacing({ perSecond: 2_000, seconds: 2, recordBytes: 1024 })(contender);
   const minutes = Number(values.minutes ?? (values.quick ? QUICK_MINUTES : Number.POSITIVE_INFINITY));
   const minutesMax = minutes - (performance.now() - startedMs) / 60_000;
-  const results = await takeTurns(trials, contenders, { rounds, minutesMax, say });
+  const results = await takeTurns(trials, contenders, { rounds, minutesMax, quietMsMax, say });
   const table = resultTable(results, contenders);
   console.log(`\n${table}`);
   if (values.docs && !isCalm) console.log(`${values.docs} stays as it is: this machine was busy`);

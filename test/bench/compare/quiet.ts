@@ -6,8 +6,6 @@ import { setTimeout as sleep } from 'node:timers/promises';
 const LOOK_MS = 150;
 /** Clusters that have nothing to do take less than the rest. */
 const IDLE_SHARE_MIN = 0.7;
-/** A machine that does other work as well never gets there. */
-const WAIT_MS_MAX = 10_000;
 
 /** Returns the share of the next milliseconds in which the processors had nothing to do. */
 export async function idleShare(ms: number): Promise<number> {
@@ -21,9 +19,9 @@ export async function idleShare(ms: number): Promise<number> {
  * Waits for what the last turn left behind, so that the next contender does not pay for it. Apache Kafka leaves its writes to the
  * system, and a cluster may still be deleting a topic after it has answered, which keeps the disk busy more than the processors.
  */
-export async function untilQuiet(): Promise<void> {
+export async function untilQuiet(waitMsMax: number): Promise<void> {
   execFileSync('sync');
-  const deadlineMs = performance.now() + WAIT_MS_MAX;
+  const deadlineMs = performance.now() + waitMsMax;
   const freeBlocks = () => statfsSync(tmpdir()).bavail;
   while (performance.now() < deadlineMs) {
     const before = freeBlocks();

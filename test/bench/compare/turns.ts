@@ -7,6 +7,8 @@ interface Turns {
   readonly rounds: number;
   /** No round begins that would probably end later than this, but for the first. */
   readonly minutesMax: number;
+  /** The longest wait for a quiet machine before a turn. One that does other work as well never gets there. */
+  readonly quietMsMax: number;
   say(line: string): void;
 }
 
@@ -17,7 +19,7 @@ interface Turns {
 export async function takeTurns(
   trials: readonly Trial[],
   contenders: readonly Contender[],
-  { rounds, minutesMax, say }: Turns,
+  { rounds, minutesMax, quietMsMax, say }: Turns,
 ): Promise<Result[]> {
   const results = trials.map(({ rows }) =>
     rows.map((row) => ({ row, rounds: new Map(contenders.map((each) => [each, [] as number[]])) })),
@@ -29,7 +31,7 @@ export async function takeTurns(
     for (const [index, trial] of trials.entries()) {
       if (trial.once && round > 1) continue;
       for (const contender of round % 2 === 1 ? contenders : contenders.toReversed()) {
-        await untilQuiet();
+        await untilQuiet(quietMsMax);
         // One that fails, as when a busy machine starts a node too late, must not cost the figures of all others.
         const figures = await trial.measure(contender).catch((error: Error) => {
           say(`round ${round}  ${contender.name.padEnd(20)} ${trial.rows[0]?.name} failed: ${error.message}`);
