@@ -4,6 +4,7 @@
  * not on disk yet is never evicted.
  */
 
+import { Ring } from '../platform/ring.ts';
 import type { Segment } from './segment.ts';
 
 export interface TailBatch {
@@ -24,20 +25,19 @@ export class Tail {
   /** Batches that end at or below this are on disk and may be evicted. Set by the log. */
   writtenOffset = 0;
   readonly #budget: TailBudget;
-  #batches: (CachedBatch | undefined)[] = [];
-  /** The number of evicted entries at the front of `#batches`, which are removed in larger steps. */
-  #head = 0;
+  /** In an array, evicted batches would outlive the cheap collections, and start a full one every 60 MB. */
+  readonly #batches = new Ring<CachedBatch>();
 
   constructor(budget: TailBudget) {
     this.#budget = budget;
   }
 
   get isEmpty(): boolean {
-    return this.#head === this.#batches.length;
+    return this.#batches.length === 0;
   }
 
   get last(): TailBatch | undefined {
-    return this.isEmpty ? undefined : this.#batches.at(-1);
+    return this.#batches.at(this.#batches.length - 1);
   }
 
   push(batch: TailBatch): void {
@@ -49,19 +49,19 @@ export class Tail {
 
   /** Returns whether the batch that holds `offset` is here. */
   holds(offset: number): boolean {
-    const first = this.#batches[this.#head];
+    const first = this.#batches.at(0);
     return first !== undefined && first.baseOffset <= offset && offset < (this.last?.endOffset ?? 0);
   }
 
   /** The batch that holds `offset`, if it is here. */
   find(offset: number): TailBatch | undefined {
-    return this.holds(offset) ? this.#batches[this.#search(offset)] : undefined;
+    return this.holds(offset) ? this.#batches.at(this.#search(offset)) : undefined;
   }
 
   /** Yields the batches from the one that holds `offset` on. */
   *from(offset: number): Generator<TailBatch, void, undefined> {
     for (let i = this.#search(offset); i < this.#batches.length; i++) {
-      const batch = this.#batches[i];
+      const batch = this.#batches.at(i);
       if (batch !== undefined) yield batch;
     }
   }
@@ -75,34 +75,27 @@ export class Tail {
 
   /** Drops the batches that end at or before `offset`, as far as they are on disk. */
   forgetBefore(offset: number): void {
-    while ((this.#batches[this.#head]?.endOffset ?? Number.POSITIVE_INFINITY) <= offset) {
+    while ((this.#batches.at(0)?.endOffset ?? Number.POSITIVE_INFINITY) <= offset) {
       if (!this.evictFirst()) return;
     }
   }
 
   /** Drops the oldest batch, if it is on disk. */
   evictFirst(): boolean {
-    const first = this.#batches[this.#head];
+    const first = this.#batches.at(0);
     if (first === undefined || first.endOffset > this.writtenOffset) return false;
-    this.#head += 1;
+    this.#batches.shift();
     this.#budget.release(first.costBytes);
-    if (this.#head >= 32 && this.#head * 2 >= this.#batches.length) {
-      this.#batches = this.#batches.slice(this.#head);
-      this.#head = 0;
-    } else {
-      // Lets go of the bytes at once; the hole is never read.
-      this.#batches[this.#head - 1] = undefined;
-    }
     return true;
   }
 
   /** The first batch that ends after `offset`. */
   #search(offset: number): number {
-    let low = this.#head;
+    let low = 0;
     let high = this.#batches.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if ((this.#batches[middle]?.endOffset ?? 0) <= offset) low = middle + 1;
+      if ((this.#batches.at(middle)?.endOffset ?? 0) <= offset) low = middle + 1;
       else high = middle;
     }
     return low;
@@ -113,8 +106,7 @@ export class TailBudget {
   readonly #bytesMax: number;
   #bytes = 0;
   /** One entry for each batch, the oldest first. A truncated batch leaves its entry, which does no harm. */
-  #queue: (Tail | undefined)[] = [];
-  #head = 0;
+  readonly #queue = new Ring<Tail>();
   #newestBuffer: ArrayBufferLike | undefined;
 
   constructor(bytesMax: number) {
@@ -150,10 +142,8 @@ export class TailBudget {
   /** Evicts the oldest batches down to the limit, as far as they are on disk. */
   trim(): void {
     const waiting: Tail[] = [];
-    while (this.#bytes > this.#bytesMax && this.#head < this.#queue.length) {
-      const tail = this.#queue[this.#head];
-      this.#queue[this.#head] = undefined;
-      this.#head += 1;
+    while (this.#bytes > this.#bytesMax && this.#queue.length > 0) {
+      const tail = this.#queue.shift();
       if (tail !== undefined && !tail.evictFirst() && !tail.isEmpty) {
         waiting.push(tail);
         // The queue is in order of age. If this many old batches are not on disk yet, the younger ones will
@@ -162,18 +152,7 @@ export class TailBudget {
       }
     }
     if (this.#bytes === 0 && waiting.length === 0) this.#newestBuffer = undefined;
-    this.#putBack(waiting);
-  }
-
-  #putBack(waiting: readonly Tail[]): void {
-    for (let i = waiting.length - 1; i >= 0; i--) {
-      this.#head -= 1;
-      this.#queue[this.#head] = waiting[i];
-    }
-    if (this.#head >= 1024 && this.#head * 2 >= this.#queue.length) {
-      this.#queue = this.#queue.slice(this.#head);
-      this.#head = 0;
-    }
+    for (const tail of waiting.reverse()) this.#queue.unshift(tail);
   }
 }
 
