@@ -120,7 +120,7 @@ export class FetchPurgatory {
 
   fetch(request: FetchRequest, reserve: ReserveAnswer = (bytesMax) => bytesMax): Promise<FetchResponse> {
     return new Promise((respond) => {
-      const { clock, limits } = this.#options;
+      const { limits } = this.#options;
       const isFollower = request.replicaState.replicaId >= 0;
       const session = isFollower ? this.#sessionOf(request) : undefined;
       if (isFollower && !session) {
@@ -133,7 +133,7 @@ export class FetchPurgatory {
       if (this.#isClosed || this.#parked.size >= limits.parkedFetchesMax) fetch.isExpired = true;
       const waitMs = Math.min(request.maxWaitMs, limits.servedFetchWaitMsMax);
       const mayGather = !fetch.isExpired && fetch.named.length === 0;
-      if (mayGather && session?.gathering.begin(clock.monotonicMs())) this.#park(fetch, false, waitMs);
+      if (mayGather && session?.gathering.begin()) this.#park(fetch, false, waitMs);
       else this.#read(fetch, waitMs);
     });
   }
@@ -177,7 +177,7 @@ export class FetchPurgatory {
     if (goesOn) return known;
     known?.close();
     this.#lastSessionId = sessionIdAfter(this.#lastSessionId);
-    const session = new FollowerSession(this.#lastSessionId, this.#options.timers);
+    const session = new FollowerSession(this.#lastSessionId, this.#options.clock, this.#options.timers);
     this.#sessions.set(replicaState.replicaId, session);
     return session;
   }
@@ -305,7 +305,7 @@ export class FetchPurgatory {
     answers: readonly FetchedPartition[],
   ): number {
     session.fetch = undefined;
-    session.answered(wanted, answers, this.#options.clock.monotonicMs());
+    session.answered(wanted, answers);
     if (knowsSessions && !session.isEmpty) return session.id;
     session.close();
     this.#sessions.delete(fetcher.replicaId);

@@ -7,14 +7,14 @@
  * whenever it gives one up. Only a position that a request names proves what the follower has; a watched one is only read from.
  */
 
-import type { Timers } from '../platform/ports.ts';
+import type { Clock, Timers } from '../platform/ports.ts';
 import { ERROR_CODE } from '../protocol/errors.ts';
 import { Gathering } from './gathering.ts';
 import type { Partition } from './partition.ts';
 import type { FetchedPartition } from './partition-follower-core.ts';
 import type { PartitionLeader } from './partition-leader.ts';
 import type { FetchEntry } from './partition-reader.ts';
-import type { ParkedFetch } from './waiters.ts';
+import type { FollowerFetch, ParkedFetch } from './waiters.ts';
 
 /**
  * The session id by which a follower asks for a session. Those that it gets lie below. Releases without these sessions know
@@ -39,7 +39,7 @@ export function endsWatch({ errorCode, records, divergingEpoch }: FetchedPartiti
  * The position that a follower named last for one partition. It lives as long as the leader epoch, and is armed anew by each
  * fetch that names the partition, since a busy one is named hundreds of times a second.
  */
-export class Watch implements ParkedFetch {
+export class Watch implements FollowerFetch {
   readonly topicId: string;
   readonly partition: Partition;
   entry: FetchEntry;
@@ -79,6 +79,10 @@ export class Watch implements ParkedFetch {
     this.#session.wake(this, producedBatches);
   }
 
+  committed(): void {
+    this.#session.gathering.committed();
+  }
+
   end(): void {
     this.state = 'spent';
     this.partition.waiters.followerFetches.delete(this);
@@ -94,9 +98,9 @@ export class FollowerSession {
   readonly #watches = new Map<Partition, Watch>();
   #due: Watch[] = [];
 
-  constructor(id: number, timers: Timers) {
+  constructor(id: number, clock: Clock, timers: Timers) {
     this.id = id;
-    this.gathering = new Gathering(timers, () => this.fetch?.wake());
+    this.gathering = new Gathering(clock, timers, () => this.fetch?.wake());
   }
 
   get isEmpty(): boolean {
@@ -132,9 +136,14 @@ export class FollowerSession {
   }
 
   /** Takes note of what the follower is sent for the partitions that were read. */
-  answered(read: readonly object[], answers: readonly FetchedPartition[], nowMs: number): void {
-    const batches = answers.reduce((sum, { records }) => sum + records.length, 0);
-    this.gathering.sent(batches, nowMs);
+  answered(read: readonly object[], answers: readonly FetchedPartition[]): void {
+    let batches = 0;
+    let bytes = 0;
+    for (const { records } of answers) {
+      batches += records.length;
+      for (const run of records) bytes += run.length;
+    }
+    this.gathering.sent(batches, bytes);
     answers.forEach((answer, index) => {
       const watch = read[index];
       if (!(watch instanceof Watch)) return;

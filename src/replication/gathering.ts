@@ -5,23 +5,34 @@
  * batches waits a moment for those that replace them.
  */
 
-import type { Timer, Timers } from '../platform/ports.ts';
+import type { Clock, Timer, Timers } from '../platform/ports.ts';
 
 /** Not each batch is replaced. The share is rounded down, so a fetch that confirms a single one never waits. */
-const AWAITED_SHARE = 0.75;
-/** If nothing comes, a round takes this share longer. */
-const ROUND_SHARE = 0.5;
-const WAIT_MS_MAX = 10;
+const AWAITED_SHARE = 0.9;
+/** Waits are measured in rounds, and no round counts as longer than this. */
+const ROUND_MS_MAX = 20;
+/** Nothing is replaced before the slowest replica has it too, and the next round would end no sooner without that one. */
+const COMMIT_ROUNDS = 1;
+/** A producer that sends at a pace of its own never replaces all in time, and each of its rounds takes so much longer. */
+const PAUSE_ROUNDS = 0.5;
+/** Producers that sent much, and then hardly anything during the round, wait for their answers. Their next burst is worth more time. */
+const BURST = { bytesMin: 96 * 1024, lateShareMax: 0.25, rounds: 2 };
 
 export class Gathering {
+  readonly #clock: Clock;
   readonly #timers: Timers;
   readonly #onOver: () => void;
-  #sentBatches = 0;
-  #sentAtMs = 0;
-  #awaitedBatches = 0;
+  #sent = { batches: 0, bytes: 0, atMs: 0 };
+  /** The batches that were appended since the last answer, and from `begin` on those since then. */
+  #batches = 0;
+  #isCommitted = false;
+  #roundMs = 0;
+  #expectsBurst = false;
+  #endMs = 0;
   #timer: Timer | undefined;
 
-  constructor(timers: Timers, onOver: () => void) {
+  constructor(clock: Clock, timers: Timers, onOver: () => void) {
+    this.#clock = clock;
     this.#timers = timers;
     this.#onOver = onOver;
   }
@@ -31,29 +42,59 @@ export class Gathering {
   }
 
   /** Call this with each answer to the follower. */
-  sent(batches: number, nowMs: number): void {
+  sent(batches: number, bytes: number): void {
     this.cancel();
-    this.#sentBatches = batches;
-    this.#sentAtMs = nowMs;
+    this.#sent = { batches, bytes, atMs: this.#clock.monotonicMs() };
+    this.#batches = 0;
+    this.#isCommitted = false;
   }
 
   /** Call this when the next fetch arrives. Returns whether that is to wait for `onOver`: never where rounds are very short. */
-  begin(nowMs: number): boolean {
-    const waitMs = Math.floor(Math.min(ROUND_SHARE * (nowMs - this.#sentAtMs), WAIT_MS_MAX));
-    this.#awaitedBatches = Math.floor(AWAITED_SHARE * this.#sentBatches);
-    if (this.#awaitedBatches < 1 || waitMs < 1) return false;
-    this.#timer = this.#timers.set(waitMs, () => this.#end());
+  begin(): boolean {
+    const { batches, bytes, atMs } = this.#sent;
+    this.#roundMs = Math.min(this.#clock.monotonicMs() - atMs, ROUND_MS_MAX);
+    this.#expectsBurst = bytes >= BURST.bytesMin && this.#batches <= BURST.lateShareMax * batches;
+    this.#batches = 0;
+    if (this.#isComplete || PAUSE_ROUNDS * this.#roundMs < 1) return false;
+    this.#waitFromNow();
     return true;
   }
 
+  /** Call this when producers are acknowledged. */
+  committed(): void {
+    if (this.#isCommitted) return;
+    this.#isCommitted = true;
+    if (this.isUnderWay) this.#waitFromNow();
+  }
+
   appended(batches: number): void {
-    this.#awaitedBatches -= batches;
-    if (this.#awaitedBatches <= 0 && this.isUnderWay) this.#end();
+    this.#batches += batches;
+    if (!this.isUnderWay) return;
+    if (this.#isComplete) this.#end();
+    // A burst may be smaller than the last one. It is over with its first pause.
+    else if (this.#expectsBurst && this.#isCommitted)
+      this.#endIn(Math.min(PAUSE_ROUNDS * this.#roundMs, this.#endMs - this.#clock.monotonicMs()));
   }
 
   cancel(): void {
     if (this.#timer) this.#timers.clear(this.#timer);
     this.#timer = undefined;
+  }
+
+  get #isComplete(): boolean {
+    return this.#batches >= Math.floor(AWAITED_SHARE * this.#sent.batches);
+  }
+
+  #waitFromNow(): void {
+    const rounds =
+      (this.#isCommitted ? 0 : COMMIT_ROUNDS) + (this.#expectsBurst ? BURST.rounds : PAUSE_ROUNDS);
+    this.#endMs = this.#clock.monotonicMs() + rounds * this.#roundMs;
+    this.#endIn(rounds * this.#roundMs);
+  }
+
+  #endIn(delayMs: number): void {
+    this.cancel();
+    this.#timer = this.#timers.set(Math.max(0, Math.floor(delayMs)), () => this.#end());
   }
 
   #end(): void {

@@ -86,7 +86,7 @@ export class PartitionLeader implements ChangingPartition {
     if (this.#isOver) return;
     if (core.highWatermark > this.#log.highWatermark) {
       this.#log.setHighWatermark(core.highWatermark);
-      this.#waiters.wakeConsumers();
+      this.#waiters.committed();
     }
     this.#waiters.commits.reach(core.acknowledgedOffset);
     if (this.#waiters.deletions.size > 0) this.#waiters.deletions.reach(core.lowWatermark);

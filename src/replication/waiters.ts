@@ -8,6 +8,11 @@ export interface ParkedFetch {
   wake(producedBatches?: number): void;
 }
 
+export interface FollowerFetch extends ParkedFetch {
+  /** The high watermark has moved, so producers may send more. */
+  committed(): void;
+}
+
 /**
  * All requests that wait on one partition. This object outlives a role, so that a request that the next role
  * can still serve goes on waiting.
@@ -20,7 +25,7 @@ export class PartitionWaiters {
   /** Deletions of records that wait for the log start of every in-sync replica. */
   readonly deletions: AckQueue;
   /** Fetches of followers wait for the log end, those of consumers for the high watermark. */
-  readonly followerFetches = new Set<ParkedFetch>();
+  readonly followerFetches = new Set<FollowerFetch>();
   readonly consumerFetches = new Set<ParkedFetch>();
 
   constructor(clock: Clock, timers: Timers) {
@@ -36,6 +41,11 @@ export class PartitionWaiters {
   /** With `producedBatches`, a fetch that gathers records may go on waiting. */
   wakeFollowers(producedBatches?: number): void {
     for (const fetch of this.followerFetches) fetch.wake(producedBatches);
+  }
+
+  committed(): void {
+    for (const fetch of this.followerFetches) fetch.committed();
+    this.wakeConsumers();
   }
 
   wakeConsumers(): void {

@@ -1,8 +1,9 @@
 /** A leader and its followers share rounds of syncs, and wait only a little for that. */
 
-import { describe, expect, test, vi } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { SimWorld } from '../../chaos/sim/world.ts';
 import { Gathering } from '../../src/replication/gathering.ts';
-import { errorOf, SimCluster, type SimClusterOptions } from './support/sim-cluster.ts';
+import { batch, errorOf, SimCluster, type SimClusterOptions } from './support/sim-cluster.ts';
 
 const SYNC_MS = 8;
 /** There and back. */
@@ -36,6 +37,34 @@ const roundsOf = ({ fetches }: SimCluster, follower: number) =>
     ({ from, response }) => from === follower && response.responses[0]?.partitions[0]?.records.length,
   ).length;
 
+interface Round {
+  readonly batches?: number;
+  readonly bytes?: number;
+  readonly roundMs?: number;
+  /** They come while the follower has the round. */
+  readonly lateBatches?: number;
+  /** Times count from the follower's next fetch. Without this one, that fetch commits the round. */
+  readonly commitMs?: number;
+  readonly arrivalsMs?: readonly number[];
+}
+
+/** Returns the milliseconds for which the fetch after a round waits. */
+async function waitAfter(round: Round) {
+  const { batches = 10, bytes = 1_000, roundMs = 10, lateBatches = 0, commitMs, arrivalsMs = [] } = round;
+  const world = new SimWorld({ seed: 1 });
+  const { clock, timers } = world.node('n1').platform;
+  const waitsMs: number[] = [];
+  const gathering = new Gathering(clock, timers, () => waitsMs.push(world.nowMs - roundMs));
+  gathering.sent(batches, bytes);
+  gathering.appended(lateBatches);
+  world.schedule(roundMs + (commitMs ?? 0), 'commit', () => gathering.committed());
+  world.schedule(roundMs, 'fetch', () => gathering.begin() || waitsMs.push(0));
+  for (const atMs of arrivalsMs) world.schedule(roundMs + atMs, 'batch', () => gathering.appended(1));
+  await world.settle(new Promise<void>((resolve) => world.schedule(2_000, 'end', resolve)));
+  expect(waitsMs).toHaveLength(1);
+  return waitsMs[0];
+}
+
 describe('gathering', () => {
   test('takes the requests that a producer has in flight in one round, not in two', async () => {
     const cluster = await withSlowSyncs();
@@ -43,29 +72,15 @@ describe('gathering', () => {
     expect(roundsOf(cluster, 2)).toBeLessThan(55);
   });
 
-  test.each([
-    ['a producer that waits for each answer', 1, 20, []],
-    ['anybody where rounds are very short', 5, 1.9, []],
-    ['others for more than half a round', 5, 9, [4]],
-    ['others for long over a slow link', 5, 300, [10]],
-  ])('does not hold up %s', (_, batches, roundMs, waitsMs) => {
-    const set = vi.fn((_delayMs: number) => ({ timer: 1 }));
-    const gathering = new Gathering({ set, clear: vi.fn(), soon: vi.fn() }, vi.fn());
-    gathering.sent(batches, 1_000);
-    expect(gathering.begin(1_000 + roundMs)).toBe(waitsMs.length > 0);
-    expect(set.mock.calls.map(([delayMs]) => delayMs)).toEqual(waitsMs);
-  });
-
-  test('ends as soon as three of four batches are replaced', () => {
-    const onOver = vi.fn();
-    const gathering = new Gathering({ set: () => ({ timer: 1 }), clear: vi.fn(), soon: vi.fn() }, onOver);
-    gathering.sent(4, 0);
-    gathering.begin(10);
-    gathering.appended(2);
-    expect(onOver).not.toHaveBeenCalled();
-    gathering.appended(1);
-    gathering.appended(1);
-    expect(onOver).toHaveBeenCalledOnce();
+  test('learns what each follower is sent, and that it was committed', async () => {
+    const cluster = await withSlowSyncs();
+    const sent = vi.spyOn(Gathering.prototype, 'sent');
+    const committed = vi.spyOn(Gathering.prototype, 'committed');
+    onTestFinished(() => void vi.restoreAllMocks());
+    const bytes = batch(1);
+    await cluster.world.settle(cluster.produce(1, { bytes }));
+    expect(sent.mock.calls.filter(([batches]) => batches > 0)).toEqual([2, 3].map(() => [1, bytes.length]));
+    expect(new Set(committed.mock.contexts).size).toBe(2);
   });
 
   test('ends by itself when nothing replaces what was acknowledged', async () => {
@@ -75,6 +90,25 @@ describe('gathering', () => {
     const startMs = cluster.world.nowMs;
     expect(errorOf(await cluster.world.settle(cluster.produce(1)))).toBe('NONE');
     expect(cluster.world.nowMs - startMs).toBeLessThan(50);
+  });
+
+  const LARGE = 2 ** 20;
+  test.each<[string, Round, number]>([
+    ['not for a producer that waits for each answer', { batches: 1, bytes: LARGE }, 0],
+    ['not where rounds are very short', { roundMs: 1.9 }, 0],
+    ['half a round', {}, 5],
+    ['10 ms over a slow link', { roundMs: 300 }, 10],
+    ['half a round from the commit on', { commitMs: 7 }, 12],
+    ['a round longer if a replica stands still', { commitMs: 1_000 }, 15],
+    ['until nine of ten batches are replaced', { arrivalsMs: [1, 1, 1, 1, 2, 2, 2, 2, 3, 4] }, 3],
+    ['no longer for small batches that keep coming', { arrivalsMs: [2, 4, 6] }, 5],
+    ['two rounds for the burst of a producer that is held up', { bytes: LARGE }, 20],
+    ['until that burst pauses', { bytes: LARGE, arrivalsMs: [8, 12] }, 17],
+    ['no longer for a trickle', { bytes: LARGE, arrivalsMs: [4, 8, 12, 16, 19, 22] }, 20],
+    ['for the commit, whatever comes before', { bytes: LARGE, commitMs: 9, arrivalsMs: [1] }, 29],
+    ['half a round for a producer that went on meanwhile', { bytes: LARGE, lateBatches: 3 }, 5],
+  ])('waits %s', async (_, round, expectedMs) => {
+    expect(await waitAfter(round)).toBe(expectedMs);
   });
 });
 
