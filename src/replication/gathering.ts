@@ -7,8 +7,10 @@
 
 import type { Clock, Timer, Timers } from '../platform/ports.ts';
 
-/** Not each batch is replaced. The share is rounded down, so a fetch that confirms a single one never waits. */
+/** Not each batch is replaced. The share is rounded down, so a producer that waits for each answer is never held up. */
 const AWAITED_SHARE = 0.9;
+/** With so many batches behind a single one, their producer may send no more until that is acknowledged, and then sends all it has. */
+const CROWD_BATCHES = 3;
 /** Waits are measured in rounds, and no round counts as longer than this. */
 const ROUND_MS_MAX = 20;
 /** Nothing is replaced before the slowest replica has it too, and the next round would end no sooner without that one. */
@@ -23,8 +25,10 @@ export class Gathering {
   readonly #timers: Timers;
   readonly #onOver: () => void;
   #sent = { batches: 0, bytes: 0, atMs: 0 };
-  /** The batches that were appended since the last answer, and from `begin` on those since then. */
+  /** The batches that were appended since the last answer. */
   #batches = 0;
+  /** With so many of them the wait is over. */
+  #enoughBatches = 0;
   #isCommitted = false;
   #roundMs = 0;
   #expectsBurst = false;
@@ -54,8 +58,9 @@ export class Gathering {
     const { batches, bytes, atMs } = this.#sent;
     this.#roundMs = Math.min(this.#clock.monotonicMs() - atMs, ROUND_MS_MAX);
     this.#expectsBurst = bytes >= BURST.bytesMin && this.#batches <= BURST.lateShareMax * batches;
-    this.#batches = 0;
-    if (this.#isComplete || PAUSE_ROUNDS * this.#roundMs < 1) return false;
+    const awaited = Math.max(Math.floor(AWAITED_SHARE * batches), this.#batches >= CROWD_BATCHES ? 1 : 0);
+    this.#enoughBatches = this.#batches + awaited;
+    if (batches === 0 || awaited === 0 || PAUSE_ROUNDS * this.#roundMs < 1) return false;
     this.#waitFromNow();
     return true;
   }
@@ -70,7 +75,7 @@ export class Gathering {
   appended(batches: number): void {
     this.#batches += batches;
     if (!this.isUnderWay) return;
-    if (this.#isComplete) this.#end();
+    if (this.#batches >= this.#enoughBatches) this.#end();
     // A burst may be smaller than the last one. It is over with its first pause.
     else if (this.#expectsBurst && this.#isCommitted)
       this.#endIn(Math.min(PAUSE_ROUNDS * this.#roundMs, this.#endMs - this.#clock.monotonicMs()));
@@ -79,10 +84,6 @@ export class Gathering {
   cancel(): void {
     if (this.#timer) this.#timers.clear(this.#timer);
     this.#timer = undefined;
-  }
-
-  get #isComplete(): boolean {
-    return this.#batches >= Math.floor(AWAITED_SHARE * this.#sent.batches);
   }
 
   #waitFromNow(): void {

@@ -95,6 +95,9 @@ describe('gathering', () => {
   const LARGE = 2 ** 20;
   test.each<[string, Round, number]>([
     ['not for a producer that waits for each answer', { batches: 1, bytes: LARGE }, 0],
+    ['not for a single batch that few have followed', { batches: 1, lateBatches: 2 }, 0],
+    ['not after an empty answer', { batches: 0, lateBatches: 3 }, 0],
+    ['for one more behind a crowd', { batches: 1, lateBatches: 3, arrivalsMs: [2, 3] }, 2],
     ['not where rounds are very short', { roundMs: 1.9 }, 0],
     ['half a round', {}, 5],
     ['10 ms over a slow link', { roundMs: 300 }, 10],
