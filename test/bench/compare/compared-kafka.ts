@@ -13,7 +13,8 @@ export async function comparedKafka(
   certificate: Certificate,
 ): Promise<Contender & Stoppable> {
   // A disk that frees a deleted topic holds up synced writes. By default that comes a minute later, in the turn of another.
-  const settings = { 'log.segment.delete.delay.ms': '0' };
+  // This is also how often a node looks for work of that kind: with 0, the three take a fifth of a core in everybody's turn.
+  const settings = { 'log.segment.delete.delay.ms': '100' };
   const cluster = await ApacheKafka.start({
     parent,
     jvm,
