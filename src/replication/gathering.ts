@@ -76,9 +76,7 @@ export class Gathering {
     this.#batches += batches;
     if (!this.isUnderWay) return;
     if (this.#batches >= this.#enoughBatches) this.#end();
-    // A burst may be smaller than the last one. It is over with its first pause.
-    else if (this.#expectsBurst && this.#isCommitted)
-      this.#endIn(Math.min(PAUSE_ROUNDS * this.#roundMs, this.#endMs - this.#clock.monotonicMs()));
+    else if (this.#expectsBurst && this.#isCommitted) this.#setTimer();
   }
 
   cancel(): void {
@@ -90,12 +88,16 @@ export class Gathering {
     const rounds =
       (this.#isCommitted ? 0 : COMMIT_ROUNDS) + (this.#expectsBurst ? BURST.rounds : PAUSE_ROUNDS);
     this.#endMs = this.#clock.monotonicMs() + rounds * this.#roundMs;
-    this.#endIn(rounds * this.#roundMs);
+    this.#setTimer();
   }
 
-  #endIn(delayMs: number): void {
+  /** A burst may be smaller than the last one, so batches that could go wait no longer than a pause for the next. */
+  #setTimer(): void {
+    const mayGo = this.#isCommitted && this.#batches > 0;
+    const leftMs = this.#endMs - this.#clock.monotonicMs();
+    const delayMs = mayGo ? Math.min(PAUSE_ROUNDS * this.#roundMs, leftMs) : leftMs;
     this.cancel();
-    this.#timer = this.#timers.set(Math.max(0, Math.floor(delayMs)), () => this.#end());
+    this.#timer = this.#timers.set(Math.max(0, Math.round(delayMs)), () => this.#end());
   }
 
   #end(): void {

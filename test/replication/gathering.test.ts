@@ -108,8 +108,13 @@ describe('gathering', () => {
     ['two rounds for the burst of a producer that is held up', { bytes: LARGE }, 20],
     ['until that burst pauses', { bytes: LARGE, arrivalsMs: [8, 12] }, 17],
     ['no longer for a trickle', { bytes: LARGE, arrivalsMs: [4, 8, 12, 16, 19, 22] }, 20],
-    ['for the commit, whatever comes before', { bytes: LARGE, commitMs: 9, arrivalsMs: [1] }, 29],
-    ['half a round for a producer that went on meanwhile', { bytes: LARGE, lateBatches: 3 }, 5],
+    ['for the commit, whatever comes before', { bytes: LARGE, commitMs: 9, arrivalsMs: [1] }, 14],
+    ['half a round with the rest of a burst', { bytes: LARGE, lateBatches: 2 }, 5],
+    [
+      'half a round for a producer that went on meanwhile',
+      { bytes: LARGE, lateBatches: 3, arrivalsMs: [4] },
+      5,
+    ],
   ])('waits %s', async (_, round, expectedMs) => {
     expect(await waitAfter(round)).toBe(expectedMs);
   });
