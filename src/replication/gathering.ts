@@ -7,7 +7,7 @@
 
 import type { Clock, Timer, Timers } from '../platform/ports.ts';
 
-/** Not each batch is replaced. The share is rounded down, so a producer that waits for each answer is never held up. */
+/** Not each batch is replaced. The share is rounded down, so a producer of one batch at a time is not held up. */
 const AWAITED_SHARE = 0.9;
 /** With so many batches behind a single one, their producer may send no more until that is acknowledged, and then sends all it has. */
 const CROWD_BATCHES = 3;
