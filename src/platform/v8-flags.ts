@@ -4,9 +4,13 @@ import { setFlagsFromString } from 'node:v8';
  * Lets this process allocate four times what the last full garbage collection left before the next one begins. V8
  * counts network and disk buffers as well, of which a busy broker has more than objects. By default, the small heap
  * that a broker has is therefore collected every few megabytes of records, which takes a third of the CPU time.
+ *
+ * Nor may V8 learn where long-lived objects are made. After a quiet minute, in which batches stayed in the tail cache for seconds, it
+ * would make all later ones old at birth, and a busy node would take a sixth more CPU time from then on.
  */
 export function collectLessOften(): void {
   setFlagsFromString('--heap-growing-percent=300');
+  setFlagsFromString('--no-allocation-site-pretenuring');
 }
 
 /**
