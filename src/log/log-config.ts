@@ -52,10 +52,7 @@ export const DEFAULT_LOG_CONFIG: LogConfig = {
 };
 
 export interface LogLimits {
-  /**
-   * Batches kept in memory for tail reads, over the whole directory. Batches not yet on disk always stay. A large
-   * cache slows all writes down: memory that lives long is freed by full garbage collections alone.
-   */
+  /** The most that is kept in memory for tail reads, over the whole directory. Batches not yet on disk always stay. */
   readonly tailCacheBytesMax: number;
   /**
    * Bytes that may wait in memory for the disk on top of `tailCacheBytesMax`, over the whole directory.

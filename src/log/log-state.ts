@@ -212,7 +212,7 @@ export class LogState {
 
   /** Reads from memory; `undefined` if the batch that holds `offset` is not there. */
   readTail(offset: number, bytesMax: number, endOffset: number): FetchedRecords | undefined {
-    if (!this.tail.holds(offset)) return undefined;
+    if (!this.tail.serves(offset)) return undefined;
     const records: Uint8Array[] = [];
     let nextOffset = offset;
     let sizeBytes = 0;

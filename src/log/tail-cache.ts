@@ -1,7 +1,7 @@
 /**
  * The batches that are still in memory. Each log has a `Tail` with its newest batches, in order and without a
- * gap. One `TailBudget` for the whole directory evicts the oldest beyond a limit in bytes. A batch that is
- * not on disk yet is never evicted.
+ * gap. One `TailBudget` for the whole directory evicts the oldest beyond what readers reach back to, and beyond a limit in
+ * bytes. A batch that is not on disk yet is never evicted.
  */
 
 import { Ring } from '../platform/ring.ts';
@@ -19,7 +19,14 @@ export interface TailBatch {
 
 interface CachedBatch extends TailBatch {
   readonly costBytes: number;
+  /** What the budget had been charged in all before this batch. */
+  readonly chargedBytes: number;
 }
+
+/** So much is kept although no reader has asked for it. */
+const KEPT_BYTES_MIN = 256 * 2 ** 10;
+/** `trim` looks past this many batches that are not on disk yet, then gives up until more is written. */
+const WAITING_MAX = 64;
 
 export class Tail {
   /** Batches that end at or below this are on disk and may be evicted. Set by the log. */
@@ -42,20 +49,22 @@ export class Tail {
 
   push(batch: TailBatch): void {
     const { baseOffset, endOffset, bytes, segment, position } = batch;
+    const { chargedBytes } = this.#budget;
     const costBytes = this.#budget.charge(this, bytes);
-    this.#batches.push({ baseOffset, endOffset, bytes, segment, position, costBytes });
+    this.#batches.push({ baseOffset, endOffset, bytes, segment, position, costBytes, chargedBytes });
     this.#budget.trim();
-  }
-
-  /** Returns whether the batch that holds `offset` is here. */
-  holds(offset: number): boolean {
-    const first = this.#batches.at(0);
-    return first !== undefined && first.baseOffset <= offset && offset < (this.last?.endOffset ?? 0);
   }
 
   /** The batch that holds `offset`, if it is here. */
   find(offset: number): TailBatch | undefined {
-    return this.holds(offset) ? this.#batches.at(this.#search(offset)) : undefined;
+    return this.#find(offset);
+  }
+
+  /** Returns whether the batch that holds `offset` is here for a reader, and tells the budget how far back that reaches. */
+  serves(offset: number): boolean {
+    const batch = this.#find(offset);
+    this.#budget.reached(batch?.chargedBytes ?? Number.NEGATIVE_INFINITY);
+    return batch !== undefined;
   }
 
   /** Yields the batches from the one that holds `offset` on. */
@@ -89,6 +98,11 @@ export class Tail {
     return true;
   }
 
+  #find(offset: number): CachedBatch | undefined {
+    const batch = this.#batches.at(this.#search(offset));
+    return batch !== undefined && batch.baseOffset <= offset ? batch : undefined;
+  }
+
   /** The first batch that ends after `offset`. */
   #search(offset: number): number {
     let low = 0;
@@ -102,9 +116,17 @@ export class Tail {
   }
 }
 
+/**
+ * Keeps no more than readers need. A batch that waits here for two cheap garbage collections is freed by a full one alone, which
+ * comes after each 64 MB of them and holds up everything for some 30 ms. At a few megabytes a second, every batch of a full cache
+ * would wait so long, though followers and consumers have read it within milliseconds.
+ */
 export class TailBudget {
   readonly #bytesMax: number;
   #bytes = 0;
+  #chargedBytes = 0;
+  /** Twice the distance from the newest batch at which somebody has read lately. */
+  #wantedBytes = 0;
   /** One entry for each batch, the oldest first. A truncated batch leaves its entry, which does no harm. */
   readonly #queue = new Ring<Tail>();
   #newestBuffer: ArrayBufferLike | undefined;
@@ -117,6 +139,16 @@ export class TailBudget {
     return this.#bytes;
   }
 
+  get chargedBytes(): number {
+    return this.#chargedBytes;
+  }
+
+  /** Takes note of a read of the batch that came after so many bytes. */
+  reached(chargedBytes: number): void {
+    const wantedBytes = Math.min(2 * (this.#chargedBytes - chargedBytes), this.#bytesMax);
+    this.#wantedBytes = Math.max(this.#wantedBytes, wantedBytes);
+  }
+
   /**
    * Returns what keeping a batch costs. A view keeps its whole buffer alive, so the first batch of a buffer
    * (a network message, say) pays for all of it, and those that follow pay nothing.
@@ -125,6 +157,9 @@ export class TailBudget {
     const costBytes = bytes.buffer === this.#newestBuffer ? 0 : bytes.buffer.byteLength;
     this.#newestBuffer = bytes.buffer;
     this.#bytes += costBytes;
+    this.#chargedBytes += costBytes;
+    // A reader that comes back after the same distance still finds its batches, also if it is a third late.
+    this.#wantedBytes -= costBytes / 2;
     this.#queue.push(tail);
     return costBytes;
   }
@@ -139,10 +174,11 @@ export class TailBudget {
     this.#bytes -= costBytes;
   }
 
-  /** Evicts the oldest batches down to the limit, as far as they are on disk. */
+  /** Evicts the oldest batches down to what is wanted, as far as they are on disk. */
   trim(): void {
+    const keptBytes = Math.min(Math.max(this.#wantedBytes, KEPT_BYTES_MIN), this.#bytesMax);
     const waiting: Tail[] = [];
-    while (this.#bytes > this.#bytesMax && this.#queue.length > 0) {
+    while (this.#bytes > keptBytes && this.#queue.length > 0) {
       const tail = this.#queue.shift();
       if (tail !== undefined && !tail.evictFirst() && !tail.isEmpty) {
         waiting.push(tail);
@@ -155,6 +191,3 @@ export class TailBudget {
     for (const tail of waiting.reverse()) this.#queue.unshift(tail);
   }
 }
-
-/** `trim` looks past this many batches that are not on disk yet, then gives up until more is written. */
-const WAITING_MAX = 64;

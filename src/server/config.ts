@@ -118,7 +118,7 @@ const limits = z.strictObject({
     ),
   tailCacheBytesMax: bytes(0)
     .default(8 * 1024 * 1024)
-    .describe('Memory for the newest batches, from which followers and consumers at the end are served.'),
+    .describe('The most memory for the newest batches. A node keeps as many as readers lag behind the end.'),
   directBytesPerSecondMin: bytes(0)
     .default(32 * 1024)
     .describe(
