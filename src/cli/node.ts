@@ -2,8 +2,10 @@
 import { resolve } from 'node:path';
 import { crashOnUncaught, endAtOnce, exitProcess } from '../platform/crash.ts';
 import { DiskError } from '../platform/ports.ts';
+import { inline } from '../platform/v8-flags.ts';
 import type { NodeConfig } from '../server/config.ts';
 import type { OdradekNode } from '../server/odradek-node.ts';
+import { followInlining } from './inlining.ts';
 import { type ConfigArguments, loadConfig } from './node-config.ts';
 import { run } from './run.ts';
 
@@ -51,6 +53,8 @@ async function runNode(args: ConfigArguments, keepCompiled: () => void): Promise
     const { joined } = await node.start();
     await serveRegistry(node);
     await Promise.race([joined.then(keepCompiled), stopped]);
+    // Not before: the next process takes the compiled code only if that was kept under the flags that it starts with.
+    followInlining(node.store, inline);
   } catch (error) {
     if (!wasStopped(error)) {
       // The timers and connections that are left of the node must not keep the process alive.

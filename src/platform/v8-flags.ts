@@ -1,5 +1,7 @@
 import { setFlagsFromString } from 'node:v8';
 
+export type Inlining = 'fully' | 'sparingly';
+
 /**
  * Lets this process allocate four times what the last full garbage collection left before the next one begins. V8
  * counts network and disk buffers as well, of which a busy broker has more than objects. By default, the small heap
@@ -14,13 +16,21 @@ export function collectLessOften(): void {
 }
 
 /**
- * Keeps the helper threads of V8 from taking the cores that requests wait for. A fail-over runs much code for the first time, and
- * a quarter of its CPU time went into optimizing that with all that it calls inlined (V8's own limit is 920 bytes). Threads that
- * share a collection of new objects wait for each other whenever one of them gets no core.
+ * Keeps the helper threads of V8 from taking the cores that requests wait for. Threads that share a collection of new objects wait
+ * for each other whenever one of them gets no core.
  */
 export function spareHelperThreads(): void {
-  setFlagsFromString('--max-inlined-bytecode-size-cumulative=200');
+  inline('sparingly');
   setFlagsFromString('--no-parallel-scavenge');
+}
+
+/**
+ * Says how much of what a function calls is inlined, for those that are optimized from now on. Inlining `fully`, up to V8's own limit,
+ * saves a busy node a twelfth of its CPU time. But a start or a large fail-over runs much code for the first time, and a quarter of
+ * its CPU time would go into optimizing that.
+ */
+export function inline(how: Inlining): void {
+  setFlagsFromString(`--max-inlined-bytecode-size-cumulative=${how === 'fully' ? 920 : 200}`);
 }
 
 /**
