@@ -73,7 +73,7 @@ export function producing({ partitions = PARTITIONS, ...production }: Production
  * kcat reads a topic from its start to its end. The topic is written once for each contender. The system may drop any part of it
  * from its page cache between two turns, so each turn begins with all of it there, or with none.
  */
-export function reading(load: Load, from: 'memory' | 'disk') {
+export function reading(load: Load, from: 'memory' | 'disk', props: readonly string[] = []) {
   const written = new Map<Contender, Promise<string>>();
   const write = async (contender: Contender): Promise<string> => {
     const topic = await newTopic(contender, PARTITIONS);
@@ -83,7 +83,7 @@ export function reading(load: Load, from: 'memory' | 'disk') {
   return async (contender: Contender): Promise<Throughput> => {
     const topic = written.get(contender) ?? write(contender);
     written.set(contender, topic);
-    const args = readAll(await topic, scaled(load).records);
+    const args = [...readAll(await topic, scaled(load).records), ...props.flatMap((prop) => ['-X', prop])];
     if (from === 'memory') await kcat(contender, args);
     else dropCachedSegments(contender);
     return metered(contender, scaled(load), () => kcat(contender, args));

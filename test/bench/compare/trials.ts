@@ -5,6 +5,8 @@ import { type Row, type Trial, trial } from './trial.ts';
 
 const KIB = 1024;
 const BATCHES = ['batch.size=65536', 'linger.ms=5'];
+/** By default kcat stops fetching until its next full second once 64 MB wait in its queue, which is partly chance. */
+const LONG_QUEUE = ['queued.max.messages.kbytes=1048576', 'queued.min.messages=1000000'];
 const quick = true;
 const once = true;
 
@@ -76,6 +78,10 @@ export const TRIALS: readonly Trial[] = [
   trial(throughput('kcat reads 1 KiB', 1.3), reading({ records: 400_000, recordBytes: KIB }, 'memory'), {
     quick,
   }),
+  trial(
+    throughput('kcat reads 1 KiB without pauses'),
+    reading({ records: 400_000, recordBytes: KIB }, 'memory', LONG_QUEUE),
+  ),
   trial(throughput('kcat reads 1 KiB from disk'), reading({ records: 400_000, recordBytes: KIB }, 'disk')),
   trial(
     throughput('read while produced, 1 KiB'),
