@@ -56,13 +56,15 @@ export class Tail {
   }
 
   /** The batch that holds `offset`, if it is here. */
-  find(offset: number): TailBatch | undefined {
-    return this.#find(offset);
+  find(offset: number): CachedBatch | undefined {
+    const batch = this.#batches.at(this.#search(offset));
+    return batch !== undefined && batch.baseOffset <= offset ? batch : undefined;
   }
 
   /** Returns whether the batch that holds `offset` is here for a reader, and tells the budget how far back that reaches. */
   serves(offset: number): boolean {
-    const batch = this.#find(offset);
+    const batch = this.find(offset);
+    // Nobody knows how long ago a missing batch came, so its reader asks for the whole limit.
     this.#budget.reached(batch?.chargedBytes ?? Number.NEGATIVE_INFINITY);
     return batch !== undefined;
   }
@@ -96,11 +98,6 @@ export class Tail {
     this.#batches.shift();
     this.#budget.release(first.costBytes);
     return true;
-  }
-
-  #find(offset: number): CachedBatch | undefined {
-    const batch = this.#batches.at(this.#search(offset));
-    return batch !== undefined && batch.baseOffset <= offset ? batch : undefined;
   }
 
   /** The first batch that ends after `offset`. */
