@@ -1,5 +1,5 @@
 import { parseArgs } from 'node:util';
-import { collectLessOften, spareHelperThreads } from '../platform/v8-flags.ts';
+import { collectLessOften, spareHelperThreads, stayOptimized } from '../platform/v8-flags.ts';
 import { loadProgram } from './compiled.ts';
 import type { ConfigArguments } from './node-config.ts';
 
@@ -11,6 +11,7 @@ interface StartArguments extends ConfigArguments {
 export function startNode({ config, set, pretty }: StartArguments): Promise<void> {
   // V8 takes compiled code only under the flags that it was compiled under.
   collectLessOften();
+  stayOptimized();
   spareHelperThreads();
   const { exports, keepCompiled } = loadProgram<typeof import('./node.ts')>('node');
   return exports.main({ config, set: pretty ? [...set, 'logPretty=true'] : set }, keepCompiled);

@@ -16,6 +16,17 @@ export function collectLessOften(): void {
 }
 
 /**
+ * Keeps optimized code through quiet times. Within two minutes of them V8's memory reducer would forget the shapes of all objects of which
+ * none is alive, such as requests, and so the code that serves them. For ten seconds the next records would then take two or three
+ * times as long. The price is that garbage stays until an ordinary collection is due.
+ *
+ * Call this before the heap grows, which sets the reducer's timer. `--no-memory-reducer` has no effect once V8 runs.
+ */
+export function stayOptimized(): void {
+  setFlagsFromString(`--gc-memory-reducer-start-delay-ms=${2 ** 31 - 1}`);
+}
+
+/**
  * Keeps the helper threads of V8 from taking the cores that requests wait for. Threads that share a collection of new objects wait
  * for each other whenever one of them gets no core.
  */
