@@ -7,6 +7,7 @@ import { measureDisk, measureProcess } from '../platform/metrics.ts';
 import { nodePlatform } from '../platform/node-platform.ts';
 import { packageRoot } from '../platform/package.ts';
 import { PrometheusMeter } from '../platform/prometheus.ts';
+import { sse42Crc32c } from '../platform/sse42-crc32c.ts';
 import { nodeCodecs } from '../protocol/codecs/native.ts';
 import { setCodecLoader } from '../protocol/compression.ts';
 import { crc32cJs, setCrc32c } from '../protocol/crc32c.ts';
@@ -23,7 +24,7 @@ export async function createNode(config: NodeConfig): Promise<OdradekNode> {
     fields: { nodeId: config.nodeId },
     ...(stream && { stream }),
   });
-  await installNativeCrc32c({ js: crc32cJs, install: setCrc32c }, logger);
+  await installNativeCrc32c({ js: crc32cJs, install: setCrc32c }, logger, sse42Crc32c());
   setCodecLoader(nodeCodecs(logger));
   const meter = new PrometheusMeter(nodeClock);
   const platform = nodePlatform({ logger, ...createNetworks(config, { logger, meter }) });

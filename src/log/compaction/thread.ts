@@ -4,11 +4,12 @@ import { answerQuestions } from '../../platform/background-thread.ts';
 import { blockingDisk } from '../../platform/blocking-disk.ts';
 import { consoleLogger as logger } from '../../platform/console-logger.ts';
 import { installNativeCrc32c } from '../../platform/crc32c.ts';
+import { sse42Crc32c } from '../../platform/sse42-crc32c.ts';
 import { nodeCodecs } from '../../protocol/codecs/native.ts';
 import { setCodecLoader } from '../../protocol/compression.ts';
 import { crc32cJs, setCrc32c } from '../../protocol/crc32c.ts';
 import { answersWith } from './work-thread.ts';
 
-await installNativeCrc32c({ js: crc32cJs, install: setCrc32c }, logger);
+await installNativeCrc32c({ js: crc32cJs, install: setCrc32c }, logger, sse42Crc32c());
 setCodecLoader(nodeCodecs(logger));
 answerQuestions(answersWith(blockingDisk));
