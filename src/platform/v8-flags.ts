@@ -20,10 +20,13 @@ export function collectLessOften(): void {
  * none is alive, such as requests, and so the code that serves them. For ten seconds the next records would then take two or three
  * times as long. The price is that garbage stays until an ordinary collection is due.
  *
- * Call this before the heap grows, which sets the reducer's timer. `--no-memory-reducer` has no effect once V8 runs.
+ * `--no-memory-reducer` has no effect once V8 runs. Node.js 20 can only put the reducer off, and only before the heap grows.
  */
 export function stayOptimized(): void {
-  setFlagsFromString(`--gc-memory-reducer-start-delay-ms=${2 ** 31 - 1}`);
+  const hasCount = Number.parseInt(process.versions.v8, 10) >= 12;
+  setFlagsFromString(
+    hasCount ? '--memory-reducer-gc-count=0' : `--gc-memory-reducer-start-delay-ms=${2 ** 31 - 1}`,
+  );
 }
 
 /**
