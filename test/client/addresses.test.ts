@@ -11,13 +11,19 @@ test.each([
   ['by that address alone', 'wss://a/odradek', true, 'wss://a/odradek?node=3'],
 ])('a node is reached %s', (_, bootstrap, oneAddress, url) => {
   const runtime = { oneAddress } as ClientRuntime;
-  const links = new NodeLinks([bootstrap], runtime, new Emitter(runtime.logger), new ClientStats());
+  const links = new NodeLinks([bootstrap], runtime, new Emitter(runtime.logger), new ClientStats(), () => {});
   expect(links.urlOf({ id: 3, host: 'b', port: 2, rack: null })).toBe(url);
 });
 
 test('an IPv6 address gets brackets', () => {
   const runtime = {} as ClientRuntime;
-  const links = new NodeLinks(['ws://a:1'], runtime, new Emitter(runtime.logger), new ClientStats());
+  const links = new NodeLinks(
+    ['ws://a:1'],
+    runtime,
+    new Emitter(runtime.logger),
+    new ClientStats(),
+    () => {},
+  );
   expect(links.urlOf({ id: 3, host: '::1', port: 2, rack: null })).toBe('ws://[::1]:2');
 });
 

@@ -70,7 +70,7 @@ export class Cluster {
     this.limits = limits;
     this.runtime = runtime;
     this.events = new Emitter(runtime.logger);
-    this.#links = new NodeLinks(bootstrap, runtime, this.events, this.stats);
+    this.#links = new NodeLinks(bootstrap, runtime, this.events, this.stats, () => this.#refresh.hurry());
     this.#refresh = new MetadataRefresh(this, this.#links);
   }
 

@@ -8,7 +8,7 @@ import { Metadata, type MetadataRequest } from '../../protocol/messages/metadata
 import { ZERO_UUID } from '../../protocol/uuid.ts';
 import type { ClientEvents } from '../client-events.ts';
 import type { Emitter } from '../emitter.ts';
-import { Alarm, delay } from '../waiting.ts';
+import { Alarm } from '../waiting.ts';
 import { type BackoffLimits, backoffMs } from './backoff.ts';
 import type { MetadataCache } from './metadata-cache.ts';
 import type { NodeLinks } from './node-links.ts';
@@ -45,17 +45,19 @@ export class MetadataRefresh {
   readonly #interestIds = new Set<string>();
   readonly #listeners = new Set<() => void>();
   readonly #alarm: Alarm;
-  #isRefreshing = false;
+  #state: 'idle' | 'pausing' | 'asking' = 'idle';
   #lastRefreshMs = Number.NEGATIVE_INFINITY;
   #failures = 0;
-  /** Refreshes that followed one another without a quiet time. */
+  /** Refreshes that followed one another without a quiet time, and without news of a failed node or a new leader. */
   #inARow = 0;
   #hasHints = false;
 
   constructor(cluster: RefreshedCluster, links: NodeLinks) {
     this.#cluster = cluster;
     this.#links = links;
-    this.#alarm = new Alarm(cluster.runtime, () => this.request());
+    this.#alarm = new Alarm(cluster.runtime, () =>
+      this.#state === 'pausing' ? void this.#refresh() : this.request(),
+    );
   }
 
   onUpdate(listener: () => void): () => void {
@@ -75,9 +77,18 @@ export class MetadataRefresh {
   }
 
   request(): void {
-    if (this.#cluster.closed || this.#isRefreshing) return;
-    this.#isRefreshing = true;
-    void this.#refresh();
+    if (this.#cluster.closed || this.#state !== 'idle') return;
+    const { runtime, limits } = this.#cluster;
+    const sinceMs = runtime.clock.monotonicMs() - this.#lastRefreshMs;
+    this.#inARow = sinceMs > limits.retryBackoffMaxMs * 2 ? 0 : this.#inARow + 1;
+    this.#refreshAfterPause();
+  }
+
+  /** Goes back to the shortest pause: a new fail-over must not wait because of what has been missing for long. */
+  hurry(): void {
+    const wasSlow = this.#inARow > QUICK_REFRESHES;
+    this.#inARow = 0;
+    if (wasSlow && this.#state === 'pausing' && !this.#cluster.closed) this.#refreshAfterPause();
   }
 
   /** Announces the leaders that brokers named at the end of this turn: one answer may name thousands. */
@@ -97,15 +108,21 @@ export class MetadataRefresh {
     this.#listeners.clear();
   }
 
+  #refreshAfterPause(): void {
+    const { runtime, limits, metadata } = this.#cluster;
+    const attempt = Math.max(this.#failures, this.#inARow - QUICK_REFRESHES);
+    const pauseMs =
+      backoffMs(limits, attempt, runtime.random) + metadata.partitionCount / PARTITIONS_PER_PAUSE_MS;
+    const dueMs = this.#lastRefreshMs + pauseMs;
+    this.#state = 'pausing';
+    if (dueMs > runtime.clock.monotonicMs()) this.#alarm.set(dueMs);
+    else void this.#refresh();
+  }
+
   async #refresh(): Promise<void> {
     const { runtime, limits, metadata, stats } = this.#cluster;
-    const { clock, timers, random, logger } = runtime;
-    const sinceMs = clock.monotonicMs() - this.#lastRefreshMs;
-    this.#inARow = sinceMs > limits.retryBackoffMaxMs * 2 ? 0 : this.#inARow + 1;
-    const backoff = backoffMs(limits, Math.max(this.#failures, this.#inARow - QUICK_REFRESHES), random);
-    const pauseMs = backoff + metadata.partitionCount / PARTITIONS_PER_PAUSE_MS;
-    if (sinceMs < pauseMs) await delay(timers, pauseMs - sinceMs);
-    if (this.#cluster.closed) return;
+    const { clock, random, logger } = runtime;
+    this.#state = 'asking';
     this.#lastRefreshMs = clock.monotonicMs();
     let isFresh = false;
     try {
@@ -124,13 +141,14 @@ export class MetadataRefresh {
       clock.monotonicMs() + (isFresh ? limits.metadataMaxAgeMs : backoffMs(limits, this.#failures, random)),
     );
     // Cleared before the listeners run, because one that still misses something requests another refresh.
-    this.#isRefreshing = false;
+    this.#state = 'idle';
     // Outside the `try`, because an error of a listener is no failed refresh, and must not stop the next one.
     if (isFresh) this.#notify();
   }
 
   #notify(): void {
     for (const move of this.#cluster.metadata.takeMoves()) {
+      this.hurry();
       this.#cluster.stats.leadersMoved++;
       this.#cluster.events.emit('leaderMoved', move);
     }

@@ -36,6 +36,8 @@ export class NodeLinks {
   readonly #runtime: ClientRuntime;
   readonly #events: Emitter<ClientEvents>;
   readonly #stats: ClientStats;
+  /** Called when a request fails at an address whose last one did not. */
+  readonly #onNewFailure: () => void;
   readonly #links = new Map<string, NodeLink>();
   /** Links on which the node has answered since the connection was made. */
   readonly #connected = new Set<string>();
@@ -56,11 +58,13 @@ export class NodeLinks {
     runtime: ClientRuntime,
     events: Emitter<ClientEvents>,
     stats: ClientStats,
+    onNewFailure: () => void,
   ) {
     this.#bootstrap = bootstrap;
     this.#runtime = runtime;
     this.#events = events;
     this.#stats = stats;
+    this.#onNewFailure = onNewFailure;
     this.#deadlines = new Deadlines(runtime.clock, runtime.timers);
   }
 
@@ -131,8 +135,10 @@ export class NodeLinks {
       return response;
     } catch (error) {
       this.#stats.requestsFailed++;
+      const isNew = !this.#failedAtMs.has(url);
       this.#failedAtMs.set(url, clock.monotonicMs());
       this.lastError = error;
+      if (isNew) this.#onNewFailure();
       watch?.onTrouble();
       throw error;
     } finally {
