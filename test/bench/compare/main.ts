@@ -38,11 +38,18 @@ const quietMsMax = values.quick ? 1_000 : 10_000;
 const IDLE_SHARE_MIN = 0.9;
 /** Apache Kafka's own producer sometimes waits for ever, when this machine was busy while the nodes started. */
 const TOOL_SECONDS_MAX = 150;
+/**
+ * Without the short one, whoever came first would wait for the compiler of the producer's own JVM. Without the long one, Apache Kafka
+ * takes several times as long for a small request as it does in the end.
+ */
+const PACED_WARM_UP = { short: { perSecond: 2_000, seconds: 2 }, long: { perSecond: 5_000, seconds: 80 } };
 const rounds = Number(values.rounds ?? (values.quick ? 3 : 5));
 const all = values.records ? [linesTrial(Number(values.records))] : TRIALS;
 const trials = all.filter(
   ({ quick, rows }) => (quick || !values.quick) && rows.some(({ name }) => name.includes(values.only)),
 );
+const timesRecords = trials.some(({ rows }) => rows.some(({ name }) => name.startsWith('send to')));
+const isThorough = timesRecords && !values.quick && !values.before && !values.minutes;
 const startedMs = performance.now();
 const say = (line: string) =>
   console.log(`${((performance.now() - startedMs) / 1000).toFixed(0).padStart(4)} s  ${line}`);
@@ -68,9 +75,12 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const)
 try {
   const contenders = await (values.before ? startBuilds(values.before) : startPeers());
   await warmUp(contenders, values.quick ? 'quick' : 'whole', say);
-  // Whoever came first would wait for the compiler of the producer's own JVM.
-  for (const contender of contenders)
-    await pacing({ perSecond: 2_000, seconds: 2, recordBytes: 1024 })(contender);
+  for (const contender of contenders) {
+    const { p50Ms } = await pacing({ ...PACED_WARM_UP[isThorough ? 'long' : 'short'], recordBytes: 1024 })(
+      contender,
+    );
+    say(`warm-up  ${contender.name.padEnd(20)} ${p50Ms.toFixed(1)} ms to an ack`);
+  }
   const minutes = Number(values.minutes ?? (values.quick ? QUICK_MINUTES : Number.POSITIVE_INFINITY));
   const minutesMax = minutes - (performance.now() - startedMs) / 60_000;
   const results = await takeTurns(trials, contenders, { rounds, minutesMax, quietMsMax, say });
