@@ -74,7 +74,7 @@ describe.skipIf(!hasPostgres)('two processes of one sink (needs PostgreSQL)', ()
     await expect.poll(rows, { timeout: 90_000 }).toBeGreaterThanOrEqual(sent);
     sinks[2]?.child.kill('SIGTERM');
     const [, second, third] = await Promise.all(sinks.map(({ ended }) => ended));
-    expect([second?.status, third?.status], third?.stderr).toEqual([0, 0]);
+    expect([second?.status, third?.status], `${second?.stderr}\n${third?.stderr}`).toEqual([0, 0]);
     const summary = 'SELECT count(*), count(DISTINCT id), min(id), max(id), sum(cents - 3 * id) FROM orders';
     expect(await server.sql(summary)).toEqual([`${sent}|${sent}|0|${sent - 1}|0`]);
   });

@@ -2,6 +2,7 @@ import type { Pool } from 'pg';
 import type { CommonSettings } from '../settings.ts';
 import type { RejectedRecord, SinkPartition, SinkRecord, Store, Written } from '../store.ts';
 import { type Batch, batchOf, shaped } from './batch.ts';
+import { createTable } from './create-table.ts';
 import type { LogicalTypes } from './logical-types.ts';
 import { ending, faultOf, reasonOf } from './sql-states.ts';
 import { statementFor } from './statement.ts';
@@ -37,8 +38,9 @@ export class PostgresStore implements Store {
   async open(): Promise<void> {
     const { rows } = await this.#pool.query('SELECT to_regclass($1) AS found', [this.#positionsTable]);
     if (rows[0]?.found) return;
-    await this.#pool.query(`CREATE TABLE IF NOT EXISTS ${this.#positionsTable} (sink text, topic_id text,
-      partition integer, next_offset bigint NOT NULL, PRIMARY KEY (sink, topic_id, partition))`);
+    const columns = `sink text, topic_id text, partition integer, next_offset bigint NOT NULL,
+      PRIMARY KEY (sink, topic_id, partition)`;
+    await createTable(this.#pool, this.#positionsTable, columns);
   }
 
   async position(partition: SinkPartition): Promise<number | undefined> {

@@ -3,6 +3,7 @@
 import type { Pool } from 'pg';
 import { SinkError } from '../errors.ts';
 import { type Column, commonType, fits, wantedTypes } from './columns.ts';
+import { createTable } from './create-table.ts';
 import type { Row } from './rows.ts';
 import { quoted, type Target } from './statement.ts';
 
@@ -80,7 +81,7 @@ export class Table implements Target {
       .filter((name) => settings.columns?.includes(name) ?? true)
       .map((name) => `${quoted(name)} ${commonType(wanted.get(name) ?? new Set())}`);
     const key = mode === 'upsert' ? [`PRIMARY KEY (${primaryKey.map(quoted).join(', ')})`] : [];
-    await pool.query(`CREATE TABLE IF NOT EXISTS ${table} (${[...columns, ...key].join(', ')})`);
+    await createTable(pool, table, [...columns, ...key].join(', '));
     await pool.query(`COMMENT ON TABLE ${table} IS '${MADE_HERE}'`);
     const made = await Table.find(pool, table, settings);
     if (!made) throw refusal(`the table ${table} was made, but is not there`);
