@@ -4,6 +4,7 @@
  * docs/configuration.md, `odradek config` and the messages about wrong values all follow from it.
  */
 import * as z from 'zod';
+import { REGEX_SIZE_MAX } from '../platform/patterns.ts';
 import { CATALOGUE_VERSION, OLDEST_CATALOGUE_VERSION } from '../protocol/catalogue-version.ts';
 import { mappingOf } from '../security/mapping-rules.ts';
 import {
@@ -81,6 +82,11 @@ const limits = z.strictObject({
   requestBytesMax: bytes(1024)
     .default(16 * 1024 * 1024)
     .describe('The largest request that is read; the connection of a larger one is closed.'),
+  regexSizeMax: count(100, 1_000_000)
+    .default(REGEX_SIZE_MAX)
+    .describe(
+      'The largest regular expression that a client may send, in characters once its repetitions are expanded: `a{1000}` counts as 1,000. It also bounds the work of matching.',
+    ),
   connectionsMax: count(1, 1_000_000).default(10_000).describe('Open connections; further ones are refused.'),
   connectionsPerAddressMax: count(1, 1_000_000)
     .default(1_000_000)

@@ -1,0 +1,110 @@
+/**
+ * Regular expressions that one party writes and another evaluates. They use the syntax of RE2, which never
+ * backtracks, but that alone does not bound their cost: `a{1000}` compiles to 1,000 instructions, and matching can
+ * take a step per instruction and character. So the expanded size is checked before compiling, and matching has a budget.
+ */
+
+import { RE2JSException, RE2Set } from 're2js';
+
+/** The default of `limits.regexSizeMax`. */
+export const REGEX_SIZE_MAX = 10_000;
+
+/** The automaton of a pattern may grow by this much for each unit of the size limit: 10 MB by default. */
+const AUTOMATON_BYTES_PER_UNIT = 1024;
+/** A class of characters is one instruction, but a long one costs as much as several. */
+const RANGES_PER_UNIT = 24;
+/** `\pL` stands for some 700 ranges of characters. */
+const UNICODE_CLASS_SIZE = 32;
+/** To ignore case, the compiler visits every character of a range, up to 125,000 of them. */
+const FOLDED_RANGE_SIZE = 2000;
+
+/** A regular expression is invalid, or too expensive to compile or to match. */
+export class PatternError extends Error {
+  override readonly name = 'PatternError';
+  readonly reason: 'syntax' | 'cost';
+
+  constructor(reason: 'syntax' | 'cost', message: string, options?: ErrorOptions) {
+    super(message, options);
+    this.reason = reason;
+  }
+}
+
+export interface PatternOptions {
+  /** Whether the pattern must match the whole text, or any part of it. */
+  readonly match: 'whole' | 'part';
+  readonly sizeMax?: number;
+}
+
+/**
+ * Compiles a pattern for one job; do not cache the result. All calls of the returned function share one budget, and
+ * throw a `PatternError` when it is spent. Apart from that budget, matching takes one step per character.
+ * @throws PatternError
+ */
+export function compilePattern(
+  pattern: string,
+  { match, sizeMax = REGEX_SIZE_MAX }: PatternOptions,
+): (text: string) => boolean {
+  const tooExpensive = (problem: string) =>
+    new PatternError(
+      'cost',
+      `the regular expression ${problem} (limits.regexSizeMax is ${sizeMax}); use fewer or smaller repetitions`,
+    );
+  if (pattern.length > sizeMax || expandedSize(pattern) > sizeMax)
+    throw tooExpensive('is too large once its repetitions are expanded');
+  // Only a set lets its caller limit the memory of the automaton, which is built lazily while matching.
+  const anchor = match === 'whole' ? RE2Set.ANCHOR_BOTH : RE2Set.UNANCHORED;
+  const set = new RE2Set(anchor, 0, sizeMax * AUTOMATON_BYTES_PER_UNIT);
+  try {
+    set.add(pattern);
+    set.compile();
+  } catch (cause) {
+    if (!(cause instanceof RE2JSException)) throw cause;
+    throw new PatternError('syntax', `not a pattern in the syntax of RE2: ${cause.message}`, { cause });
+  }
+  // RE2 would discard a full automaton and start again, as often as needed. Its memory is the only
+  // deterministic measure of the work done, so a full automaton ends the job instead.
+  if (set.dfa)
+    set.dfa.clearCache = () => {
+      throw tooExpensive('takes too much work to match');
+    };
+  return (text) => set.match(text).length > 0;
+}
+
+/** One element of RE2's syntax. The alternatives begin differently, so this does not backtrack either. */
+const TOKEN =
+  /\\Q(?<quoted>.*?)(?:\\E|$)|(?<set>\[\^?\]?(?:\[:\^?[a-z]+:\]|\\.|[^\]\\])*\]?)|\\[pPx]\{[^}]*\}?|\\[pP]?.|\{(?<min>\d+)(?:,(?<max>\d*))?\}|(?<flags>\(\?[a-zA-Z-]*\))|./gs;
+
+/** Estimates the instructions that a pattern compiles to, without expanding it. It need not be valid. */
+export function expandedSize(pattern: string): number {
+  const mayIgnoreCase = /\(\?[a-zU-]*i/.test(pattern);
+  /** The size so far of each enclosing group. */
+  const outer: number[] = [];
+  let size = 0;
+  /** The size of the element that a repetition would apply to. */
+  let last = 0;
+  for (const { 0: token, groups: { quoted, set, min, max, flags } = {} } of pattern.matchAll(TOKEN)) {
+    if (flags !== undefined || quoted === '') continue;
+    if (token === '(') {
+      outer.push(size);
+      [size, last] = [0, 0];
+    } else if (token === ')') {
+      last = size + 2;
+      size = (outer.pop() ?? 0) + last;
+    } else if (min !== undefined || '*+?'.includes(token)) {
+      // Each optional copy needs one more instruction, to skip it.
+      const copies = Math.max(1, Number(min ?? 1), Number(max || 0));
+      const repeated = last * copies + (copies - Math.min(copies, Number(min ?? 0))) + 1;
+      if (!Number.isFinite(repeated)) return Number.POSITIVE_INFINITY;
+      size += repeated - last;
+      last = repeated;
+    } else {
+      last =
+        1 + count(token, /\\p/gi) * UNICODE_CLASS_SIZE + Math.floor((set?.length ?? 0) / RANGES_PER_UNIT);
+      size += last + (quoted?.length ?? 0);
+      if (set !== undefined && mayIgnoreCase) size += count(set, /-(?:\\x\{|[^ -~])/g) * FOLDED_RANGE_SIZE;
+    }
+  }
+  return outer.reduce((sum, each) => sum + each, size);
+}
+
+const count = (text: string, what: RegExp): number => text.match(what)?.length ?? 0;
