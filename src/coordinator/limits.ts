@@ -35,6 +35,8 @@ export interface GroupLimits {
   /** The interval at which overdue members are looked for. */
   readonly groupTickIntervalMs: number;
   readonly groupsMax: number;
+  /** The groups that one principal has created. */
+  readonly groupsPerPrincipalMax: number;
   readonly groupMembersMax: number;
   readonly groupIdBytesMax: number;
   readonly memberIdBytesMax: number;
@@ -69,6 +71,7 @@ export const GROUP_LIMITS: GroupLimits = {
   groupRebalanceTimeoutMs: 60_000,
   groupTickIntervalMs: 100,
   groupsMax: 10_000,
+  groupsPerPrincipalMax: 50_000,
   groupMembersMax: 1_000,
   groupIdBytesMax: 255,
   memberIdBytesMax: 255,

@@ -13,6 +13,8 @@ export interface TransactionLimits {
   /** A request that meets an unfinished transaction waits for its markers this long. */
   readonly markerWaitMs: number;
   readonly transactionalIdsMax: number;
+  /** The transactional ids that one principal has created. */
+  readonly transactionalIdsPerPrincipalMax: number;
   readonly transactionalIdLengthMax: number;
 }
 
@@ -24,5 +26,6 @@ export const TRANSACTION_LIMITS: TransactionLimits = {
   markerTimeoutMs: 3_000,
   markerWaitMs: 1_000,
   transactionalIdsMax: 100_000,
+  transactionalIdsPerPrincipalMax: 500_000,
   transactionalIdLengthMax: 1_024,
 };
