@@ -4,6 +4,8 @@
  * docs/configuration.md, `odradek config` and the messages about wrong values all follow from it.
  */
 import * as z from 'zod';
+import { GROUP_LIMITS } from '../coordinator/limits.ts';
+import { TRANSACTION_LIMITS } from '../coordinator/transactions/limits.ts';
 import { REGEX_SIZE_MAX } from '../platform/patterns.ts';
 import { CATALOGUE_VERSION, OLDEST_CATALOGUE_VERSION } from '../protocol/catalogue-version.ts';
 import { mappingOf } from '../security/mapping-rules.ts';
@@ -189,6 +191,50 @@ const limits = z.strictObject({
     .describe(
       'How long a stopping node waits for others to lead its partitions. Keep it below the grace period.',
     ),
+  groupsMax: count(1, 10_000_000)
+    .default(GROUP_LIMITS.groupsMax)
+    .describe(
+      'Groups in the cluster, including empty ones that only have committed offsets. A further group is rejected with POLICY_VIOLATION.',
+    ),
+  groupsPerPrincipalMax: count(1, 10_000_000)
+    .default(GROUP_LIMITS.groupsPerPrincipalMax)
+    .describe(
+      'Groups that one principal has created. Unauthenticated clients count as one principal if `security.acls` is on, and are exempt otherwise.',
+    ),
+  groupMembersMax: count(1, 100_000)
+    .default(GROUP_LIMITS.groupMembersMax)
+    .describe('Members of one group. A further member is rejected with GROUP_MAX_SIZE_REACHED.'),
+  groupMinSessionTimeoutMs: ms(1, 24 * 3600 * 1000)
+    .default(GROUP_LIMITS.groupMinSessionTimeoutMs)
+    .describe('The shortest session timeout that a group member may request.'),
+  groupMaxSessionTimeoutMs: ms(1, 24 * 3600 * 1000)
+    .default(GROUP_LIMITS.groupMaxSessionTimeoutMs)
+    .describe('The longest session timeout that a group member may request.'),
+  groupRebalanceTimeoutMsMax: ms(1000, 24 * 3600 * 1000)
+    .default(GROUP_LIMITS.groupRebalanceTimeoutMsMax)
+    .describe(
+      'The longest time that a member of a `consumer` or `streams` group gets to give up partitions. A longer `max.poll.interval.ms` is lowered to it.',
+    ),
+  groupIdBytesMax: count(1, 32_767)
+    .default(GROUP_LIMITS.groupIdBytesMax)
+    .describe('The length of a group id.'),
+  memberIdBytesMax: count(64, 32_767)
+    .default(GROUP_LIMITS.memberIdBytesMax)
+    .describe('The length of a member id or `group.instance.id`.'),
+  memberMetadataBytesMax: bytes(1024)
+    .default(GROUP_LIMITS.memberMetadataBytesMax)
+    .describe('The subscription metadata of one member of a classic group, over all of its assignors.'),
+  subscribedTopicsMax: count(1, 1_000_000)
+    .default(GROUP_LIMITS.subscribedTopicsMax)
+    .describe('Topics to which one member of a `consumer` group subscribes by name.'),
+  offsetMetadataBytesMax: count(0, 32_767)
+    .default(GROUP_LIMITS.offsetMetadataBytesMax)
+    .describe('The length of the metadata string of a committed offset.'),
+  commitsPendingMax: count(1, 10_000_000)
+    .default(GROUP_LIMITS.commitsPendingMax)
+    .describe(
+      'Offset commits, one per partition, that wait for the metadata log. Further ones are rejected with a retriable error.',
+    ),
   offsetsRetentionMs: ms(60_000, 400 * 24 * 3600 * 1000)
     .default(7 * 24 * 3600 * 1000)
     .describe(
@@ -199,6 +245,19 @@ const limits = z.strictObject({
     .describe(
       'The longest `transaction.timeout.ms` of a producer. A transaction that is open for longer is aborted.',
     ),
+  transactionalIdsMax: count(1, 100_000_000)
+    .default(TRANSACTION_LIMITS.transactionalIdsMax)
+    .describe(
+      'Transactional ids in the cluster; a long id counts once per 128 characters. At the limit, a new id replaces the longest-idle one that has no open transaction.',
+    ),
+  transactionalIdsPerPrincipalMax: count(1, 100_000_000)
+    .default(TRANSACTION_LIMITS.transactionalIdsPerPrincipalMax)
+    .describe(
+      'The same for the ids that one principal has created: a new id replaces one of that principal. Unauthenticated clients count as for `limits.groupsPerPrincipalMax`.',
+    ),
+  transactionalIdLengthMax: count(1, 32_767)
+    .default(TRANSACTION_LIMITS.transactionalIdLengthMax)
+    .describe('The length of a transactional id.'),
   transactionalIdExpirationMs: ms(60_000, 400 * 24 * 3600 * 1000)
     .default(7 * 24 * 3600 * 1000)
     .describe('A transactional id that nobody has used for this time is forgotten.'),
@@ -394,6 +453,13 @@ export const configSchema = z
       refuse(
         ['limits', 'raftHeartbeatMs'],
         `must be at most a third of limits.electionTimeoutMs, ${electionTimeoutMs}`,
+      );
+    }
+    const { groupMinSessionTimeoutMs, groupMaxSessionTimeoutMs } = config.limits;
+    if (groupMinSessionTimeoutMs > groupMaxSessionTimeoutMs) {
+      refuse(
+        ['limits', 'groupMinSessionTimeoutMs'],
+        `must be at most limits.groupMaxSessionTimeoutMs, ${groupMaxSessionTimeoutMs}`,
       );
     }
     if (brokerHeartbeatMs * 3 > brokerSessionTimeoutMs) {
