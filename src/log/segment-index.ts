@@ -7,7 +7,7 @@
 import { hasCodec, loadCodec } from '../protocol/compression.ts';
 import { crc32c } from '../protocol/crc32c.ts';
 import { compressionOf, lastOffsetOf, type RecordBatchHeader } from '../protocol/record-batch.ts';
-import { iterateRecords } from '../protocol/record-decoder.ts';
+import { RecordCursor } from '../protocol/record-cursor.ts';
 
 export interface IndexedBatch {
   readonly baseOffset: number;
@@ -222,7 +222,8 @@ export function largestTimestamp(header: RecordBatchHeader, batch: Uint8Array, u
   }
   try {
     let largest = -1;
-    for (const { timestamp } of iterateRecords(batch)) largest = Math.max(largest, timestamp);
+    const cursor = new RecordCursor(batch, header);
+    while (cursor.next()) largest = Math.max(largest, cursor.timestamp);
     return largest;
   } catch {
     return unknown;

@@ -2,7 +2,7 @@
 
 import { hasCodec, loadCodec } from '../protocol/compression.ts';
 import { ATTRIBUTE, readBatchHeader } from '../protocol/record-batch.ts';
-import { iterateRecords } from '../protocol/record-decoder.ts';
+import { RecordCursor } from '../protocol/record-cursor.ts';
 import type { LogReader } from './log-reader.ts';
 import type { LogState } from './log-state.ts';
 import type { Segment } from './segment.ts';
@@ -119,10 +119,12 @@ function firstRecordSince(
   timestamp: number,
   startOffset: number,
 ): TimestampedOffset | undefined {
-  const { baseOffset, maxTimestamp, partitionLeaderEpoch: leaderEpoch } = readBatchHeader(batch);
+  const header = readBatchHeader(batch);
+  const { baseOffset, maxTimestamp, partitionLeaderEpoch: leaderEpoch } = header;
   if (isBefore(maxTimestamp, timestamp)) return undefined;
   try {
-    for (const record of iterateRecords(batch)) {
+    const record = new RecordCursor(batch, header);
+    while (record.next()) {
       if (record.timestamp < timestamp || record.offset < startOffset) continue;
       return { offset: record.offset, timestamp: record.timestamp, leaderEpoch };
     }

@@ -1,6 +1,6 @@
 /**
- * The registry of compression codecs, by Kafka's ids. A broker needs one only to find a timestamp inside a
- * batch; batches pass through it as they are. Codecs are loaded on demand, since not every program needs
+ * The registry of compression codecs, by Kafka's ids. A broker decompresses a batch to validate it, and
+ * stores it as it came. Codecs are loaded on demand, since not every program needs
  * each, and used synchronously from then on: `codecs/native.ts` loads native ones, `codecs/javascript.ts`
  * those that run anywhere.
  */
@@ -14,14 +14,20 @@ export type CompressionId = (typeof COMPRESSION)[CompressionName];
 /** The most bytes that the records of a compressed batch may take once they are decompressed. */
 export const OPENED_BYTES_MAX = 64 * 1024 * 1024;
 
+/** Receives a fixed cost, as the number of output bytes that take about as long to decode. It throws to stop the codec. */
+export type ChargeOverhead = (bytes: number) => void;
+
 export interface Codec {
   /**
    * `level` sets how hard a codec tries, if it has levels (gzip 1 to 9, zstd 1 to 22). Without it, the codec
    * uses its own default.
    */
   compress(bytes: Uint8Array, level?: number): Uint8Array;
-  /** Stops with an error as soon as the output grows beyond `bytesMax`: a small batch may be a bomb. */
-  decompress(bytes: Uint8Array, bytesMax: number): Uint8Array;
+  /**
+   * Stops with an error as soon as the output grows beyond `bytesMax`: a small batch may be a bomb. Frames and blocks
+   * cost time even if they are empty, so each is reported to `charge` before it is decoded.
+   */
+  decompress(bytes: Uint8Array, bytesMax: number, charge?: ChargeOverhead): Uint8Array;
   /** Returns the codec that compresses as well, where this one does not because that takes much more memory. */
   whole?(): Promise<Codec>;
 }

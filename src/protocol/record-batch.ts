@@ -1,7 +1,7 @@
 /**
  * The record batch, Kafka's format v2: the unit on the wire, on disk and in memory. This file reads and
- * checks headers and stamps them in place; `record-batch-builder.ts` makes batches, `record-decoder.ts` opens
- * them.
+ * checks headers and stamps them in place; `record-batch-builder.ts` makes batches, `record-cursor.ts` reads
+ * their records.
  *
  * The CRC covers everything from the attributes on, so a broker may write base offset and leader epoch, which
  * lie before it, into the bytes that the producer made.

@@ -4,8 +4,9 @@
  */
 
 import { readInt16, readInt32, writeInt16, writeInt32 } from './bytes.ts';
+import { readBatchHeader } from './record-batch.ts';
 import { RecordBatchBuilder } from './record-batch-builder.ts';
-import { iterateRecords } from './record-decoder.ts';
+import { RecordCursor } from './record-cursor.ts';
 
 export interface TransactionMarker {
   readonly producerId: number;
@@ -38,11 +39,11 @@ export function encodeMarker(marker: TransactionMarker, timestamp: number): Uint
 export function readMarker(
   batch: Uint8Array,
 ): Pick<TransactionMarker, 'isCommit' | 'coordinatorEpoch'> | undefined {
-  for (const { key, value } of iterateRecords(batch)) {
-    if (key === null || key.length < KEY_BYTES || value === null || value.length < VALUE_BYTES) break;
-    const type = readInt16(key, VERSION_BYTES);
-    if (type !== ABORT && type !== COMMIT) break;
-    return { isCommit: type === COMMIT, coordinatorEpoch: readInt32(value, VERSION_BYTES) };
-  }
-  return undefined;
+  const cursor = new RecordCursor(batch, readBatchHeader(batch));
+  if (!cursor.next()) return undefined;
+  const { bytes, keyStart, keyEnd, valueStart, valueEnd } = cursor;
+  if (keyEnd - keyStart < KEY_BYTES || valueEnd - valueStart < VALUE_BYTES) return undefined;
+  const type = readInt16(bytes, keyStart + VERSION_BYTES);
+  if (type !== ABORT && type !== COMMIT) return undefined;
+  return { isCommit: type === COMMIT, coordinatorEpoch: readInt32(bytes, valueStart + VERSION_BYTES) };
 }

@@ -120,16 +120,4 @@ export class VarintReader {
     if (!Number.isSafeInteger(value)) throw new RecordBatchError('corrupt', 'a varlong is beyond 2^53');
     return value;
   }
-
-  /** A run of bytes with its length before it; `null` for the length -1. A view, not a copy. */
-  nullableBytes(): Uint8Array | null {
-    const length = this.varint();
-    if (length === -1) return null;
-    if (length < 0 || length > this.remaining) {
-      throw new RecordBatchError('corrupt', `a length of ${length} bytes where ${this.remaining} remain`);
-    }
-    const start = this.position;
-    this.position += length;
-    return this.bytes.subarray(start, this.position);
-  }
 }

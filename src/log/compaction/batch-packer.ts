@@ -17,9 +17,9 @@ import {
   type RecordBatchHeader,
   stampProducer,
 } from '../../protocol/record-batch.ts';
+import type { RecordCursor } from '../../protocol/record-cursor.ts';
 import { varintBytes, varlongBytes, writeVarint, writeVarlong } from '../../protocol/varint.ts';
 import type { IndexedBatch } from '../segment-index.ts';
-import type { RecordCursor } from './record-cursor.ts';
 
 const OFFSET_DELTA_MAX = 0x7fff_ffff;
 /** A batch without records has this time, which no search for a time stops at. */
@@ -131,7 +131,7 @@ export class BatchPacker {
   }
 
   #write(cursor: RecordCursor, baseOffset: number): void {
-    const { offset, timestamp, start, end, bytes: from } = cursor;
+    const { offset, createTimestamp: timestamp, start, end, bytes: from } = cursor;
     const { horizonMs } = this.#shape;
     if (this.#count === 0) this.#baseTimestamp = horizonMs < 0 ? timestamp : horizonMs;
     if (this.#count === 0 || timestamp > this.#maxTimestamp) this.#maxTimestamp = timestamp;

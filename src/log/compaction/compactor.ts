@@ -10,12 +10,12 @@
  */
 
 import { ATTRIBUTE, lastOffsetOf, type RecordBatchHeader } from '../../protocol/record-batch.ts';
+import { RecordCursor } from '../../protocol/record-cursor.ts';
 import type { ProducerEntry } from '../producer-states.ts';
 import { indexedBatch } from '../segment-index.ts';
 import type { AbortedTransaction } from '../transactions.ts';
 import type { BatchPacker } from './batch-packer.ts';
 import type { OffsetMap } from './offset-map.ts';
-import { RecordCursor } from './record-cursor.ts';
 
 export interface CompactionRules {
   readonly newest: OffsetMap;

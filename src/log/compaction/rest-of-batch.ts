@@ -1,6 +1,6 @@
 import { ATTRIBUTE, lastOffsetOf, readBatchHeader } from '../../protocol/record-batch.ts';
+import { RecordCursor } from '../../protocol/record-cursor.ts';
 import { BatchPacker } from './batch-packer.ts';
-import { RecordCursor } from './record-cursor.ts';
 
 const BATCH_BYTES_MAX = 64 * 2 ** 10;
 

@@ -5,9 +5,15 @@ export function corrupt(what: string): RecordBatchError {
   return new RecordBatchError('corrupt', `the records cannot be decompressed: ${what}`);
 }
 
+/** The input may be valid, but it decompresses to more than the caller allows. */
+export class DecompressionLimitError extends RecordBatchError {}
+
 /** The error for a small batch that would fill the memory. */
-export function tooLarge(bytesMax: number): RecordBatchError {
-  return corrupt(`they grow beyond ${bytesMax} bytes`);
+export function tooLarge(bytesMax: number): DecompressionLimitError {
+  return new DecompressionLimitError(
+    'corrupt',
+    `the records cannot be decompressed: they grow beyond ${bytesMax} bytes`,
+  );
 }
 
 /** Joins the chunks to one array. A single chunk is returned as it is. */

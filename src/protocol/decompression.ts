@@ -1,0 +1,45 @@
+/** Decompresses the records of a batch within a limit on both the output and the work. */
+
+import { tooLarge } from './codecs/corrupt.ts';
+import { codecOf, OPENED_BYTES_MAX } from './compression.ts';
+import { RecordBatchError } from './record-batch-error.ts';
+
+/** Returns the decompressed records of a batch. `compression` is an id of `COMPRESSION`. */
+export type Decompressor = (compression: number, body: Uint8Array) => Uint8Array;
+
+export interface Decompressed {
+  readonly records: Uint8Array;
+  /** The size of the output, or the codec's overhead if that is larger: see `Codec.decompress`. */
+  readonly costBytes: number;
+}
+
+/** The decompressor for stored batches. */
+export const decompress: Decompressor = (compression, body) =>
+  decompressWithin(compression, body, OPENED_BYTES_MAX).records;
+
+/**
+ * Throws `DecompressionLimitError` before the cost exceeds `bytesMax`, `RecordBatchError` for malformed input, and
+ * `UNSUPPORTED_COMPRESSION_TYPE` if the codec is not loaded.
+ */
+export function decompressWithin(compression: number, body: Uint8Array, bytesMax: number): Decompressed {
+  const codec = codecOf(compression);
+  let overheadBytes = 0;
+  try {
+    const records = codec.decompress(body, bytesMax, (bytes) => {
+      overheadBytes += bytes;
+      if (overheadBytes > bytesMax) throw tooLarge(bytesMax);
+    });
+    return { records, costBytes: Math.max(records.length, overheadBytes) };
+  } catch (cause) {
+    if (cause instanceof RecordBatchError) throw cause;
+    if (isZlibLimit(cause)) throw tooLarge(bytesMax);
+    throw new RecordBatchError('corrupt', 'the records cannot be decompressed', { cause });
+  }
+}
+
+/** Node's zlib reports `maxOutputLength` with this code. */
+function isZlibLimit(error: unknown): boolean {
+  return (
+    typeof error === 'object' && error !== null && 'code' in error && error.code === 'ERR_BUFFER_TOO_LARGE'
+  );
+}
