@@ -44,8 +44,10 @@ export type Predecessor = 'dead' | 'unknown';
 interface Heard {
   readonly memberId: string;
   readonly instanceId: string | null;
-  /** -1 for members that heed the timeouts in our answers. */
+  /** -1 for members of our own client that have the shortest session, `groupSessionTimeoutMs`. */
   readonly sessionTimeoutMs: number;
+  /** Null unless the member uses the classic protocol. */
+  readonly classic: object | null;
 }
 
 interface Groups {
@@ -64,7 +66,7 @@ export class Sessions {
   /**
    * Gives every member of the image a full session, since the previous coordinator may have answered it just
    * now. If that one is dead, its members' connections ended with it, and a short grace period is enough for
-   * them to find this one.
+   * those with the shortest session to find this one.
    */
   reset(groups: Groups, nowMs: number, predecessor: Predecessor): void {
     const before = new Map(this.#groups);
@@ -75,7 +77,7 @@ export class Sessions {
       for (const member of [...members.values()].sort((a, b) => (a.memberId < b.memberId ? -1 : 1))) {
         const { memberId } = member;
         const session = this.#session(id, memberId);
-        // Kafka's clients may sleep between their heartbeats, whatever becomes of their connections.
+        // The others may sleep or block between their heartbeats, whatever becomes of their connections.
         const isShort = predecessor === 'dead' && member.sessionTimeoutMs < 0;
         session.silentAtMs = nowMs + (isShort ? groupTakeoverGraceMs : this.#silenceMs(member));
         session.expiresAtMs =
@@ -87,21 +89,27 @@ export class Sessions {
     }
   }
 
-  /** Notes a heartbeat of the member on this connection. */
-  touch(groupId: string, member: Heard, connectionId: number, nowMs: number): Session {
+  /** Notes a heartbeat of the member on this connection. See `ClientInfo` for `heedsTimeouts`. */
+  touch(
+    groupId: string,
+    member: Heard,
+    connectionId: number,
+    nowMs: number,
+    heedsTimeouts = member.sessionTimeoutMs < 0,
+  ): Session {
     const session = this.#session(groupId, member.memberId);
     session.silentAtMs = nowMs + this.#silenceMs(member);
     session.expiresAtMs = nowMs + this.#timeoutMs(member);
     session.connectionIds.heartbeat = connectionId;
     session.heardBy = connectionId;
-    session.endsWithConnection = member.sessionTimeoutMs < 0 && member.instanceId === null;
+    session.endsWithConnection = heedsTimeouts && member.instanceId === null;
     return session;
   }
 
   /** A static member has the time that a process needs to start again, since its partitions wait for it. */
   #timeoutMs(member: Heard): number {
-    if (member.instanceId === null || member.sessionTimeoutMs >= 0) return this.#silenceMs(member);
-    return this.#limits.groupConsumerSessionTimeoutMs;
+    if (member.instanceId === null || member.classic !== null) return this.#silenceMs(member);
+    return Math.max(this.#silenceMs(member), this.#limits.groupConsumerSessionTimeoutMs);
   }
 
   #silenceMs({ sessionTimeoutMs }: Heard): number {

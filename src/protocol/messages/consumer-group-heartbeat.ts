@@ -34,6 +34,8 @@ export const ConsumerGroupHeartbeat = api({
     serverAssignor: string().nullable(),
     /** The partitions that the member owns now; null: unchanged since the last heartbeat. */
     topicPartitions: array(struct({ topicId: uuid(), partitions: array(int32()) })).nullable(),
+    /** The requested session timeout; -1 for the shortest. The response has the one that applies. */
+    sessionTimeoutMs: int32().default(-1).notInKafka().sinceCatalogue(10, { ignorable: true }).optional(),
   }),
   response: struct({
     throttleTimeMs: int32(),

@@ -56,6 +56,22 @@ export const Metadata = api({
      * the higher offset is newer.
      */
     metadataOffset: int64().notInKafka().sinceCatalogue(3, { ignorable: true }).default(-1).optional(),
+    /**
+     * The latest registration of every broker as of `metadataOffset`. Each has a random id and a place in the
+     * metadata log, so a client can detect that the log was replaced by an older copy.
+     */
+    registrations: array(
+      struct({
+        nodeId: int32(),
+        brokerEpoch: int64(),
+        incarnationId: uuid(),
+        /** True for the registration of the process that responds. */
+        isResponder: bool(),
+      }),
+    )
+      .notInKafka()
+      .sinceCatalogue(10, { ignorable: true })
+      .optional(),
   }),
   refusal: ({ topics }, { code }) => ({
     throttleTimeMs: 0,
