@@ -260,10 +260,10 @@ export class Controller {
   }
 
   #entropyFor(api: { readonly key: number }, request: unknown): Entropy {
-    const { random } = this.#options;
+    const { random, clock } = this.#options;
     const ids = api.key === CreateTopics.key ? (request as CreateTopicsRequest).topics.length : 0;
     const topicIds = Array.from({ length: ids }, () => uuidFrom(random.bytes(TOPIC_ID_BYTES)));
-    return { topicIds, start: random.float() };
+    return { topicIds, start: random.float(), wallMs: clock.wallMs() };
   }
 }
 

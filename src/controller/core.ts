@@ -95,8 +95,8 @@ export class ControllerCore {
       decider(ListPartitionReassignments, listReassignments),
       decider(BrokerRegistration, (image, request) => this.#brokers.register(image, request)),
       decider(BrokerHeartbeat, (image, request) => this.#brokers.heartbeat(image, request)),
-      decider(AllocateProducerIds, (image, request) =>
-        allocateProducerIds(image, request, producerIdBlockLength),
+      decider(AllocateProducerIds, (image, request, { wallMs }) =>
+        allocateProducerIds(image, request, producerIdBlockLength, wallMs),
       ),
     ]);
   }

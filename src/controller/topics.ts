@@ -20,11 +20,12 @@ import { configRecord, withDefaults } from './topic-configs.ts';
 
 type NewTopic = CreateTopicsRequest['topics'][number];
 
-/** Random values drawn by the shell: an id for each new topic, and the start of the placement. */
+/** Values that the shell supplies: an id for each new topic, the start of the placement, and the time. */
 export interface Entropy {
   readonly topicIds: readonly string[];
   /** In [0, 1). */
   readonly start: number;
+  readonly wallMs: number;
 }
 
 /** The number of partitions that one request may still create. */
