@@ -1,5 +1,6 @@
 import type { MetadataImage } from '../metadata/image.ts';
 import { topicAsked } from '../metadata/topic-asked.ts';
+import { canonicalAddress } from '../platform/address.ts';
 import type { Logger } from '../platform/ports.ts';
 import type { Operation, Resource } from '../protocol/access.ts';
 import type { Judge } from '../security/admission.ts';
@@ -68,15 +69,28 @@ export class AccessControl {
   mayKnow(principal: string, host: string, topic: string): boolean {
     const [type = '', name = ''] = principal.split(/:(.*)/s);
     if (!this.#options.acls || type === NODE) return true;
-    return this.#current().may({ principal: { type, name }, host: plain(host) }, 'describe', 'topic', topic);
+    return this.#current().may(
+      { principal: { type, name }, host: canonicalAddress(host) },
+      'describe',
+      'topic',
+      topic,
+    );
+  }
+
+  /** Returns whether the caller is anonymous on a listener that requires authentication. */
+  mustAuthenticate(from: RequestContext): boolean {
+    const { loginRequired, loginRequiredAt } = this.#options;
+    const { principal, listener } = from.caller;
+    return (
+      principal === ANONYMOUS && (loginRequiredAt?.get(listener) ?? loginRequired) && !this.#isNode(from)
+    );
   }
 
   /** Returns who answers for the rights of a caller; nobody for one who may do everything. */
   judgeOf(from: RequestContext): Judge | undefined {
     if (this.#isNode(from)) return undefined;
-    const { acls, loginRequired, loginRequiredAt, haveNodesProof } = this.#options;
-    const { principal, listener } = from.caller;
-    if (principal === ANONYMOUS && (loginRequiredAt?.get(listener) ?? loginRequired)) return NOTHING;
+    const { acls, haveNodesProof } = this.#options;
+    if (this.mustAuthenticate(from)) return NOTHING;
     if (!acls) return haveNodesProof ? ALL_THAT_CLIENTS_DO : undefined;
     const permissions = this.#current();
     const sender = senderOf(from);
@@ -115,8 +129,5 @@ export class AccessControl {
 /** The address without the port. */
 const senderOf = ({ caller }: RequestContext): Sender => ({
   principal: caller.principal,
-  host: plain(caller.remote.replace(/:\d+$/, '')),
+  host: canonicalAddress(caller.remote.replace(/:\d+$/, '')),
 });
-
-/** A listener for IPv6 names callers of IPv4 like `::ffff:10.0.0.1`. */
-const plain = (host: string): string => host.replace(/^::ffff:/, '');

@@ -14,6 +14,7 @@ import type { Api } from '../protocol/api.ts';
 import type { DescribeQuorumResponse } from '../protocol/messages/describe-quorum.ts';
 import type { ReplicaManager } from '../replication/replica-manager.ts';
 import type { AccessControl } from './access-control.ts';
+import type { Audit } from './audit.ts';
 import type { RequestContext } from './caller.ts';
 import type { FetchSessionCache } from './fetch-sessions/cache.ts';
 import type { Logins } from './logins.ts';
@@ -28,6 +29,7 @@ export interface BrokerContext {
   readonly timers: Timers;
   readonly logger: Logger;
   readonly refusals: Refusals;
+  readonly audit: Audit;
   readonly access: AccessControl;
   readonly logins: Logins;
   readonly replicas: Replicas;

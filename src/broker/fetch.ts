@@ -7,6 +7,7 @@ import { compressionOf } from '../protocol/record-batch.ts';
 import type { Complete } from '../protocol/schema.ts';
 import { ZERO_UUID } from '../protocol/uuid.ts';
 import { fetchRefusal } from '../replication/refusals.ts';
+import { principalText } from '../security/principal.ts';
 import type { RequestContext } from './caller.ts';
 import { type BrokerContext, currentLeaderOf, leaderEndpoints } from './context.ts';
 import { guarded } from './guard.ts';
@@ -37,7 +38,12 @@ export const fetch = serves(
     // The sessions of followers are kept with the partitions that they watch.
     if (request.replicaState.replicaId >= 0) return readPermitted(context, request, from);
     const usesTopicIds = !isOlder(from, TOPIC_IDS_SINCE);
-    const begun = context.fetchSessions.begin(request, usesTopicIds, context.clock.monotonicMs());
+    const begun = context.fetchSessions.begin(
+      request,
+      usesTopicIds,
+      context.clock.monotonicMs(),
+      principalText(from.caller.principal),
+    );
     if (typeof begun === 'string') return { throttleTimeMs: 0, errorCode: ERROR_CODE[begun], responses: [] };
     const { topics, answer } = begun;
     // A session that ends has nothing to wait for.

@@ -1,10 +1,20 @@
 /** The one place where permissions are checked: every API is served through `guarded`. */
 
-import type { Access } from '../protocol/access.ts';
+import type { Rule } from '../protocol/access.ts';
 import type { Api } from '../protocol/api.ts';
+import { KafkaError } from '../protocol/errors.ts';
 import { refusalTo } from '../protocol/refusal.ts';
 import type { Complete } from '../protocol/schema.ts';
-import { admit, type Fields, type Judge, withoutHidden, withRefused } from '../security/admission.ts';
+import {
+  type Admission,
+  admit,
+  DENIED,
+  type Fields,
+  type Judge,
+  withoutHidden,
+  withRefused,
+} from '../security/admission.ts';
+import type { Action } from './audit.ts';
 import type { RequestContext } from './caller.ts';
 import type { BrokerContext } from './context.ts';
 import type { Handler } from './serves.ts';
@@ -19,17 +29,39 @@ export function guarded<Request, Response>(
 ): Handler<Complete<Request>, Response> {
   const { access } = api;
   if (access === 'everybody') return handler;
-  return (context, request, from) => {
+  return authenticated(api, (context, request, from) => {
     const judge = context.access.judgeOf(from);
     return judge
       ? answerAdmitted({ api, access, handler, judge }, context, request, from)
       : handler(context, request, from);
+  });
+}
+
+/**
+ * Keeps callers that have yet to authenticate away from a handler. Rules alone would not: some only filter the
+ * response, and a request that names no resource breaks none.
+ */
+export function authenticated<Request, Response>(
+  { name, access }: Api<Request, Response>,
+  handler: Handler<Complete<Request>, Response>,
+): Handler<Complete<Request>, Response> {
+  if (access === 'everybody') return handler;
+  return (context, request, from) => {
+    if (!context.access.mustAuthenticate(from)) return handler(context, request, from);
+    const rule = access.find(({ when }) => when?.(request as never) ?? true);
+    const { operation, on } = rule ?? { operation: 'describe', on: 'cluster' };
+    const resourceType = on === 'config' ? 'cluster' : on;
+    context.audit.denied(name, from, [{ operation, resourceType, resource: '*' }]);
+    throw new KafkaError(
+      DENIED[resourceType],
+      'this listener requires authentication, by SASL or a client certificate',
+    );
   };
 }
 
 interface Guarded<Request, Response> {
   readonly api: Api<Request, Response>;
-  readonly access: Exclude<Access, 'everybody'>;
+  readonly access: readonly Rule[];
   readonly handler: Handler<Complete<Request>, Response>;
   readonly judge: Judge;
 }
@@ -40,7 +72,16 @@ async function answerAdmitted<Request, Response>(
   request: Complete<Request>,
   from: RequestContext,
 ): Promise<Response | undefined> {
-  const { request: admitted, refused, isOver } = admit(access, request as Fields, judge);
+  const denied: Action[] = [];
+  let admission: Admission;
+  try {
+    admission = admit(access, request as Fields, judge, (operation, resourceType, resource) => {
+      denied.push({ operation, resourceType, resource });
+    });
+  } finally {
+    context.audit.denied(api.name, from, denied);
+  }
+  const { request: admitted, refused, isOver } = admission;
   const answer = isOver ? undefined : await handler(context, admitted as Complete<Request>, from);
   const refusals = refused.map((part) => refusalTo(api, part.request as Request, part.error) as Fields);
   if (isOver) return refusals.reduce(withRefused) as Response;

@@ -1,13 +1,16 @@
 /** Puts the handlers of all served APIs to work. The server registers its routes from them. */
 
 import type { AnyApi } from '../protocol/api.ts';
+import { codeOf } from '../protocol/errors.ts';
 import { SaslAuthenticate } from '../protocol/messages/sasl-authenticate.ts';
 import { SaslHandshake, type SaslHandshakeRequest } from '../protocol/messages/sasl-handshake.ts';
+import type { Fields } from '../security/admission.ts';
 import { CLUSTER_SECRET } from '../security/principal.ts';
+import { changesIn, changingRuleOf } from './administrative-changes.ts';
 import * as apis from './apis.ts';
 import { isPeer, type RequestContext } from './caller.ts';
 import type { BrokerContext } from './context.ts';
-import { guarded } from './guard.ts';
+import { authenticated, guarded } from './guard.ts';
 import type { ServedApi } from './serves.ts';
 
 /** One served API; the transport's routes have this shape. */
@@ -22,7 +25,7 @@ export function brokerRoutes(context: BrokerContext): BrokerRoute[] {
   const isUpToDate = untilRegistered(context);
   const served: readonly ServedApi[] = Object.values(apis);
   return served.map(({ api, handler, isPassedOn, isGuardedWithin }) => {
-    const permitted = isGuardedWithin ? handler : guarded(api, handler);
+    const permitted = audited(api, isGuardedWithin ? authenticated(api, handler) : guarded(api, handler));
     return {
       api,
       handler: async (request, from) => {
@@ -45,6 +48,28 @@ export function brokerRoutes(context: BrokerContext): BrokerRoute[] {
       },
     };
   });
+}
+
+/** Logs the changes that an administrative API makes, on the node that knows the client. */
+function audited(api: AnyApi, handler: ServedApi['handler']): ServedApi['handler'] {
+  const rule = changingRuleOf(api);
+  if (!rule) return handler;
+  return async (context, request, from) => {
+    const report = (response: unknown) => {
+      if (isPeer(from)) return;
+      for (const change of changesIn(rule, request as Fields, response as Fields))
+        context.audit.changed(api.name, from, change);
+    };
+    let response: unknown;
+    try {
+      response = await handler(context, request, from);
+    } catch (error) {
+      report({ errorCode: codeOf(error) });
+      throw error;
+    }
+    if (response !== undefined) report(response);
+    return response;
+  };
 }
 
 /** Nodes log in to each other before they know any users. */

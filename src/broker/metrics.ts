@@ -9,6 +9,19 @@ export const BROKER_METRICS = {
     worry:
       'an error other than those of a leader change (NOT_LEADER_OR_FOLLOWER, FENCED_LEADER_EPOCH) keeps growing',
   },
+  deniedRequests: {
+    name: 'odradek_denied_requests_total',
+    type: 'counter',
+    labels: ['api'],
+    help: 'Requests that were denied, wholly or in part, for lack of authentication or of an ACL',
+    worry: 'it keeps growing: the log lines with `audit: "denied"` name the principal and the resource',
+  },
+  administrativeChanges: {
+    name: 'odradek_administrative_changes_total',
+    type: 'counter',
+    labels: ['api'],
+    help: 'Changes to topics, configs, ACLs, users, quotas, groups and voters that clients made through this node',
+  },
   throttles: {
     name: 'odradek_client_throttles_total',
     type: 'counter',

@@ -3,7 +3,9 @@ import type { Clock, Logger, Meter } from '../platform/ports.ts';
 import { silentMeter } from '../platform/silent-meter.ts';
 import { codeOf, ERROR_CODE, errorDefinition } from '../protocol/errors.ts';
 import { ZERO_UUID } from '../protocol/uuid.ts';
+import { principalText } from '../security/principal.ts';
 import { isPeer, type RequestContext } from './caller.ts';
+import { loggable } from './loggable.ts';
 import { BROKER_METRICS } from './metrics.ts';
 
 /** The fields that identify what was refused, as requests and answers name them. */
@@ -49,7 +51,8 @@ export class Refusals {
 
   /** Reports the refusals in an answer that is about to be sent. */
   inAnswer(api: string, request: unknown, answer: unknown, from: RequestContext): void {
-    if (isObject(answer)) search(answer, [], (refused) => this.#report(api, request, refused, from));
+    if (isObject(answer))
+      search(answer, [], (errorCode, refused) => this.#report(api, request, errorCode, refused, from));
   }
 
   /** Reports a request that was refused as a whole. */
@@ -58,17 +61,24 @@ export class Refusals {
     // This is a bug, not a refusal. The transport logs its stack trace.
     if (errorCode === ERROR_CODE.UNKNOWN_SERVER_ERROR) return;
     const errorMessage = error instanceof Error ? error.message : null;
-    this.#report(api, request, { errorCode, errorMessage }, from);
+    this.#report(api, request, errorCode, () => ({ errorMessage }), from);
   }
 
-  #report(api: string, request: unknown, refused: Fields, from: RequestContext): void {
-    const { name: error, action } = errorDefinition(Number(refused.errorCode));
+  #report(
+    api: string,
+    request: unknown,
+    errorCode: number,
+    refused: () => Fields,
+    from: RequestContext,
+  ): void {
+    const { name: error, action } = errorDefinition(errorCode);
     this.#meter.counter(BROKER_METRICS.refusals, api, error).add();
     const suppressed = this.#lines.admit(`${api} ${error}`, this.#options.clock.monotonicMs());
     if (suppressed === undefined) return;
     const asked = isObject(request) ? idsOf(request) : {};
     const { clientId, caller } = from;
-    const ids = { ...asked, ...idsOf(refused), clientId, remote: caller.remote };
+    const principal = principalText(caller.principal);
+    const ids = loggable({ ...asked, ...idsOf(refused()), principal, clientId, remote: caller.remote });
     // Nodes find the controller and the leaders by asking, so every start and every election causes such
     // refusals, which end by themselves. The asking node logs those that do not.
     const isSearch = isPeer(from) && (action === 'refresh-metadata' || action === 'retry');
@@ -81,12 +91,16 @@ export class Refusals {
 
 /**
  * Finds every object with an error code. The ids of the objects around it (such as the topic of a partition)
- * are added to its own.
+ * are added to its own, but only for those that are logged.
  */
-function search(node: Fields, path: Fields[], found: (refused: Fields) => void): void {
+function search(
+  node: Fields,
+  path: Fields[],
+  found: (errorCode: number, refused: () => Fields) => void,
+): void {
   const { errorCode } = node;
   if (typeof errorCode === 'number' && errorCode !== ERROR_CODE.NONE)
-    found(Object.assign({}, ...path.map(idsOf), node));
+    found(errorCode, () => Object.assign({}, ...path.map(idsOf), node));
   path.push(node);
   for (const key in node) {
     const value = node[key];

@@ -25,3 +25,18 @@ export function nodeIn(url: string): number | undefined {
   const [, id] = /[?&]node=(\d{1,10})(?:&|$)/.exec(url) ?? [];
   return id === undefined ? undefined : Number(id);
 }
+
+/**
+ * Returns one spelling for each IP address (RFC 5952), so that addresses can be compared as strings. Java writes `::1`
+ * as `0:0:0:0:0:0:0:1`, and a listener on IPv6 sees the IPv4 client 10.0.0.1 as `::ffff:10.0.0.1`. Other text is unchanged.
+ */
+export function canonicalAddress(address: string): string {
+  if (!address.includes(':')) return address;
+  const [, bare] = /^\[?([\da-f:.]{2,45})(?:%[^\]]*)?\]?$/i.exec(address) ?? [];
+  const url = `http://[${bare}]`;
+  if (bare === undefined || !URL.canParse(url)) return address;
+  const shortest = new URL(url).hostname.slice(1, -1);
+  const mapped = /^::ffff:([\da-f]+):([\da-f]+)$/.exec(shortest)?.slice(1);
+  const halves = mapped?.map((half) => Number.parseInt(half, 16));
+  return halves?.flatMap((half) => [half >> 8, half & 0xff]).join('.') ?? shortest;
+}

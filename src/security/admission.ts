@@ -33,7 +33,7 @@ export interface Admission {
   readonly isOver: boolean;
 }
 
-const DENIED: Readonly<Record<Resource, ErrorName>> = {
+export const DENIED: Readonly<Record<Resource, ErrorName>> = {
   topic: 'TOPIC_AUTHORIZATION_FAILED',
   group: 'GROUP_AUTHORIZATION_FAILED',
   cluster: 'CLUSTER_AUTHORIZATION_FAILED',
@@ -41,13 +41,26 @@ const DENIED: Readonly<Record<Resource, ErrorName>> = {
 };
 
 /** Splits a request into what is carried out and what is refused. @throws KafkaError if that is all of it */
-export function admit(rules: readonly Rule[], request: Fields, judge: Judge): Admission {
+export function admit(
+  rules: readonly Rule[],
+  request: Fields,
+  asked: Judge,
+  onDenied: (operation: Operation, resource: Resource, name: string) => void = () => {},
+): Admission {
+  const judge: Judge = {
+    ...asked,
+    may(operation, resource, name) {
+      const isAllowed = asked.may(operation, resource, name);
+      if (!isAllowed) onDenied(operation, resource, name);
+      return isAllowed;
+    },
+  };
   const refused: Refused[] = [];
   let admitted = request;
   let isOver = false;
   for (const rule of rules) {
     if (rule.when && !rule.when(request as never)) continue;
-    if (hasOtherRight(rule, judge)) continue;
+    if (hasOtherRight(rule, asked)) continue;
     if (rule.on === 'cluster') {
       if (!judge.may(rule.operation, 'cluster', CLUSTER_NAME)) throw new KafkaError(DENIED.cluster);
       continue;
@@ -187,16 +200,26 @@ function withoutLists(request: Fields, rules: readonly Rule[]): Fields {
 const CONFIGS_OF_TOPIC = 2;
 const CONFIGS_OF_GROUP = 32;
 
+/** The resource whose ACLs cover the configs that an item of a request names. */
+export function configResourceOf({ resourceType, resourceName }: Fields): {
+  readonly resourceType: Resource;
+  readonly resource: string;
+} {
+  if (resourceType === CONFIGS_OF_TOPIC) return { resourceType: 'topic', resource: String(resourceName) };
+  if (resourceType === CONFIGS_OF_GROUP) return { resourceType: 'group', resource: String(resourceName) };
+  return { resourceType: 'cluster', resource: CLUSTER_NAME };
+}
+
 function problemOf({ on, operation }: Rule, item: unknown, judge: Judge): ErrorName | undefined {
   const problem = (resource: Resource, name: string) =>
     judge.may(operation, resource, name) ? undefined : DENIED[resource];
   if (typeof item === 'string') return problem(on === 'config' ? 'cluster' : on, item);
   const fields = item as Fields;
   switch (on) {
-    case 'config':
-      if (fields.resourceType === CONFIGS_OF_TOPIC) return problem('topic', String(fields.resourceName));
-      if (fields.resourceType === CONFIGS_OF_GROUP) return problem('group', String(fields.resourceName));
-      return problem('cluster', CLUSTER_NAME);
+    case 'config': {
+      const { resourceType, resource } = configResourceOf(fields);
+      return problem(resourceType, resource);
+    }
     case 'topic': {
       const names = topicNames(fields, judge);
       return names ? names.map((name) => problem('topic', name)).find(Boolean) : 'UNKNOWN_TOPIC_ID';

@@ -6,6 +6,7 @@
  */
 
 import { AccessControl } from '../broker/access-control.ts';
+import { Audit } from '../broker/audit.ts';
 import type { BrokerContext } from '../broker/context.ts';
 import { FetchSessionCache } from '../broker/fetch-sessions/cache.ts';
 import { HangingTransactions } from '../broker/hanging-transactions.ts';
@@ -350,6 +351,7 @@ export class OdradekNode {
       disk: this.#platform.disk,
       offsetsLog: new OffsetsLog(() => this.store.image, this.#platform.clock),
       refusals: new Refusals(this.#ports()),
+      audit: new Audit(this.#ports()),
       access,
       logins: new Logins({
         ...{ ...this.#ports(), ...loginRules(this.config, this.#platform.clock) },

@@ -58,7 +58,7 @@ test('a wrong password, a wrong name and none at all fail at once, the first two
       message: 'the name or the password is wrong',
     });
   const anonymous = cluster.client().admin();
-  expect(await anonymous.listTopics()).toEqual([]);
+  await expect(anonymous.listTopics()).rejects.toThrow('this listener requires authentication');
   await expect(anonymous.describeTopics(['orders'])).rejects.toMatchObject({
     code: 'TOPIC_AUTHORIZATION_FAILED',
   });

@@ -8,6 +8,7 @@ import type { Random, Sample } from '../../platform/ports.ts';
 import { ERROR_CODE, type ErrorName } from '../../protocol/errors.ts';
 import type { FetchRequest, FetchResponse } from '../../protocol/messages/fetch.ts';
 import type { Complete } from '../../protocol/schema.ts';
+import { ANONYMOUS, principalText } from '../../security/principal.ts';
 import { BROKER_METRICS } from '../metrics.ts';
 import { FetchSession } from './session.ts';
 
@@ -55,13 +56,19 @@ export class FetchSessionCache {
   }
 
   /** Finds what a fetch reads. Returns an error when it goes on with a session that is not as it says. */
-  begin(request: Complete<FetchRequest>, usesTopicIds: boolean, nowMs: number): BegunFetch | ErrorName {
+  begin(
+    request: Complete<FetchRequest>,
+    usesTopicIds: boolean,
+    nowMs: number,
+    principal = principalText(ANONYMOUS),
+  ): BegunFetch | ErrorName {
     const { sessionId, sessionEpoch, topics } = request;
-    const session = this.#sessions.get(sessionId);
+    const found = this.#sessions.get(sessionId);
+    const session = found?.owner === principal ? found : undefined;
     if (sessionEpoch === INITIAL_EPOCH || sessionEpoch === FINAL_EPOCH) {
       if (session) this.#remove(session);
       if (sessionEpoch === FINAL_EPOCH) return { topics, answer: (fetched) => fetched };
-      return { topics, answer: (fetched) => this.#create(request, fetched, usesTopicIds, nowMs) };
+      return { topics, answer: (fetched) => this.#create(request, fetched, usesTopicIds, nowMs, principal) };
     }
     if (!session) return 'FETCH_SESSION_ID_NOT_FOUND';
     if (sessionEpoch !== session.epoch) return 'INVALID_FETCH_SESSION_EPOCH';
@@ -85,8 +92,9 @@ export class FetchSessionCache {
     fetched: FetchResponse,
     usesTopicIds: boolean,
     nowMs: number,
+    principal: string,
   ): FetchResponse {
-    const session = new FetchSession(this.#newId(), usesTopicIds, nowMs);
+    const session = new FetchSession(this.#newId(), usesTopicIds, nowMs, principal);
     session.update(request);
     session.newsIn(fetched.responses);
     return { ...fetched, sessionId: this.#add(session, nowMs) ? session.id : NO_SESSION };

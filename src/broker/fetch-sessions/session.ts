@@ -25,6 +25,8 @@ export class FetchSession {
   readonly id: number;
   /** Topics are named by id or by name, the same way in all fetches of a session. */
   readonly usesTopicIds: boolean;
+  /** The principal that created the session. Session ids are easy to guess, so no other may use or end it. */
+  readonly owner: string;
   readonly createdAtMs: number;
   usedAtMs: number;
   /** The epoch of the next fetch. */
@@ -32,7 +34,8 @@ export class FetchSession {
   /** In the order in which they are read. */
   readonly #wanted = new Map<string, Wanted>();
 
-  constructor(id: number, usesTopicIds: boolean, nowMs: number) {
+  constructor(id: number, usesTopicIds: boolean, nowMs: number, owner: string) {
+    this.owner = owner;
     this.id = id;
     this.usesTopicIds = usesTopicIds;
     this.createdAtMs = nowMs;

@@ -1,6 +1,7 @@
 /** A broker whose layers below are fakes, for the tests of its handlers. */
 import { expect } from 'vitest';
 import { AccessControl } from '../../../src/broker/access-control.ts';
+import { Audit } from '../../../src/broker/audit.ts';
 import type { RequestContext } from '../../../src/broker/caller.ts';
 import { BROKER_DEFAULTS, type BrokerContext } from '../../../src/broker/context.ts';
 import { FetchSessionCache } from '../../../src/broker/fetch-sessions/cache.ts';
@@ -132,6 +133,7 @@ export function resetWorld(): void {
     timers,
     logger,
     refusals: new Refusals({ clock: time, logger }),
+    audit: new Audit({ clock: time, logger }),
     access: new AccessControl(EVERYBODY_MAY, () => world.image, logger),
     logins: new Logins({
       ...{ clusterSecrets: [], connectionsMaxReauthMs: 0 },

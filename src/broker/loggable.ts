@@ -1,0 +1,38 @@
+/** Makes the fields of a request fit for a log line: short, and without secrets. */
+
+/** Longer than a topic name, and than nearly every principal. */
+const STRING_LENGTH_MAX = 300;
+/** The values of one line, in all of its lists and objects together. */
+const VALUES_MAX = 100;
+/** Configs with such names hold credentials, in Kafka and in the tools around it. */
+const SECRET_NAME = /password|secret|jaas|\.key$/i;
+
+/** Returns a copy in which long strings and lists are truncated, and bytes (salts, keys) are left out. */
+export function loggable(fields: object): object {
+  let valuesLeft = VALUES_MAX;
+  const copy = (value: unknown): unknown => {
+    valuesLeft--;
+    if (typeof value === 'string') return truncated(value);
+    if (typeof value !== 'object' || value === null) return value;
+    if (value instanceof Uint8Array) return undefined;
+    if (!Array.isArray(value)) {
+      const { name } = value as { readonly name?: unknown };
+      const isSecret = typeof name === 'string' && SECRET_NAME.test(name);
+      return Object.fromEntries(
+        Object.entries(value).map(([key, each]) => [
+          key,
+          isSecret && key === 'value' ? '[hidden]' : copy(each),
+        ]),
+      );
+    }
+    const items: unknown[] = [];
+    while (items.length < value.length && valuesLeft > 0) items.push(copy(value[items.length]));
+    return items.length < value.length ? [...items, `... (${value.length} items)`] : items;
+  };
+  return copy(fields) as object;
+}
+
+const truncated = (text: string): string =>
+  text.length > STRING_LENGTH_MAX
+    ? `${text.slice(0, STRING_LENGTH_MAX)}... (${text.length} characters)`
+    : text;
