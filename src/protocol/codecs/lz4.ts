@@ -4,7 +4,7 @@
  * wrong length.
  */
 
-import type { Codec } from '../compression.ts';
+import type { ChargeOverhead, Codec } from '../compression.ts';
 import { corrupt, joined, tooLarge } from './corrupt.ts';
 import { lz4BlockBound, lz4BlockLength, lz4DecodeBlock, lz4EncodeBlock } from './lz4-block.ts';
 import { xxhash32Short } from './xxhash32.ts';
@@ -30,6 +30,8 @@ const BLOCK_BYTES_ID = 4;
 const BLOCK_BYTES = 65_536;
 const RAW_BLOCK = 0x8000_0000;
 const CHECKSUM_BYTES = 4;
+/** See `ChargeOverhead`. */
+const OVERHEAD_BYTES = { frame: 8192, block: 64 };
 
 interface Block {
   readonly start: number;
@@ -51,9 +53,9 @@ export function lz4Codec(native?: Lz4Frames): Codec {
     native === undefined ? decode(bytes, frame) : native.uncompress(bytes.subarray(frame.start, frame.end));
   return {
     compress: (bytes) => (native === undefined ? encode(bytes) : native.compress(bytes)),
-    decompress(bytes, bytesMax) {
+    decompress(bytes, bytesMax, charge) {
       // All are measured before the first is decoded.
-      const frames = framesOf(bytes, bytesMax);
+      const frames = framesOf(bytes, bytesMax, charge);
       const chunks = frames.map((frame) => uncompress(bytes, frame));
       return joined(
         chunks,
@@ -63,13 +65,14 @@ export function lz4Codec(native?: Lz4Frames): Codec {
   };
 }
 
-function framesOf(bytes: Uint8Array, bytesMax: number): Frame[] {
+function framesOf(bytes: Uint8Array, bytesMax: number, charge?: ChargeOverhead): Frame[] {
   const frames: Frame[] = [];
   let left = bytesMax;
   let at = 0;
   if (bytes.length === 0) throw corrupt('no LZ4 frame');
   while (at < bytes.length) {
-    const frame = measure(bytes, at, left);
+    if (frames.length > 0) charge?.(OVERHEAD_BYTES.frame);
+    const frame = measure(bytes, at, left, charge);
     frames.push(frame);
     left -= frame.contentBytes;
     at = frame.end;
@@ -78,7 +81,7 @@ function framesOf(bytes: Uint8Array, bytesMax: number): Frame[] {
 }
 
 /** Finds every block of the frame, and the size that they decode to together. */
-function measure(bytes: Uint8Array, start: number, bytesMax: number): Frame {
+function measure(bytes: Uint8Array, start: number, bytesMax: number, charge?: ChargeOverhead): Frame {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   if (bytes.length - start < 8) throw corrupt('an LZ4 frame is cut off');
   if (view.getUint32(start, true) !== MAGIC) throw corrupt('no LZ4 frame');
@@ -92,6 +95,7 @@ function measure(bytes: Uint8Array, start: number, bytesMax: number): Frame {
     const word = view.getUint32(at, true);
     at += 4;
     if (word === 0) break;
+    charge?.(OVERHEAD_BYTES.block);
     const isRaw = word >= RAW_BLOCK;
     const size = isRaw ? word - RAW_BLOCK : word;
     if (size + checksumBytes > bytes.length - at) throw corrupt('an LZ4 block is cut off');

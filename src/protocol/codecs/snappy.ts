@@ -4,7 +4,7 @@
  * client writes, since all clients can read that.
  */
 
-import type { Codec } from '../compression.ts';
+import type { ChargeOverhead, Codec } from '../compression.ts';
 import { corrupt, joined, tooLarge } from './corrupt.ts';
 import { snappyLength } from './snappy-block.ts';
 
@@ -19,11 +19,13 @@ const XERIAL_HEADER = Uint8Array.of(0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0,
 const XERIAL_MAGIC_BYTES = 8;
 const XERIAL_BLOCK_BYTES = 32_768;
 const LENGTH_BYTES = 4;
+/** See `ChargeOverhead`. */
+const BLOCK_OVERHEAD_BYTES = 1024;
 
 export function snappyCodec(blocks: SnappyBlocks): Codec {
   return {
     compress: (bytes) => compress(blocks, bytes),
-    decompress: (bytes, bytesMax) => decompress(blocks, bytes, bytesMax),
+    decompress: (bytes, bytesMax, charge) => decompress(blocks, bytes, bytesMax, charge),
   };
 }
 
@@ -40,7 +42,12 @@ function compress(blocks: SnappyBlocks, bytes: Uint8Array): Uint8Array {
   return joined(chunks, totalBytes);
 }
 
-function decompress(blocks: SnappyBlocks, bytes: Uint8Array, bytesMax: number): Uint8Array {
+function decompress(
+  blocks: SnappyBlocks,
+  bytes: Uint8Array,
+  bytesMax: number,
+  charge?: ChargeOverhead,
+): Uint8Array {
   if (!isXerial(bytes, 0)) return uncompress(blocks, bytes, bytesMax);
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   const chunks: Uint8Array[] = [];
@@ -56,6 +63,7 @@ function decompress(blocks: SnappyBlocks, bytes: Uint8Array, bytesMax: number): 
     const length = view.getUint32(at);
     at += LENGTH_BYTES;
     if (length > bytes.length - at) throw corrupt('a snappy block is cut off');
+    charge?.(BLOCK_OVERHEAD_BYTES);
     const chunk = uncompress(blocks, bytes.subarray(at, at + length), bytesMax - totalBytes);
     at += length;
     totalBytes += chunk.length;

@@ -4,6 +4,7 @@
  * decoded one by one.
  */
 
+import type { ChargeOverhead } from '../compression.ts';
 import { corrupt, tooLarge } from './corrupt.ts';
 
 export interface ZstdFrame {
@@ -13,20 +14,20 @@ export interface ZstdFrame {
   readonly contentBytes: number | undefined;
   /** The most bytes that the blocks can hold. */
   readonly bytesBound: number;
-  /** The distance that matches may reach back. */
-  readonly windowBytes: number;
-  readonly isSingleSegment: boolean;
+  readonly blocksStart: number;
 }
 
 const MAGIC = 0xfd2fb528;
 const SKIPPABLE_MAGIC = 0x184d2a50;
-const BLOCK_BYTES_MAX = 131_072;
-const BLOCK = { raw: 0, runLength: 1, compressed: 2 };
+export const BLOCK_BYTES_MAX = 131_072;
+export const BLOCK = { raw: 0, runLength: 1, compressed: 2 };
 const BLOCK_HEADER_BYTES = 3;
 const CHECKSUM_BYTES = 4;
+/** See `ChargeOverhead`: a frame needs a decoder, and a compressed block can bring four tables. */
+const OVERHEAD_BYTES = { frame: 8192, compressedBlock: 2048, otherBlock: 32 };
 
 /** Finds all frames but the skippable ones. Throws if one of them must hold more than `bytesMax`. */
-export function zstdFrames(bytes: Uint8Array, bytesMax: number): ZstdFrame[] {
+export function zstdFrames(bytes: Uint8Array, bytesMax: number, charge?: ChargeOverhead): ZstdFrame[] {
   const frames: ZstdFrame[] = [];
   let at = 0;
   if (bytes.length === 0) throw corrupt('no zstd frame');
@@ -38,14 +39,15 @@ export function zstdFrames(bytes: Uint8Array, bytesMax: number): ZstdFrame[] {
       continue;
     }
     if (magic !== MAGIC) throw corrupt('no zstd frame');
-    const frame = readFrame(bytes, at, bytesMax);
+    if (frames.length > 0) charge?.(OVERHEAD_BYTES.frame);
+    const frame = readFrame(bytes, at, bytesMax, charge);
     frames.push(frame);
     at = frame.end;
   }
   return frames;
 }
 
-function readFrame(bytes: Uint8Array, start: number, bytesMax: number): ZstdFrame {
+function readFrame(bytes: Uint8Array, start: number, bytesMax: number, charge?: ChargeOverhead): ZstdFrame {
   const descriptor = littleEndian(bytes, start + 4, 1);
   const isSingleSegment = (descriptor & 0x20) !== 0;
   if ((descriptor & 0x08) !== 0) throw corrupt('a zstd frame of an unknown version');
@@ -64,11 +66,11 @@ function readFrame(bytes: Uint8Array, start: number, bytesMax: number): ZstdFram
   at += sizeBytes;
   if (contentBytes !== undefined && contentBytes > bytesMax) throw tooLarge(bytesMax);
   if (isSingleSegment) windowBytes = contentBytes ?? 0;
-  const { end, bytesBound } = walkBlocks(bytes, at, Math.min(BLOCK_BYTES_MAX, windowBytes), bytesMax);
+  const { end, bytesBound } = walkBlocks(bytes, at, Math.min(BLOCK_BYTES_MAX, windowBytes), bytesMax, charge);
   if (contentBytes !== undefined && contentBytes > bytesBound) throw corrupt('a zstd frame claims too much');
   const checksumBytes = (descriptor & 4) !== 0 ? CHECKSUM_BYTES : 0;
   if (end + checksumBytes > bytes.length) throw corrupt('a zstd frame is cut off');
-  return { start, end: end + checksumBytes, contentBytes, bytesBound, windowBytes, isSingleSegment };
+  return { start, end: end + checksumBytes, contentBytes, bytesBound, blocksStart: at };
 }
 
 function walkBlocks(
@@ -76,23 +78,42 @@ function walkBlocks(
   start: number,
   blockBytesMax: number,
   bytesMax: number,
+  charge?: ChargeOverhead,
 ): { end: number; bytesBound: number } {
   let at = start;
   let bytesBound = 0;
   let surely = 0;
   for (let isLast = false; !isLast; ) {
-    const header = littleEndian(bytes, at, BLOCK_HEADER_BYTES);
-    isLast = (header & 1) !== 0;
-    const kind = (header >>> 1) & 3;
-    const size = header >>> 3;
+    const block = readBlockHeader(bytes, at);
+    const { kind, size } = block;
+    isLast = block.isLast;
     if (kind > BLOCK.compressed || size > blockBytesMax) throw corrupt('a zstd block is damaged');
-    at += BLOCK_HEADER_BYTES + (kind === BLOCK.runLength ? 1 : size);
+    charge?.(kind === BLOCK.compressed ? OVERHEAD_BYTES.compressedBlock : OVERHEAD_BYTES.otherBlock);
+    at = block.end;
     if (at > bytes.length) throw corrupt('a zstd frame is cut off');
     bytesBound += kind === BLOCK.compressed ? blockBytesMax : size;
     if (kind !== BLOCK.compressed) surely += size;
     if (surely > bytesMax) throw tooLarge(bytesMax);
   }
   return { end: at, bytesBound };
+}
+
+/** `start` and `end` delimit the content. `size` is its length, or the number of repetitions of a run. */
+export function readBlockHeader(
+  bytes: Uint8Array,
+  at: number,
+): { kind: number; size: number; start: number; end: number; isLast: boolean } {
+  const header = littleEndian(bytes, at, BLOCK_HEADER_BYTES);
+  const kind = (header >>> 1) & 3;
+  const size = header >>> 3;
+  const start = at + BLOCK_HEADER_BYTES;
+  return {
+    kind,
+    size,
+    start,
+    end: start + (kind === BLOCK.runLength ? 1 : size),
+    isLast: (header & 1) !== 0,
+  };
 }
 
 function littleEndian(bytes: Uint8Array, at: number, count: number): number {
