@@ -28,6 +28,13 @@ export const BROKER_METRICS = {
     labels: ['quota'],
     help: 'Answers that told a client to wait, because it was beyond its quota',
   },
+  decompressionRejections: {
+    name: 'odradek_decompression_rejections_total',
+    type: 'counter',
+    labels: ['scope'],
+    help: 'Produced batches that were rejected by limits.decompressedBytesMax: for the batch, the request or the node',
+    worry: 'it keeps growing: a producer sends decompression bombs, or the limit is too low',
+  },
   endedLogins: {
     name: 'odradek_ended_logins_total',
     type: 'counter',

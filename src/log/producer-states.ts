@@ -4,6 +4,7 @@
  * offset (KIP-98, KIP-360).
  */
 
+import type { Decompressor } from '../protocol/decompression.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import { ATTRIBUTE, type RecordBatchHeader } from '../protocol/record-batch.ts';
 import { readMarker, type TransactionMarker } from '../protocol/transaction-marker.ts';
@@ -51,6 +52,8 @@ export interface CheckOptions {
   readonly verification?: Verification | undefined;
   /** The batch is only taken if the log ends here, unless it is in there already; -1: wherever the log ends. */
   readonly expectedEndOffset?: number | undefined;
+  /** Decompresses the batch for validation, within the budget of its request. */
+  readonly decompressor?: Decompressor | undefined;
 }
 
 /** A marker as the coordinator sends it. */

@@ -6,6 +6,7 @@
 
 import { hasCodec, loadCodec } from '../protocol/compression.ts';
 import { crc32c } from '../protocol/crc32c.ts';
+import { decompressIfCheap } from '../protocol/decompression.ts';
 import { compressionOf, lastOffsetOf, type RecordBatchHeader } from '../protocol/record-batch.ts';
 import { RecordCursor } from '../protocol/record-cursor.ts';
 
@@ -222,7 +223,7 @@ export function largestTimestamp(header: RecordBatchHeader, batch: Uint8Array, u
   }
   try {
     let largest = -1;
-    const cursor = new RecordCursor(batch, header);
+    const cursor = new RecordCursor(batch, header, decompressIfCheap);
     while (cursor.next()) largest = Math.max(largest, cursor.timestamp);
     return largest;
   } catch {

@@ -1,6 +1,7 @@
 /** Finds records by their timestamps: the first at or after a time, and the largest. */
 
 import { hasCodec, loadCodec } from '../protocol/compression.ts';
+import { decompressIfCheap } from '../protocol/decompression.ts';
 import { ATTRIBUTE, readBatchHeader } from '../protocol/record-batch.ts';
 import { RecordCursor } from '../protocol/record-cursor.ts';
 import type { LogReader } from './log-reader.ts';
@@ -123,15 +124,15 @@ function firstRecordSince(
   const { baseOffset, maxTimestamp, partitionLeaderEpoch: leaderEpoch } = header;
   if (isBefore(maxTimestamp, timestamp)) return undefined;
   try {
-    const record = new RecordCursor(batch, header);
+    const record = new RecordCursor(batch, header, decompressIfCheap);
     while (record.next()) {
       if (record.timestamp < timestamp || record.offset < startOffset) continue;
       return { offset: record.offset, timestamp: record.timestamp, leaderEpoch };
     }
     return undefined;
   } catch {
-    // This release cannot read the batch. Its start is a safe answer, because a reader that begins there can
-    // skip older records.
+    // The batch is malformed, or too expensive to decompress. Its start is a safe answer, because a reader that
+    // begins there can skip older records.
     return { offset: Math.max(baseOffset, startOffset), timestamp: maxTimestamp, leaderEpoch };
   }
 }

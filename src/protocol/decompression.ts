@@ -13,9 +13,19 @@ export interface Decompressed {
   readonly costBytes: number;
 }
 
-/** The decompressor for stored batches. */
+/** Batches of ordinary data expand less than this. */
+export const ORDINARY_RATIO_MAX = 64;
+const SMALL_OUTPUT_BYTES = 4 * 2 ** 20;
+
+/** The decompressor for readers that need the records. */
 export const decompress: Decompressor = (compression, body) =>
   decompressWithin(compression, body, OPENED_BYTES_MAX).records;
+
+/** The decompressor for the event loop of a broker, where an approximate result is better than a stall. */
+export const decompressIfCheap: Decompressor = (compression, body) => {
+  const bytesMax = Math.max(SMALL_OUTPUT_BYTES, ORDINARY_RATIO_MAX * body.length);
+  return decompressWithin(compression, body, Math.min(bytesMax, OPENED_BYTES_MAX)).records;
+};
 
 /**
  * Throws `DecompressionLimitError` before the cost exceeds `bytesMax`, `RecordBatchError` for malformed input, and

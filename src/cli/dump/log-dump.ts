@@ -1,6 +1,6 @@
 /**
  * `odradek log dump` prints the segments of partitions as JSON lines. Each line has a `type`: `partition`,
- * `segment`, `batch`, `record`, `damage`, `removed`, and with `verify` also `index`, `epochs`, `producers`.
+ * `segment`, `batch`, `record`, `skipped`, `damage`, `removed`, and with `verify` also `index`, `epochs`, `producers`.
  * Damage is reported in its place, and the dump continues behind it.
  */
 
@@ -11,7 +11,7 @@ import { asError } from '../../platform/as-error.ts';
 import type { Disk } from '../../platform/ports.ts';
 import { COMPRESSION, loadCodec } from '../../protocol/compression.ts';
 import { ATTRIBUTE, lastOffsetOf, type RecordBatchHeader } from '../../protocol/record-batch.ts';
-import { iterateRecords } from '../../protocol/record-decoder.ts';
+import { BatchLimitError, iterateRecords } from '../../protocol/record-decoder.ts';
 import { type BytesFormat, recordContent } from '../record-json.ts';
 import type { JsonLines } from './json-lines.ts';
 import { fileName, listPartition, type PartitionFolder, withFiles } from './log-folder.ts';
@@ -129,6 +129,13 @@ export class LogDump {
         await this.#out.write({ type: 'record', offset, timestamp, ...recordContent(record, formats) });
       }
     } catch (error) {
+      if (error instanceof BatchLimitError)
+        return this.#out.write({
+          type: 'skipped',
+          position,
+          offset: header.baseOffset,
+          reason: error.message,
+        });
       const reason = `its records cannot be read: ${asError(error).message}`;
       await this.#corruption({ type: 'damage', position, offset: header.baseOffset, reason });
     }
