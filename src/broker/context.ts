@@ -16,6 +16,7 @@ import type { ReplicaManager } from '../replication/replica-manager.ts';
 import type { AccessControl } from './access-control.ts';
 import type { Audit } from './audit.ts';
 import type { RequestContext } from './caller.ts';
+import type { DecompressionLimiter } from './decompression-limiter.ts';
 import type { FetchSessionCache } from './fetch-sessions/cache.ts';
 import type { Logins } from './logins.ts';
 import type { OffsetsLog } from './offsets-topic/log.ts';
@@ -36,6 +37,7 @@ export interface BrokerContext {
   /** The disk of the partitions' logs. */
   readonly disk: Pick<Disk, 'space'>;
   readonly fetchSessions: FetchSessionCache;
+  readonly decompression: DecompressionLimiter;
   readonly slabs: Slabs;
   readonly offsetsLog: OffsetsLog;
   /** Both answer NOT_COORDINATOR by themselves wherever this node is not the active controller. */

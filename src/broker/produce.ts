@@ -3,6 +3,7 @@ import { OFFSETS_TOPIC_ID } from '../metadata/offsets-topic.ts';
 import { topicAsked, unknownTopic } from '../metadata/topic-asked.ts';
 import { readInt8 } from '../protocol/bytes.ts';
 import { COMPRESSION } from '../protocol/compression.ts';
+import type { Decompressor } from '../protocol/decompression.ts';
 import { ERROR_CODE, type ErrorName } from '../protocol/errors.ts';
 import { Produce, type ProduceRequest, type ProduceResponse } from '../protocol/messages/produce.ts';
 import {
@@ -30,6 +31,9 @@ const ACKS_VALID: ReadonlySet<number> = new Set([-1, 0, 1]);
 /** Appends to partitions led here, and answers once the records are as safe as `acks` demands. */
 export const produce = serves(Produce, async (context, request, from) => {
   const refusal = requestProblem(request);
+  const loading = context.decompression.loadCodecs(request);
+  if (loading) await loading;
+  const decompressor = context.decompression.forRequest();
   const responses = await Promise.all(
     request.topicData.map(async ({ topicId, name, partitionData }): Promise<TopicAnswer> => {
       const topic = topicAsked(context.image(), topicId, name);
@@ -38,7 +42,7 @@ export const produce = serves(Produce, async (context, request, from) => {
         if (!topic) return produceRefusal(undefined, data.index, unknownTopic(topicId));
         const problem = partitionProblem(topic, data, from);
         if (problem) return produceRefusal(undefined, data.index, problem.code, problem.message);
-        return append(context, request, topic, data, from, mayGoOn);
+        return append(context, request, topic, data, from, mayGoOn, decompressor);
       };
       const partitionResponses = partitionData.map((data) => {
         // Our own clients start a new sequence when they are told that the log does not know them.
@@ -124,6 +128,7 @@ function append(
   data: PartitionData,
   from: RequestContext,
   mayGoOn: () => boolean,
+  decompressor: Decompressor,
 ): ProducedPartition | Promise<ProducedPartition> {
   const { acks, timeoutMs } = request;
   const { index, records, expectedEndOffset } = data;
@@ -132,7 +137,7 @@ function append(
       ? { ...produced, currentLeader: currentLeaderOf(context, topic.id, index) }
       : produced;
   const write = (verification?: Verification) => {
-    const options = { mayGoOn: mayGoOn(), verification, expectedEndOffset };
+    const options = { mayGoOn: mayGoOn(), verification, expectedEndOffset, decompressor };
     return context.replicas.produce(topic.id, index, records, acks, timeoutMs, options);
   };
   const verified = verifyTransaction(context, request.transactionalId, topic, data, from);

@@ -84,6 +84,11 @@ const limits = z.strictObject({
   requestBytesMax: bytes(1024)
     .default(16 * 1024 * 1024)
     .describe('The largest request that is read; the connection of a larger one is closed.'),
+  decompressedBytesMax: bytes(1024 * 1024)
+    .default(100 * 1024 * 1024)
+    .describe(
+      'What the batches of one produce request may decompress to for validation; one batch, at most 64 MiB. Per second, it also limits what the node decompresses beyond 64 times the compressed size.',
+    ),
   regexSizeMax: count(100, 1_000_000)
     .default(REGEX_SIZE_MAX)
     .describe(

@@ -8,6 +8,7 @@
 import { AccessControl } from '../broker/access-control.ts';
 import { Audit } from '../broker/audit.ts';
 import type { BrokerContext } from '../broker/context.ts';
+import { DecompressionLimiter } from '../broker/decompression-limiter.ts';
 import { FetchSessionCache } from '../broker/fetch-sessions/cache.ts';
 import { HangingTransactions } from '../broker/hanging-transactions.ts';
 import { HttpAccess } from '../broker/http-access.ts';
@@ -347,6 +348,10 @@ export class OdradekNode {
     return {
       ...this.#ports(),
       fetchSessions,
+      decompression: new DecompressionLimiter({
+        ...this.#ports(),
+        bytesMax: this.config.limits.decompressedBytesMax,
+      }),
       slabs: this.logs.slabs,
       disk: this.#platform.disk,
       offsetsLog: new OffsetsLog(() => this.store.image, this.#platform.clock),

@@ -1,9 +1,11 @@
 /** A broker whose layers below are fakes, for the tests of its handlers. */
+
 import { expect } from 'vitest';
 import { AccessControl } from '../../../src/broker/access-control.ts';
 import { Audit } from '../../../src/broker/audit.ts';
 import type { RequestContext } from '../../../src/broker/caller.ts';
 import { BROKER_DEFAULTS, type BrokerContext } from '../../../src/broker/context.ts';
+import { DecompressionLimiter } from '../../../src/broker/decompression-limiter.ts';
 import { FetchSessionCache } from '../../../src/broker/fetch-sessions/cache.ts';
 import { brokerRoutes } from '../../../src/broker/handlers.ts';
 import { Logins } from '../../../src/broker/logins.ts';
@@ -143,6 +145,7 @@ export function resetWorld(): void {
       image: () => world.image,
     }),
     disk: { space: async () => world.space ?? Promise.reject(new Error('no answer')) },
+    decompression: new DecompressionLimiter({ bytesMax: 2 ** 20, clock: time }),
     slabs: new Slabs(),
     fetchSessions: new FetchSessionCache(fakeRandom),
     offsetsLog: new OffsetsLog(() => world.image, time),
