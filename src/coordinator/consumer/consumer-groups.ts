@@ -109,9 +109,15 @@ export class ConsumerGroups {
       checkMemberEpoch(known, request);
       this.#sessions.checkRevocation(request.groupId, request.memberId, now.monotonicMs);
     }
-    const heard = withHeartbeat(known, request, client, classic, this.#limits);
+    const heard = withHeartbeat(known, request, client, classic, this.#limits, image.catalogueLevel);
     const updated = known && request.memberEpoch === JOIN_EPOCH ? rejoined(group, heard) : heard;
-    const session = this.#sessions.touch(group.groupId, updated, client.connectionId, now.monotonicMs);
+    const session = this.#sessions.touch(
+      group.groupId,
+      updated,
+      client.connectionId,
+      now.monotonicMs,
+      client.heedsTimeouts && classic === null,
+    );
     const owned = ownedPartitions(request, session.reported);
     // While it joins, a classic member touches no partition but those that it names.
     const joined = classic && owned ? withOnly(updated, owned) : updated;
@@ -146,7 +152,7 @@ export class ConsumerGroups {
           !isFull(request)
             ? null
             : { topicPartitions: toTopics(member.assigned) },
-        ...this.#patience(),
+        ...this.#patience(member),
       },
     };
   }
@@ -240,9 +246,10 @@ export class ConsumerGroups {
   }
 
   /** The times for which a member may go on without an answer. */
-  #patience(): { readonly sessionTimeoutMs: number; readonly disconnectGraceMs: number } {
+  #patience(member: Member): { readonly sessionTimeoutMs: number; readonly disconnectGraceMs: number } {
     const { groupSessionTimeoutMs, groupDisconnectGraceMs } = this.#limits;
-    return { sessionTimeoutMs: groupSessionTimeoutMs, disconnectGraceMs: groupDisconnectGraceMs };
+    const sessionTimeoutMs = member.sessionTimeoutMs < 0 ? groupSessionTimeoutMs : member.sessionTimeoutMs;
+    return { sessionTimeoutMs, disconnectGraceMs: groupDisconnectGraceMs };
   }
 
   #leave(
@@ -272,7 +279,7 @@ export class ConsumerGroups {
       memberEpoch,
       heartbeatIntervalMs: 0,
       assignment: null,
-      ...this.#patience(),
+      ...this.#patience(member),
     };
     return { records: group.records(), reply };
   }

@@ -1,6 +1,7 @@
 /** A member of a group that the coordinator assigns, and what a heartbeat changes in it. */
 
 import type { GroupMemberImage } from '../../metadata/image.ts';
+import { CLASSIC_GROUPS_SINCE } from '../../metadata/sections/groups.ts';
 import type { ConsumerGroupHeartbeatRequest } from '../../protocol/messages/consumer-group-heartbeat.ts';
 import type { ClientInfo } from '../decision.ts';
 import type { GroupLimits } from '../limits.ts';
@@ -39,7 +40,9 @@ export function withHeartbeat(
   client: ClientInfo,
   classic: ClassicPart | null,
   limits: GroupLimits,
+  catalogueLevel: number,
 ): Member {
+  const sessionTimeoutMs = sessionTimeoutOf(request, client, limits, catalogueLevel);
   const member: Member = {
     memberEpoch: 0,
     ...NOTHING_HELD,
@@ -50,10 +53,15 @@ export function withHeartbeat(
     clientId: client.clientId,
     clientHost: client.clientHost,
     ...(client.principal !== undefined && { principal: client.principal }),
-    rebalanceTimeoutMs: rebalanceTimeoutMs(known, request, limits),
+    rebalanceTimeoutMs: rebalanceTimeoutMs(
+      known,
+      request,
+      client.heedsTimeouts ? sessionTimeoutMs : -1,
+      limits,
+    ),
     serverAssignor: request.serverAssignor ?? known?.serverAssignor ?? null,
     ...subscriptionOf(request, known),
-    sessionTimeoutMs: client.heedsTimeouts ? -1 : limits.groupConsumerSessionTimeoutMs,
+    sessionTimeoutMs,
     classic: null,
     ...classic,
   };
@@ -70,6 +78,20 @@ export function withOnly(member: Member, owned: ReadonlySet<string>): Member {
   return { ...member, assigned: kept(member.assigned), pendingRevocation: kept(member.pendingRevocation) };
 }
 
+/** Our own client chooses its session timeout, within limits. -1 stands for the shortest. */
+function sessionTimeoutOf(
+  { sessionTimeoutMs: asked = -1 }: ConsumerGroupHeartbeatRequest,
+  { heedsTimeouts }: ClientInfo,
+  limits: GroupLimits,
+  catalogueLevel: number,
+): number {
+  if (!heedsTimeouts) return limits.groupConsumerSessionTimeoutMs;
+  // The metadata log stores a member's session timeout only from this feature level on.
+  if (catalogueLevel < CLASSIC_GROUPS_SINCE) return -1;
+  const allowedMs = Math.min(asked, limits.groupMaxSessionTimeoutMs);
+  return allowedMs > limits.groupSessionTimeoutMs ? allowedMs : -1;
+}
+
 /**
  * The rebalance timeout is never below the session timeout. A member that is fenced for keeping a partition
  * must have had the chance to hear that it should give it up, and after a session without an answer it
@@ -78,10 +100,11 @@ export function withOnly(member: Member, owned: ReadonlySet<string>): Member {
 function rebalanceTimeoutMs(
   known: Member | undefined,
   { rebalanceTimeoutMs: asked }: ConsumerGroupHeartbeatRequest,
+  sessionTimeoutMs: number,
   { groupSessionTimeoutMs, groupRebalanceTimeoutMs, groupRebalanceTimeoutMsMax }: GroupLimits,
 ): number {
   if (asked <= 0) return known?.rebalanceTimeoutMs ?? groupRebalanceTimeoutMs;
-  return Math.max(groupSessionTimeoutMs, Math.min(asked, groupRebalanceTimeoutMsMax));
+  return Math.max(groupSessionTimeoutMs, sessionTimeoutMs, Math.min(asked, groupRebalanceTimeoutMsMax));
 }
 
 const isSame = (a: Member, b: Member): boolean =>
@@ -91,5 +114,6 @@ const isSame = (a: Member, b: Member): boolean =>
   a.principal === b.principal &&
   a.classic === b.classic &&
   a.rebalanceTimeoutMs === b.rebalanceTimeoutMs &&
+  a.sessionTimeoutMs === b.sessionTimeoutMs &&
   a.serverAssignor === b.serverAssignor &&
   sameSubscription(a, b);

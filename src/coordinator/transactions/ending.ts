@@ -83,7 +83,7 @@ function decideAndRaise(
   wallMs: number,
 ): Decision<Producer> {
   const { producerId, producerEpoch } = transaction;
-  const { next, allocation } = successorOf(transaction, image);
+  const { next, allocation } = successorOf(transaction, image, wallMs);
   const changes = {
     ...next,
     previous: producerOf(transaction),

@@ -44,7 +44,7 @@ export function initProducer(
         'COORDINATOR_NOT_AVAILABLE',
         `there are ${limits.transactionalIdsMax} transactional ids`,
       );
-    const { next, allocation } = newProducer(image);
+    const { next, allocation } = newProducer(image, wallMs);
     const none = { previous: null, marker: null, transactionVersion: 0 };
     const first = {
       type: 'Transaction',
@@ -63,7 +63,7 @@ export function initProducer(
   if (isPrepared(known)) throw new KafkaError('CONCURRENT_TRANSACTIONS');
   if (known.state === 'Ongoing') return { records: abortByForce(known, wallMs, self), reply: undefined };
   if (isRepeated) return { records: [changed(known, fresh, wallMs)], reply: producerOf(known) };
-  const { next, allocation } = successorOf(known, image);
+  const { next, allocation } = successorOf(known, image, wallMs);
   return {
     records: [...allocation, changed(known, { ...next, ...fresh, previous: self }, wallMs)],
     reply: next,

@@ -1,5 +1,6 @@
 /** The steps that the rules of transactions have in common. */
 
+import { nextProducerIdAt } from '../../controller/producer-ids.ts';
 import type { MetadataImage } from '../../metadata/image.ts';
 import type { RecordOf } from '../../metadata/records.ts';
 import type { TransactionImage } from '../../metadata/sections/transactions.ts';
@@ -53,14 +54,15 @@ const EPOCH_MAX = 32_766;
 export function successorOf(
   { producerId, producerEpoch }: Producer,
   image: MetadataImage,
+  wallMs: number,
 ): { readonly next: Producer; readonly allocation: RecordOf<'ProducerIds'>[] } {
   if (producerEpoch < EPOCH_MAX)
     return { next: { producerId, producerEpoch: producerEpoch + 1 }, allocation: [] };
-  return newProducer(image);
+  return newProducer(image, wallMs);
 }
 
-export function newProducer(image: MetadataImage): ReturnType<typeof successorOf> {
-  const { nextProducerId: producerId } = image;
+export function newProducer(image: MetadataImage, wallMs: number): ReturnType<typeof successorOf> {
+  const producerId = nextProducerIdAt(image, wallMs);
   return {
     next: { producerId, producerEpoch: 0 },
     allocation: [{ type: 'ProducerIds', nextProducerId: producerId + 1 }],
