@@ -28,6 +28,7 @@ export interface RequestContext {
     /** Gives the connection to another caller, whose messages follow. */
     handOver(to: OriginalCaller): void;
     readonly closed: boolean;
+    readonly timedOut?: boolean;
     /** Calls `fn` when the connection ends (at once if it has). */
     onClose(fn: () => void): void;
     close(reason: string): void;

@@ -20,7 +20,10 @@ export function watch(
   const key = `${groupId} ${memberId}`;
   if (memberEpoch < 0) onHangUp(caller).delete(key);
   else
-    onHangUp(caller).set(key, () => coordinator.memberDisconnected(groupId, memberId, caller.connectionId));
+    onHangUp(caller).set(key, () => {
+      // A program that blocks its event loop cannot respond to pings. Only its session timeout limits its silence.
+      if (!caller.timedOut) coordinator.memberDisconnected(groupId, memberId, caller.connectionId);
+    });
 }
 
 export function clientOf({ access, image }: BrokerContext, { caller, clientId }: RequestContext): ClientInfo {

@@ -83,6 +83,7 @@ export class RpcConnection implements Caller {
   readonly encoding: Encoding;
   readonly isEncrypted: boolean;
   readonly handlers: ConnectionHandlers;
+  timedOut = false;
   readonly #options: RpcConnectionOptions;
   readonly #connection: Connection;
   readonly #logger: Logger;
@@ -123,6 +124,7 @@ export class RpcConnection implements Caller {
       onMessage: (parts) => (this.#successor ? this.#successor.onMessage(parts) : this.#receive(parts)),
       onDrain: () => (this.#successor ? this.#successor.onDrain?.() : this.#pump()),
       onClose: (reason) => {
+        this.timedOut = reason.code === 'timeout';
         this.#ended();
         this.#successor?.onClose(reason);
       },

@@ -20,6 +20,8 @@ export interface Caller {
   /** Gives the connection to another caller, whose messages follow. */
   handOver(to: OriginalCaller): void;
   readonly closed: boolean;
+  /** True if this server closed the connection because the caller was silent. The caller may still be running. */
+  readonly timedOut?: boolean;
   /** The catalogue version that both ends speak. It is this server's until the caller has told its own. */
   readonly catalogueVersion: number;
   /** Takes note of the catalogue version that the caller speaks. */

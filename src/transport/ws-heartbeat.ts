@@ -2,8 +2,13 @@ import type { Timer, Timers } from '../platform/ports.ts';
 
 /** The interval between pings. Both sides ping, so that one which does not read is still heard from. */
 const PING_INTERVAL_MS = 2000;
-/** After this many intervals without a sign of life, a connection counts as half-open. */
-const SILENT_INTERVALS_MAX = 3;
+/** After this time without a sign of life from a node, a connection counts as half-open. */
+const NODE_SILENCE_MS_MAX = 6000;
+/**
+ * The same for a listener's callers. An application that blocks its event loop cannot respond to pings. Its
+ * connections stay open for longer than a consumer's default session, so that the end of its process is still seen.
+ */
+export const CALLER_SILENCE_MS_MAX = 60_000;
 /** A peer may take none of its data for this many intervals; the kernels between hold some megabytes more. */
 const STALLED_INTERVALS_MAX = 15;
 
@@ -41,9 +46,11 @@ export class Heartbeat {
   readonly #watched = new Map<Watched, State>();
   readonly #timers: Timers;
   readonly #idleIntervalsMax: number;
+  readonly #silentIntervalsMax: number;
   #timer: Timer | undefined;
 
-  constructor(timers: Timers, idleTimeoutMs = Number.POSITIVE_INFINITY) {
+  constructor(timers: Timers, idleTimeoutMs = Number.POSITIVE_INFINITY, silenceMsMax = NODE_SILENCE_MS_MAX) {
+    this.#silentIntervalsMax = Math.ceil(silenceMsMax / PING_INTERVAL_MS);
     this.#timers = timers;
     this.#idleIntervalsMax = Math.ceil(idleTimeoutMs / PING_INTERVAL_MS);
   }
@@ -85,7 +92,7 @@ export class Heartbeat {
 
   #causeToEnd({ bufferedBytes }: Watched, state: State): string | undefined {
     const { silentIntervals, stalledIntervals, idleIntervals } = state;
-    if (silentIntervals >= SILENT_INTERVALS_MAX)
+    if (silentIntervals >= this.#silentIntervalsMax)
       return `nothing heard from the other side for ${silentIntervals * PING_INTERVAL_MS} ms`;
     if (stalledIntervals >= STALLED_INTERVALS_MAX)
       return `the other side took none of ${bufferedBytes} bytes for ${stalledIntervals * PING_INTERVAL_MS} ms`;

@@ -32,7 +32,7 @@ import type { Sockets } from './sockets.ts';
 import { behindTls, type TlsAcceptance, tlsOf } from './tls.ts';
 import { WsConnection } from './ws-connection.ts';
 import { WsDialer, type WsDialerOptions, webSocketOptions } from './ws-dialer.ts';
-import { Heartbeat } from './ws-heartbeat.ts';
+import { CALLER_SILENCE_MS_MAX, Heartbeat } from './ws-heartbeat.ts';
 
 /** The time that a caller has to send the headers of its HTTP request or upgrade. */
 const UPGRADE_TIMEOUT_MS = 5000;
@@ -76,7 +76,7 @@ export class WsNetwork extends WsDialer implements Network {
       tlsOf,
     } = this.#options;
     const tls = tlsOf?.(options.name);
-    const heartbeat = new Heartbeat(this.timers, idleTimeoutMs);
+    const heartbeat = new Heartbeat(this.timers, idleTimeoutMs, CALLER_SILENCE_MS_MAX);
     const { sockets, timers } = this;
     const parts = { logger, sockets, timers, heartbeat, origins, budget, tls };
     const listener = new WsListener(options, parts);
