@@ -61,6 +61,12 @@ export const metadata = serves(Metadata, async (context, request, from) => {
       : topics,
     errorCode: ERROR_CODE.NONE,
     metadataOffset: image.index,
+    registrations: [...image.brokers.values()].map(({ id, epoch, incarnationId }) => ({
+      nodeId: id,
+      brokerEpoch: epoch,
+      incarnationId,
+      isResponder: id === context.nodeId && epoch === context.brokerEpoch(),
+    })),
     ...(request.includeClusterAuthorizedOperations && {
       clusterAuthorizedOperations: authorizedOperations(context, from, 'cluster'),
     }),
