@@ -30,6 +30,7 @@ import { pause } from './pause.ts';
 import { powerWhilePaused } from './power-while-paused.ts';
 import { reorderedMessages } from './reordered-messages.ts';
 import { repeatedMessages } from './repeated-messages.ts';
+import { replaceDisks } from './replace-disks.ts';
 import { ring } from './ring.ts';
 import { shortWrite } from './short-write.ts';
 import { slowCpu } from './slow-cpu.ts';
@@ -85,6 +86,10 @@ export const FAULTS = [
   upgrade,
   lateRequests,
   lateClients,
+  replaceDisks,
 ] as const;
+
+/** Those that plans of any kind draw. The others strike only in scenarios that name them. */
+export const DRAWN_FAULTS = FAULTS.filter(({ weight }) => weight > 0);
 
 export type Fault = FaultOf<(typeof FAULTS)[number]>;

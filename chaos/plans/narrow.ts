@@ -327,6 +327,27 @@ export const NARROW = {
       ROUNDS,
     ).map((steps): Step[] => [...IDS.map((id) => slowTo(id, 4, 300)), ...steps]),
   ).map((plan): Plan => ({ ...plan, nodes: 4, pausesMs: { topics: 100, producers: 500 } })),
+  /** Each disk is replaced as soon as `/insyncz` allows it, while disks are slow and controllers die. */
+  replacedDisks: aPlan(
+    fc
+      .tuple(
+        fc.nat({ max: 2 }),
+        fc.array(aVoter, { maxLength: 2 }),
+        fc.array(
+          aStep(
+            [3000, 12_000],
+            [1, 500],
+            fc.constant<Fault>({ kind: 'kill', target: { who: 'controller' }, how: 'process' }),
+          ),
+          { maxLength: 3 },
+        ),
+      )
+      .map(([firstIndex, slow, kills]): Step[] => [
+        { afterMs: 500, forMs: 40_000, fault: { kind: 'replaceDisks', firstIndex } },
+        ...slow.map((id) => slowWrites(id, 60)),
+        ...kills,
+      ]),
+  ).map((plan): Plan => ({ ...plan, forMs: 40_000, pausesMs: { producers: 500, reader: 2000 } })),
   /** The controller stands still while all others lose their power, and elect another whose votes it was never asked for. */
   frozen: aPlan(
     fc.array(

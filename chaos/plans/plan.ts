@@ -7,7 +7,7 @@
  */
 
 import * as fc from 'fast-check';
-import { FAULTS, type Fault } from '../faults/index.ts';
+import { DRAWN_FAULTS, type Fault } from '../faults/index.ts';
 import { VOTERS } from '../faults/target.ts';
 import { WORKLOADS } from '../workloads/index.ts';
 
@@ -47,7 +47,9 @@ export const aSeed = fc.noShrink(fc.integer({ min: 0, max: SEED_MAX }));
 
 /** Each plan leaves out about half of the kinds, so that the others show what they do among themselves (swarm testing). */
 const ratios: fc.Arbitrary<Record<string, number>> = fc.record(
-  Object.fromEntries(FAULTS.map(({ kind, weight }) => [kind, fc.constantFrom(0, 0, weight, 3 * weight)])),
+  Object.fromEntries(
+    DRAWN_FAULTS.map(({ kind, weight }) => [kind, fc.constantFrom(0, 0, weight, 3 * weight)]),
+  ),
 );
 
 /** The same of the workloads, but for those that never rest. With half of them a plan takes half the time. */
@@ -62,7 +64,7 @@ const pausesMs: fc.Arbitrary<Record<string, number>> = fc.record(
 
 /** Faults of the kinds that have a ratio, as often as it says. */
 function faultOf(ratioOf: Record<string, number>): fc.Arbitrary<Fault> | undefined {
-  const drawn = FAULTS.flatMap((kind) => {
+  const drawn = DRAWN_FAULTS.flatMap((kind) => {
     const weight = ratioOf[kind.kind] ?? 0;
     const params = kind.params as fc.Arbitrary<object>;
     const arbitrary = params.map((drawn) => ({ kind: kind.kind, ...drawn }) as Fault);

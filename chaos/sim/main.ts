@@ -9,7 +9,7 @@ import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
 import { RunFailure, type RunOptions, runPlan } from '../cluster/run.ts';
 import { RunsCovered } from '../coverage.ts';
-import { FAULTS } from '../faults/index.ts';
+import { DRAWN_FAULTS } from '../faults/index.ts';
 import type { Plan } from '../plans/plan.ts';
 import { planText } from '../plans/plan-text.ts';
 import { planOf, SCENARIOS, type ScenarioName } from '../plans/scenarios.ts';
@@ -23,7 +23,7 @@ const EXIT_CODES = { crash: 3, safety: 4, liveness: 5, coverage: 6 } as const;
 /** So many runs of any plans must have reached everything there is. */
 const COVERING_RUNS = 200;
 const EXPECTED = [
-  ...FAULTS.map(({ kind }) => `fault: ${kind}`),
+  ...DRAWN_FAULTS.map(({ kind }) => `fault: ${kind}`),
   ...WORKLOADS.map(({ name }) => `workload: ${name}`),
   ...SITUATIONS.map((name) => `situation: ${name}`),
 ];

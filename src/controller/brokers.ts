@@ -130,7 +130,7 @@ export class Brokers {
     const unheard = draft.image.sortedBrokers().filter(({ id, fenced }) => !fenced && this.#unheard.has(id));
     const silent = unheard.find(({ id }) => !this.#returning.has(id));
     if (silent) throw new KafkaError('BROKER_NOT_AVAILABLE', `broker ${silent.id} has yet to be heard`);
-    if (unheard.length > 1) this.#fence(draft, unheard, 'all restarted');
+    if (unheard.some(({ id }) => id !== brokerId)) this.#fence(draft, unheard, 'all restarted');
   }
 
   heartbeat(image: MetadataImage, request: BrokerHeartbeatRequest): Decision<BrokerHeartbeatResponse> {

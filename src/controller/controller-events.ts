@@ -1,4 +1,4 @@
-import { type MetadataImage, NO_LEADER } from '../metadata/image.ts';
+import { isLost, type MetadataImage, NO_LEADER } from '../metadata/image.ts';
 import type { Counter, Logger, Meter, Sample } from '../platform/ports.ts';
 import { SharedLines } from '../platform/shared-lines.ts';
 import { silentMeter } from '../platform/silent-meter.ts';
@@ -56,6 +56,11 @@ export class ControllerEvents {
       const elected = { topic, topicId, partition, leader, previousLeader, leaderEpoch, isr, election };
       lines.add(election === 'unclean' ? 'warn' : 'info', elected, 'Elected a leader');
     }
+    if (isLost(after) && !isLost(before)) {
+      const remedy = `to accept the loss, run: odradek topics elect-leaders ${topic} --partition ${partition} --unclean`;
+      const fields = { topic, topicId, partition, replicas: after.replicas, remedy };
+      lines.add('warn', fields, 'A partition is lost: its last in-sync replica lost its data');
+    }
     if (reassignment) {
       const { replicas, reassignment: underWay } = after;
       const target = underWay?.target ?? replicas;
@@ -84,12 +89,14 @@ export function sampleCluster(image: MetadataImage, pendingRequests: number, sam
   for (const broker of image.brokers.values()) if (broker.fenced) fenced++;
   let partitions = 0;
   let offline = 0;
+  let lost = 0;
   let reassigning = 0;
   for (const topic of image.topics.values()) {
     partitions += topic.partitions.length;
-    for (const { leader, reassignment } of topic.partitions) {
-      if (leader === NO_LEADER) offline++;
-      if (reassignment) reassigning++;
+    for (const partition of topic.partitions) {
+      if (partition.leader === NO_LEADER) offline++;
+      if (isLost(partition)) lost++;
+      if (partition.reassignment) reassigning++;
     }
   }
   sample(M.brokers, image.brokers.size - fenced, 'active');
@@ -97,6 +104,7 @@ export function sampleCluster(image: MetadataImage, pendingRequests: number, sam
   sample(M.topics, image.topics.size);
   sample(M.partitions, partitions);
   sample(M.offline, offline);
+  sample(M.lost, lost);
   sample(M.reassigning, reassigning);
   sample(M.pending, pendingRequests);
   sample(M.catalogueLevel, image.catalogueLevel);

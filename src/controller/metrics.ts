@@ -27,6 +27,13 @@ export const CONTROLLER_METRICS = {
     help: 'Partitions without a leader; on the active controller',
     worry: 'it is above 0: these can be neither written nor read',
   },
+  lost: {
+    name: 'odradek_controller_partitions_lost',
+    type: 'gauge',
+    help: 'Offline partitions whose last in-sync replica lost its data; on the active controller',
+    worry:
+      'it is above 0: they stay offline until the loss is accepted with `odradek topics elect-leaders --unclean`',
+  },
   reassigning: {
     name: 'odradek_controller_partitions_reassigning',
     type: 'gauge',

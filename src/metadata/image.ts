@@ -18,6 +18,7 @@ import { byName, type PartitionImage, type TopicImage } from './sections/topics.
 export { type BrokerImage, MACHINES_SINCE, namesOf, OFFLINE_REPLICAS_SINCE } from './sections/brokers.ts';
 export type { GroupImage, GroupMemberImage, TopicPartitions } from './sections/groups.ts';
 export {
+  isLost,
   minIsrOf,
   NO_LEADER,
   type PartitionImage,

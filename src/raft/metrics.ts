@@ -19,6 +19,12 @@ export const RAFT_METRICS = {
     type: 'gauge',
     help: '1 where the node votes; 0 where it observes',
   },
+  awaitsVote: {
+    name: 'odradek_raft_awaits_vote',
+    type: 'gauge',
+    help: '1 on a voter that came back with an empty disk, until it votes again',
+    worry: 'it stays 1: the quorum tolerates one failure less',
+  },
   lastIndex: { name: 'odradek_raft_last_index', type: 'gauge', help: 'Last entry of the metadata log here' },
   commitIndex: {
     name: 'odradek_raft_commit_index',
@@ -64,6 +70,7 @@ interface Sampled {
   readonly epoch: number;
   readonly role: Role;
   readonly isVoter: boolean;
+  readonly awaitsVote: boolean;
   readonly appliedIndex: number;
   describe(): QuorumDescription | undefined;
 }
@@ -74,6 +81,7 @@ export function sampleQuorum(node: Sampled, selfId: number, sample: Sample): voi
   sample(m.epoch, node.epoch);
   sample(m.leader, node.role === 'leader' ? 1 : 0);
   sample(m.voter, node.isVoter ? 1 : 0);
+  sample(m.awaitsVote, node.awaitsVote ? 1 : 0);
   if (!quorum) return;
   const { lastIndex, commitIndex, voters, observers } = quorum;
   sample(m.lastIndex, lastIndex);

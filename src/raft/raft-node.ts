@@ -86,6 +86,11 @@ export interface RaftNodeOptions {
    * node has never heard of.
    */
   readonly onVotersTold?: (voters: readonly Voter[]) => void;
+  /** Called with the log that was found on disk. The node applies and sends nothing before the promise resolves. */
+  readonly onRecovered?: (log: {
+    readonly voters: readonly Voter[];
+    readonly lastIndex: number;
+  }) => Promise<void>;
   /** The newest version of the catalogue that this node can read; `CATALOGUE_VERSION` by default. */
   readonly catalogueVersion?: number;
   /** Called when the role, the leader, the epoch or the voters changed, or whether proposals are taken. */
@@ -112,7 +117,8 @@ export class RaftNode {
   /** Requests wait here until a blank node has joined. */
   readonly #joining: Pause;
   #isStopping = false;
-  #isJoining = false;
+  /** True once this node must not report itself as blank any more. */
+  #hasCluster = false;
   /** This node has just created the cluster. */
   #isCreator = false;
   #onSteppedDown: (() => void) | undefined;
@@ -162,6 +168,10 @@ export class RaftNode {
   get isVoter(): boolean {
     return this.#core?.state.isVoter ?? false;
   }
+  /** True while this node has a seat in the quorum that its current disk has not taken in a committed voter set. */
+  get awaitsVote(): boolean {
+    return this.#core?.state.awaitsVote ?? false;
+  }
   get #catalogueVersion(): number {
     return this.#options.catalogueVersion ?? CATALOGUE_VERSION;
   }
@@ -195,6 +205,7 @@ export class RaftNode {
     const crash = (error: Error): never => platform.crash(error);
     const { storage, recovered } = await RaftStorage.open({ disk, dir, logger, limits: this.#limits, crash });
     this.#storage = storage;
+    this.#hasCluster = recovered !== undefined;
     if (clusterId !== undefined && !recovered) {
       throw new RaftError(
         'RAFT_STATE_MISSING',
@@ -208,7 +219,16 @@ export class RaftNode {
         `${dir} holds cluster ${joined.header.clusterId}, not ${clusterId}`,
       );
     }
+    if (recovered) await this.#reportRecovered(recovered);
     this.#begin(storage, joined);
+  }
+
+  async #reportRecovered({ header, entries }: Recovered): Promise<void> {
+    const { voters, vacant } = entries.findLast(({ voterSet }) => voterSet)?.voterSet ?? header.voterSet;
+    await this.#options.onRecovered?.({
+      voters: [...voters, ...vacant],
+      lastIndex: header.index + entries.length,
+    });
   }
 
   async #join(storage: RaftStorage): Promise<Recovered> {
@@ -228,7 +248,7 @@ export class RaftNode {
     const { clusterId, voters: members, isCreator = false } = await this.#bootstrap.run();
     this.#isCreator = isCreator;
     // From here on this node must not answer that it is blank, or another might create a second cluster.
-    this.#isJoining = true;
+    this.#hasCluster = true;
     const recovered = await storage.initialize(clusterId, members);
     this.#bootstrap = undefined;
     return recovered;
@@ -383,7 +403,7 @@ export class RaftNode {
     const { nodeId, directoryId, clusterId, observe, lastIndex, host, port, catalogueVersion } = body;
     this.#bootstrap?.greetedBy(nodeId);
     let error: ErrorName = 'NONE';
-    const isReady = this.#driver !== undefined || (this.#storage !== undefined && !this.#isJoining);
+    const isReady = this.#driver !== undefined || (this.#storage !== undefined && !this.#hasCluster);
     if (!isReady || this.#isStopping) error = 'BROKER_NOT_AVAILABLE';
     else if (clusterId !== null && this.clusterId !== undefined && clusterId !== this.clusterId) {
       this.#refused.foreign(this.clusterId, clusterId);

@@ -154,6 +154,16 @@ export class RaftState {
     return this.isVoter || this.log.voterSetsSince(this.commitIndex).some((set) => isIn(set, this.self));
   }
 
+  /**
+   * True while the quorum has a seat for this node that this disk has not taken. An uncommitted voter set does not count:
+   * the next leader may truncate it.
+   */
+  get awaitsVote(): boolean {
+    if (isIn(this.log.voterSetAt(this.commitIndex), this.self)) return false;
+    const sets = this.log.voterSetsSince(this.commitIndex);
+    return sets.some(({ voters, vacant }) => [...voters, ...vacant].some(({ id }) => id === this.self.id));
+  }
+
   /** True when entries may name the voters. A replica of an older release would lose what they say. */
   get mayNameVoters(): boolean {
     return this.catalogueLevel >= VOTER_SETS_SINCE;

@@ -50,7 +50,20 @@ function apply(s: RaftState, change: VoterChange, nowMs: number): VoterSet | Vot
     return { voters: voters.map((voter) => (voter === sitting ? moved : voter)), vacant };
   }
   if (voters.length === 1) return 'lastVoter';
-  return { voters: voters.filter((voter) => voter !== sitting), vacant: stillVacant };
+  const remaining = voters.filter((voter) => voter !== sitting);
+  return {
+    voters: remaining,
+    vacant: isManualReplacement(s, sitting) ? [...stillVacant, sitting] : stillVacant,
+  };
+}
+
+/**
+ * True when an operator removes a voter only to add its node again with a new disk. The seat stays vacant in between, as in
+ * an automatic replacement, so the node does not report itself as in sync while the quorum is one voter short.
+ */
+function isManualReplacement(s: RaftState, removed: ReplicaKey): boolean {
+  if (s.limits.wipedVoterTimeoutMs !== Number.POSITIVE_INFINITY) return false;
+  return [...s.replicas.values()].some(({ key }) => key.id === removed.id && !isSame(key, removed));
 }
 
 /** Carries out a change that `nextVoterSet` does not refuse. */

@@ -1,4 +1,4 @@
-import type { PartitionImage } from '../metadata/image.ts';
+import { isLost, type PartitionImage } from '../metadata/image.ts';
 import type { HttpAnswer } from '../platform/ports.ts';
 import type { HttpRoute } from '../transport/http-router.ts';
 
@@ -6,26 +6,24 @@ interface Topic {
   readonly partitions: readonly Pick<PartitionImage, 'replicas' | 'isr' | 'reassignment'>[];
 }
 
-interface Health {
+export interface Health {
   readonly nodeId: number;
   /** The condition that the node waits for before it can serve; undefined once it serves. */
   readonly waitingFor: string | undefined;
+  /** Set while the node has a seat in the quorum but does not vote with its current disk. */
+  readonly awaitsVote?: 'automatically' | 'from an operator' | undefined;
   readonly image: { readonly topics: { values(): Iterable<Topic> } };
 }
 
 /**
- * The health checks: `/healthz` (the process runs), `/readyz` (it serves) and `/insyncz` (it serves and all of
- * its replicas are in sync, so the next node may be restarted).
+ * The health checks: `/healthz` (the process runs), `/readyz` (it serves) and `/insyncz` (it serves, has its vote
+ * and all of its replicas are in sync, so the next node may be restarted or lose its disk).
  */
 export function healthRoutes(health: () => Health): HttpRoute[] {
   return [
     { method: 'GET', path: '/healthz', answer: () => ({ status: 200, body: 'ok\n' }) },
     { method: 'GET', path: '/readyz', answer: () => answer('ready', health().waitingFor) },
-    {
-      method: 'GET',
-      path: '/insyncz',
-      answer: () => answer('in sync', health().waitingFor ?? catchingUp(health())),
-    },
+    { method: 'GET', path: '/insyncz', answer: () => answer('in sync', outOfSync(health())) },
   ];
 }
 
@@ -33,12 +31,29 @@ function answer(good: string, reason: string | undefined): HttpAnswer {
   return reason === undefined ? { status: 200, body: `${good}\n` } : { status: 503, body: `${reason}\n` };
 }
 
+function outOfSync(health: Health): string | undefined {
+  return health.waitingFor ?? catchingUp(health) ?? missingVote(health);
+}
+
 function catchingUp({ nodeId, image }: Health): string | undefined {
   let behind = 0;
   for (const { partitions } of image.topics.values()) {
-    // Others have everything while a partition is still moving here.
-    for (const { replicas, isr, reassignment } of partitions)
+    for (const partition of partitions) {
+      // A lost partition has no replica to catch up with, so waiting would never end.
+      if (isLost(partition)) continue;
+      const { replicas, isr, reassignment } = partition;
+      // Others have everything while a partition is still moving here.
       if ((reassignment?.original ?? replicas).includes(nodeId) && !isr.includes(nodeId)) behind++;
+    }
   }
   return behind === 0 ? undefined : `${behind} of its replicas to be in sync`;
+}
+
+function missingVote({ nodeId, awaitsVote }: Health): string | undefined {
+  if (awaitsVote === undefined) return undefined;
+  const remedy =
+    awaitsVote === 'automatically'
+      ? 'it is restored after limits.wipedVoterTimeoutMs'
+      : `replaceWipedVoters is false: run "odradek quorum remove-voter --id ${nodeId}", then "odradek quorum add-voter --id ${nodeId}"`;
+  return `its vote in the metadata quorum, which belonged to its previous disk (${remedy})`;
 }

@@ -1,6 +1,7 @@
 import { makeFolder } from '../log/file-helpers.ts';
 import type { Disk, Random } from '../platform/ports.ts';
 import { uuidFrom } from '../protocol/uuid.ts';
+import type { ClusterLocation } from './relocation.ts';
 
 /** The owner of a data folder. A new folder has a new directory id, so a wiped disk is a new voter. */
 export interface Identity {
@@ -11,6 +12,8 @@ export interface Identity {
    * damaged, not as new.
    */
   readonly clusterId?: string;
+  /** Set with `clusterId`; missing in directories of older releases. */
+  readonly location?: ClusterLocation;
 }
 
 /** The data folder belongs to another node; starting on it would let one node speak as two. */
@@ -91,6 +94,11 @@ function checked(value: unknown, path: string, nodeId: number): Identity {
       `${path} belongs to node ${identity.nodeId}, not ${nodeId}. Set nodeId or dataDir right.`,
     );
   }
-  const { directoryId, clusterId } = identity;
-  return { nodeId, directoryId, ...(typeof clusterId === 'string' && { clusterId }) };
+  const { directoryId, clusterId, location } = identity;
+  return {
+    nodeId,
+    directoryId,
+    ...(typeof clusterId === 'string' && { clusterId }),
+    ...(location && { location }),
+  };
 }

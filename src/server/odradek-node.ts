@@ -40,7 +40,7 @@ import { BrokerLifecycle } from './broker-lifecycle.ts';
 import type { NodeConfig } from './config.ts';
 import { ControllerLink } from './controller-link.ts';
 import { quorumResponse } from './describe-quorum.ts';
-import { healthRoutes } from './health.ts';
+import { type Health, healthRoutes } from './health.ts';
 import { type Identity, loadIdentity, makeDataFolder, saveIdentity } from './identity.ts';
 import { addressesIn, Listeners } from './listeners.ts';
 import { openLogs } from './logs.ts';
@@ -49,6 +49,7 @@ import { metricsRoutes, SERVER_METRICS, sampleGroupLag } from './metrics.ts';
 import { accessRules, loginRules, nodeLogin } from './node-login.ts';
 import { Peers } from './peers.ts';
 import { quorumLimits } from './quorum-limits.ts';
+import { locate, StoredAddresses, type StoredLog } from './relocation.ts';
 import { checkConfiguredVoters, VoterAddresses } from './voter-addresses.ts';
 
 const PEER_TIMEOUT_MS = 3000;
@@ -80,7 +81,10 @@ export class OdradekNode {
   readonly #platform: Platform;
   readonly #logger: Logger;
   readonly #incarnationId: string;
-  readonly #identity: Identity;
+  #identity: Identity;
+  /** True when the data directory belonged to a cluster before this start. */
+  readonly #wasMember: boolean;
+  readonly #storedAddresses: StoredAddresses;
   readonly #peers: Peers;
   readonly #active: ActiveController;
   readonly #voterAddresses: VoterAddresses;
@@ -114,6 +118,13 @@ export class OdradekNode {
     this.#logger = platform.logger;
     this.#identity = identity;
     this.#incarnationId = uuidFrom(platform.random.bytes(UUID_BYTES));
+    this.#wasMember = identity.clusterId !== undefined;
+    this.#storedAddresses = new StoredAddresses({
+      nodeId: config.nodeId,
+      incarnationId: this.#incarnationId,
+      logger: platform.logger,
+      image: () => this.store.image,
+    });
     this.#peers = this.#createPeers();
     this.raft = this.#createRaft();
     const image = () => this.store.image;
@@ -146,7 +157,13 @@ export class OdradekNode {
     this.#server = apiServer(context, { config, platform, raft: this.raft, peers: this.#peers });
     this.httpAccess = new HttpAccess(context, platform.clock);
     this.http = new HttpRouter();
-    const health = () => ({ nodeId: config.nodeId, waitingFor: this.waitingFor, image: this.store.image });
+    const voteReturns = config.replaceWipedVoters ? 'automatically' : 'from an operator';
+    const health = (): Health => ({
+      nodeId: config.nodeId,
+      waitingFor: this.waitingFor,
+      awaitsVote: this.raft.awaitsVote ? voteReturns : undefined,
+      image: this.store.image,
+    });
     this.http.add(...healthRoutes(health), ...metricsRoutes(platform.meter, this.httpAccess));
     this.#listeners = new Listeners(this.#server, config, platform);
     this.store.subscribe((before, after) => {
@@ -226,11 +243,25 @@ export class OdradekNode {
     await this.raft.start();
     const { clusterId } = this.raft;
     if (clusterId !== undefined && this.#identity.clusterId === undefined) {
-      await saveIdentity(this.#platform.disk, this.config.dataDir, { ...this.#identity, clusterId });
+      const location = locate(this.#identity.location, this.config.voters, undefined);
+      await this.#saveIdentity({ ...this.#identity, clusterId, location });
     }
     checkConfiguredVoters(this.config.voters, this.raft, this.#logger);
     this.#lifecycle.start();
     this.#hangingTransactions.start();
+  }
+
+  /** Finds out whether the data directory is still with the cluster that wrote it, and remembers that durably. */
+  async #locate(log: StoredLog): Promise<void> {
+    const before = this.#identity.location;
+    const location = locate(before, this.config.voters, log);
+    this.#storedAddresses.moveTo(location, before);
+    if (location !== before) await this.#saveIdentity({ ...this.#identity, location });
+  }
+
+  #saveIdentity(identity: Identity): Promise<void> {
+    this.#identity = identity;
+    return saveIdentity(this.#platform.disk, this.config.dataDir, identity);
   }
 
   #ports() {
@@ -249,7 +280,8 @@ export class OdradekNode {
       voters: () => this.raft.voters,
       platform: this.#platform,
       limits: this.config.limits,
-      image: () => this.store.image,
+      image: () => this.#storedAddresses.image,
+      mayDial: (id, endpoint) => this.#storedAddresses.mayDial(id, endpoint),
       onDead: (id) => this.#active.nodeDied(id),
     });
   }
@@ -269,6 +301,7 @@ export class OdradekNode {
       limits: quorumLimits(this.config),
       send: (toId, api, body) => this.#peers.call('control', toId, api, body, PEER_TIMEOUT_MS),
       endpoint: () => this.#listeners.endpoint,
+      onRecovered: (log) => this.#locate(log),
       onAnnounced: (id, endpoint) => this.#peers.announced(id, endpoint),
       onVotersTold: (voters) => this.#peers.told(voters),
       onChange: () => this.#onQuorumChange(),
@@ -372,7 +405,7 @@ export class OdradekNode {
         handle: (api, request) => this.#active.handle(api, request),
         send: (api, request, timeoutMs) => this.#link.send(api, request, timeoutMs, 'forward'),
       },
-      image: () => this.store.image,
+      image: () => this.#storedAddresses.image,
       clusterId: () => this.raft.clusterId,
       brokerEpoch: () => this.#lifecycle.brokerEpoch,
       describeQuorum: () => quorumResponse(this.raft.describe(), this.controller.catalogue()),
@@ -384,9 +417,8 @@ export class OdradekNode {
     const registered = this.store.image.brokers.get(this.config.nodeId);
     if (registered?.incarnationId !== this.#incarnationId) return;
     if (registered.epoch !== this.replicas.brokerEpoch) {
-      const wasMember = this.#identity.clusterId !== undefined;
       this.replicas.setBrokerEpoch(registered.epoch);
-      if (wasMember)
+      if (this.#wasMember)
         removeStrayLogs(this.store.image, this.config.nodeId, this.logs, this.replicas, this.#logger);
       void this.logs.lossTold();
     }

@@ -94,7 +94,7 @@ export class PeerAddresses {
   #newest(id: number): string | undefined {
     const registered = this.#whereabouts.registered(id);
     const announced = this.#announced.get(id);
-    return announced && announced.registered === registered ? announced.url : registered;
+    return announced?.registered === registered ? announced?.url : (registered ?? announced?.url);
   }
 
   #candidates(id: number): string[] {

@@ -15,8 +15,8 @@ import type { Endpoint, Voter } from '../raft/types.ts';
 import type { Login } from '../transport/login.ts';
 import { RpcClient } from '../transport/rpc-client.ts';
 import type { NodeConfig } from './config.ts';
-import { NODE_LISTENER } from './listener-config.ts';
 import { PeerAddresses, type Whereabouts } from './peer-addresses.ts';
+import { addressOf } from './voter-addresses.ts';
 
 /**
  * Each channel has its own connections, so that large or slow requests never delay urgent ones. `control`
@@ -40,6 +40,8 @@ export interface PeersOptions {
   readonly platform: Pick<Platform, 'network' | 'clock' | 'timers' | 'logger'>;
   readonly limits: Pick<NodeConfig['limits'], 'electionTimeoutMs' | 'fetchBytesMax' | 'requestBytesMax'>;
   image(): MetadataImage;
+  /** False for an address from the metadata log that may belong to the cluster that this one was copied from. */
+  mayDial(id: number, endpoint: Endpoint): boolean;
   /** Called when the process of that node is surely gone: its host answers and refuses the connection. */
   onDead(id: number): void;
 }
@@ -132,7 +134,8 @@ export class Peers {
 
   /** Takes in the voters and their addresses that a peer reported. */
   told(voters: readonly Voter[]): void {
-    for (const { id, endpoint } of voters) if (endpoint) this.#addresses.told(id, this.#urlOf(endpoint));
+    for (const { id, endpoint } of voters)
+      if (endpoint && this.#options.mayDial(id, endpoint)) this.#addresses.told(id, this.#urlOf(endpoint));
   }
 
   close(): void {
@@ -225,19 +228,13 @@ export class Peers {
 
 const urlIn = (scheme: string, { host, port }: Endpoint): string => `${scheme}://${addressText(host, port)}`;
 
-function whereaboutsBy({ configured, voters, image, scheme }: PeersOptions): Whereabouts {
+function whereaboutsBy({ configured, voters, image, mayDial, scheme }: PeersOptions): Whereabouts {
   const urlOf = (at: Endpoint) => urlIn(scheme, at);
+  const storedUrl = (id: number, at: Endpoint | undefined) => (at && mayDial(id, at) ? urlOf(at) : undefined);
   const urls = new Map(configured.map((voter) => [voter.id, urlOf(voter)]));
   return {
     configured: (id) => urls.get(id),
-    voting: (id) => {
-      const endpoint = voters().find((voter) => voter.id === id)?.endpoint;
-      return endpoint && urlOf(endpoint);
-    },
-    registered: (id) => {
-      const listeners = image().brokers.get(id)?.listeners;
-      const listener = listeners?.find(({ name }) => name === NODE_LISTENER);
-      return listener && urlOf(listener);
-    },
+    voting: (id) => storedUrl(id, voters().find((voter) => voter.id === id)?.endpoint),
+    registered: (id) => storedUrl(id, addressOf(image(), id)),
   };
 }

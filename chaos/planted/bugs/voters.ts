@@ -63,6 +63,15 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
     ...planted,
   },
   {
+    name: 'in sync before the vote is back',
+    row: 'rolling disk replacement',
+    file: 'src/server/health.ts',
+    replace: ' ?? missingVote(health);',
+    by: ';',
+    scenario: 'replacedDisks',
+    seedsMax: 5,
+  },
+  {
     name: 'voters changed before an entry of the epoch is committed',
     row: 'single-server membership (Ongaro 2015)',
     file: 'src/raft/voter-changes.ts',

@@ -143,3 +143,11 @@ export function replicationFactorOf({ replicas, reassignment }: PartitionImage):
 export function minIsrOf(topic: TopicImage, partition: PartitionImage): number {
   return Math.min(topic.config.minInsyncReplicas, replicationFactorOf(partition));
 }
+
+/**
+ * True when no replica is known to hold all acknowledged records: the last in-sync replica lost its disk, or its unsynced
+ * writes. Only an unclean election gives the partition a leader again.
+ */
+export function isLost({ isr }: Pick<PartitionImage, 'isr'>): boolean {
+  return isr.length === 0;
+}

@@ -59,6 +59,7 @@ const RUNS: Record<Exclude<ScenarioName, 'any'>, number> = {
   logins: 2,
   frozen: 2,
   installs: 3,
+  replacedDisks: 2,
 };
 
 test.each(Object.entries(RUNS))(

@@ -1,0 +1,115 @@
+/**
+ * A data directory stores the addresses of its cluster: in the voter set, and in the brokers' registrations. If it is
+ * started with `voters` that name none of them, either the whole cluster has moved or the directory is a copy, and the
+ * node cannot tell which. At the stored addresses the original cluster may still be running, with the same cluster id,
+ * directory ids and secret. So a relocated node neither dials those addresses nor gives them to clients.
+ */
+
+import { type BrokerImage, MetadataImage } from '../metadata/image.ts';
+import { addressText } from '../platform/address.ts';
+import type { Logger } from '../platform/ports.ts';
+import type { Endpoint, Voter } from '../raft/types.ts';
+import { addressOf } from './voter-addresses.ts';
+
+/** What `node.json` remembers about the location of the cluster. */
+export interface ClusterLocation {
+  /** The addresses in `voters` at the last start. */
+  readonly configured: readonly string[];
+  /** The last relocation. It outlives restarts, because the metadata log keeps the old addresses. */
+  readonly relocation?: Relocation;
+}
+
+interface Relocation {
+  /** The last index of the metadata log at the time. Registrations up to it are from the old location. */
+  readonly index: number;
+  /** The addresses of the voters at the old locations. */
+  readonly formerVoters: readonly string[];
+}
+
+/** The metadata log as it was found on disk. */
+export interface StoredLog {
+  readonly voters: readonly Voter[];
+  readonly lastIndex: number;
+}
+
+const textOf = ({ host, port }: Endpoint): string => addressText(host, port);
+
+/** Returns the location after a start with these `voters`: `before` itself if they have not changed. */
+export function locate(
+  before: ClusterLocation | undefined,
+  voters: readonly Endpoint[],
+  log: StoredLog | undefined,
+): ClusterLocation {
+  const configured = voters.map(textOf).sort();
+  // Unchanged `voters` may differ from the stored addresses too: they are aliases, or the voters moved one by one.
+  if (before && `${before.configured}` === `${configured}`) return before;
+  const stored = log?.voters.flatMap(({ endpoint }) => (endpoint ? [textOf(endpoint)] : [])) ?? [];
+  // Voter sets of feature level 2 have no addresses.
+  const known = stored.length > 0 ? stored : (before?.configured ?? []);
+  const former = before?.relocation?.formerVoters ?? [];
+  const isSamePlace = known.length === 0 || known.some((address) => configured.includes(address));
+  if (!log || isSamePlace) return { ...before, configured };
+  const formerVoters = [...new Set([...former, ...known])].filter((address) => !configured.includes(address));
+  return { configured, relocation: { index: log.lastIndex, formerVoters } };
+}
+
+export interface StoredAddressesOptions {
+  readonly nodeId: number;
+  readonly incarnationId: string;
+  readonly logger: Logger;
+  image(): MetadataImage;
+}
+
+/** Decides which of the addresses in the metadata log this node may use. */
+export class StoredAddresses {
+  readonly #options: StoredAddressesOptions;
+  #relocation: Relocation | undefined;
+  #filtered: { readonly from: MetadataImage; readonly to: MetadataImage } | undefined;
+
+  constructor(options: StoredAddressesOptions) {
+    this.#options = options;
+  }
+
+  /** Must be called before the metadata log is applied. */
+  moveTo(location: ClusterLocation, before: ClusterLocation | undefined): void {
+    const { configured, relocation } = location;
+    this.#relocation = relocation;
+    if (!relocation || relocation === before?.relocation) return;
+    this.#options.logger.warn(
+      { configured, stored: relocation.formerVoters, configKey: 'voters' },
+      'The configured voters share no address with the stored ones: ignoring the stored addresses',
+    );
+  }
+
+  /** The applied metadata, without the listeners of brokers that may be at the old location. */
+  get image(): MetadataImage {
+    const image = this.#options.image();
+    if (!this.#relocation) return image;
+    if (this.#filtered?.from !== image)
+      this.#filtered = { from: image, to: this.#withoutOldListeners(image, this.#relocation) };
+    return this.#filtered.to;
+  }
+
+  /** False for an address of a voter at the old location, unless that node is live there in this cluster. */
+  mayDial(id: number, endpoint: Endpoint): boolean {
+    const address = textOf(endpoint);
+    if (!this.#relocation?.formerVoters.includes(address)) return true;
+    const { image } = this;
+    const registered = addressOf(image, id);
+    return image.broker(id)?.fenced === false && registered !== undefined && textOf(registered) === address;
+  }
+
+  /**
+   * A controller registers a restarted broker only after each other broker has been heard or fenced. So once this process
+   * is registered, every unfenced broker is known to be in this cluster. Before that, none is.
+   */
+  #withoutOldListeners(image: MetadataImage, { index }: Relocation): MetadataImage {
+    const { nodeId, incarnationId } = this.#options;
+    const isRegistered = image.broker(nodeId)?.incarnationId === incarnationId;
+    const isOld = ({ fenced, epoch }: BrokerImage): boolean => !isRegistered || (fenced && epoch <= index);
+    let { brokers } = image;
+    for (const broker of image.brokers.values())
+      if (isOld(broker)) brokers = brokers.set(broker.id, { ...broker, listeners: [] });
+    return brokers === image.brokers ? image : new MetadataImage({ ...image, brokers });
+  }
+}
