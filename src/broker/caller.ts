@@ -23,6 +23,11 @@ export interface RequestContext {
     readonly isEncrypted: boolean;
     /** The identity that the caller has proved; `ANONYMOUS` until then. */
     readonly principal: Principal;
+    /**
+     * True when a node's client id does not make this caller a node: it came by a listener for clients, has declared
+     * itself a client, or has not authenticated as a node although the nodes of this cluster do.
+     */
+    readonly isClient?: boolean;
     /** Takes note of the identity that the caller has proved. */
     identify(principal: Principal): void;
     /** Gives the connection to another caller, whose messages follow. */
@@ -43,10 +48,15 @@ export function isPeerId(clientId: string | null): boolean {
   return clientId !== null && PEER_CLIENT_ID.test(clientId);
 }
 
+/** True when the request has the client id of a node, which anybody can send. */
+export function claimsToBePeer(from: RequestContext): boolean {
+  return from.caller.encoding === 'websocket' && isPeerId(from.clientId);
+}
+
 /**
  * True when the request came from another node. Such a request is never passed on again, or two nodes could
  * pass it to and fro.
  */
 export function isPeer(from: RequestContext): boolean {
-  return from.caller.encoding === 'websocket' && isPeerId(from.clientId);
+  return !from.caller.isClient && claimsToBePeer(from);
 }

@@ -58,6 +58,13 @@ export interface ConnectionTls {
   readonly subject: string | undefined;
 }
 
+/** A limit on the size of the messages that a connection receives. */
+export interface MessageLimit {
+  readonly bytesMax: number;
+  /** Called for a message that announces a larger size. Returns the reason to give to its sender. */
+  onExceeded(): string;
+}
+
 /**
  * One message-oriented, ordered, reliable connection (a WebSocket). A message is a list of parts; the
  * receiver may see other part boundaries than the sender wrote, so decode by lengths, never by part.
@@ -78,6 +85,8 @@ export interface Connection {
   send(parts: readonly Uint8Array[], onSent?: () => void): void;
   /** Stops (or resumes) delivering messages, so that the kernel pushes back on the sender. */
   setReading(reading: boolean): void;
+  /** Rejects larger messages from now on, before they are buffered. Left out where nothing is buffered. */
+  limitMessages?(limit: MessageLimit): void;
   close(reason?: string): void;
 }
 
@@ -120,6 +129,14 @@ export interface HttpAnswer {
   readonly headers?: Readonly<Record<string, string>>;
 }
 
+/** A socket that a listener has just accepted, before TLS, HTTP or any message. */
+export interface AcceptedSocket {
+  /** The same as in the connection or the HTTP requests that follow. */
+  readonly remote: string;
+  destroy(): void;
+  onClose(fn: () => void): void;
+}
+
 export interface ListenOptions {
   /** The name of the listener in the node's config; by default that of the one for nodes. */
   readonly name?: string;
@@ -132,6 +149,8 @@ export interface ListenOptions {
   pagesAt?(): Iterable<string>;
   /** Answers plain HTTP requests; without it, every path is 404. */
   onHttp?(request: HttpRequest): Promise<HttpAnswer>;
+  /** Called for every socket, on networks that have them. With it, limiting their number is up to the callee. */
+  onSocket?(socket: AcceptedSocket): void;
   /** A connection was refused before it stood. */
   onRefused?(reason: 'connectionsMax' | 'origin'): void;
   /** A peer or client connected; returns the handlers of its connection. */
@@ -307,6 +326,8 @@ export interface Platform {
   readonly disk: Disk;
   /** The same disk for many small reads, while nobody waits for this thread; `disk` by default. */
   readonly startDisk?: Disk;
+  /** Hashes a password like `Digests.pbkdf2`, on another thread; without it, that is done on this one. */
+  readonly pbkdf2?: (...args: Parameters<Digests['pbkdf2']>) => Promise<Uint8Array>;
   /** Starts a thread that compacts logs; without it, that is done on this one. */
   readonly startCompactionThread?: () => BackgroundThread;
   /** So many files and connections may be open at a time; left out where the system does not tell. */

@@ -12,7 +12,7 @@ import { route } from '../transport/rpc-route.ts';
 import { RpcServer } from '../transport/rpc-server.ts';
 import { connectionLimitsIn } from './broker-config.ts';
 import type { NodeConfig } from './config.ts';
-import { certificatePrincipal, mustLogIn } from './node-login.ts';
+import { certificatePrincipal, mustLogIn, mustNodesAuthenticate } from './node-login.ts';
 import { PassingOn } from './passing-on.ts';
 import type { Peers } from './peers.ts';
 
@@ -39,6 +39,8 @@ export function apiServer(context: BrokerContext, { config, platform, raft, peer
     features: FEATURES,
     connectionLimits: (address) => connectionLimitsIn(image(), nodeId, address),
     isPeer: isPeerId,
+    mustPeersAuthenticate: mustNodesAuthenticate(config),
+    peerHandshakeMs: limits.electionTimeoutMs,
     principalOf: certificatePrincipal(config.security.tls),
     isLoginRequired: mustLogIn(config),
     passOn: (connection, id, listener) => passingOn.connect(connection, id, listener),

@@ -8,7 +8,7 @@ import type { TokenCheck } from '../security/tokens.ts';
 import { issuerKeys } from '../transport/issuer-keys.ts';
 import { type Login, saslLogin } from '../transport/login.ts';
 import type { NodeConfig } from './config.ts';
-import { listenerConfigs } from './listener-config.ts';
+import { listenerConfigs, NODE_LISTENER } from './listener-config.ts';
 
 /**
  * The proof by which a node shows another that it belongs to the cluster: both know the secret, and neither sends it.
@@ -36,14 +36,19 @@ export function certificatePrincipal({ principalMapping, nodeSubject }: NodeConf
 export const haveNodesProof = ({ security }: NodeConfig): boolean =>
   security.clusterSecret !== undefined || security.tls.nodeSubject !== undefined;
 
+/** Returns whether only its principal makes a caller a node. Otherwise its client id is enough. */
+export const mustNodesAuthenticate = (config: NodeConfig): boolean =>
+  haveNodesProof(config) && !config.security.acceptUnprovenNodes;
+
 /**
- * Returns a function that tells on which listeners every caller has to prove who it is. Nodes connect to those for
- * WebSockets, and may have no proof.
+ * Returns a function that tells on which listeners every caller has to prove who it is. Nodes connect to one of
+ * them, and may have no proof.
  */
 export function mustLogIn(config: NodeConfig): (listener: string) => boolean {
-  const areNodesProved = haveNodesProof(config) && !config.security.acceptUnprovenNodes;
   const names = listenerConfigs(config)
-    .filter(({ encoding, loginRequired }) => loginRequired && (encoding === 'kafka' || areNodesProved))
+    .filter(
+      ({ name, loginRequired }) => loginRequired && (name !== NODE_LISTENER || mustNodesAuthenticate(config)),
+    )
     .map(({ name }) => name);
   return (listener) => names.includes(listener);
 }

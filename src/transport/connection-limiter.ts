@@ -19,6 +19,8 @@ export interface ConnectionLimits {
   readonly loginTimeoutMs: number;
   /** The bytes that it may send until then. */
   readonly bytesBeforeLoginMax: number;
+  /** The size of one request. */
+  readonly requestBytesMax: number;
 }
 
 export type ConnectionLimit = keyof ConnectionLimits;

@@ -5,11 +5,12 @@ import type {
   ConnectionHandlers,
   ConnectionTls,
   Logger,
+  MessageLimit,
 } from '../platform/ports.ts';
 import { nextTick, setImmediate, setTimeout } from '../platform/real-timers.ts';
 import type { BudgetShare, BufferBudget } from './buffer-budget.ts';
 import { reasonOfSocketError } from './close-reason.ts';
-import { FrameReader } from './kafka-frames.ts';
+import { FrameReader, OversizedFrameError } from './kafka-frames.ts';
 import { tlsOf } from './tls.ts';
 import { mergeSmallParts } from './ws-fragments.ts';
 
@@ -34,6 +35,7 @@ export class KafkaConnection implements Connection {
   readonly #logger: Logger;
   readonly #share: BudgetShare | undefined;
   #handlers: ConnectionHandlers | undefined;
+  #limit: MessageLimit | undefined;
   #reading = true;
   #closing = false;
   #corked = false;
@@ -89,6 +91,11 @@ export class KafkaConnection implements Connection {
     else setImmediate(() => this.#deliver());
   }
 
+  limitMessages(limit: MessageLimit): void {
+    this.#limit = limit;
+    this.#frames.frameBytesMax = limit.bytesMax;
+  }
+
   close(reason = 'closed by this side'): void {
     if (this.#closing) return;
     this.#closing = true;
@@ -121,6 +128,10 @@ export class KafkaConnection implements Connection {
   }
 
   #reject(error: Error): void {
+    if (error instanceof OversizedFrameError && this.#limit) {
+      this.#fail({ code: 'closed', message: this.#limit.onExceeded() });
+      return;
+    }
     this.#logger.warn(
       { remote: this.remote, reason: error.message },
       'A Kafka connection is closed for a malformed frame',

@@ -8,7 +8,12 @@ const BUFFER_GROWTH = 4;
 
 /** Thrown for a size that no frame of this protocol can have. The rest of the stream cannot be read then. */
 export class FrameError extends Error {
-  override readonly name = 'FrameError';
+  override readonly name: string = 'FrameError';
+}
+
+/** Thrown for a frame that may well be a request, but is larger than the limit. */
+export class OversizedFrameError extends FrameError {
+  override readonly name = 'OversizedFrameError';
 }
 
 /**
@@ -17,7 +22,8 @@ export class FrameError extends Error {
  * bytes. Memory follows what was received, never what a size promises.
  */
 export class FrameReader {
-  readonly #frameBytesMax: number;
+  /** Applies to the frames whose sizes have not been read yet. */
+  frameBytesMax: number;
   /** Received, but not looked at yet. */
   #chunks: Uint8Array[] = [];
   #size = new Uint8Array(SIZE_BYTES);
@@ -28,7 +34,7 @@ export class FrameReader {
   #frameFilled = 0;
 
   constructor(frameBytesMax: number) {
-    this.#frameBytesMax = frameBytesMax;
+    this.frameBytesMax = frameBytesMax;
   }
 
   /** Bytes received and not handed out. */
@@ -58,7 +64,7 @@ export class FrameReader {
     const rest = this.#advance(chunk, taken);
     if (this.#sizeFilled < SIZE_BYTES) return rest;
     const size = new DataView(this.#size.buffer).getInt32(0);
-    if (size < FRAME_BYTES_MIN || size > this.#frameBytesMax) throw this.#badSize(size, rest);
+    if (size < FRAME_BYTES_MIN || size > this.frameBytesMax) throw this.#badSize(size, rest);
     this.#sizeFilled = 0;
     this.#frameBytes = size;
     return rest;
@@ -113,7 +119,8 @@ export class FrameReader {
     const start = new Uint8Array([...this.#size, ...rest.subarray(0, 4)]);
     const guess = guessProtocol(start);
     const what = guess ? `this looks like ${guess}, not like Kafka's protocol` : `its size is ${size}`;
-    return new FrameError(`${what}; a frame has ${FRAME_BYTES_MIN} to ${this.#frameBytesMax} bytes`);
+    const message = `${what}; a frame has ${FRAME_BYTES_MIN} to ${this.frameBytesMax} bytes`;
+    return guess || size < FRAME_BYTES_MIN ? new FrameError(message) : new OversizedFrameError(message);
   }
 }
 

@@ -2,7 +2,7 @@ import { type AddressInfo, createServer, type Server, type Socket } from 'node:n
 import type { Acceptor, ConnectionHandlers, Listener, ListenOptions, Logger } from '../platform/ports.ts';
 import type { BufferBudget } from './buffer-budget.ts';
 import { KafkaConnection } from './kafka-connection.ts';
-import { type Sockets, systemSockets } from './sockets.ts';
+import { limitSockets, type Sockets, systemSockets } from './sockets.ts';
 import { behindTls, type TlsAcceptance } from './tls.ts';
 
 const LISTEN_BACKLOG = 1024;
@@ -50,7 +50,8 @@ class KafkaListener implements Listener {
     const server = createServer((socket) => this.#accept(socket));
     const { tlsOf, logger } = settings;
     const tls = tlsOf?.(options.name);
-    this.#server = tls ? behindTls(server, tls, options.connectionsMax, logger) : server;
+    this.#server = tls ? behindTls(server, tls, logger) : server;
+    limitSockets(this.#server, options);
   }
 
   get port(): number {
@@ -81,6 +82,7 @@ class KafkaListener implements Listener {
   }
 
   #accept(socket: Socket): void {
+    if (socket.destroyed) return;
     const { connectionsMax, messageBytesMax } = this.#options;
     const { logger } = this.#settings;
     if (this.#connections.size >= connectionsMax) {

@@ -57,7 +57,7 @@ export const TRANSPORT_METRICS = {
     help:
       'Connections refused: beyond a limit (connectionsMax, connectionsPerAddressMax, connectionRateMax, ' +
       'connectionRatePerAddressMax, connectionsPerPrincipalMax, connectionRatePerPrincipalMax, loginTimeoutMs, ' +
-      'bytesBeforeLoginMax), or asked for by a page of another origin (origin)',
+      'bytesBeforeLoginMax, requestBytesMax), or asked for by a page of another origin (origin)',
     worry: 'it grows',
   },
   waiting: {

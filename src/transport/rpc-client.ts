@@ -215,7 +215,7 @@ export class RpcClient {
     // Nobody tells which request was too large, but the largest one surely is, and it was not read. It would
     // end the next connection as well.
     const refused = reason.code === 'oversized' ? this.#take(largestCorrelationId) : undefined;
-    if (refused) this.#fail(refused, new KafkaError('MESSAGE_TOO_LARGE'));
+    if (refused) this.#fail(refused, new KafkaError('MESSAGE_TOO_LARGE', reason.message));
     const message = `no connection to ${this.url}: ${reason.message} (${reason.code})`;
     this.#failAll((sent) => new RpcError('disconnected', message, sent, reason));
     if (!this.#closed) this.#options.onClose?.(reason, isOpen);

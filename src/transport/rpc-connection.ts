@@ -3,10 +3,15 @@ import type { AnyApi } from '../protocol/api.ts';
 import { agreedVersion } from '../protocol/catalogue-version.ts';
 import type { Encoding } from '../protocol/encoding.ts';
 import { codeOf, ERROR_CODE, KafkaError } from '../protocol/errors.ts';
+import { ApiVersions } from '../protocol/messages/api-versions.ts';
 import type { OriginalCaller } from '../protocol/messages/proxy-connection.ts';
+import { SaslAuthenticate } from '../protocol/messages/sasl-authenticate.ts';
+import { SaslHandshake } from '../protocol/messages/sasl-handshake.ts';
 import { ProtocolError } from '../protocol/protocol-error.ts';
-import { ANONYMOUS, type Principal } from '../security/principal.ts';
+import { ANONYMOUS, NODE, type Principal } from '../security/principal.ts';
+import type { Slot } from './connection-gate.ts';
 import type { ConnectionLimit } from './connection-limiter.ts';
+import type { RequestSizes } from './request-sizes.ts';
 import type { ApiEvents, RpcEvents } from './rpc-events.ts';
 import type { Caller, Route } from './rpc-route.ts';
 import type { Turns } from './turns.ts';
@@ -14,6 +19,19 @@ import type { Wire, WireRequest } from './wire.ts';
 
 /** A caller is told at most this much of an error; the log has all of it. */
 const ERROR_MESSAGE_CHARS_MAX = 1000;
+
+const HANDSHAKE_APIS: ReadonlySet<number> = new Set([
+  ApiVersions.key,
+  SaslHandshake.key,
+  SaslAuthenticate.key,
+]);
+
+/** How a listener recognizes the other nodes. */
+export interface PeerRules {
+  readonly isPeerId: (clientId: string | null) => boolean;
+  /** The client id is not enough: a peer also has the principal of a node. */
+  readonly mustAuthenticate: boolean;
+}
 
 /** The limits of one connection. While it is at any of them, the server does not read from it. */
 export interface RpcLimits {
@@ -35,12 +53,11 @@ export interface RpcConnectionOptions {
   readonly routes: ReadonlyMap<number, Route>;
   /** The version of the catalogue that this server speaks. */
   readonly catalogueVersion: number;
-  /** Tells the other nodes by client id; undefined where only clients call. */
-  readonly isPeer: ((clientId: string | null) => boolean) | undefined;
-  /** The limit of the server that the connection is beyond. It is refused unless it is a peer's. */
-  readonly exceeded: ConnectionLimit | undefined;
-  /** The bytes that the caller may send before it has proved who it is; undefined if it need not. */
-  readonly bytesBeforeLoginMax: number | undefined;
+  /** Undefined where only clients call. */
+  readonly peers: PeerRules | undefined;
+  /** The place of the connection in the server's limits. Beyond one, it is refused unless it is a peer's. */
+  readonly slot: Slot;
+  readonly sizes: RequestSizes;
   /** Called when the connection is refused. */
   readonly onRefused: (limit: ConnectionLimit) => void;
   /** Called when the caller has proved who it is. Returns the limit that the connection is beyond for that. */
@@ -101,9 +118,7 @@ export class RpcConnection implements Caller {
   #inFlightRequests = 0;
   #inFlightBytes = 0;
   #reading = true;
-  /** A request was let in. */
-  #hasSpoken = false;
-  #bytesBeforeLogin = 0;
+  #isDeclaredClient = false;
   #closed = false;
   /** Serves the other caller that the connection was given to. */
   #successor: ConnectionHandlers | undefined;
@@ -143,13 +158,25 @@ export class RpcConnection implements Caller {
     return this.#principal;
   }
 
+  get isClient(): boolean {
+    const { peers } = this.#options;
+    if (peers === undefined || this.#isDeclaredClient) return true;
+    return peers.mustAuthenticate && this.#principal.type !== NODE;
+  }
+
+  declareClient(): void {
+    this.#isDeclaredClient = true;
+  }
+
   identify(principal: Principal): void {
+    this.#options.sizes.authenticated();
     const exceeded = this.#options.onIdentified(principal, this.#principal);
     this.#principal = principal;
     if (exceeded) this.#refuse(exceeded);
   }
 
   handOver(to: OriginalCaller): void {
+    this.#options.slot.release();
     this.#successor = this.#options.takeOver(to);
   }
 
@@ -180,12 +207,6 @@ export class RpcConnection implements Caller {
     this.#connection.close(reason);
   }
 
-  /** Refuses a caller beyond a limit that has not said yet that it is a peer. */
-  refuseIfSilent(): void {
-    const { exceeded } = this.#options;
-    if (exceeded && !this.#closed && !this.#hasSpoken) this.#refuse(exceeded);
-  }
-
   /** Refuses a caller that has not proved who it is in time. */
   refuseIfUnknown(): void {
     if (!this.#closed && this.#principal === ANONYMOUS) this.#refuse('loginTimeoutMs');
@@ -196,28 +217,29 @@ export class RpcConnection implements Caller {
     this.#connection.close(`beyond the server's ${limit}`);
   }
 
-  #isTalkative(bytes: number): boolean {
-    const { bytesBeforeLoginMax } = this.#options;
-    if (bytesBeforeLoginMax === undefined || this.#principal !== ANONYMOUS) return false;
-    this.#bytesBeforeLogin += bytes;
-    return this.#bytesBeforeLogin > bytesBeforeLoginMax;
+  #isPeer({ clientId }: WireRequest): boolean {
+    return !this.isClient && this.#options.peers?.isPeerId(clientId) === true;
+  }
+
+  /** Returns whether a request may be served. Beyond a limit, a caller only gets to show that it is a peer. */
+  #admit(request: WireRequest): boolean {
+    const { slot, peers } = this.#options;
+    const isHandshake = HANDSHAKE_APIS.has(request.apiKey);
+    if (!isHandshake && this.#isPeer(request)) slot.admitAsPeer();
+    if (slot.exceeded === undefined || (isHandshake && peers?.isPeerId(request.clientId))) return true;
+    slot.reportRefusal();
+    this.#connection.close(`beyond the server's ${slot.exceeded}`);
+    return false;
   }
 
   #receive(parts: Uint8Array[]): void {
     try {
       const bytes = parts.reduce((sum, part) => sum + part.length, 0);
-      const { events, wire, exceeded, isPeer } = this.#options;
+      const { events, wire, sizes } = this.#options;
       events.bytesReceived.add(bytes);
-      if (this.#isTalkative(bytes)) {
-        this.#refuse('bytesBeforeLoginMax');
-        return;
-      }
+      if (!sizes.admit(bytes)) return;
       const request = wire.open(parts);
-      if (exceeded && !isPeer?.(request.clientId)) {
-        this.#refuse(exceeded);
-        return;
-      }
-      this.#hasSpoken = true;
+      if (!this.#admit(request)) return;
       this.#waiting.push({ request, bytes, receivedAt: events.meter.now() });
     } catch (error) {
       this.#reject(error as Error);
@@ -231,8 +253,7 @@ export class RpcConnection implements Caller {
     while (!this.#closed && this.#belowLimits()) {
       const next = this.#waiting[0];
       if (next === undefined || !this.#mayStart(next.request)) break;
-      const { isPeer, turns } = this.#options;
-      if (!isPeer?.(next.request.clientId) && !turns.admit(this.#pump)) break;
+      if (!this.#isPeer(next.request) && !this.#options.turns.admit(this.#pump)) break;
       this.#waiting.shift();
       this.#start(next);
     }

@@ -15,6 +15,10 @@ export interface Caller {
   readonly isEncrypted: boolean;
   /** The identity that the caller has proved; `ANONYMOUS` until then. */
   readonly principal: Principal;
+  /** True when a node's client id does not make this caller a node. */
+  readonly isClient: boolean;
+  /** Takes note that the caller has declared itself a client. */
+  declareClient(): void;
   /** Takes note of the identity that the caller has proved. */
   identify(principal: Principal): void;
   /** Gives the connection to another caller, whose messages follow. */

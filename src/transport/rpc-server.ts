@@ -1,10 +1,11 @@
-import { isLoopback } from '../platform/address.ts';
 import { LineLimit } from '../platform/line-limit.ts';
 import type {
   Acceptor,
   Clock,
   Connection,
   ConnectionHandlers,
+  HttpAnswer,
+  HttpRequest,
   Listener,
   ListenOptions,
   Logger,
@@ -16,8 +17,8 @@ import { silentMeter } from '../platform/silent-meter.ts';
 import { CATALOGUE_VERSION } from '../protocol/catalogue-version.ts';
 import { ERROR_CODE } from '../protocol/errors.ts';
 import { ApiVersions, type ApiVersionsResponse } from '../protocol/messages/api-versions.ts';
-import type { OriginalCaller } from '../protocol/messages/proxy-connection.ts';
 import type { Principal } from '../security/principal.ts';
+import { ConnectionGate, PROBATION_SOCKETS_MAX, type Slot } from './connection-gate.ts';
 import {
   addressOf,
   type ConnectionLimit,
@@ -26,9 +27,12 @@ import {
 } from './connection-limiter.ts';
 import { TRANSPORT_METRICS } from './metrics.ts';
 import { msgpackWire } from './msgpack-wire.ts';
-import { RpcConnection, type RpcLimits } from './rpc-connection.ts';
+import { limitedProxy, originalOf } from './proxied-connection.ts';
+import { RequestSizes } from './request-sizes.ts';
+import { type PeerRules, RpcConnection, type RpcLimits } from './rpc-connection.ts';
 import { RpcEvents } from './rpc-events.ts';
 import { type Route, route } from './rpc-route.ts';
+import { CLIENT_SOFTWARE_NAME } from './rpc-session.ts';
 import { Turns } from './turns.ts';
 import type { Wire } from './wire.ts';
 
@@ -47,11 +51,15 @@ export interface RpcServerOptions {
   readonly catalogueVersion?: number;
   /** The levels of Kafka's features, which `ApiVersions` tells of. */
   readonly features?: Partial<ApiVersionsResponse>;
-  readonly limits?: Partial<RpcLimits & ConnectionLimits & { readonly requestBytesMax: number }>;
+  readonly limits?: Partial<RpcLimits & ConnectionLimits>;
   /** Limits that may change while the server runs; they go before `limits`. */
   readonly connectionLimits?: (address: string) => Partial<ConnectionLimits>;
   /** Tells by client id who is let in beyond these limits: clients must not keep the nodes apart. */
   readonly isPeer?: (clientId: string | null) => boolean;
+  /** The client id is not enough: a peer has also authenticated as a node. */
+  readonly mustPeersAuthenticate?: boolean;
+  /** The time that a peer may need from connecting to its first request, if that is more than two seconds. */
+  readonly peerHandshakeMs?: number;
   /** Finds out who shows a certificate of this name. */
   readonly principalOf?: (subject: string) => Principal | undefined;
   /** Returns whether the callers of a listener have to prove who they are. */
@@ -68,26 +76,37 @@ export interface RpcListenOptions extends Pick<ListenOptions, 'host' | 'port' | 
   readonly network?: Acceptor;
 }
 
+export type HttpListenOptions = Required<Pick<ListenOptions, 'name' | 'host' | 'port' | 'onHttp'>>;
+
 /** The things that the connections of one listener have in common. */
 interface Accepting {
   readonly name: string;
   readonly wire: Wire;
   readonly routes: ReadonlyMap<number, Route>;
-  readonly isPeer: RpcServerOptions['isPeer'];
+  readonly peers: PeerRules | undefined;
+  readonly gate: ConnectionGate;
   readonly events: RpcEvents;
 }
 
 /** The load that one connection puts on the server. */
 type Load = Pick<RpcConnection, 'listener' | 'waitingRequests' | 'inFlightRequests' | 'bufferedBytes'>;
 
-/** Connections beyond `connectionsMax`, for peers and for callers that have not said yet who they are. */
-const PEER_CONNECTIONS_EXTRA = 100;
+/** The listener that other nodes connect to. */
+const NODE_LISTENER = 'ws';
 
-/** The time that a caller beyond a limit has to say that it is a peer. */
-const EXCESS_SILENCE_MS = 2000;
+/** Connections beyond `connectionsMax`, for peers and for callers that may yet turn out to be peers. */
+const CONNECTIONS_EXTRA = 100 + PROBATION_SOCKETS_MAX;
+
+const PROBATION_MS_MIN = 2000;
+
+const REFUSALS: Partial<Record<ConnectionLimit, string>> = {
+  loginTimeoutMs: 'A connection was closed: its caller has not logged in',
+  bytesBeforeLoginMax: 'A connection was closed: its caller has not logged in',
+  requestBytesMax: 'A request was rejected: it is larger than limits.requestBytesMax',
+};
 
 const LIMITS = {
-  requestBytesMax: 64 * 2 ** 20,
+  requestBytesMax: 100 * 2 ** 20,
   connectionsMax: 10_000,
   connectionsPerAddressMax: 1_000_000,
   connectionRateMax: 1_000_000,
@@ -141,16 +160,25 @@ export class RpcServer {
 
   /** Starts accepting on one address; may be called for several. */
   async listen(options: RpcListenOptions): Promise<Listener> {
-    const { name = 'ws', wire = msgpackWire, network = this.#options.network, ...address } = options;
-    const routes = this.#routesOn(wire);
-    const isPeer = wire === msgpackWire ? this.#options.isPeer : undefined;
+    const { name = NODE_LISTENER, wire = msgpackWire, network = this.#options.network, ...address } = options;
+    const {
+      isPeer: isPeerId,
+      mustPeersAuthenticate: mustAuthenticate = false,
+      passOn,
+      nodeId,
+    } = this.#options;
+    const peers =
+      isPeerId && wire === msgpackWire && name === NODE_LISTENER ? { isPeerId, mustAuthenticate } : undefined;
     const events = new RpcEvents(this.#options.meter ?? silentMeter, name);
+    // Kafka's protocol has no way to say why a connection is refused, and neither nodes nor probes speak it.
+    const gate = this.#gateOf(events, wire === msgpackWire);
     this.#names.add(name);
-    const connectionsMax = () =>
-      this.#connectionLimits('').connectionsMax + (isPeer ? PEER_CONNECTIONS_EXTRA : 0);
-    const accepting = { name, wire, routes, isPeer, events };
+    const connectionsMax = () => this.#connectionLimits('').connectionsMax + CONNECTIONS_EXTRA;
+    const accepting = { name, wire, routes: this.#routesOn(wire), peers, events, gate };
     const listener = await network.listen({
-      ...{ ...address, name },
+      ...address,
+      ...gated(gate, address.onHttp),
+      name,
       messageBytesMax: this.#limits.requestBytesMax,
       get connectionsMax() {
         return connectionsMax();
@@ -158,22 +186,53 @@ export class RpcServer {
       onRefused: (reason) => events.refused(reason),
       onConnection: (connection) => {
         const { askedNodeId } = connection;
-        const { passOn, nodeId } = this.#options;
+        const slot = gate.slotOf(connection.remote);
         if (passOn && askedNodeId !== undefined && askedNodeId !== nodeId)
-          return this.#passOn(connection, accepting, () => passOn(connection, askedNodeId, name));
-        return this.#serve(connection, accepting);
+          return this.#passOn(connection, accepting, slot, (caller) => passOn(caller, askedNodeId, name));
+        return this.#serve(connection, accepting, slot);
       },
     });
     this.#listeners.push(listener);
     return listener;
   }
 
-  #serve(connection: Connection, accepting: Accepting): ConnectionHandlers {
-    const { name, isPeer, events } = accepting;
+  /** Starts accepting plain HTTP alone, under the same connection limits and with the nodes' TLS settings. */
+  async listenForHttp({ name, host, port, onHttp }: HttpListenOptions): Promise<Listener> {
+    const gate = this.#gateOf(new RpcEvents(this.#options.meter ?? silentMeter, name), true);
+    const listener = await this.#options.network.listen({
+      ...gated(gate, onHttp),
+      host,
+      port,
+      messageBytesMax: 1,
+      connectionsMax: this.#limits.connectionsMax,
+      onConnection: (connection) => {
+        connection.close('only HTTP is spoken here');
+        return { onMessage: () => {}, onClose: () => {} };
+      },
+    });
+    this.#listeners.push(listener);
+    return listener;
+  }
+
+  #gateOf(events: RpcEvents, hasProbation: boolean): ConnectionGate {
+    const { clock, timers, peerHandshakeMs = 0 } = this.#options;
+    return new ConnectionGate({
+      clock,
+      timers,
+      limiter: this.#limiter,
+      limitsOf: (remote) => this.#connectionLimits(remote),
+      probationMs: hasProbation ? Math.max(PROBATION_MS_MIN, peerHandshakeMs) : 0,
+      onRefused: (limit, remote) => this.#report(limit, remote, events),
+    });
+  }
+
+  /** `socketSlot` is undefined for a connection without a socket of its own, which is counted from here on. */
+  #serve(connection: Connection, accepting: Accepting, socketSlot: Slot | undefined): ConnectionHandlers {
+    const { name, events } = accepting;
+    const { remote } = connection;
     events.opened.add();
-    const exceeded = this.#exceededBy(connection, isPeer && name);
-    const { clock, timers, isLoginRequired, principalOf } = this.#options;
-    const limits = this.#connectionLimits(connection.remote);
+    const slot = socketSlot ?? enter(accepting.gate, connection);
+    const { clock, timers, isLoginRequired } = this.#options;
     const mustLogIn = isLoginRequired?.(name) ?? false;
     const rpc = new RpcConnection({
       id: this.#nextConnectionId++,
@@ -182,69 +241,78 @@ export class RpcServer {
       wire: accepting.wire,
       routes: accepting.routes,
       catalogueVersion: this.#catalogueVersion,
-      isPeer,
-      exceeded,
-      bytesBeforeLoginMax: mustLogIn ? limits.bytesBeforeLoginMax : undefined,
-      onRefused: (limit) => this.#report(limit, connection, events),
+      peers: accepting.peers,
+      slot,
+      sizes: this.#sizesOf(connection, mustLogIn, events),
+      onRefused: (limit) => this.#report(limit, remote, events),
       onIdentified: (principal, before) => {
         this.#limiter.left(before);
-        return this.#limiter.identified(
-          principal,
-          this.#connectionLimits(connection.remote),
-          clock.monotonicMs(),
-        );
+        return this.#limiter.identified(principal, this.#connectionLimits(remote), clock.monotonicMs());
       },
       limits: this.#limits,
       events,
       logger: this.#options.logger,
       turns: this.#turns,
-      takeOver: (original) =>
-        this.#serve(originalOf(connection, original), { ...accepting, name: original.listener }),
+      takeOver: (original) => {
+        const ofClient = { ...accepting, name: original.listener, peers: undefined };
+        return this.#serve(originalOf(connection, original), ofClient, undefined);
+      },
       onClose: () => {
         this.#connections.delete(rpc);
-        this.#limiter.closed(connection.remote);
+        slot.release();
         this.#limiter.left(rpc.principal);
       },
     });
     this.#connections.add(rpc);
-    const subject = connection.tls?.subject;
-    const shown = subject === undefined ? undefined : principalOf?.(subject);
+    const shown = this.#certifiedPrincipal(connection);
     if (shown) rpc.identify(shown);
-    else if (mustLogIn) timers.set(limits.loginTimeoutMs, () => rpc.refuseIfUnknown());
-    if (exceeded && !isPeer) rpc.refuseIfSilent();
-    else if (exceeded) timers.set(EXCESS_SILENCE_MS, () => rpc.refuseIfSilent());
+    else if (mustLogIn) timers.set(this.#limits.loginTimeoutMs, () => rpc.refuseIfUnknown());
     return rpc.handlers;
   }
 
-  /** Counts a connection that goes on to another node like those that end here. */
+  /** Counts and limits a connection that goes on to another node like those that end here. */
   #passOn(
     connection: Connection,
-    { name, isPeer, events }: Accepting,
-    passOn: () => ConnectionHandlers,
+    { name, events, gate }: Accepting,
+    socketSlot: Slot | undefined,
+    passOn: (caller: Connection) => ConnectionHandlers,
   ): ConnectionHandlers {
     events.opened.add();
     const passed = {
-      ...{ listener: name, waitingRequests: 0, inFlightRequests: 0 },
+      listener: name,
+      waitingRequests: 0,
+      inFlightRequests: 0,
       get bufferedBytes() {
         return connection.bufferedBytes;
       },
     };
     this.#connections.add(passed);
-    const exceeded = this.#exceededBy(connection, isPeer && name);
-    if (exceeded) {
-      this.#report(exceeded, connection, events);
-      connection.close('there are too many connections');
+    const slot = socketSlot ?? enter(gate, connection);
+    if (slot.exceeded) {
+      slot.reportRefusal();
+      connection.close(`beyond the server's ${slot.exceeded}`);
     }
-    const handlers = exceeded ? undefined : passOn();
+    const mustLogIn = this.#options.isLoginRequired?.(name) === true && !this.#certifiedPrincipal(connection);
+    const sizes = this.#sizesOf(connection, mustLogIn, events);
+    const handlers = slot.exceeded ? undefined : limitedProxy(connection, sizes, passOn);
     return {
       onMessage: (parts) => handlers?.onMessage(parts),
       onDrain: () => handlers?.onDrain?.(),
       onClose: (reason) => {
         this.#connections.delete(passed);
-        this.#limiter.closed(connection.remote);
+        slot.release();
         handlers?.onClose(reason);
       },
     };
+  }
+
+  #certifiedPrincipal({ tls }: Connection): Principal | undefined {
+    return tls?.subject === undefined ? undefined : this.#options.principalOf?.(tls.subject);
+  }
+
+  #sizesOf(connection: Connection, mustAuthenticate: boolean, events: RpcEvents): RequestSizes {
+    const onExceeded = (limit: ConnectionLimit) => this.#report(limit, connection.remote, events);
+    return new RequestSizes({ connection, limits: this.#limits, mustAuthenticate, onExceeded });
   }
 
   /** Stops accepting and closes every connection. */
@@ -256,14 +324,7 @@ export class RpcServer {
     return { ...this.#limits, ...this.#options.connectionLimits?.(addressOf(remote)) };
   }
 
-  /** Returns the limit that a new connection is beyond. Without room for peers, the network itself counts. */
-  #exceededBy({ remote }: Connection, listener: string | undefined): ConnectionLimit | undefined {
-    const limits = this.#connectionLimits(remote);
-    const exceeded = this.#limiter.opened(remote, limits, this.#options.clock.monotonicMs());
-    return listener !== undefined && this.#isFull(listener, limits) ? 'connectionsMax' : exceeded;
-  }
-
-  #report(limit: ConnectionLimit, { remote }: Connection, events: RpcEvents): void {
+  #report(limit: ConnectionLimit, remote: string, events: RpcEvents): void {
     events.refused(limit);
     const suppressed = this.#refusalLines.admit(limit, this.#options.clock.monotonicMs());
     if (suppressed === undefined) return;
@@ -272,18 +333,7 @@ export class RpcServer {
       [limit]: this.#connectionLimits(remote)[limit],
       ...(suppressed > 0 && { suppressed }),
     };
-    const isStranger = limit === 'loginTimeoutMs' || limit === 'bytesBeforeLoginMax';
-    this.#options.logger.warn(
-      fields,
-      isStranger
-        ? 'A connection was closed: its caller has not logged in'
-        : 'A connection was refused: there are too many',
-    );
-  }
-
-  #isFull(name: string, { connectionsMax }: ConnectionLimits): boolean {
-    if (this.#connections.size < connectionsMax) return false;
-    return [...this.#connections].filter(({ listener }) => listener === name).length >= connectionsMax;
+    this.#options.logger.warn(fields, REFUSALS[limit] ?? 'A connection was refused: there are too many');
   }
 
   #sample(sample: Sample): void {
@@ -305,10 +355,14 @@ export class RpcServer {
 
   #routesOn(wire: Wire): ReadonlyMap<number, Route> {
     const served = this.#routes.filter(({ api }) => wire.servedVersions(api) !== undefined);
-    const hello = route(ApiVersions, ({ catalogueVersion }, { caller }): ApiVersionsResponse => {
-      caller.agreeOn(catalogueVersion);
-      return answer;
-    });
+    const hello = route(
+      ApiVersions,
+      ({ catalogueVersion, clientSoftwareName }, { caller }): ApiVersionsResponse => {
+        if (clientSoftwareName === CLIENT_SOFTWARE_NAME) caller.declareClient();
+        caller.agreeOn(catalogueVersion);
+        return answer;
+      },
+    );
     const all = [...served, hello];
     const { features, nodeId } = this.#options;
     const answer = { ...features, ...apiVersions(wire, all, this.#catalogueVersion, nodeId) };
@@ -331,18 +385,33 @@ function apiVersions(
   return { errorCode: ERROR_CODE.NONE, apiKeys, throttleTimeMs: 0, catalogueVersion, nodeId };
 }
 
-/** The connection of another node as that of the caller for whom it speaks. */
-function originalOf(connection: Connection, { remote, isEncrypted, subject }: OriginalCaller): Connection {
+const enter = (gate: ConnectionGate, connection: Connection): Slot =>
+  gate.enter(connection.remote, () => connection.close('there are too many connections'));
+
+/** The options by which a listener counts its sockets, and keeps plain HTTP within the limits. */
+function gated(
+  gate: ConnectionGate,
+  onHttp: ListenOptions['onHttp'],
+): Pick<ListenOptions, 'onSocket' | 'onHttp'> {
   return {
-    // A caller on that node's own machine has the address of the machine, as though it had come here itself.
-    remote: isLoopback(remote.replace(/:\d+$/, '')) ? connection.remote : remote,
-    // It is as safe as its worse half.
-    tls: isEncrypted && connection.tls ? { subject: subject ?? undefined } : undefined,
-    get bufferedBytes() {
-      return connection.bufferedBytes;
-    },
-    send: (parts, onSent) => connection.send(parts, onSent),
-    setReading: (reading) => connection.setReading(reading),
-    close: (reason) => connection.close(reason),
+    onSocket: ({ remote, destroy, onClose }) => onClose(gate.enter(remote, destroy).release),
+    ...(onHttp && { onHttp: (request) => answerHttp(request, gate.slotOf(request.remote), onHttp) }),
   };
+}
+
+async function answerHttp(
+  request: HttpRequest,
+  slot: Slot | undefined,
+  onHttp: (request: HttpRequest) => Promise<HttpAnswer>,
+): Promise<HttpAnswer> {
+  const exceeded = slot?.exceeded;
+  if (exceeded === undefined) return onHttp(request);
+  // A health check must not fail because others have filled the listener, so one request is served.
+  if (exceeded === 'connectionsMax' || exceeded === 'connectionRateMax') {
+    const answer = await onHttp(request);
+    return { ...answer, headers: { ...answer.headers, connection: 'close' } };
+  }
+  slot?.reportRefusal();
+  const body = `this address exceeds the server's limits.${exceeded}\n`;
+  return { status: 429, body, headers: { connection: 'close' } };
 }

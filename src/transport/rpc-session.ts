@@ -21,6 +21,8 @@ export interface RpcSessionOptions {
   /** `ws://host:port` */
   readonly url: string;
   readonly clientId: string | null;
+  /** Tells the server that this is no node, whatever its client id looks like. */
+  readonly isClient?: boolean;
   /** The version of the catalogue to speak; the newest by default. */
   readonly catalogueVersion?: number;
   /** The time for opening the connection and agreeing on versions. */
@@ -56,6 +58,8 @@ export interface SessionHandlers {
 }
 
 const SOFTWARE_NAME = 'odradek';
+/** The software name of callers that are no nodes. */
+export const CLIENT_SOFTWARE_NAME = 'odradek-client';
 /** The correlation id of `ApiVersions`, which opens a connection and later asks for signs of life. */
 const HELLO_CORRELATION_ID = 0;
 /**
@@ -164,9 +168,9 @@ export class RpcSession {
   }
 
   #sayHello(): void {
-    const { clientId, catalogueVersion } = this.#options;
+    const { clientId, catalogueVersion, isClient } = this.#options;
     const hello = {
-      clientSoftwareName: SOFTWARE_NAME,
+      clientSoftwareName: isClient ? CLIENT_SOFTWARE_NAME : SOFTWARE_NAME,
       clientSoftwareVersion: String(catalogueVersion),
       catalogueVersion,
     };

@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs';
 import { createServer, type Server, type Socket } from 'node:net';
 import { createSecureContext, createServer as createTlsServer, type TLSSocket } from 'node:tls';
 import type { ConnectionTls, Logger, Timers } from '../platform/ports.ts';
+import { remoteOf } from './sockets.ts';
 
 /** The names of PEM files. */
 export interface TlsFiles {
@@ -86,8 +87,6 @@ export interface TlsAcceptance {
 }
 
 const HANDSHAKE_TIMEOUT_MS = 10_000;
-/** Sockets beyond those that the server behind takes: they have not said yet what they are. */
-const SOCKETS_EXTRA = 64;
 /** The first byte of a TLS handshake (RFC 8446 section 5.1). No request begins like this. */
 const HANDSHAKE = 22;
 
@@ -98,7 +97,6 @@ const HANDSHAKE = 22;
 export function behindTls(
   server: Server,
   { identity, isRequired, clientCertificates }: TlsAcceptance,
-  connectionsMax: number,
   logger: Logger,
 ): Server {
   const secure = createTlsServer(
@@ -116,7 +114,7 @@ export function behindTls(
     logger.info({ remote: remoteOf(socket), reason }, 'A TLS handshake failed');
     socket.destroy();
   });
-  const front = createServer((socket) => {
+  return createServer((socket) => {
     const silent = () => socket.destroy();
     socket.on('error', silent);
     socket.setTimeout(HANDSHAKE_TIMEOUT_MS, silent);
@@ -139,11 +137,7 @@ export function behindTls(
       }
     });
   });
-  front.maxConnections = connectionsMax + SOCKETS_EXTRA;
-  return front;
 }
-
-const remoteOf = ({ remoteAddress, remotePort }: Socket): string => `${remoteAddress}:${remotePort}`;
 
 /** Returns the facts that TLS tells of the other side; undefined on a connection without it. */
 export function tlsOf(socket: Socket): ConnectionTls | undefined {

@@ -1,11 +1,18 @@
 import type { Socket } from 'node:net';
 import type { WebSocket } from 'ws';
-import type { CloseReason, Connection, ConnectionHandlers, ConnectionTls } from '../platform/ports.ts';
+import type {
+  CloseReason,
+  Connection,
+  ConnectionHandlers,
+  ConnectionTls,
+  MessageLimit,
+} from '../platform/ports.ts';
 import { nextTick, setImmediate } from '../platform/real-timers.ts';
 import type { BudgetShare, BufferBudget } from './buffer-budget.ts';
 import { closeText, reasonOfCode, reasonOfSocketError } from './close-reason.ts';
 import { mergeSmallParts, totalBytes } from './ws-fragments.ts';
 import type { Heartbeat, Watched } from './ws-heartbeat.ts';
+import { LimitedWebSocket } from './ws-limit.ts';
 
 /** The least that a frame takes besides its payload: the header, and the mask of what a client sends. */
 const FRAME_HEADER_BYTES = 6;
@@ -58,7 +65,11 @@ export class WsConnection implements Connection, Watched {
     ws.on('ping', received);
     ws.on('pong', received);
     ws.on('error', (error) => {
-      this.#cause ??= reasonOf(error);
+      // Whoever set the limit has logged its violation.
+      const isReported = ws instanceof LimitedWebSocket && ws.isExceeded;
+      this.#cause ??= isReported ? { code: 'closed', message: error.message } : reasonOf(error);
+      // What still arrives is discarded, so it must not count as buffered.
+      this.#share?.close();
     });
     ws.on('close', (code, reason) => this.#closed(code, reason.toString()));
   }
@@ -139,6 +150,10 @@ export class WsConnection implements Connection, Watched {
     this.#reading = reading;
     if (!reading) this.#ws.pause();
     else setImmediate(() => this.#deliver());
+  }
+
+  limitMessages(limit: MessageLimit): void {
+    if (this.#ws instanceof LimitedWebSocket) this.#ws.limitMessages(limit);
   }
 
   close(reason = 'closed'): void {

@@ -28,17 +28,16 @@ import type { BufferBudget } from './buffer-budget.ts';
 import { preflightAnswer, readableBy } from './cors.ts';
 import { BODY_TIMEOUT_MS, readBody } from './http-body.ts';
 import { mayConnect, type OriginPolicy, OWN_PAGES_ONLY } from './origin-policy.ts';
-import type { Sockets } from './sockets.ts';
+import { limitSockets, type Sockets } from './sockets.ts';
 import { behindTls, type TlsAcceptance, tlsOf } from './tls.ts';
 import { WsConnection } from './ws-connection.ts';
 import { WsDialer, type WsDialerOptions, webSocketOptions } from './ws-dialer.ts';
 import { CALLER_SILENCE_MS_MAX, Heartbeat } from './ws-heartbeat.ts';
+import { LimitedWebSocket } from './ws-limit.ts';
 
 /** The time that a caller has to send the headers of its HTTP request or upgrade. */
 const UPGRADE_TIMEOUT_MS = 5000;
 const UPGRADE_CHECK_INTERVAL_MS = 1000;
-/** Sockets beyond `connectionsMax`, for health checks and for callers whose upgrade is still to come. */
-const HTTP_SOCKETS_EXTRA = 64;
 const LISTEN_BACKLOG = 1024;
 const IDLE_TIMEOUT_MS = 10 * 60 * 1000;
 
@@ -117,19 +116,17 @@ class WsListener implements Listener {
     this.#http = createServer(timeouts, (request, response) => {
       void this.#answerHttp(request, response);
     });
-    const limitSockets = () => {
-      this.#http.maxConnections = options.connectionsMax + HTTP_SOCKETS_EXTRA;
-    };
-    limitSockets();
-    // The limit may change while the node runs.
-    this.#http.on('connection', limitSockets).on('drop', limitSockets);
     this.#webSockets = new WebSocketServer({
       ...webSocketOptions(options.messageBytesMax),
+      WebSocket: LimitedWebSocket,
       noServer: true,
       clientTracking: false,
     });
     const { tls, logger } = parts;
-    this.#front = tls ? behindTls(this.#http, tls, this.#http.maxConnections, logger) : this.#http;
+    this.#front = tls ? behindTls(this.#http, tls, logger) : this.#http;
+    limitSockets(this.#front, options);
+    // Node.js enforces the timeouts of an HTTP server only once it listens, which it never does behind TLS.
+    if (tls) this.#front.once('listening', () => this.#http.emit('listening'));
     this.#http.on('upgrade', (request, socket, head) => this.#upgrade(request, socket, head));
   }
 
@@ -157,6 +154,7 @@ class WsListener implements Listener {
     for (const connection of this.#connections) connection.close('the server is closing');
     // This does not concern WebSockets: they end with a close frame, or after the close timeout.
     this.#http.closeAllConnections();
+    if (this.#front !== this.#http) this.#http.close();
     await closed;
   }
 
@@ -263,5 +261,5 @@ function respond(response: ServerResponse, { status, body, contentType, headers 
 
 function refuse(socket: Duplex, status: string): void {
   socket.on('error', () => {});
-  socket.end(`HTTP/1.1 ${status}\r\nconnection: close\r\ncontent-length: 0\r\n\r\n`);
+  socket.end(`HTTP/1.1 ${status}\r\nconnection: close\r\ncontent-length: 0\r\n\r\n`, () => socket.destroy());
 }

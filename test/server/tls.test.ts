@@ -138,7 +138,6 @@ describe.skipIf(!hasOpenssl)('a certificate (needs openssl)', () => {
     const server = behindTls(
       createServer((socket) => socket.resume()),
       acceptance,
-      10,
       silentLogger,
     );
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));

@@ -19,6 +19,7 @@ const LIMITS = {
   ...{ connectionRateMax: 100, connectionRatePerAddressMax: 100 },
   ...{ connectionsPerPrincipalMax: 100, connectionRatePerPrincipalMax: 100 },
   ...{ loginTimeoutMs: 1000, bytesBeforeLoginMax: 1000 },
+  requestBytesMax: 1000,
 };
 
 describe('a connection limiter', () => {

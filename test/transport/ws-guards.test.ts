@@ -97,7 +97,6 @@ describe('pages', () => {
 describe('garbage', () => {
   test.each([
     ['a text', /text message/, (ws: WebSocket) => ws.send('hello')],
-    ['too large a message', /payload/i, (ws: WebSocket) => ws.send(new Uint8Array(8 * MIB + 1))],
     [
       'a flood of fragments',
       /fragments/,

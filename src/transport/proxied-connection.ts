@@ -1,0 +1,90 @@
+/** The two ends of a connection that one node proxies to another for a client. */
+
+import { isLoopback } from '../platform/address.ts';
+import type { Connection, ConnectionHandlers } from '../platform/ports.ts';
+import { decodeRequestHeader, decodeResponseBody, decodeResponseHeader } from '../protocol/codec.ts';
+import { ERROR_CODE } from '../protocol/errors.ts';
+import type { OriginalCaller } from '../protocol/messages/proxy-connection.ts';
+import { SaslAuthenticate } from '../protocol/messages/sasl-authenticate.ts';
+import { ProtocolError } from '../protocol/protocol-error.ts';
+import { textOf } from '../protocol/scram.ts';
+import type { RequestSizes } from './request-sizes.ts';
+import { totalBytes } from './ws-fragments.ts';
+
+/** The connection of another node as that of the caller for whom it speaks. */
+export function originalOf(
+  connection: Connection,
+  { remote, isEncrypted, subject }: OriginalCaller,
+): Connection {
+  return {
+    // A caller on that node's own machine has the address of the machine, as though it had come here itself.
+    remote: isLoopback(remote.replace(/:\d+$/, '')) ? connection.remote : remote,
+    // It is as safe as its worse half.
+    tls: isEncrypted && connection.tls ? { subject: subject ?? undefined } : undefined,
+    get bufferedBytes() {
+      return connection.bufferedBytes;
+    },
+    send: (parts, onSent) => connection.send(parts, onSent),
+    setReading: (reading) => connection.setReading(reading),
+    limitMessages: (limit) => connection.limitMessages?.(limit),
+    close: (reason) => connection.close(reason),
+  };
+}
+
+/**
+ * Limits the requests of a caller at the proxying node, which buffers each of them whole. The caller authenticates
+ * with the other node, so the proxy learns of that by watching the SASL exchange.
+ */
+export function limitedProxy(
+  connection: Connection,
+  sizes: RequestSizes,
+  proxy: (caller: Connection) => ConnectionHandlers,
+): ConnectionHandlers {
+  /** The correlation id of the SASL message that the other node has yet to respond to. */
+  let pending: number | undefined;
+  const seen = new Set<number>();
+  const watchRequest = (parts: readonly Uint8Array[]) => {
+    const { apiKey, correlationId } = decodeRequestHeader([...parts]);
+    // A caller could otherwise have the response to another request taken for the end of its exchange.
+    if (seen.has(correlationId) && apiKey === SaslAuthenticate.key) return;
+    seen.add(correlationId);
+    if (apiKey === SaslAuthenticate.key) pending = correlationId;
+    else if (correlationId === pending) pending = undefined;
+  };
+  const watchResponse = (parts: readonly Uint8Array[]) => {
+    const frame = decodeResponseHeader([...parts]);
+    if (frame.correlationId !== pending) return;
+    const { errorCode, authBytes } = decodeResponseBody(SaslAuthenticate, frame);
+    // SCRAM ends with the server's signature (RFC 5802 section 7); PLAIN and OAUTHBEARER with an empty message.
+    if (errorCode === ERROR_CODE.NONE && /^(v=|$)/.test(textOf(authBytes))) sizes.authenticated();
+  };
+  const watch = (watcher: typeof watchRequest, parts: readonly Uint8Array[]) => {
+    try {
+      if (sizes.awaitsAuthentication) watcher(parts);
+    } catch (error) {
+      // The receiver of a malformed message reports it.
+      if (!(error instanceof ProtocolError)) throw error;
+    }
+  };
+  const handlers = proxy({
+    remote: connection.remote,
+    tls: connection.tls,
+    get bufferedBytes() {
+      return connection.bufferedBytes;
+    },
+    send: (parts, onSent) => {
+      watch(watchResponse, parts);
+      connection.send(parts, onSent);
+    },
+    setReading: (reading) => connection.setReading(reading),
+    close: (reason) => connection.close(reason),
+  });
+  return {
+    ...handlers,
+    onMessage: (parts) => {
+      if (!sizes.admit(totalBytes(parts))) return;
+      watch(watchRequest, parts);
+      handlers.onMessage(parts);
+    },
+  };
+}

@@ -1,0 +1,65 @@
+import type { Connection } from '../platform/ports.ts';
+import type { ConnectionLimits } from './connection-limiter.ts';
+
+type SizeLimit = 'requestBytesMax' | 'bytesBeforeLoginMax';
+
+interface RequestSizesOptions {
+  readonly connection: Connection;
+  readonly limits: Pick<ConnectionLimits, SizeLimit>;
+  readonly mustAuthenticate: boolean;
+  readonly onExceeded: (limit: SizeLimit) => void;
+}
+
+/**
+ * Limits the size of a connection's requests, and their total size until the caller has authenticated. The
+ * connection always knows how large the next message may be, so it rejects a larger one by its announced size.
+ */
+export class RequestSizes {
+  readonly #options: RequestSizesOptions;
+  /** The bytes that the caller may still send before it authenticates. */
+  #bytesLeft: number;
+
+  constructor(options: RequestSizesOptions) {
+    this.#options = options;
+    const { mustAuthenticate, limits } = options;
+    this.#bytesLeft = mustAuthenticate ? limits.bytesBeforeLoginMax : Number.POSITIVE_INFINITY;
+    this.#apply();
+  }
+
+  get awaitsAuthentication(): boolean {
+    return this.#bytesLeft !== Number.POSITIVE_INFINITY;
+  }
+
+  authenticated(): void {
+    this.#bytesLeft = Number.POSITIVE_INFINITY;
+    this.#apply();
+  }
+
+  /** Counts a message that has arrived. Returns false, and closes the connection, if it was too large. */
+  admit(bytes: number): boolean {
+    if (!this.awaitsAuthentication) return true;
+    if (bytes > this.#bytesLeft) {
+      this.#options.connection.close(this.#exceeded('bytesBeforeLoginMax'));
+      return false;
+    }
+    this.#bytesLeft -= bytes;
+    this.#apply();
+    return true;
+  }
+
+  #apply(): void {
+    const { connection, limits } = this.#options;
+    const limit = this.#bytesLeft < limits.requestBytesMax ? 'bytesBeforeLoginMax' : 'requestBytesMax';
+    connection.limitMessages?.({
+      bytesMax: Math.min(this.#bytesLeft, limits.requestBytesMax),
+      onExceeded: () => this.#exceeded(limit),
+    });
+  }
+
+  #exceeded(limit: SizeLimit): string {
+    const { limits, onExceeded } = this.#options;
+    onExceeded(limit);
+    const remedy = limit === 'requestBytesMax' ? 'send less at a time, or raise it' : 'authenticate first';
+    return `the request exceeds the server's limits.${limit} (${limits[limit]} bytes): ${remedy}`;
+  }
+}
