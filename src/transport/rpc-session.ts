@@ -17,6 +17,8 @@ import { totalBytes } from './ws-fragments.ts';
 export interface RpcSessionOptions {
   readonly dialer: Dialer;
   readonly clock: Clock;
+  /** Measures the lifetime of a login, where `clock` may stand still. */
+  readonly loginClock?: Clock;
   readonly timers: Timers;
   /** `ws://host:port` */
   readonly url: string;
@@ -156,8 +158,8 @@ export class RpcSession {
   /** Returns true while calls wait for a login, which begins when it is due. */
   awaitsLogin(): boolean {
     if (this.#loginDueMs === Number.POSITIVE_INFINITY) return false;
-    const { clock, login } = this.#options;
-    if (login === undefined || clock.monotonicMs() < this.#loginDueMs) return false;
+    const { clock, loginClock = clock, login } = this.#options;
+    if (login === undefined || loginClock.monotonicMs() < this.#loginDueMs) return false;
     if (this.#loginDueMs !== Number.NEGATIVE_INFINITY) this.#logIn(login);
     return true;
   }
@@ -219,7 +221,7 @@ export class RpcSession {
   }
 
   #logIn(login: Login): void {
-    const { clock, url } = this.#options;
+    const { clock, loginClock = clock, url } = this.#options;
     this.#loginDueMs = Number.NEGATIVE_INFINITY;
     const ask = <Q, R>(api: Api<Q, R>, request: Q): Promise<R> =>
       this.#ended
@@ -229,7 +231,7 @@ export class RpcSession {
       (lifetimeMs) => {
         if (this.#ended) return;
         this.#loginDueMs =
-          lifetimeMs > 0 ? clock.monotonicMs() + lifetimeMs * RENEWAL_AT : Number.POSITIVE_INFINITY;
+          lifetimeMs > 0 ? loginClock.monotonicMs() + lifetimeMs * RENEWAL_AT : Number.POSITIVE_INFINITY;
         if (this.#isOpen) this.#handlers.onReady();
         else this.#open();
       },
