@@ -6,7 +6,7 @@ import type { Operation, Resource } from '../protocol/access.ts';
 import type { Judge } from '../security/admission.ts';
 import { type PermissionOptions, Permissions, type Sender } from '../security/permissions.ts';
 import { ANONYMOUS, NODE, type Principal } from '../security/principal.ts';
-import { isPeer, type RequestContext } from './caller.ts';
+import { claimsToBePeer, isPeer, type RequestContext } from './caller.ts';
 
 export interface AccessControlOptions extends PermissionOptions {
   /** Without this, clients may do everything. */
@@ -105,8 +105,8 @@ export class AccessControl {
   #isNode(from: RequestContext): boolean {
     if (from.caller.principal.type === NODE) return true;
     const { haveNodesProof, acceptUnprovenNodes } = this.#options;
-    if (!isPeer(from)) return false;
-    if (!haveNodesProof || acceptUnprovenNodes) return true;
+    if (!claimsToBePeer(from)) return false;
+    if (!haveNodesProof || acceptUnprovenNodes) return isPeer(from);
     const { caller, clientId } = from;
     if (!this.#impostors.has(caller)) {
       this.#impostors.add(caller);

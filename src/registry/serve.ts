@@ -2,9 +2,10 @@
 
 import { addressText } from '../platform/address.ts';
 import { asError } from '../platform/as-error.ts';
-import type { HttpAnswer, HttpRequest, Platform } from '../platform/ports.ts';
+import type { HttpAnswer, HttpRequest, Listener, Platform } from '../platform/ports.ts';
 import { CLUSTER_SECRET } from '../security/principal.ts';
 import type { HttpRouter } from '../transport/http-router.ts';
+import type { HttpListenOptions } from '../transport/rpc-server.ts';
 import type { Registry } from './registry.ts';
 
 interface Topics {
@@ -28,6 +29,7 @@ export interface RegistryHost {
   /** Where the node serves clients. */
   readonly port: number;
   readonly http: HttpRouter;
+  listenForHttp(options: HttpListenOptions): Promise<Listener>;
   /** Judges callers by what they may do with the topic of the schemas. */
   readonly httpAccess: {
     refusal(
@@ -43,7 +45,6 @@ export interface RegistryHost {
 
 const CLIENT_ID = 'schema-registry';
 const TOPIC = '_schemas';
-const CONNECTIONS_MAX = 1_000;
 /** Refuses as the registry does. */
 const refused = (errorCode: number, message: string, headers = {}): HttpAnswer => ({
   ...{ status: Number(String(errorCode).slice(0, 3)), contentType: 'application/json', headers },
@@ -111,19 +112,15 @@ const reachable = (host: string) => ({ '0.0.0.0': '127.0.0.1', '::': '::1' })[ho
 
 /** The cluster does not need this port: where somebody else has it, the node warns and goes on. */
 async function listen(
-  { config, platform: { network, logger } }: RegistryHost,
+  node: RegistryHost,
   onHttp: (request: HttpRequest) => Promise<HttpAnswer>,
 ): Promise<number | undefined> {
+  const { config } = node;
+  const { logger } = node.platform;
   const { port, host = config.host } = config.registry;
   if (port === undefined) return undefined;
   try {
-    const listener = await network.listen({
-      ...{ host, port, onHttp, connectionsMax: CONNECTIONS_MAX, messageBytesMax: 1 },
-      onConnection: (connection) => {
-        connection.close('only HTTP is spoken here');
-        return { onMessage: () => {}, onClose: () => {} };
-      },
-    });
+    const listener = await node.listenForHttp({ name: 'registry', host, port, onHttp });
     logger.info({ host, port: listener.port }, 'Serving schemas');
     return listener.port;
   } catch (error) {

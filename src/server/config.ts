@@ -82,8 +82,10 @@ const topicDefaults = z.strictObject({
 
 const limits = z.strictObject({
   requestBytesMax: bytes(1024)
-    .default(16 * 1024 * 1024)
-    .describe('The largest request that is read; the connection of a larger one is closed.'),
+    .default(100 * 1024 * 1024)
+    .describe(
+      "The largest request, as Kafka's `socket.request.max.bytes`. It also has to fit into `limits.connectionBuffersBytesMax`.",
+    ),
   decompressedBytesMax: bytes(1024 * 1024)
     .default(100 * 1024 * 1024)
     .describe(
@@ -94,11 +96,13 @@ const limits = z.strictObject({
     .describe(
       'The largest regular expression that a client may send, in characters once its repetitions are expanded: `a{1000}` counts as 1,000. It also bounds the work of matching.',
     ),
-  connectionsMax: count(1, 1_000_000).default(10_000).describe('Open connections; further ones are refused.'),
+  connectionsMax: count(1, 1_000_000)
+    .default(10_000)
+    .describe('Open sockets of one listener; further ones are refused, but not those of other nodes.'),
   connectionsPerAddressMax: count(1, 1_000_000)
     .default(1_000_000)
     .describe(
-      'Open connections from one IP address; further ones are refused, but not those of other nodes.',
+      'Open sockets from one IP address, on all ports together; further ones are refused, but not those of other nodes.',
     ),
   connectionRateMax: count(1, 1_000_000)
     .default(1_000_000)
@@ -117,7 +121,12 @@ const limits = z.strictObject({
     .describe('The time in which a client logs in where it has to; its connection is closed otherwise.'),
   bytesBeforeLoginMax: bytes(1024)
     .default(1024 * 1024)
-    .describe('What it may send until then.'),
+    .describe('The bytes that it may send until then. This is also the largest SASL message.'),
+  loginFailureRatePerAddressMax: count(1, 1_000_000)
+    .default(10)
+    .describe(
+      'Failed authentications per second from one IP address, by SASL and HTTP. Further attempts are rejected unchecked.',
+    ),
   inFlightRequestsMax: count(1, 10_000)
     .default(100)
     .describe('Requests of one connection that are being handled; reading from it pauses meanwhile.'),

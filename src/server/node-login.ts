@@ -1,6 +1,6 @@
 import type { AccessControlOptions } from '../broker/access-control.ts';
 import { nodeDigests } from '../platform/digests.ts';
-import type { Clock, Random } from '../platform/ports.ts';
+import type { Platform, Random } from '../platform/ports.ts';
 import { mappingOf } from '../security/mapping-rules.ts';
 import { CLUSTER_SECRET, NODE, type Principal, USER } from '../security/principal.ts';
 import { ScramClient } from '../security/scram-client.ts';
@@ -62,7 +62,7 @@ export function accessRules(config: NodeConfig): AccessControlOptions {
 }
 
 /** The part of a node's config by which it checks logins. */
-export function loginRules({ security }: NodeConfig, clock: Clock) {
+export function loginRules({ security }: NodeConfig, { clock }: Pick<Platform, 'clock' | 'pbkdf2'>) {
   const { clusterSecret, acceptedClusterSecrets, connectionsMaxReauthMs, oauthBearer } = security;
   const { jwksEndpointUrl, ...rules } = oauthBearer;
   const tokens: TokenCheck | undefined =

@@ -21,7 +21,7 @@ import type { GroupCoordinator } from '../coordinator/coordinator.ts';
 import type { TransactionCoordinator } from '../coordinator/transactions/coordinator.ts';
 import type { LogDirectory } from '../log/log-directory.ts';
 import { OFFLINE_REPLICAS_SINCE } from '../metadata/image.ts';
-import type { Logger, Platform, Sample } from '../platform/ports.ts';
+import type { Listener, Logger, Platform, Sample } from '../platform/ports.ts';
 import { timedDisk } from '../platform/timed-disk.ts';
 import { AlterPartition } from '../protocol/messages/alter-partition.ts';
 import { Fetch } from '../protocol/messages/fetch.ts';
@@ -31,7 +31,7 @@ import { tooOld } from '../raft/errors.ts';
 import { RaftNode } from '../raft/raft-node.ts';
 import { ReplicaManager } from '../replication/replica-manager.ts';
 import { HttpRouter } from '../transport/http-router.ts';
-import type { RpcServer } from '../transport/rpc-server.ts';
+import type { HttpListenOptions, RpcServer } from '../transport/rpc-server.ts';
 import { ActiveController } from './active-controller.ts';
 import { apiServer } from './api-server.ts';
 import { assignmentDelta, copyRateOf, removeStrayLogs } from './assignments.ts';
@@ -220,6 +220,11 @@ export class OdradekNode {
     return { joined: this.#join() };
   }
 
+  /** Opens a further port for plain HTTP, under the node's connection limits. It closes when the node stops. */
+  listenForHttp(options: HttpListenOptions): Promise<Listener> {
+    return this.#server.listenForHttp(options);
+  }
+
   /**
    * Hands over the leadership of partitions and of the quorum, closes the listeners, and leaves the logs
    * marked as clean.
@@ -271,10 +276,12 @@ export class OdradekNode {
 
   #createPeers(): Peers {
     const { tls } = this.config.security;
+    // Shared by all connections, so that the secret is not hashed again for each.
+    const login = nodeLogin(this.config, this.#platform.random);
     return new Peers({
       clientId: `node-${this.config.nodeId}`,
       scheme: tls.certFile === undefined || tls.mode === 'allowed' ? 'ws' : 'wss',
-      login: () => nodeLogin(this.config, this.#platform.random),
+      login: () => login,
       catalogueVersion: this.config.catalogueVersion,
       configured: this.config.voters,
       voters: () => this.raft.voters,
@@ -392,7 +399,7 @@ export class OdradekNode {
       audit: new Audit(this.#ports()),
       access,
       logins: new Logins({
-        ...{ ...this.#ports(), ...loginRules(this.config, this.#platform.clock) },
+        ...{ ...this.#ports(), ...loginRules(this.config, this.#platform) },
         image: () => this.store.image,
       }),
       nodeId,

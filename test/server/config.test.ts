@@ -34,7 +34,7 @@ test('the config files of the three-node cluster are valid', () => {
 
 test('defaults are filled in', () => {
   const config = nodeConfig(minimal);
-  expect(config.limits.requestBytesMax).toBe(16 * 1024 * 1024);
+  expect(config.limits.requestBytesMax).toBe(100 * 1024 * 1024);
   expect(config.voters).toEqual([{ id: 1, host: '127.0.0.1', port: 7001 }]);
 });
 

@@ -21,7 +21,7 @@ export const LOGIN_BUGS: readonly PlantedBug[] = [
   {
     name: 'nodes known by their names alone',
     file: 'src/broker/access-control.ts',
-    replace: 'if (!haveNodesProof || acceptUnprovenNodes) return true;',
+    replace: 'if (!haveNodesProof || acceptUnprovenNodes) return isPeer(from);',
     by: 'return true;',
     ...COMMON,
   },

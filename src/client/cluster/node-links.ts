@@ -257,7 +257,7 @@ export class RpcLink implements NodeLink {
 
   #open(): RpcClient {
     const { onDisconnected, ...options } = this.#options;
-    return new RpcClient({ ...options, onClose: ({ message }) => onDisconnected(message) });
+    return new RpcClient({ ...options, isClient: true, onClose: ({ message }) => onDisconnected(message) });
   }
 
   #translate(error: unknown): unknown {
