@@ -62,6 +62,8 @@ export class Copier extends MemberProcess {
     this.#consumer = this.#client.consumer({
       ...{ group: this.group, value: string, autoOffsetReset: 'earliest', autoCommit: false },
       isolationLevel: 'read_committed',
+      // The checks of liveness and hand-overs are written for the shortest session.
+      sessionTimeoutMs: 6_000,
     });
     this.ended = this.#run().catch((error: unknown) => void recorder.unexpected.push(error as Error));
   }

@@ -12,6 +12,11 @@ export type ClientEvents = {
   readonly connected: { readonly node: string };
   /** A connection ended, or could not be made; it is made again when it is needed. */
   readonly disconnected: { readonly node: string; readonly reason: string };
+  /**
+   * The cluster was restored from a copy (`restored`), or set up again under another id (`replaced`). Records that
+   * were acknowledged before may be missing. Producers and consumers recover by themselves.
+   */
+  readonly clusterReset: { readonly reason: 'restored' | 'replaced'; readonly clusterId: string };
   /** A partition's leader changed. `from` and `to` are undefined where there is no leader. */
   readonly leaderMoved: TopicPartition & {
     readonly from: number | undefined;

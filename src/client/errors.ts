@@ -3,7 +3,9 @@
  * of one of these.
  */
 
+import { asError } from '../platform/as-error.ts';
 import { KafkaError } from '../protocol/errors.ts';
+import type { RecordHeader } from '../protocol/record-batch-builder.ts';
 
 /** Codes that only a client has; a broker's own codes are those of `KafkaError`. */
 export type ClientErrorCode =
@@ -46,7 +48,8 @@ export const CLIENT_ADVICE: Readonly<Record<ClientErrorCode, string>> = {
     'Raise maxPollIntervalMs, or take fewer records at a time (pollRecordsMax). Poll again to join the group anew.',
   NO_OFFSET: 'Seek, or set autoOffsetReset to earliest or latest.',
   OFFSET_OUT_OF_RANGE: 'Seek, or set autoOffsetReset to earliest or latest.',
-  SERIALIZATION_FAILED: 'See the cause. A consumer stays at the record: seek past it to go on.',
+  SERIALIZATION_FAILED:
+    'See the cause. A consumer stays at the record: seek to nextOffset of the error, or set onDeserializationError.',
   TIMED_OUT: 'Check the addresses and that brokers are up; try again, or allow more time.',
   TRANSACTION_FAILED:
     'Abort the transaction, as transaction() does by itself, and run it again. See the cause.',
@@ -141,6 +144,66 @@ export class OffsetResetError extends ClientError {
     super(code, message);
     this.topic = topic;
     this.partition = partition;
+  }
+}
+
+/** What a `DeserializationError` holds of the data that could not be read. */
+export type UnreadableData = Pick<
+  DeserializationError,
+  | 'topic'
+  | 'partition'
+  | 'offset'
+  | 'nextOffset'
+  | 'part'
+  | 'timestamp'
+  | 'key'
+  | 'value'
+  | 'headers'
+  | 'batch'
+>;
+
+/**
+ * A consumer cannot read a record: a deserializer threw `cause`, or the whole record batch is malformed or exceeds a
+ * limit. The partition stays at `offset`. The error is `retriable` if the record itself may be valid, as when its
+ * schema could not be loaded.
+ */
+export class DeserializationError extends ClientError {
+  override readonly name = 'DeserializationError';
+  readonly topic: string;
+  readonly partition: number;
+  readonly offset: number;
+  /** Seek to this offset to skip the record, or all records of a batch. */
+  readonly nextOffset: number;
+  readonly part: 'key' | 'value' | 'batch';
+  /** For a batch, its largest timestamp. */
+  readonly timestamp: number;
+  /** The bytes of the key and of the value. Both are null for a batch. */
+  readonly key: Uint8Array | null;
+  readonly value: Uint8Array | null;
+  readonly headers: readonly RecordHeader[];
+  /** The bytes of the batch as it is stored; null unless `part` is `batch`. */
+  readonly batch: Uint8Array | null;
+
+  constructor(data: UnreadableData, cause: unknown, retriable = false) {
+    const { topic, partition, offset, nextOffset, part } = data;
+    const what =
+      part === 'batch'
+        ? `the batch at offsets ${offset} to ${nextOffset - 1} cannot be decoded`
+        : `the ${part} of the record at offset ${offset} cannot be deserialized`;
+    super('SERIALIZATION_FAILED', `${topic}-${partition}: ${what}: ${asError(cause).message}`, {
+      cause,
+      retriable,
+    });
+    this.topic = topic;
+    this.partition = partition;
+    this.offset = offset;
+    this.nextOffset = nextOffset;
+    this.part = part;
+    this.timestamp = data.timestamp;
+    this.key = data.key;
+    this.value = data.value;
+    this.headers = data.headers;
+    this.batch = data.batch;
   }
 }
 

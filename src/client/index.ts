@@ -32,11 +32,13 @@ import { answerOtherMethods } from './other-names.ts';
 import type { ProducerOptions } from './producer/options.ts';
 import { Producer } from './producer/producer.ts';
 import { TransactionalProducer } from './producer/transactional-producer.ts';
+import { RunningTime } from './running-time.ts';
 import type { TextOrBytes } from './serde.ts';
 import { unknownOptions } from './unknown-options.ts';
 import { atMostUntil } from './waiting.ts';
 
 export { type ErrorName, KafkaError } from '../protocol/errors.ts';
+export { BatchLimitError } from '../protocol/record-decoder.ts';
 export type { Admin } from './admin/admin.ts';
 export type * from './admin/types.ts';
 export type { ClientEvents } from './client-events.ts';
@@ -56,6 +58,7 @@ export {
   ClientError,
   type ClientErrorCode,
   DeliveryError,
+  DeserializationError,
   LogTruncationError,
   OffsetResetError,
 } from './errors.ts';
@@ -74,6 +77,11 @@ export interface ClientPorts {
   readonly dialer: Dialer;
   readonly clock: Clock;
   readonly timers: Timers;
+  /**
+   * Timers are late only while the event loop is blocked, so that such time can be left out of timeouts. Not so in
+   * browsers, which delay the timers of hidden pages.
+   */
+  readonly hasPunctualTimers?: boolean;
   readonly random: Random;
   readonly logger?: Logger;
   /** Much faster ones than those in plain JavaScript, by which passwords are proved otherwise. */
@@ -87,17 +95,23 @@ interface Closable {
   close(options?: { readonly timeoutMs?: number }): Promise<void>;
 }
 
+const TIMEOUT_MS_MAX = 2 ** 31 - 1;
 const LINK_DEFAULTS = { connectTimeoutMs: 2_000, responseBytesMax: 134_217_728 };
 
 /** One client of a cluster; its producers, consumers and admins share connections and metadata. */
 export class OdradekClient {
   readonly #cluster: Cluster;
+  readonly #runningTime: RunningTime | undefined;
   readonly #open = new Set<Closable>();
 
   constructor(options: ClientOptions, ports: ClientPorts) {
     const problems = unknownOptions('client', options ?? {});
     const bootstrap = addressesOf(options?.bootstrap, problems);
-    const { dialer, clock, timers, random, logger = silentLogger, codecs } = ports;
+    const { random, logger = silentLogger, codecs } = ports;
+    const realTime = { clock: ports.clock, timers: ports.timers };
+    this.#runningTime = ports.hasPunctualTimers ? new RunningTime(realTime) : undefined;
+    const { clock, timers } = this.#runningTime ?? realTime;
+    const dialer = this.#runningTime ? withoutTimeout(ports.dialer) : ports.dialer;
     const warnings = ports.logger ?? consoleLogger;
     if (codecs !== undefined) setCodecLoader(codecs);
     const { clientId = 'odradek-client' } = options;
@@ -109,7 +123,18 @@ export class OdradekClient {
     const openLink = (url: string, onDisconnected: (reason: string) => void) => {
       const serverId = nodeIn(url);
       const asked = serverId === undefined ? {} : { serverId };
-      return new RpcLink({ dialer, timers, clock, url, clientId, login, onDisconnected, ...asked, ...link });
+      return new RpcLink({
+        dialer,
+        timers,
+        clock,
+        loginClock: realTime.clock,
+        url,
+        clientId,
+        login,
+        onDisconnected,
+        ...asked,
+        ...link,
+      });
     };
     const limits = withLimits('client', CLUSTER_DEFAULTS, options);
     this.#cluster = new Cluster(bootstrap, limits, {
@@ -117,6 +142,7 @@ export class OdradekClient {
       oneAddress,
       clock,
       timers,
+      realTime,
       random,
       logger,
       warnings,
@@ -187,6 +213,7 @@ export class OdradekClient {
     } finally {
       this.#open.clear();
       this.#cluster.close();
+      this.#runningTime?.close();
     }
   }
 
@@ -210,6 +237,16 @@ export class OdradekClient {
 answerOtherMethods('producer', Producer);
 answerOtherMethods('consumer', Consumer);
 answerOtherMethods('admin', Admin);
+
+/** A dialer's own connect timeout counts real time. The link has the same timeout, on its own timers. */
+function withoutTimeout(dialer: Dialer): Dialer {
+  const { silenceMsMax } = dialer;
+  return {
+    ...(silenceMsMax !== undefined && { silenceMsMax }),
+    connect: (url, options, handlers) =>
+      dialer.connect(url, { ...options, connectTimeoutMs: TIMEOUT_MS_MAX }, handlers),
+  };
+}
 
 /** The salted password is kept, so that only the first connection takes the time to make it. */
 function loginOf(sasl: ClientOptions['sasl'], { random, digests }: ClientPorts): Login | undefined {

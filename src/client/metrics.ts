@@ -106,6 +106,8 @@ export interface ProducerMetrics {
 export interface ConsumerMetrics {
   /** Records that were handed out to the application. */
   readonly recordsConsumed: number;
+  /** Records that `onDeserializationError` skipped. A batch counts with all its offsets. */
+  readonly recordsSkipped: number;
   /** Bytes of keys and values that were handed out. */
   readonly bytesConsumed: number;
   /** Bytes of batches as they came over the wire. */

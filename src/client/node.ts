@@ -29,6 +29,7 @@ export class Odradek extends OdradekClient {
       dialer: new WsDialer(),
       clock: nodeClock,
       timers: nodeTimers,
+      hasPunctualTimers: true,
       random: nodeRandom,
       digests: nodeDigests,
       codecs: nodeCodecs(options?.logger ?? silentLogger),

@@ -13,12 +13,15 @@ export interface Serializer<T> {
 }
 
 /**
- * Converts bytes to a value. If it throws, `poll` fails with `SERIALIZATION_FAILED`, again and again until a
- * `seek`.
+ * Converts bytes to a value. If it throws, the consumer's option `onDeserializationError` decides what
+ * happens.
  */
 export interface Deserializer<T> {
   deserialize(bytes: Uint8Array, topic: string, headers?: readonly RecordHeader[]): T;
-  /** Loads what `deserialize` needs for these bytes, such as their schema; undefined when nothing is missing. */
+  /**
+   * Loads what `deserialize` needs for these bytes, such as their schema; undefined when nothing is missing. A record
+   * is never skipped because this rejects, unless the error has `retriable: false`.
+   */
   prepareFor?(bytes: Uint8Array, topic: string, headers?: readonly RecordHeader[]): Promise<void> | undefined;
 }
 

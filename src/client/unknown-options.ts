@@ -28,6 +28,7 @@ const consumer: Names<ConsumerOptions> = {
   ...consumerSettings({}).limits,
   ...{ group: 0, from: 0, autoOffsetReset: 0, autoCommit: 0, groupInstanceId: 0, rackId: 0, assignor: 0 },
   ...{ key: 0, value: 0, isolationLevel: 0 },
+  onDeserializationError: 0,
 };
 const admin: Names<AdminOptions> = { timeoutMs: 0, signal: 0 };
 const topic: Names<NewTopic> = {

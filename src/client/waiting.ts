@@ -1,7 +1,7 @@
 /** Waits for a time, for a change, or for a promise, and ends early when a signal or a deadline says so. */
 
 import type { Timer, Timers } from '../platform/ports.ts';
-import type { ClientRuntime } from './cluster/rpc.ts';
+import type { Time } from './cluster/rpc.ts';
 import { ClientError } from './errors.ts';
 
 export function delay(timers: Timers, delayMs: number): Promise<void> {
@@ -15,7 +15,7 @@ export function delay(timers: Timers, delayMs: number): Promise<void> {
  * and nobody waits for it.
  */
 export async function atMostUntil(
-  { clock, timers }: Pick<ClientRuntime, 'clock' | 'timers'>,
+  { clock, timers }: Time,
   deadlineMs: number,
   promise: Promise<unknown>,
 ): Promise<void> {
@@ -58,12 +58,12 @@ export async function abortable<T>(promise: Promise<T>, signal: AbortSignal | un
 
 /** A single timer: setting it again moves it. */
 export class Alarm {
-  readonly #runtime: ClientRuntime;
+  readonly #runtime: Time;
   readonly #ring: () => void;
   #timer: Timer | undefined;
   #atMs = Number.POSITIVE_INFINITY;
 
-  constructor(runtime: ClientRuntime, ring: () => void) {
+  constructor(runtime: Time, ring: () => void) {
     this.#runtime = runtime;
     this.#ring = ring;
   }
@@ -90,10 +90,10 @@ export class Alarm {
 
 /** Lets the application's calls wait until something happens to a consumer. */
 export class ChangeSignal {
-  readonly #runtime: ClientRuntime;
+  readonly #runtime: Time;
   readonly #waiters = new Set<() => void>();
 
-  constructor(runtime: ClientRuntime) {
+  constructor(runtime: Time) {
     this.#runtime = runtime;
   }
 

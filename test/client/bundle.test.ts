@@ -11,7 +11,7 @@ import * as browser from '../../src/client/browser.ts';
 import * as node from '../../src/client/node.ts';
 
 /** What a page pays for the client, minified and compressed, codecs not counted. */
-const BUNDLE_GZIP_BYTES_MAX = 75_000;
+const BUNDLE_GZIP_BYTES_MAX = 82_000;
 
 const root = join(import.meta.dirname, '../..');
 let dir: string;

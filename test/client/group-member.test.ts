@@ -26,6 +26,7 @@ const OPTIONS = {
   instanceId: null,
   rackId: null,
   rebalanceTimeoutMs: 60_000,
+  sessionTimeoutMs: SESSION_TIMEOUT_MS,
   maxPollIntervalMs: 60_000,
   serverAssignor: null,
 };
@@ -47,7 +48,7 @@ test('a member that is not answered owns its partitions for a session, then lose
   const member = owner();
   expect(member.heartbeat(1_600)).toBeDefined();
   expect(member.answerTimeoutMs).toBe(SESSION_TIMEOUT_MS / 3);
-  expect(member.ownsUntilMs).toBe(1_000 + SESSION_TIMEOUT_MS);
+  expect(member.ownsUntilMs).toBe(1_000 + SESSION_TIMEOUT_MS / 2);
   expect(member.expire(6_999)).toBe(false);
   expect(member.expire(7_000)).toBe(true);
   const step = member.begin();
@@ -71,7 +72,7 @@ test.each(['NETWORK_EXCEPTION', 'BROKER_NOT_AVAILABLE'] as const)(
     expect(member.expire(3_000)).toBe(false);
     member.heartbeat(3_000);
     member.onAnswer(answer(null), 3_010);
-    expect(member.ownsUntilMs).toBe(3_000 + SESSION_TIMEOUT_MS);
+    expect(member.ownsUntilMs).toBe(3_000 + SESSION_TIMEOUT_MS / 2);
     expect(member.begin()).toBeUndefined();
   },
 );

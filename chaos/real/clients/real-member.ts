@@ -39,6 +39,8 @@ export class RealMember {
       value: string,
       autoOffsetReset: 'earliest',
       autoCommit: false,
+      // The checks of liveness and hand-overs are written for the shortest session.
+      sessionTimeoutMs: 6_000,
     });
     this.#loop = this.#run().catch((error: unknown) => {
       context.recorder.unexpected.push(error as Error);

@@ -10,6 +10,7 @@ import {
   MAX_TIMESTAMP,
 } from '../consumer/offset-resolver.ts';
 import type { PartitionOffset, TopicPartition } from '../consumer/options.ts';
+import { ISOLATION } from '../consumer/options.ts';
 import { ClientError } from '../errors.ts';
 import { abortable } from '../waiting.ts';
 import { clusterDescription } from './answers.ts';
@@ -232,11 +233,16 @@ export class Admin {
 
   /**
    * Finds the first record at or after a time, the record with the greatest timestamp, or an end of the log.
+   * With `read_committed`, the log ends before its first open transaction (the last stable offset).
    */
-  async listOffsets(partitions: readonly TopicPartition[], spec: OffsetSpec): Promise<ListedOffset[]> {
+  async listOffsets(
+    partitions: readonly TopicPartition[],
+    spec: OffsetSpec,
+    { isolationLevel = 'read_uncommitted' }: { readonly isolationLevel?: keyof typeof ISOLATION } = {},
+  ): Promise<ListedOffset[]> {
     const timestamp = typeof spec === 'string' ? TIMESTAMP_OF[spec] : spec.timestamp;
     return this.#calls.askLeaders(partitions, async ({ topic, partition }, metadata) => {
-      const listed = await listOffset(this.#cluster, topic, metadata, timestamp);
+      const listed = await listOffset(this.#cluster, topic, metadata, timestamp, ISOLATION[isolationLevel]);
       return { topic, partition, ...listed };
     });
   }

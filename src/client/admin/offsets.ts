@@ -4,7 +4,7 @@ import { KafkaError } from '../../protocol/errors.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { commitsOf, NO_MEMBER, OffsetCommitter } from '../consumer/offset-committer.ts';
 import type { PartitionOffset } from '../consumer/options.ts';
-import { ClientError } from '../errors.ts';
+import { ClientError, mustRejoin } from '../errors.ts';
 
 /** Commits these offsets for `group` by the deadline (monotonic). A group with members is NON_EMPTY_GROUP. */
 export async function alterGroupOffsets(
@@ -17,7 +17,7 @@ export async function alterGroupOffsets(
   try {
     await new OffsetCommitter(cluster, group, () => NO_MEMBER).commit(commits, deadlineMs, true);
   } catch (error) {
-    if (!(error instanceof ClientError && error.code === 'COMMIT_FAILED')) throw error;
+    if (!(error instanceof ClientError && mustRejoin(error.cause))) throw error;
     const message = `group ${group} has members, whose own commits would undo this; stop them first`;
     throw new KafkaError('NON_EMPTY_GROUP', message, { cause: error });
   }

@@ -8,6 +8,7 @@ import { asError } from '../../platform/as-error.ts';
 import type { Timer } from '../../platform/ports.ts';
 import type { Api } from '../../protocol/api.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
+import { Metadata, type MetadataRequest } from '../../protocol/messages/metadata.ts';
 import type { ClientEvents } from '../client-events.ts';
 import { Emitter } from '../emitter.ts';
 import { ClientError, closedError, isRetriable } from '../errors.ts';
@@ -16,6 +17,7 @@ import { backoffMs } from './backoff.ts';
 import { Coordinators } from './coordinators.ts';
 import { MetadataCache, type TopicMetadata } from './metadata-cache.ts';
 import { MetadataRefresh } from './metadata-refresh.ts';
+import { NodeChecks } from './node-checks.ts';
 import { NodeLinks } from './node-links.ts';
 import type { ClientRuntime, SendOptions } from './rpc.ts';
 import { ClientStats } from './stats.ts';
@@ -52,6 +54,8 @@ export const CLUSTER_DEFAULTS: ClusterLimits = {
   slowRequestMs: 1_000,
 };
 
+const NO_TOPICS: MetadataRequest = { topics: [], allowAutoTopicCreation: false };
+
 export class Cluster {
   readonly metadata = new MetadataCache();
   readonly events: Emitter<ClientEvents>;
@@ -60,6 +64,8 @@ export class Cluster {
   readonly runtime: ClientRuntime;
   readonly coordinators = new Coordinators(this);
   readonly #warned = new Set<string>();
+  readonly #resetListeners = new Set<() => void>();
+  readonly #checks = new NodeChecks(this);
   readonly #links: NodeLinks;
   readonly #refresh: MetadataRefresh;
   #closed = false;
@@ -72,6 +78,7 @@ export class Cluster {
     this.events = new Emitter(runtime.logger);
     this.#links = new NodeLinks(bootstrap, runtime, this.events, this.stats, () => this.#refresh.hurry());
     this.#refresh = new MetadataRefresh(this, this.#links);
+    this.events.on('disconnected', ({ node }) => this.#checks.onDisconnected(node));
   }
 
   get closed(): boolean {
@@ -81,6 +88,30 @@ export class Cluster {
   /** Calls `listener` after each metadata refresh, and at `close`, until the returned function is called. */
   onUpdate(listener: () => void): () => void {
     return this.#refresh.onUpdate(listener);
+  }
+
+  /**
+   * Calls `listener` when the cluster was restored or replaced, until the returned function is called. The listener
+   * must drop whatever the cluster had given out: positions, epochs, producer ids.
+   */
+  onReset(listener: () => void): () => void {
+    this.#resetListeners.add(listener);
+    return () => this.#resetListeners.delete(listener);
+  }
+
+  /** Tells everybody of the reset that the last metadata response showed, if it showed one. */
+  announceReset(): void {
+    const reason = this.metadata.takeReset();
+    if (reason === undefined || this.#closed) return;
+    for (const listener of [...this.#resetListeners]) listener();
+    const event = { reason, clusterId: this.metadata.history.clusterId ?? '' };
+    const { logger, warnings } = this.runtime;
+    (this.events.emit('clusterReset', event) ? logger : warnings).warn(
+      event,
+      'The cluster was restored from a copy or set up again; records that it acknowledged before may be missing',
+    );
+    this.#refresh.hurry();
+    this.requestUpdate();
   }
 
   /** Includes a topic in every refresh from now on. */
@@ -223,7 +254,11 @@ export class Cluster {
       this.requestUpdate();
       throw new KafkaError('BROKER_NOT_AVAILABLE', `node ${nodeId} is not known`);
     }
-    return this.#sendTo(this.#links.urlOf(address), api, request, options);
+    const url = this.#links.urlOf(address);
+    const { timeoutMs = this.limits.requestTimeoutMs } = options;
+    const check = this.#checks.before(url, () => this.#sendTo(url, Metadata, NO_TOPICS, { timeoutMs }));
+    if (check !== undefined) await check;
+    return this.#sendTo(url, api, request, options);
   }
 
   /**

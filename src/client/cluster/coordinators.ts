@@ -5,6 +5,7 @@ import type { Api } from '../../protocol/api.ts';
 import { ERROR_CODE, errorDefinition, errorFor, KafkaError } from '../../protocol/errors.ts';
 import { ANY_COORDINATOR, FindCoordinator } from '../../protocol/messages/find-coordinator.ts';
 import type { MetadataCache } from './metadata-cache.ts';
+import { notSentError } from './node-checks.ts';
 import type { ClientRuntime } from './rpc.ts';
 
 /** The part of `Cluster` that is needed to find a coordinator and to talk to it. */
@@ -42,7 +43,9 @@ export class Coordinators {
     errorOf: (response: Response) => number,
     timeoutMs = this.#nodes.limits.requestTimeoutMs,
   ): Promise<Response> {
+    const { resets } = this.#nodes.metadata.history;
     const nodeId = await this.#nodeIdOf(groupId);
+    if (this.#nodes.metadata.history.resets !== resets) throw notSentError();
     const watch = this.#watch(groupId, nodeId);
     try {
       const response = await Promise.race([

@@ -9,6 +9,7 @@
 
 import { ERROR_CODE } from '../../protocol/errors.ts';
 import type { MetadataResponse } from '../../protocol/messages/metadata.ts';
+import { compareHistory, extendHistory, type History, NO_HISTORY, type ResetReason } from './history.ts';
 
 export interface BrokerAddress {
   readonly id: number;
@@ -56,10 +57,15 @@ export class MetadataCache {
    */
   readonly #errors = new Map<string, number>();
   readonly #namesById = new Map<string, string>();
-  /** For each topic, how far the broker that described it last had read the metadata log (an offset). */
-  readonly #toldAt = new Map<string, number>();
-  #clusterId: string | null = null;
+  /** For each topic, its last description, and how far that broker had read the metadata log (an offset). */
+  readonly #told = new Map<string, { readonly offset: number; readonly topic: WireTopic }>();
+  #history = NO_HISTORY;
+  #reset: ResetReason | undefined;
   #moves: LeaderMove[] = [];
+
+  get history(): History {
+    return this.#history;
+  }
 
   get brokers(): readonly BrokerAddress[] {
     return [...this.#brokers.values()];
@@ -111,19 +117,60 @@ export class MetadataCache {
     return this.topicById(topicId)?.partitions[partition];
   }
 
-  apply(response: MetadataResponse): void {
+  /** Returns the reason for the reset since the last call, if there was one. */
+  takeReset(): ResetReason | undefined {
+    const reset = this.#reset;
+    this.#reset = undefined;
+    return reset;
+  }
+
+  /**
+   * Forgets all topics and their epochs if the response shows that the cluster was restored or replaced. `known` is
+   * `history` as it was when the request was sent. Returns false if the response may be from another history.
+   */
+  observe(response: MetadataResponse, known: History): boolean {
+    if (known.resets !== this.#history.resets) return false;
+    const found = compareHistory(known, response);
+    if (found === 'restored' || found === 'replaced') this.#forget(found);
+    else if (this.#hasOlderEpochs(response)) this.#forget('restored');
+    this.#history = extendHistory(this.#history, response);
+    return found !== 'undecided';
+  }
+
+  #forget(reason: ResetReason): void {
+    this.#reset = reason;
+    this.#history = { ...NO_HISTORY, resets: this.#history.resets + 1 };
+    this.#topics.clear();
+    this.#errors.clear();
+    this.#namesById.clear();
+    this.#told.clear();
+  }
+
+  /** Epochs never decrease along one log. This finds a restore that the registrations no longer show. */
+  #hasOlderEpochs({ topics, metadataOffset = -1 }: MetadataResponse): boolean {
+    return topics.some(({ name, topicId, partitions }) => {
+      const told = this.#told.get(name ?? '');
+      if (told?.topic.topicId !== topicId || told.offset < 0 || metadataOffset < told.offset) return false;
+      return partitions.some(({ partitionIndex, leaderEpoch }, i) => {
+        const before = told.topic.partitions[i];
+        return before?.partitionIndex === partitionIndex && leaderEpoch < before.leaderEpoch;
+      });
+    });
+  }
+
+  apply(response: MetadataResponse, known = this.#history): void {
+    if (known.resets !== this.#history.resets) return;
+    this.observe(response, known);
     this.#brokers = new Map(
       response.brokers.map(({ nodeId, host, port, rack }) => [nodeId, { id: nodeId, host, port, rack }]),
     );
-    const { clusterId, metadataOffset = -1 } = response;
-    // Another cluster may have been made at the same addresses. Its metadata log has its own offsets.
-    if (clusterId !== null && clusterId !== this.#clusterId) this.#toldAt.clear();
-    this.#clusterId = clusterId ?? this.#clusterId;
+    const { metadataOffset = -1 } = response;
     for (const topic of response.topics) {
       const { name } = topic;
       // Brokers of older releases do not send their offset, so their answers are always applied.
-      if (name === null || (metadataOffset >= 0 && metadataOffset < (this.#toldAt.get(name) ?? -1))) continue;
-      this.#toldAt.set(name, metadataOffset);
+      if (name === null || (metadataOffset >= 0 && metadataOffset < (this.#told.get(name)?.offset ?? -1)))
+        continue;
+      this.#told.set(name, { offset: metadataOffset, topic });
       this.#applyTopic({ ...topic, name });
     }
   }

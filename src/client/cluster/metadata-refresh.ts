@@ -25,6 +25,7 @@ interface RefreshedCluster {
   readonly closed: boolean;
   askAny<Request, Response>(api: Api<Request, Response>, request: Request): Promise<Response>;
   noteRetry(what: 'metadata', error: unknown, attempts: number): void;
+  announceReset(): void;
 }
 
 /**
@@ -37,6 +38,8 @@ const QUICK_REFRESHES = 100;
  * longer per so many partitions, or clients would hold up the election that they wait for.
  */
 const PARTITIONS_PER_PAUSE_MS = 100;
+/** No node closes a connection because of a shorter silence. */
+const BLOCKED_MS_MIN = 1_000;
 
 export class MetadataRefresh {
   readonly #cluster: RefreshedCluster;
@@ -48,6 +51,8 @@ export class MetadataRefresh {
   #state: 'idle' | 'pausing' | 'asking' = 'idle';
   #lastRefreshMs = Number.NEGATIVE_INFINITY;
   #failures = 0;
+  /** The total time for which the event loop had been blocked when the last refresh failed. */
+  #blockedMsAtFailure = 0;
   /** Refreshes that followed one another without a quiet time, and without news of a failed node or a new leader. */
   #inARow = 0;
   #hasHints = false;
@@ -126,7 +131,8 @@ export class MetadataRefresh {
     this.#lastRefreshMs = clock.monotonicMs();
     let isFresh = false;
     try {
-      metadata.apply(await this.#cluster.askAny(Metadata, this.#metadataRequest()));
+      const known = metadata.history;
+      metadata.apply(await this.#cluster.askAny(Metadata, this.#metadataRequest()), known);
       this.#links.learn(metadata.brokers);
       this.#failures = 0;
       stats.metadataRefreshes++;
@@ -134,7 +140,12 @@ export class MetadataRefresh {
     } catch (error) {
       this.#failures++;
       if (!this.#cluster.closed) this.#cluster.noteRetry('metadata', error, this.#failures);
-      if (!this.#cluster.closed) logger.warn({ err: error }, 'No node answered the metadata request');
+      // A node closes the connections of a program that is blocked. So it takes two failures without a block between them.
+      const blockedMs = runtime.realTime.clock.monotonicMs() - clock.monotonicMs();
+      const isNodesFault = this.#failures > 1 && blockedMs - this.#blockedMsAtFailure < BLOCKED_MS_MIN;
+      this.#blockedMsAtFailure = blockedMs;
+      if (!this.#cluster.closed && isNodesFault)
+        logger.warn({ err: error }, 'No node answered the metadata request');
     }
     if (this.#cluster.closed) return;
     this.#alarm.set(
@@ -143,7 +154,9 @@ export class MetadataRefresh {
     // Cleared before the listeners run, because one that still misses something requests another refresh.
     this.#state = 'idle';
     // Outside the `try`, because an error of a listener is no failed refresh, and must not stop the next one.
-    if (isFresh) this.#notify();
+    if (!isFresh) return;
+    this.#cluster.announceReset();
+    this.#notify();
   }
 
   #notify(): void {

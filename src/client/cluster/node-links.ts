@@ -198,6 +198,7 @@ interface RpcLinkOptions {
   readonly dialer: Dialer;
   readonly timers: Timers;
   readonly clock: Clock;
+  readonly loginClock?: Clock;
   readonly url: string;
   readonly clientId: string | null;
   readonly connectTimeoutMs: number;

@@ -29,13 +29,21 @@ export interface NodeLink {
  */
 type OpenLink = (url: string, onClose: (reason: string) => void) => NodeLink;
 
-/** The code in this folder reaches time, random numbers and sockets only through these. */
-export interface ClientRuntime {
+export interface Time {
+  readonly clock: Clock;
+  readonly timers: Timers;
+}
+
+/**
+ * The code in this folder reaches time, random numbers and sockets only through these. `clock` and `timers` are for
+ * timeouts, and may stand still while the program is blocked (see `running-time.ts`).
+ */
+export interface ClientRuntime extends Time {
   readonly openLink: OpenLink;
   /** Every node is reached by the bootstrap address. */
   readonly oneAddress?: boolean;
-  readonly clock: Clock;
-  readonly timers: Timers;
+  /** Never stands still. For what others measure too, such as the session of a group member. */
+  readonly realTime: Time;
   readonly random: Random;
   readonly logger: Logger;
   /** Receives what somebody must see even where no logger was configured. */

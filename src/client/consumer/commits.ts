@@ -48,7 +48,7 @@ export class ConsumerCommits {
     this.#identity = identity;
     this.#committer =
       settings.group === undefined ? undefined : new OffsetCommitter(cluster, settings.group, identity);
-    this.#alarm = new Alarm(cluster.runtime, () => this.#onAlarm());
+    this.#alarm = new Alarm(cluster.runtime.realTime, () => this.#onAlarm());
   }
 
   /** Commits these offsets; by default the position behind every record handed out so far. */
@@ -176,7 +176,8 @@ export class ConsumerCommits {
   }
 
   #setAlarm(): void {
-    if (this.#isScheduled) this.#alarm.set(this.#nowMs() + this.#settings.limits.autoCommitIntervalMs);
+    const { clock } = this.#cluster.runtime.realTime;
+    if (this.#isScheduled) this.#alarm.set(clock.monotonicMs() + this.#settings.limits.autoCommitIntervalMs);
   }
 
   #onAlarm(): void {

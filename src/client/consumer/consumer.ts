@@ -62,7 +62,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
   readonly #subscription: SubscriptionState;
   readonly #changes: ChangeSignal;
   readonly #workAlarm: Alarm;
-  readonly #stopListening: () => void;
+  readonly #stopListening: readonly (() => void)[];
   #closing: Promise<void> | undefined;
 
   constructor(cluster: Cluster, options: ConsumerOptions<K, V>) {
@@ -71,7 +71,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     const { reset, limits } = this.#settings;
     const onChange = () => this.#onChange();
     this.#watch = { events: new Emitter(cluster.runtime.logger, cluster.events), stats: new ConsumerStats() };
-    this.#positions = new FetchPositions(reset.place, (error) => this.#onTruncation(error));
+    this.#positions = new FetchPositions(reset.place, (error) => this.#onTruncation(error), limits);
     this.#lookups = new OffsetLookups(cluster, this.#settings, this.#positions);
     this.#fetcher = new Fetcher(cluster, this.#positions, this.#watch, this.#settings, onChange);
     this.#resolver = new OffsetResolver(
@@ -84,9 +84,10 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     );
     const identity = () => this.#subscription.identity;
     this.#commits = new ConsumerCommits(cluster, this.#positions, this.#settings, identity);
-    this.#changes = new ChangeSignal(cluster.runtime);
+    this.#changes = new ChangeSignal(cluster.runtime.realTime);
     this.#loop = new RecordLoop(cluster, this.#positions, options, this.#watch.stats, this.#changes, {
       recordsMax: limits.pollRecordsMax,
+      onDeserializationError: this.#settings.onDeserializationError,
       mode: () => this.#subscription.mode,
       membership: () => this.#subscription.membership,
       reconcile: () => this.#subscription.reconcile(),
@@ -97,7 +98,10 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
       ...{ watch: this.#watch, loop: this.#loop, changes: this.#changes, onChange },
     });
     this.#workAlarm = new Alarm(cluster.runtime, onChange);
-    this.#stopListening = cluster.onUpdate(() => this.#onMetadata());
+    this.#stopListening = [
+      cluster.onUpdate(() => this.#onMetadata()),
+      cluster.onReset(() => this.#onClusterReset()),
+    ];
   }
 
   /** True once `close` was called. */
@@ -160,6 +164,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
   /**
    * Returns the next records as soon as there are any, or none after `timeoutMs` (1,000 by default). Throws
    * what went wrong in the background: a `LogTruncationError`, an `OffsetResetError`, a refusal by a broker.
+   * Throws a `DeserializationError` at a record that cannot be read, unless `onDeserializationError` skips it.
    */
   poll(timeoutMs = 1_000, { signal }: PollOptions = {}): Promise<ConsumerRecord<K, V>[]> {
     return this.#loop.poll(timeoutMs, signal);
@@ -254,7 +259,8 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
       if (this.#nowMs() >= deadlineMs)
         throw new ClientError('TIMED_OUT', 'the position is not known yet', { retriable: true });
       this.#work();
-      await this.#changes.next(deadlineMs, signal);
+      const { clock } = this.#cluster.runtime.realTime;
+      await this.#changes.next(clock.monotonicMs() + deadlineMs - this.#nowMs(), signal);
     }
   }
 
@@ -336,7 +342,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
       await this.#subscription.close(this.#nowMs() + timeoutMs);
     } finally {
       this.#commits.close();
-      this.#stopListening();
+      for (const stop of this.#stopListening) stop();
       this.#workAlarm.clear();
     }
   }
@@ -387,6 +393,11 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
       'A log lost records that were read',
     );
     this.#watch.events.emit('truncated', { topic, partition, offset, divergentOffset });
+  }
+
+  #onClusterReset(): void {
+    (this.#subscription.membership ?? this.#positions).onClusterReset();
+    this.#onChange();
   }
 
   #onMetadata(): void {

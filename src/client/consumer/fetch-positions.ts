@@ -7,6 +7,7 @@
  * fetched. Automatic commits use `done`; a commit by the application uses `next`.
  */
 
+import { COMPRESSION, codecOf } from '../../protocol/compression.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import {
   ATTRIBUTE,
@@ -16,8 +17,18 @@ import {
   splitBatches,
   verifyBatch,
 } from '../../protocol/record-batch.ts';
-import { decodeRecords, type RecordData } from '../../protocol/record-decoder.ts';
-import { LogTruncationError, OffsetResetError } from '../errors.ts';
+import {
+  DEFAULT_DECODE_LIMITS,
+  type DecodeLimits,
+  decodeRecords,
+  type RecordData,
+} from '../../protocol/record-decoder.ts';
+import {
+  DeserializationError,
+  LogTruncationError,
+  OffsetResetError,
+  type UnreadableData,
+} from '../errors.ts';
 import { keyOf, type TopicPartition } from '../topic-partition.ts';
 import { AbortedBatches } from './aborted-batches.ts';
 import { EpochsRead, type OffsetAndEpoch, PartitionState, type Place, UNKNOWN } from './partition-state.ts';
@@ -25,6 +36,7 @@ import { EpochsRead, type OffsetAndEpoch, PartitionState, type Place, UNKNOWN } 
 export class FetchPositions {
   readonly #reset: Place | 'none';
   readonly #onTruncation: (error: LogTruncationError) => void;
+  readonly #decodeLimits: DecodeLimits;
   readonly #partitions = new Map<string, PartitionState>();
   /** Partitions whose `next` has moved since the last `markDone`. */
   readonly #touched = new Set<PartitionState>();
@@ -40,7 +52,12 @@ export class FetchPositions {
    * `reset` is the place to go on from without a valid offset; with `none`, the application is told.
    * `onTruncation` is called for every log that has lost records which were read.
    */
-  constructor(reset: Place | 'none', onTruncation: (error: LogTruncationError) => void) {
+  constructor(
+    reset: Place | 'none',
+    onTruncation: (error: LogTruncationError) => void,
+    decodeLimits = DEFAULT_DECODE_LIMITS,
+  ) {
+    this.#decodeLimits = decodeLimits;
     this.#reset = reset;
     this.#onTruncation = onTruncation;
   }
@@ -57,16 +74,19 @@ export class FetchPositions {
     return this.#partitions.get(keyOf(topic, partition));
   }
 
-  /** `isMadeAgain` means that this consumer has read an earlier topic of that name. */
+  /** See `PartitionState` for `isMadeAgain` and `insteadOfLatest`. */
   add(
     topic: string,
     partition: number,
     topicId: string,
     start: 'committed' | 'earliest' | 'latest',
     isMadeAgain = false,
+    insteadOfLatest?: PartitionState['insteadOfLatest'],
   ): void {
-    const state = new PartitionState(topic, partition, topicId, isMadeAgain ? 'committed' : start);
+    const place = start === 'latest' && insteadOfLatest === 'earliest' ? insteadOfLatest : start;
+    const state = new PartitionState(topic, partition, topicId, isMadeAgain ? 'committed' : place);
     state.isMadeAgain = isMadeAgain;
+    state.insteadOfLatest = insteadOfLatest;
     this.#partitions.set(keyOf(topic, partition), state);
     this.#restartRotation();
   }
@@ -118,7 +138,29 @@ export class FetchPositions {
       const message = `${name(state)} ${why}, and autoOffsetReset is 'none'`;
       this.fail(state, new OffsetResetError('NO_OFFSET', state.topic, state.partition, message));
     } else if (state.isMadeAgain) this.#place(state, { offset: 0, leaderEpoch: -1 });
-    else state.phase = this.#reset;
+    else if (this.#reset !== 'latest' || state.insteadOfLatest === undefined) state.phase = this.#reset;
+    else state.phase = state.insteadOfLatest === 'earliest' ? 'earliest' : 'duration';
+  }
+
+  /** Offsets and epochs mean something else in a restored cluster, so every position is looked up again. */
+  onClusterReset(): void {
+    for (const state of this.all()) {
+      const { next, phase } = state;
+      state.committed = -1;
+      if (phase === 'failed') continue;
+      this.#restart(state);
+      if (next.offset < 0) continue;
+      state.fetch = { offset: next.offset, leaderEpoch: -1 };
+      state.phase = 'restored';
+    }
+  }
+
+  /** Applies the offset up to which the restored log holds what this consumer may have read. */
+  onRestoredEnd(state: PartitionState, endOffset: number): void {
+    const { fetch } = state;
+    if (endOffset < fetch.offset)
+      this.#onTruncated(state, { offset: endOffset, leaderEpoch: -1 }, fetch.offset);
+    else this.#place(state, fetch);
   }
 
   /** Applies the offset of the place that `phase` asked for; -1 if there is no record since that time. */
@@ -263,6 +305,17 @@ export class FetchPositions {
     }
   }
 
+  /** Moves past the record or batch of an error. Returns false if the position has moved since. */
+  skip(error: DeserializationError): boolean {
+    const state = this.get(error);
+    if (state?.unreadable === error) {
+      state.unreadable = undefined;
+      this.#advance(state, error.nextOffset, state.recordsEpoch);
+    } else if (state?.records[state.recordsAt]?.offset === error.offset) this.handOut(state);
+    else return false;
+    return true;
+  }
+
   #advance(state: PartitionState, offset: number, leaderEpoch: number): void {
     if (leaderEpoch !== state.next.leaderEpoch) state.epochs.begin(state.next.offset, leaderEpoch);
     state.next = { offset, leaderEpoch };
@@ -281,17 +334,23 @@ export class FetchPositions {
   /** Opens the next batch that has anything to hand out. */
   #open(state: PartitionState): boolean {
     while (state.recordsAt >= state.records.length) {
+      if (state.unreadable !== undefined) {
+        if (state.unreadable.offset < state.untilOffset) throw state.unreadable;
+        return false;
+      }
       const batch = state.batches.shift();
       if (batch === undefined) return false;
       state.bufferedBytes -= batch.length;
       this.#bufferedBytes -= batch.length;
-      const { header, records } = this.#decode(state, batch);
+      const header = this.#verify(state, batch);
+      const records = this.#decode(state, batch, header);
       state.recordsEpoch = header.partitionLeaderEpoch;
+      state.newestTimestamp = Math.max(state.newestTimestamp, header.maxTimestamp);
       // A fetch from the middle of a batch returns the whole batch.
       const first = records.findIndex(({ offset }) => offset >= state.next.offset);
       state.records = first < 0 ? [] : records;
       state.recordsAt = Math.max(first, 0);
-      if (first < 0) {
+      if (first < 0 && state.unreadable === undefined) {
         // The batch has nothing to hand out (control records, aborted, or compacted away), but the position moves on.
         this.#advance(state, lastOffsetOf(header) + 1, header.partitionLeaderEpoch);
       }
@@ -299,17 +358,42 @@ export class FetchPositions {
     return true;
   }
 
-  #decode(state: PartitionState, batch: Uint8Array): { header: RecordBatchHeader; records: RecordData[] } {
+  #verify(state: PartitionState, batch: Uint8Array): RecordBatchHeader {
     try {
       const header = verifyBatch(batch);
-      const isSkipped = state.aborted.delete(batch) || (header.attributes & ATTRIBUTE.control) !== 0;
-      return { header, records: isSkipped ? [] : decodeRecords(batch) };
+      const compression = header.attributes & ATTRIBUTE.compressionMask;
+      // A codec that failed to load is no fault of the batch, and the next fetch loads it again.
+      if (compression !== COMPRESSION.none && compression <= COMPRESSION.zstd) codecOf(compression);
+      return header;
     } catch (cause) {
       // The next `poll` fetches from here again. Damage from the network is gone then; damage on a disk is
       // reported each time.
       this.#fetchAgain(state);
       if (cause instanceof KafkaError) throw cause;
       throw new KafkaError('CORRUPT_MESSAGE', `${name(state)} from offset ${state.next.offset}`, { cause });
+    }
+  }
+
+  /** The checksum is valid, so a batch that cannot be decoded was written that way. */
+  #decode(state: PartitionState, batch: Uint8Array, header: RecordBatchHeader): RecordData[] {
+    if (state.aborted.delete(batch) || (header.attributes & ATTRIBUTE.control) !== 0) return [];
+    try {
+      return decodeRecords(batch, this.#decodeLimits);
+    } catch (cause) {
+      const data: UnreadableData = {
+        topic: state.topic,
+        partition: state.partition,
+        offset: Math.max(header.baseOffset, state.next.offset),
+        nextOffset: lastOffsetOf(header) + 1,
+        part: 'batch',
+        timestamp: header.maxTimestamp,
+        key: null,
+        value: null,
+        headers: [],
+        batch,
+      };
+      state.unreadable = new DeserializationError(data, cause);
+      return [];
     }
   }
 
@@ -337,9 +421,12 @@ export class FetchPositions {
   }
 
   /** The log lost records that were handed out. `divergence` is where it and those records part, if known. */
-  #onTruncated(state: PartitionState, divergence: OffsetAndEpoch | undefined): void {
-    const { topic, partition, next } = state;
-    const error = new LogTruncationError(topic, partition, next.offset, divergence?.offset);
+  #onTruncated(
+    state: PartitionState,
+    divergence: OffsetAndEpoch | undefined,
+    offset = state.next.offset,
+  ): void {
+    const error = new LogTruncationError(state.topic, state.partition, offset, divergence?.offset);
     this.#onTruncation(error);
     if (this.#reset === 'none') {
       this.fail(state, error);
@@ -356,6 +443,8 @@ export class FetchPositions {
     state.next = at;
     state.done = at;
     state.epochs = new EpochsRead(at.leaderEpoch);
+    state.newestTimestamp = -1;
+    state.insteadOfLatest = undefined;
     state.failures = 0;
     state.retryAtMs = 0;
     state.phase = 'fetching';
@@ -381,6 +470,7 @@ export class FetchPositions {
     state.bufferedBytes = 0;
     state.batches.length = 0;
     state.aborted.clear();
+    state.unreadable = undefined;
     state.records = [];
     state.recordsAt = 0;
   }

@@ -198,6 +198,7 @@ export class Fetcher {
       return;
     }
     for (const { length } of answer.records) this.#watch.stats.bytesFetched += length;
+    state.fetchedWallMs = this.#cluster.runtime.clock.wallMs();
     const { highWatermark, lastStableOffset, abortedTransactions, records } = answer;
     state.endOffset = this.#isolationLevel === ISOLATION.read_committed ? lastStableOffset : highWatermark;
     this.#positions.onFetched(state, records, new AbortedBatches(abortedTransactions ?? []));

@@ -7,6 +7,7 @@
  * using it (`completed`), and enters it only after the coordinator granted it.
  */
 
+import { asError } from '../../platform/as-error.ts';
 import type { KafkaError } from '../../protocol/errors.ts';
 import type {
   ConsumerGroupHeartbeatRequest,
@@ -21,6 +22,8 @@ export interface GroupMemberOptions {
   readonly instanceId: string | null;
   readonly rackId: string | null;
   readonly rebalanceTimeoutMs: number;
+  /** The requested session timeout. The coordinator's response has the one that applies. */
+  readonly sessionTimeoutMs: number;
   /** A member whose application asks for no records for this long leaves. */
   readonly maxPollIntervalMs: number;
   readonly serverAssignor: string | null;
@@ -49,15 +52,17 @@ const LEAVE_EPOCH = -1;
 const LEAVE_STATIC_EPOCH = -2;
 /** The time between heartbeats until the coordinator says how often it wants them. */
 const FIRST_INTERVAL_MS = 1_000;
+/** The shortest session that a coordinator grants. */
+export const SESSION_TIMEOUT_MS_MIN = 6_000;
 /**
- * This many heartbeats may go unanswered, each over a new connection if need be, before the session is over.
+ * This many heartbeats may go unanswered, each over a new connection if need be, within the shortest session.
  */
 const HEARTBEATS_PER_SESSION = 3;
 /**
  * A process that crashed keeps its static name until the coordinator is sure of its end. So the next one asks
- * for this long before it takes the other for alive.
+ * for a session and this much longer before it takes the other for alive.
  */
-const SUCCESSION_TIMEOUT_MS = 15_000;
+const SUCCESSION_MARGIN_MS = 9_000;
 
 type Phase = 'idle' | 'joining' | 'member' | 'fenced' | 'failed' | 'stalled' | 'left';
 
@@ -65,6 +70,8 @@ export class GroupMember {
   readonly #options: GroupMemberOptions;
   /** Each join makes a new object, by which work of an earlier membership is recognized. */
   membership = {};
+  /** The reason why the partitions were last lost, for the warning. */
+  lossReason = '';
   #phase: Phase = 'idle';
   #epoch = JOIN_EPOCH;
   #intervalMs = FIRST_INTERVAL_MS;
@@ -141,19 +148,19 @@ export class GroupMember {
    */
   get answerTimeoutMs(): number {
     return this.#phase === 'member'
-      ? this.#sessionTimeoutMs / HEARTBEATS_PER_SESSION
+      ? Math.min(this.#sessionTimeoutMs, SESSION_TIMEOUT_MS_MIN) / HEARTBEATS_PER_SESSION
       : Number.POSITIVE_INFINITY;
   }
 
   /**
-   * The time (monotonic) until which the partitions are surely this member's. It is earlier for a member that
-   * may have lost its connection. After it, only the next answer tells whether the member was away for too
-   * long; until then it hands out nothing, and gives nothing up.
+   * The time (monotonic) until which records may be handed out. After it, the member waits for the response to a
+   * heartbeat. So a handler that blocks the event loop begins each record with most of the session still ahead. The
+   * time is earlier for a member that may have lost its connection, which shortens its session.
    */
   get ownsUntilMs(): number {
     if (this.#phase !== 'member') return Number.POSITIVE_INFINITY;
-    const patienceMs = this.#isCutOff ? this.#disconnectGraceMs : this.#sessionTimeoutMs;
-    return this.#answeredSentMs + Math.min(patienceMs, this.#sessionTimeoutMs);
+    const leaseMs = Math.min(this.#sessionTimeoutMs / 2, SESSION_TIMEOUT_MS_MIN);
+    return this.#answeredSentMs + (this.#isCutOff ? Math.min(this.#disconnectGraceMs, leaseMs) : leaseMs);
   }
 
   /**
@@ -172,6 +179,9 @@ export class GroupMember {
    */
   expire(nowMs: number): boolean {
     if (nowMs < this.lostAtMs) return false;
+    this.lossReason =
+      `no heartbeat succeeded within ${this.#sessionTimeoutMs} ms (sessionTimeoutMs): ` +
+      'the event loop was blocked, or the coordinator was unreachable';
     this.#lose(nowMs);
     return true;
   }
@@ -196,6 +206,7 @@ export class GroupMember {
     this.#sentMs = nowMs;
     if (nowMs - Math.max(polledAtMs, this.#joinedAtMs) >= this.#options.maxPollIntervalMs) {
       this.#phase = 'stalled';
+      this.lossReason = `no poll within ${this.#options.maxPollIntervalMs} ms (maxPollIntervalMs)`;
       this.#maybeStep = true;
       return this.#farewell();
     }
@@ -213,6 +224,7 @@ export class GroupMember {
       subscribedTopicRegex: subscription?.pattern ?? null,
       serverAssignor: all ? serverAssignor : null,
       topicPartitions: all || this.#sendOwned ? this.#ownedByTopic() : null,
+      sessionTimeoutMs: this.#options.sessionTimeoutMs,
     };
     // The coordinator may give partitions to others that this list leaves out. So the member forgets grants
     // that it has not begun to take up, unless the answer grants them again.
@@ -233,6 +245,13 @@ export class GroupMember {
     return true;
   }
 
+  /** Gives up all partitions and joins again, because the group has other members and offsets now. */
+  onClusterReset(nowMs: number): void {
+    if (this.#phase !== 'joining' && this.#phase !== 'member') return;
+    this.lossReason = 'the cluster was restored or replaced';
+    this.#lose(nowMs);
+  }
+
   onAnswer(response: ConsumerGroupHeartbeatResponse, nowMs: number): void {
     this.#inFlight = false;
     if (this.#isIgnored() || (this.#phase !== 'joining' && this.#phase !== 'member')) return;
@@ -243,8 +262,10 @@ export class GroupMember {
     if (response.sessionTimeoutMs > 0) this.#sessionTimeoutMs = response.sessionTimeoutMs;
     if (response.disconnectGraceMs > 0) this.#disconnectGraceMs = response.disconnectGraceMs;
     this.#intervalMs = response.heartbeatIntervalMs > 0 ? response.heartbeatIntervalMs : this.#intervalMs;
-    this.#nextHeartbeatMs =
-      this.#sendOwned || this.#sendSubscription || this.#sendAll ? nowMs : nowMs + this.#intervalMs;
+    const hasNews = this.#sendOwned || this.#sendSubscription || this.#sendAll;
+    // A response that was read late, after the event loop was blocked, does not extend `ownsUntilMs` far enough.
+    const isLate = nowMs - this.#sentMs >= this.#intervalMs;
+    this.#nextHeartbeatMs = hasNews || isLate ? nowMs : nowMs + this.#intervalMs;
     if (response.assignment === null) return;
     this.#target = new Map();
     this.#maybeStep = true;
@@ -264,6 +285,7 @@ export class GroupMember {
     if (this.#isIgnored()) return;
     if (this.#phase !== 'joining' && this.#phase !== 'member') return;
     this.#isCutOff = true;
+    this.lossReason = `a heartbeat failed: ${asError(error).message}`;
     if (mustRejoin(error)) {
       this.#lose(nowMs);
     } else if (isRetriable(error) && !this.#isNameTaken(error as KafkaError, nowMs)) {
@@ -279,7 +301,7 @@ export class GroupMember {
   #isNameTaken({ code }: KafkaError, nowMs: number): boolean {
     if (code !== 'UNRELEASED_INSTANCE_ID') return false;
     this.#nameTakenSinceMs ??= nowMs;
-    return nowMs - this.#nameTakenSinceMs >= SUCCESSION_TIMEOUT_MS;
+    return nowMs - this.#nameTakenSinceMs >= this.#options.sessionTimeoutMs + SUCCESSION_MARGIN_MS;
   }
 
   #forgetGrants(): void {

@@ -9,6 +9,7 @@ import type { ConsumerCommits } from './commits.ts';
 import type { FetchPositions } from './fetch-positions.ts';
 import { GroupMember, type Subscription } from './group-member.ts';
 import { GroupSession } from './group-session.ts';
+import { NewPartitions } from './new-partitions.ts';
 import type { CommitIdentity } from './offset-committer.ts';
 import type { ConsumerSettings, GroupMetadata, RebalanceListener, TopicPartition } from './options.ts';
 import { Rebalancer } from './rebalancer.ts';
@@ -24,6 +25,8 @@ export class GroupMembership {
   readonly #maxPollIntervalMs: number;
   readonly #session: GroupSession;
   readonly #rebalancer: Rebalancer;
+  readonly #newPartitions: NewPartitions;
+  readonly #startsAtLatest: boolean;
 
   constructor(
     cluster: Cluster,
@@ -34,7 +37,7 @@ export class GroupMembership {
     polledAtMs: () => number,
     onChange: () => void,
   ) {
-    const { group, groupInstanceId, rackId, assignor, from, limits } = settings;
+    const { group, groupInstanceId, rackId, assignor, from, reset, limits } = settings;
     this.#cluster = cluster;
     this.#groupId = group;
     this.#instanceId = groupInstanceId;
@@ -45,10 +48,22 @@ export class GroupMembership {
       instanceId: groupInstanceId,
       rackId,
       rebalanceTimeoutMs: limits.rebalanceTimeoutMs,
+      sessionTimeoutMs: limits.sessionTimeoutMs,
       maxPollIntervalMs: limits.maxPollIntervalMs,
       serverAssignor: assignor,
     });
-    this.#rebalancer = new Rebalancer(cluster, positions, this.member, from, commits, group, watch);
+    this.#newPartitions = new NewPartitions(cluster);
+    this.#startsAtLatest = from === 'latest' || (from === 'committed' && reset.place === 'latest');
+    this.#rebalancer = new Rebalancer(
+      cluster,
+      positions,
+      this.member,
+      from,
+      commits,
+      group,
+      watch,
+      this.#newPartitions,
+    );
     this.#session = new GroupSession(cluster, group, this.member, watch, polledAtMs, onChange);
   }
 
@@ -66,7 +81,8 @@ export class GroupMembership {
 
   subscribe(subscription: Subscription, listener: RebalanceListener): void {
     this.#rebalancer.listener = listener;
-    this.member.subscribe(subscription, this.#cluster.runtime.clock.monotonicMs());
+    if (this.#startsAtLatest) void this.#newPartitions.subscribe(subscription);
+    this.member.subscribe(subscription, this.#cluster.runtime.realTime.clock.monotonicMs());
     this.#session.pump();
   }
 
@@ -75,12 +91,18 @@ export class GroupMembership {
    * records by this.
    */
   async reconcile(): Promise<void> {
-    const wasStalled = this.member.wake(this.#cluster.runtime.clock.monotonicMs());
+    const wasStalled = this.member.wake(this.#cluster.runtime.realTime.clock.monotonicMs());
     await this.#rebalancer.reconcile(() => this.#session.pump());
     if (!wasStalled) return;
     this.#session.pump();
     const message = `no records were asked for in ${this.#maxPollIntervalMs} ms, so this consumer left its group`;
     throw new ClientError('MAX_POLL_INTERVAL_EXCEEDED', message, { retriable: true });
+  }
+
+  onClusterReset(): void {
+    this.#rebalancer.onClusterReset();
+    this.member.onClusterReset(this.#cluster.runtime.realTime.clock.monotonicMs());
+    this.#session.pump();
   }
 
   /** Tells the listener that these partitions are about to be given up for good. */
@@ -90,6 +112,7 @@ export class GroupMembership {
 
   /** Tells the coordinator that this member leaves. */
   leave(deadlineMs: number): Promise<void> {
+    this.#newPartitions.unsubscribe();
     return this.#session.leave(deadlineMs);
   }
 }

@@ -42,18 +42,15 @@ export class GroupSession {
     this.#groupId = groupId;
     this.#member = member;
     this.#onChange = onChange;
-    this.#alarm = new Alarm(cluster.runtime, () => this.pump());
+    this.#alarm = new Alarm(cluster.runtime.realTime, () => this.pump());
   }
 
   /** Sends the heartbeat that is due, if one is, and sets the alarm for the next. */
   pump(): void {
     if (this.#closed) return;
-    const { clock, logger } = this.#cluster.runtime;
-    const nowMs = clock.monotonicMs();
-    if (this.#member.expire(nowMs)) {
-      logger.warn({ group: this.#groupId }, 'The coordinator is out of reach: giving up all partitions');
-      this.#onChange();
-    }
+    const { realTime, logger } = this.#cluster.runtime;
+    const nowMs = realTime.clock.monotonicMs();
+    if (this.#member.expire(nowMs)) this.#onChange();
     const request = this.#member.heartbeat(nowMs, this.#polledAtMs());
     if (request !== undefined) this.#underWay = this.#send(request);
     if (request !== undefined && request.memberEpoch < 0)
@@ -85,7 +82,8 @@ export class GroupSession {
   }
 
   async #send(request: ConsumerGroupHeartbeatRequest): Promise<void> {
-    const { clock, random, logger } = this.#cluster.runtime;
+    const { realTime, random, logger } = this.#cluster.runtime;
+    const { clock } = realTime;
     const retryAtMs = () => clock.monotonicMs() + backoffMs(this.#cluster.limits, ++this.#failures, random);
     try {
       const response = await this.#exchange(request);

@@ -43,6 +43,8 @@ export interface Consumed {
 /** A commit that waits for its turn. */
 interface Waiting {
   readonly madeIn: object | undefined;
+  /** The number of times that the cluster had been restored or replaced by then. */
+  readonly resets: number;
   readonly isNamed: boolean;
   /** The partitions that it is for, once their topic ids are known. */
   partitions?: string;
@@ -97,7 +99,8 @@ export class OffsetCommitter {
     deadlineMs: number,
     isNamed: boolean,
   ): Promise<void> {
-    const mine: Waiting = { madeIn: this.#identity()?.membership, isNamed };
+    const { resets } = this.#cluster.metadata.history;
+    const mine: Waiting = { madeIn: this.#identity()?.membership, resets, isNamed };
     this.#waiting.push(mine);
     const turn = this.#inTurn(mine, this.#last, commits, deadlineMs);
     this.#last = turn.catch(() => {});
@@ -133,7 +136,12 @@ export class OffsetCommitter {
     return undefined;
   }
 
-  async #send(commits: readonly Commit[], { madeIn, isNamed }: Waiting): Promise<void> {
+  async #send(commits: readonly Commit[], { madeIn, resets, isNamed }: Waiting): Promise<void> {
+    if (resets !== this.#cluster.metadata.history.resets)
+      throw new ClientError(
+        'COMMIT_FAILED',
+        'the cluster was restored or replaced since these records were read',
+      );
     // Read anew at each attempt: the member's epoch may have been raised meanwhile (STALE_MEMBER_EPOCH).
     const identity = this.#identity();
     // The partitions that it owned before it joined again may belong to another member, which may have

@@ -106,6 +106,10 @@ export class OffsetResolver {
       const end = await this.#epochEnd(state, partition);
       return () => this.#positions.onEpochEnd(state, end, partition.leaderEpoch);
     }
+    if (state.phase === 'restored') {
+      const endOffset = await this.#restoredEnd(state, partition);
+      return () => this.#positions.onRestoredEnd(state, endOffset);
+    }
     const { offset } = await listOffset(
       this.#cluster,
       state.topic,
@@ -116,9 +120,25 @@ export class OffsetResolver {
     return () => this.#positions.onListed(state, offset);
   }
 
-  #timestampOf({ phase }: PartitionState): number {
+  /**
+   * A restored log may have grown past the position again, under the same leader epochs. The new records are
+   * recognized by their timestamps, which are later than all that this consumer has read.
+   */
+  async #restoredEnd(state: PartitionState, partition: PartitionMetadata): Promise<number> {
+    const { topic, newestTimestamp, fetchedWallMs } = state;
+    const list = async (timestamp: number) =>
+      (await listOffset(this.#cluster, topic, partition, timestamp, this.#settings.isolationLevel)).offset;
+    const endOffset = await list(LATEST_TIMESTAMP);
+    const sinceMs = newestTimestamp >= 0 ? newestTimestamp + 1 : fetchedWallMs;
+    const firstNew = sinceMs < 0 ? -1 : await list(sinceMs);
+    return firstNew < 0 ? endOffset : Math.min(firstNew, endOffset);
+  }
+
+  #timestampOf({ phase, insteadOfLatest }: PartitionState): number {
     if (phase === 'latest') return LATEST_TIMESTAMP;
     if (phase === 'earliest') return EARLIEST_TIMESTAMP;
+    if (this.#settings.reset.place === 'latest' && typeof insteadOfLatest === 'number')
+      return insteadOfLatest;
     return Math.max(0, this.#cluster.runtime.clock.wallMs() - this.#settings.reset.durationMs);
   }
 

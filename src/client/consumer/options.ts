@@ -1,11 +1,12 @@
 /** The options of a consumer with their defaults, and the types of its records, offsets and callbacks. */
 
 import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
-import { ClientError } from '../errors.ts';
-import { withLimits } from '../limits.ts';
+import { DEFAULT_DECODE_LIMITS } from '../../protocol/record-decoder.ts';
+import { ClientError, type DeserializationError } from '../errors.ts';
+import { shown, withLimits } from '../limits.ts';
 import type { Deserializer } from '../serde.ts';
 import type { TopicPartition } from '../topic-partition.ts';
-import type { Subscription } from './group-member.ts';
+import { SESSION_TIMEOUT_MS_MIN, type Subscription } from './group-member.ts';
 import { type OffsetReset, type ResetPolicy, resetPolicy } from './offset-reset.ts';
 
 export type { TopicPartition } from '../topic-partition.ts';
@@ -70,6 +71,8 @@ export interface RebalanceListener {
 /** The position to begin at: the group's committed offset, or an end of the log whatever was committed. */
 export type StartFrom = 'committed' | 'earliest' | 'latest';
 
+export type DeserializationPolicy = 'throw' | 'skip' | ((error: DeserializationError) => unknown);
+
 /** Kafka's codes of the isolation levels. */
 export const ISOLATION = { read_uncommitted: 0, read_committed: 1 } as const;
 
@@ -97,8 +100,19 @@ const CONSUMER_DEFAULTS = {
    * way. Default 64 MiB.
    */
   prefetchBytesMax: 67_108_864,
+  /** The most records that are decoded from one batch; a larger one is a `DeserializationError`. Default 1,000,000. */
+  batchRecordsMax: DEFAULT_DECODE_LIMITS.batchRecordsMax,
+  /** The same for the headers of all records of a batch. Default 1,000,000. */
+  batchHeadersMax: DEFAULT_DECODE_LIMITS.batchHeadersMax,
   /** The time between automatic commits, in milliseconds (`auto.commit.interval.ms`). Default 5,000. */
   autoCommitIntervalMs: 5_000,
+  /**
+   * The group removes this member after this long without a heartbeat, in milliseconds (`session.timeout.ms`).
+   * No heartbeat is sent while a handler blocks the event loop: it may do so for 6 s less than this at a time, and
+   * for at least half of it. The partitions of a frozen or unreachable process move after this time, and those of a
+   * killed one within seconds. Default 45,000, or `maxPollIntervalMs` if that is shorter; at least 6,000.
+   */
+  sessionTimeoutMs: 45_000,
   /**
    * The longest time between two polls, in milliseconds (`max.poll.interval.ms`). Heartbeats go on while the
    * application handles records, so only this tells that it hangs: its partitions then go to other members,
@@ -154,13 +168,20 @@ interface GeneralOptions extends Partial<ConsumerLimits> {
    */
   readonly isolationLevel?: keyof typeof ISOLATION;
   /**
+   * What happens at a record that cannot be deserialized, and at a batch that cannot be decoded. `throw` (default):
+   * `poll` throws a `DeserializationError` until you `seek` past it. `skip`: the consumer goes on behind it. A function
+   * is called with the error and awaited, for example to write to a dead-letter topic; then the record is skipped. If
+   * the function throws, `poll` throws that error and the consumer stays at the record.
+   */
+  readonly onDeserializationError?: DeserializationPolicy;
+  /**
    * Commits automatically what was handed out before the latest `poll`: every `autoCommitIntervalMs`, at
    * rebalances and at `close`. On by default with a group.
    */
   readonly autoCommit?: boolean;
   /**
    * A name for this member that outlives its process (static membership, `group.instance.id`). After `close`
-   * or a crash, its partitions wait for 45 seconds: the next process with this name goes on with them, and
+   * or a crash, its partitions wait for 45 seconds or a longer `sessionTimeoutMs`: the next process with this name goes on with them, and
    * nothing moves in the group. Only one process at a time has the name. While it lives, `poll` of a second
    * one fails with `UNRELEASED_INSTANCE_ID`; one that was replaced gets `FENCED_INSTANCE_ID`.
    */
@@ -182,6 +203,7 @@ export interface ConsumerSettings {
   readonly from: StartFrom;
   readonly reset: ResetPolicy;
   readonly isolationLevel: number;
+  readonly onDeserializationError: DeserializationPolicy;
   readonly autoCommit: boolean;
   readonly groupInstanceId: string | null;
   readonly rackId: string | null;
@@ -207,18 +229,31 @@ export function consumerSettings(options: GeneralOptions): ConsumerSettings {
     const choices = Object.keys(ISOLATION).join(' or ');
     throw new ClientError('INVALID_CONFIG', `consumer: isolationLevel must be ${choices}, not ${isolation}`);
   }
-  const { maxPollIntervalMs, rebalanceTimeoutMs } = CONSUMER_DEFAULTS;
+  const { onDeserializationError = 'throw' } = options;
+  if (typeof onDeserializationError !== 'function' && !['throw', 'skip'].includes(onDeserializationError)) {
+    const message = `consumer: onDeserializationError must be throw, skip or a function, not ${shown(onDeserializationError)}`;
+    throw new ClientError('INVALID_CONFIG', message);
+  }
+  const { maxPollIntervalMs, rebalanceTimeoutMs, sessionTimeoutMs } = CONSUMER_DEFAULTS;
   const defaults = {
     ...CONSUMER_DEFAULTS,
     maxPollIntervalMs: Math.max(options.rebalanceTimeoutMs ?? 0, maxPollIntervalMs),
     rebalanceTimeoutMs: options.maxPollIntervalMs ?? rebalanceTimeoutMs,
+    sessionTimeoutMs: Math.max(
+      SESSION_TIMEOUT_MS_MIN,
+      Math.min(sessionTimeoutMs, options.maxPollIntervalMs ?? sessionTimeoutMs),
+    ),
   };
-  const limits = withLimits('consumer', defaults, options, { fetchWaitMs: { min: 0 } });
+  const limits = withLimits('consumer', defaults, options, {
+    fetchWaitMs: { min: 0 },
+    sessionTimeoutMs: { min: SESSION_TIMEOUT_MS_MIN, max: 0x7fff_ffff },
+  });
   return {
     group,
     from,
     reset,
     isolationLevel: ISOLATION[isolation as keyof typeof ISOLATION],
+    onDeserializationError,
     autoCommit: options.autoCommit ?? group !== undefined,
     groupInstanceId: options.groupInstanceId ?? null,
     rackId: options.rackId ?? null,

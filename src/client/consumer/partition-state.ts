@@ -4,6 +4,7 @@
  */
 
 import type { RecordData } from '../../protocol/record-decoder.ts';
+import type { DeserializationError } from '../errors.ts';
 import type { TopicPartition } from '../topic-partition.ts';
 
 /** An offset, and the epoch of the leader that wrote the record before it (-1: unknown). */
@@ -18,9 +19,9 @@ export type Place = 'earliest' | 'latest' | 'duration';
 /**
  * Says what has to be done next. `committed`: look up the group's offset. `earliest`, `latest`, `duration`: look
  * up that place in the log. `validating`: compare the logs, because the leader changed (KIP-320). `fetching`: only
- * fetch. `failed`: wait for a `seek` by the application, which was told of the error.
+ * fetch. `restored`: compare the position with the log of a restored cluster. `failed`: wait for a `seek` by the application, which was told of the error.
  */
-type Phase = 'committed' | Place | 'validating' | 'fetching' | 'failed';
+type Phase = 'committed' | Place | 'validating' | 'restored' | 'fetching' | 'failed';
 
 export const UNKNOWN: OffsetAndEpoch = { offset: -1, leaderEpoch: -1 };
 
@@ -79,6 +80,15 @@ export class PartitionState implements TopicPartition {
    * that came, so it reads the new topic from its start.
    */
   isMadeAgain = false;
+  /**
+   * Without a committed offset, `latest` would skip records that were written while the consumer was subscribed. It
+   * then starts at the beginning of a new partition, or at the first record since a time (wall clock).
+   */
+  insteadOfLatest: 'earliest' | number | undefined;
+  /** The largest timestamp of the records that were read since the last seek; -1 if there are none. */
+  newestTimestamp = -1;
+  /** The time (wall clock) of the last successful fetch; -1 before the first. */
+  fetchedWallMs = -1;
   /** The application chose this position itself: being out of range is then no sign of a truncated log. */
   soughtByHand = false;
   paused = false;
@@ -108,6 +118,8 @@ export class PartitionState implements TopicPartition {
   readonly batches: Uint8Array[] = [];
   /** Those of `batches` whose transaction was aborted, if only committed records are read. */
   readonly aborted = new Set<Uint8Array>();
+  /** A batch that cannot be decoded. It comes before `batches`, and stays until it is skipped. */
+  unreadable: DeserializationError | undefined;
   records: RecordData[] = [];
   recordsAt = 0;
   recordsEpoch = -1;

@@ -5,6 +5,7 @@ import { keyOf, placeOf } from '../topic-partition.ts';
 import type { ConsumerCommits } from './commits.ts';
 import type { FetchPositions } from './fetch-positions.ts';
 import type { GroupMember, PartitionId, ReconciliationStep } from './group-member.ts';
+import type { NewPartitions } from './new-partitions.ts';
 import type { RebalanceListener, StartFrom, TopicPartition } from './options.ts';
 import type { ConsumerWatch } from './stats.ts';
 
@@ -20,6 +21,10 @@ export class Rebalancer {
   readonly #watch: ConsumerWatch;
   /** For each topic name, the id of the topic that this member was given last. */
   readonly #topicIds = new Map<string, string>();
+  readonly #newPartitions: NewPartitions;
+  readonly #subscribedWallMs: number;
+  /** Partitions that were lost in a reset of the cluster, and have not been assigned again. */
+  readonly #lostInReset = new Set<string>();
   #hasChanged = false;
   listener: RebalanceListener = {};
 
@@ -31,7 +36,10 @@ export class Rebalancer {
     commits: ConsumerCommits,
     group: string,
     watch: ConsumerWatch,
+    newPartitions: NewPartitions,
   ) {
+    this.#newPartitions = newPartitions;
+    this.#subscribedWallMs = cluster.runtime.clock.wallMs();
     this.#group = group;
     this.#watch = watch;
     this.#cluster = cluster;
@@ -53,10 +61,18 @@ export class Rebalancer {
         if (step.kind === 'assign') await this.#takeUp(named);
         else await this.#giveUp(step);
       } finally {
-        this.#member.completed(done, this.#cluster.runtime.clock.monotonicMs());
+        this.#member.completed(done, this.#cluster.runtime.realTime.clock.monotonicMs());
         onStep();
       }
       if (done.partitions.length === 0) return;
+    }
+  }
+
+  /** Stops reading until the group has assigned partitions again, with the offsets that the cluster has now. */
+  onClusterReset(): void {
+    for (const state of this.#positions.all()) {
+      this.#positions.suspend(state);
+      this.#lostInReset.add(keyOf(state.topicId, state.partition));
     }
   }
 
@@ -83,9 +99,15 @@ export class Rebalancer {
   }
 
   async #takeUp(partitions: readonly NamedPartition[]): Promise<void> {
-    for (const { topic, topicId, partition } of partitions) {
+    for (const named of partitions) {
+      const { topic, topicId, partition } = named;
+      // A copy that has no offset for the partition is older than the group's first commit.
+      const sinceMs = this.#lostInReset.delete(keyOf(topicId, partition))
+        ? this.#subscribedWallMs
+        : undefined;
+      const insteadOfLatest = this.#newPartitions.take(named) ? 'earliest' : sinceMs;
       const isMadeAgain = (this.#topicIds.get(topic) ?? topicId) !== topicId;
-      this.#positions.add(topic, partition, topicId, this.#from, isMadeAgain);
+      this.#positions.add(topic, partition, topicId, this.#from, isMadeAgain, insteadOfLatest);
     }
     for (const { topic, topicId } of partitions) this.#topicIds.set(topic, topicId);
     if (partitions.length === 0) return;
@@ -95,13 +117,23 @@ export class Rebalancer {
     await this.listener.onAssigned?.(assigned);
   }
 
+  /** The warning goes to the console if the application has neither a listener nor a logger. */
+  #warnOfLoss(partitions: readonly TopicPartition[], isHeard: boolean): void {
+    const { logger, warnings } = this.#cluster.runtime;
+    (isHeard ? logger : warnings).warn(
+      { group: this.#group, partitions: partitions.length, reason: this.#member.lossReason },
+      'The consumer lost its partitions; records since the last commit will be processed again',
+    );
+  }
+
   async #giveUp({ kind, partitions }: ReconciliationStep): Promise<void> {
     const ids = new Set(partitions.map(({ topicId, partition }) => keyOf(topicId, partition)));
     const states = [...this.#positions.all()].filter((s) => ids.has(keyOf(s.topicId, s.partition)));
     for (const state of states) this.#positions.suspend(state);
     const named = states.map(placeOf);
     this.#hasChanged = true;
-    this.#watch.events.emit(kind === 'lost' ? 'lost' : 'revoked', { partitions: named });
+    const isHeard = this.#watch.events.emit(kind === 'lost' ? 'lost' : 'revoked', { partitions: named });
+    if (kind === 'lost') this.#warnOfLoss(named, isHeard || this.listener.onLost !== undefined);
     try {
       if (kind === 'lost') {
         await this.listener.onLost?.(named);

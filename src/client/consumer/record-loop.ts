@@ -3,13 +3,14 @@
  * `for await`, to one reader at a time.
  */
 
+import type { RecordData } from '../../protocol/record-decoder.ts';
 import type { Cluster } from '../cluster/cluster.ts';
-import { ClientError, closedError } from '../errors.ts';
+import { ClientError, closedError, DeserializationError } from '../errors.ts';
 import { bytes, type Deserializer } from '../serde.ts';
 import { abortedError, type ChangeSignal } from '../waiting.ts';
 import type { FetchPositions } from './fetch-positions.ts';
 import type { GroupMembership } from './group-membership.ts';
-import type { ConsumerRecord } from './options.ts';
+import type { ConsumerRecord, DeserializationPolicy } from './options.ts';
 import type { PartitionState } from './partition-state.ts';
 import type { ConsumerStats } from './stats.ts';
 
@@ -18,6 +19,7 @@ export type ConsumerMode = 'none' | 'group' | 'assigned' | 'closed';
 /** The part of the consumer that the loop needs. */
 interface LoopHost {
   readonly recordsMax: number;
+  readonly onDeserializationError: DeserializationPolicy;
   mode(): ConsumerMode;
   membership(): GroupMembership | undefined;
   /** Applies what the group, or the cluster, has changed about the partitions. */
@@ -91,6 +93,10 @@ export class RecordLoop<K, V> {
         this.#throwFailure();
         const records = await this.#takeReady(Math.min(this.#host.recordsMax, this.#recordsMax));
         this.#host.work();
+        if (records === 'skipped') {
+          if (this.#nowMs() < deadlineMs) continue;
+          return [];
+        }
         if (records.length > 0) {
           this.#watch(records.length);
           return records;
@@ -112,13 +118,18 @@ export class RecordLoop<K, V> {
     const nowMs = this.#nowMs();
     if (!this.#polling && isQuiet && this.#isOwner && nowMs < this.#turnEndsAtMs) {
       this.#polledAtMs = nowMs;
-      const state = this.#positions.nextWithRecords();
-      if (state !== undefined && this.#preparation(state) === undefined) {
-        this.#markDone();
-        const value = this.#handOut(state);
-        this.isInside = true;
-        if (!state.hasRecords) this.#host.work();
-        return { done: false, value };
+      try {
+        const state = this.#positions.nextWithRecords();
+        if (state !== undefined && this.#preparation(state) === undefined) {
+          this.#markDone();
+          const value = this.#handOut(state);
+          this.isInside = true;
+          if (!state.hasRecords) this.#host.work();
+          return { done: false, value };
+        }
+      } catch (error) {
+        // The slow path comes to the same record, and applies `onDeserializationError`.
+        if (!(error instanceof DeserializationError)) throw error;
       }
     }
     return this.#exclusively(async () => {
@@ -127,9 +138,11 @@ export class RecordLoop<K, V> {
         await this.#reconcile();
         if (this.#host.mode() === 'closed' || this.#host.mode() === 'none') return END;
         this.#throwFailure();
-        const [value] = await this.#takeReady(1);
-        this.isInside = value !== undefined;
+        const records = await this.#takeReady(1);
         this.#host.work();
+        if (records === 'skipped') continue;
+        const [value] = records;
+        this.isInside = value !== undefined;
         if (value !== undefined) return { done: false, value };
         if (isUntilEnd && this.#positions.isAtEnd) return END;
         await this.#changes.next(Number.POSITIVE_INFINITY);
@@ -181,29 +194,67 @@ export class RecordLoop<K, V> {
     this.#positions.markDone();
   }
 
-  /** Waits until the first record that is at hand can be deserialized, which may take its schema. */
-  async #takeReady(recordsMax: number): Promise<ConsumerRecord<K, V>[]> {
-    for (;;) {
-      const state = this.#isOwner ? this.#positions.nextWithRecords() : undefined;
-      const waiting = state && this.#preparation(state);
-      if (!waiting) return this.#take(recordsMax);
-      const { offset } = this.#positions.peek(state);
-      await waiting.catch((cause: unknown) => {
-        throw undeserializable(state, offset, cause);
-      });
+  /**
+   * Waits until the first record that is at hand can be deserialized, which may take its schema. Returns `skipped` if
+   * it cannot be, and the consumer has moved past it.
+   */
+  async #takeReady(recordsMax: number): Promise<ConsumerRecord<K, V>[] | 'skipped'> {
+    try {
+      for (;;) {
+        const state = this.#isOwner ? this.#positions.nextWithRecords() : undefined;
+        const waiting = state && this.#preparation(state);
+        if (!waiting) return this.#take(recordsMax);
+        await waiting;
+      }
+    } catch (error) {
+      await this.#skipOrThrow(error);
+      return 'skipped';
     }
+  }
+
+  async #skipOrThrow(error: unknown): Promise<void> {
+    const policy = this.#host.onDeserializationError;
+    if (!(error instanceof DeserializationError) || error.retriable || policy === 'throw') throw error;
+    const { topic, partition, offset, nextOffset } = error;
+    if (policy === 'skip') {
+      this.#cluster.warnOnce(`consumer: skipping records of ${topic} that cannot be deserialized`);
+      this.#cluster.runtime.logger.info(
+        { topic, partition, offset, reason: error.message },
+        'Skipped a record',
+      );
+    } else await policy(error);
+    if (!this.#positions.skip(error)) return;
+    // The application was done with all earlier records when it asked for more.
+    this.#positions.markDone();
+    this.#stats.recordsSkipped += nextOffset - offset;
   }
 
   /** Undefined when the next record of a partition can be deserialized at once. */
   #preparation(state: PartitionState): Promise<unknown> | undefined {
     if (!this.#key.prepareFor && !this.#value.prepareFor) return undefined;
-    const { key, value, headers } = this.#positions.peek(state);
-    const preparing =
-      (key && this.#key.prepareFor?.(key, state.topic, headers)) ??
-      (value && this.#value.prepareFor?.(value, state.topic, headers)) ??
-      undefined;
-    preparing?.catch(() => {}); // the poll that needs it asks once more, and tells why it failed
-    return preparing;
+    return this.#prepare(state, 'key', this.#key) ?? this.#prepare(state, 'value', this.#value);
+  }
+
+  #prepare(
+    state: PartitionState,
+    part: Part,
+    deserializer: Deserializer<unknown>,
+  ): Promise<void> | undefined {
+    const record = this.#positions.peek(state);
+    const data = record[part];
+    if (data === null) return undefined;
+    try {
+      const preparing = deserializer
+        .prepareFor?.(data, state.topic, record.headers)
+        ?.catch((cause: unknown) => {
+          const isRetriable = (cause as { readonly retriable?: unknown } | undefined)?.retriable !== false;
+          throw undeserializable(state, record, part, cause, isRetriable);
+        });
+      preparing?.catch(() => {}); // the poll that needs it asks once more, and tells why it failed
+      return preparing;
+    } catch (cause) {
+      throw undeserializable(state, record, part, cause);
+    }
   }
 
   /** Returns the records that are at hand, up to `recordsMax`. */
@@ -227,21 +278,25 @@ export class RecordLoop<K, V> {
   /** Returns the next record of a partition that has one. The position stays if it cannot be deserialized. */
   #handOut(state: PartitionState): ConsumerRecord<K, V> {
     const { topic, partition, recordsEpoch } = state;
-    const { offset, timestamp, key, value, headers } = this.#positions.peek(state);
+    const data = this.#positions.peek(state);
+    const { offset, timestamp, key, value, headers } = data;
     let record: ConsumerRecord<K, V>;
+    let part: Part = 'key';
     try {
+      const deserializedKey = key === null ? null : this.#key.deserialize(key, topic, headers);
+      part = 'value';
       record = {
         topic,
         partition,
         offset,
         timestamp,
-        key: key === null ? null : this.#key.deserialize(key, topic, headers),
+        key: deserializedKey,
         value: value === null ? null : this.#value.deserialize(value, topic, headers),
         headers,
         leaderEpoch: recordsEpoch,
       };
     } catch (cause) {
-      throw undeserializable(state, offset, cause);
+      throw undeserializable(state, data, part, cause);
     }
     this.#positions.handOut(state);
     this.#stats.recordsConsumed++;
@@ -263,11 +318,19 @@ export class RecordLoop<K, V> {
   }
 
   #nowMs(): number {
-    return this.#cluster.runtime.clock.monotonicMs();
+    return this.#cluster.runtime.realTime.clock.monotonicMs();
   }
 }
 
-function undeserializable({ topic, partition }: PartitionState, offset: number, cause: unknown): ClientError {
-  const message = `${topic}-${partition}: the record at offset ${offset} cannot be deserialized; seek past it`;
-  return new ClientError('SERIALIZATION_FAILED', message, { cause });
+type Part = 'key' | 'value';
+
+function undeserializable(
+  { topic, partition }: PartitionState,
+  record: RecordData,
+  part: Part,
+  cause: unknown,
+  retriable = false,
+): DeserializationError {
+  const data = { ...record, topic, partition, nextOffset: record.offset + 1, part, batch: null };
+  return new DeserializationError(data, cause, retriable);
 }

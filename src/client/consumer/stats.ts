@@ -14,6 +14,7 @@ export interface ConsumerWatch {
 export class ConsumerStats {
   readonly fetchLatencyMs = new Histogram();
   recordsConsumed = 0;
+  recordsSkipped = 0;
   bytesConsumed = 0;
   bytesFetched = 0;
   fetches = 0;

@@ -10,8 +10,9 @@ import {
   type RecordBatchOptions,
   type RecordInput,
 } from '../../protocol/record-batch-builder.ts';
-import { decodeRecords } from '../../protocol/record-decoder.ts';
+import { decodeRecords, type RecordData } from '../../protocol/record-decoder.ts';
 import { CompressionRatio } from './compression-ratio.ts';
+import type { ProducerRecord } from './record.ts';
 
 /** Receives the outcome of records. `tag` tells apart the records of one delivery. */
 export interface Delivery {
@@ -31,6 +32,15 @@ export interface Delivery {
  */
 type BatchState = 'waiting' | 'sent' | 'retry' | 'done' | 'split';
 
+/** `named`: the application named the partition. Otherwise the record as a custom partitioner gets it. */
+export type Origin = 'named' | ProducerRecord<unknown, unknown>;
+
+/** The producer has these records in memory already. */
+const NO_DECODE_LIMITS = {
+  batchRecordsMax: Number.POSITIVE_INFINITY,
+  batchHeadersMax: Number.POSITIVE_INFINITY,
+};
+
 /** The options that all batches of a producer have in common. */
 export type BatchFormat = Pick<RecordBatchOptions, 'compression' | 'compressionLevel' | 'transactional'>;
 
@@ -42,6 +52,8 @@ export class ProducerBatch {
   readonly firstRecordNumber: number;
   readonly deliveries: Delivery[] = [];
   readonly tags: number[] = [];
+  /** What is needed to partition a record again, at its index. Nothing for the default partitioner. */
+  origins: (Origin | undefined)[] = [];
   /** The part of the producer's buffer that its records take. */
   bufferBytes = 0;
   state: BatchState = 'waiting';
@@ -116,6 +128,11 @@ export class ProducerBatch {
     return this.#bytes;
   }
 
+  /** Finishes the batch and decodes its records. */
+  records(): RecordData[] {
+    return decodeRecords(this.bytes(), NO_DECODE_LIMITS);
+  }
+
   /**
    * Writes the producer's identity and the sequence number into the batch. A batch that was sent before is
    * copied first, because a dying connection may still hold its bytes.
@@ -135,7 +152,7 @@ export class ProducerBatch {
 export function halvesOf(batch: ProducerBatch, format?: BatchFormat): [ProducerBatch, ProducerBatch] {
   const { topic, partition, createdAtMs, firstRecordNumber, bufferBytes, deliveries, tags, lastError } =
     batch;
-  const records = decodeRecords(batch.bytes());
+  const records = batch.records();
   const middle = Math.ceil(records.length / 2);
   const half = (from: number, to: number): ProducerBatch => {
     const made = new ProducerBatch(
@@ -153,6 +170,7 @@ export function halvesOf(batch: ProducerBatch, format?: BatchFormat): [ProducerB
         throw new Error('a batch lost records');
       made.tryAppend(record, delivery, tag, Math.round(bufferBytes / records.length));
     }
+    made.origins = batch.origins.slice(from, to);
     made.state = 'retry';
     made.lastError = lastError;
     return made;
@@ -260,6 +278,32 @@ export class Accumulator {
     batch.closed = expectedEndOffset >= 0;
     queue.waiting.push(batch);
     this.active.add(queue);
+  }
+
+  /** Notes the origin of the record that was last added to this partition. */
+  setOrigin(topic: string, partition: number, origin: Origin): void {
+    const batch = this.queue(topic, partition).waiting.at(-1) as ProducerBatch;
+    batch.origins[batch.count - 1] = origin;
+  }
+
+  /**
+   * Removes the partitions of a topic with their sequence numbers, and returns the batches whose records are not
+   * settled, oldest first. Responses about those batches are ignored from now on.
+   */
+  takeTopic(topic: string): ProducerBatch[] {
+    const batches = (this.#queues.get(topic) ?? []).flatMap((queue) => {
+      this.active.delete(queue);
+      return [...queue.inFlight, ...queue.waiting];
+    });
+    this.#queues.delete(topic);
+    for (const batch of batches) batch.state = 'done';
+    return batches
+      .filter(({ expired }) => !expired)
+      .sort((a, b) => a.firstRecordNumber - b.firstRecordNumber);
+  }
+
+  queues(): PartitionQueue[] {
+    return [...this.#queues.values()].flat();
   }
 
   /** True when a batch need not wait for more records. */

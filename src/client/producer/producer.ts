@@ -9,7 +9,7 @@
  */
 
 import { asError } from '../../platform/as-error.ts';
-import { COMPRESSION, OPENED_BYTES_MAX } from '../../protocol/compression.ts';
+import { COMPRESSION, hasCompressor, OPENED_BYTES_MAX } from '../../protocol/compression.ts';
 import type { RecordInput } from '../../protocol/record-batch-builder.ts';
 import type { ClientEvents } from '../client-events.ts';
 import type { Cluster } from '../cluster/cluster.ts';
@@ -22,7 +22,7 @@ import type { Accumulator, Delivery } from './accumulator.ts';
 import { abortableDelivery, ManyDelivery, SendDelivery } from './delivery.ts';
 import { type ProducerOptions, type ProducerSettings, producerSettings } from './options.ts';
 import type { ProducerRecord, RecordMetadata } from './record.ts';
-import { bufferBytesOf, Entry, RecordBuffer } from './record-buffer.ts';
+import { bufferBytesOf, Entry, entriesOf, RecordBuffer } from './record-buffer.ts';
 import { RecordRouter } from './record-router.ts';
 import { copied, RecordSerializer, recordError, recordsError } from './record-serializer.ts';
 import { SenderLoop } from './sender-loop.ts';
@@ -49,7 +49,8 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
   readonly #router: RecordRouter<K, V>;
   readonly #events: Emitter<ClientEvents>;
   readonly #stats = new ProducerStats();
-  readonly #stopListening: () => void;
+  readonly #stopListening: readonly (() => void)[];
+  readonly #hasPartitioner: boolean;
   readonly #buffer: RecordBuffer<K, V>;
   #recordCount = 0;
   #flushWaiters: { readonly upTo: number; readonly resolve: () => void }[] = [];
@@ -77,12 +78,17 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
     this.#router = new RecordRouter(cluster, options.partitioner, limits.maxBlockMs, {
       append: (topic, partition, entry) => this.#append(topic, partition, entry),
       drop: (entries, error) => this.#drop(entries, error),
+      takeBack: (topic) => this.#takeBack(topic),
       prepare: () => this.#sender.prepare(),
       batchBytes: (topic) => accumulator.plainBytesMax(topic),
       backlog: (topic, partition) => accumulator.backlog(topic, partition),
       tell: (waiting) => waits.tell([waiting]),
     });
-    this.#stopListening = cluster.onUpdate(() => this.#onMetadata());
+    this.#hasPartitioner = options.partitioner !== undefined;
+    this.#stopListening = [
+      cluster.onUpdate(() => this.#onMetadata()),
+      cluster.onReset(() => this.onClusterReset()),
+    ];
   }
 
   /** Calls `listener` for each such event of this producer, until the returned function is called. */
@@ -201,7 +207,7 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
   #shutDown(): void {
     this.#state = 'closed';
     this.#sender.close();
-    this.#stopListening();
+    for (const stop of this.#stopListening) stop();
     this.discard(closedError('producer'));
   }
 
@@ -211,6 +217,12 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
     for (const { delivery, tag } of this.#buffer.clear()) delivery.failed(tag, error);
     this.#sender.core.failAll(error);
     this.#sender.settle();
+  }
+
+  /** @internal Drops the producer id and the sequence numbers. */
+  protected onClusterReset(): void {
+    this.#router.onClusterReset();
+    this.#sender.core.onClusterReset();
   }
 
   /** @internal Sends the records of the next transaction under this id and epoch. */
@@ -289,13 +301,20 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
       expectedEndOffset === undefined
         ? accumulator.append(topic, partition, record, delivery, tag, bufferBytes)
         : 'refused';
-    if (outcome === 'appended') return;
     if (outcome === 'refused') {
       const nowMs = this.#cluster.runtime.clock.monotonicMs();
       const args = [topic, partition, record, delivery, tag, bufferBytes, number, nowMs] as const;
       accumulator.appendToNew(...args, expectedEndOffset);
     }
-    this.#sender.wake();
+    if (entry.partition !== undefined) accumulator.setOrigin(topic, partition, 'named');
+    else if (this.#hasPartitioner) accumulator.setOrigin(topic, partition, { ...source });
+    if (outcome !== 'appended') this.#sender.wake();
+  }
+
+  #takeBack(topic: string): Entry<K, V>[] {
+    // A batch cannot be opened before its codec is loaded, which takes only the producer's first milliseconds.
+    if (!hasCompressor(this.#settings.compression)) return [];
+    return this.#accumulator.takeTopic(topic).flatMap((batch) => entriesOf<K, V>(batch));
   }
 
   /** Fails these records and frees the space that they took in the buffer. */
@@ -314,6 +333,7 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
       this.#shutDown();
       return;
     }
+    this.#router.onMetadata();
     this.#sender.onMetadata();
   }
 

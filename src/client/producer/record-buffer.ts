@@ -4,7 +4,7 @@ import type { RecordInput } from '../../protocol/record-batch-builder.ts';
 import type { ClientRuntime } from '../cluster/rpc.ts';
 import { ClientError } from '../errors.ts';
 import { Alarm } from '../waiting.ts';
-import type { Delivery } from './accumulator.ts';
+import type { Delivery, ProducerBatch } from './accumulator.ts';
 import type { ProducerLimits } from './options.ts';
 import type { ProducerRecord } from './record.ts';
 
@@ -50,6 +50,27 @@ export class Entry<K, V> {
     this.bufferBytes = bufferBytes;
     this.number = number;
   }
+}
+
+/** Turns a batch back into entries, which keep its share of the buffer. */
+export function entriesOf<K, V>(batch: ProducerBatch): Entry<K, V>[] {
+  const { topic, partition, origins, deliveries, tags, expectedEndOffset, firstRecordNumber } = batch;
+  const share = Math.floor(batch.bufferBytes / batch.count);
+  const unnamed: ProducerRecord<K, V> = { topic, value: null };
+  const named = { ...unnamed, partition, ...(expectedEndOffset >= 0 && { expectedEndOffset }) };
+  return batch.records().map((record, i) => {
+    const origin = origins[i] ?? unnamed;
+    const source = origin === 'named' ? named : (origin as ProducerRecord<K, V>);
+    const bufferBytes = i === 0 ? batch.bufferBytes - share * (batch.count - 1) : share;
+    return new Entry(
+      source,
+      record,
+      deliveries[i] as Delivery,
+      tags[i] as number,
+      bufferBytes,
+      firstRecordNumber,
+    );
+  });
 }
 
 /** The parts of the producer that the buffer uses. */

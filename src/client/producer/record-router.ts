@@ -19,6 +19,8 @@ import { type Entry, keep } from './record-buffer.ts';
 export interface RouterSink<K, V> {
   append(topic: string, partition: number, entry: Entry<K, V>): void;
   drop(entries: readonly Entry<K, V>[], error: Error): void;
+  /** Takes the records of a topic that are not settled out of their batches. */
+  takeBack(topic: string): readonly Entry<K, V>[];
   /** Called when a record begins to wait for its topic. */
   prepare(): void;
   /** The size of a batch, for the sticky partition. */
@@ -45,6 +47,8 @@ interface Route<K, V> {
   readonly byPartition: Map<number, Wait<K, V>>;
   readonly sticky: StickyPartition;
   readonly view: StickyView;
+  /** The topic for which the records in batches were partitioned. Its id is undefined after a reset of the cluster. */
+  layout?: { readonly topicId: string | undefined; readonly partitions: number };
 }
 
 export class RecordRouter<K, V> {
@@ -82,6 +86,28 @@ export class RecordRouter<K, V> {
       void this.#awaitTopic(route);
       this.#sink.prepare();
     }
+  }
+
+  /**
+   * Partitions the unsettled records of a topic again if it was recreated with another number of partitions. They
+   * would otherwise wait for a partition that is gone, or be written to another than later records with their key.
+   */
+  onMetadata(): void {
+    for (const route of this.#routes.values()) {
+      const topic = this.#cluster.metadata.topic(route.topic);
+      if (topic === undefined) continue;
+      const before = route.layout;
+      route.layout = layoutOf(topic);
+      if (!before || before.topicId === topic.topicId || before.partitions === topic.partitions.length)
+        continue;
+      for (const entry of this.#sink.takeBack(topic.name)) this.#place(topic, route, entry);
+    }
+  }
+
+  /** A restored topic has the same id, but may have fewer partitions. */
+  onClusterReset(): void {
+    for (const route of this.#routes.values())
+      if (route.layout) route.layout = { topicId: undefined, partitions: route.layout.partitions };
   }
 
   /** Returns the running number of the oldest record that waits here, or infinity when none does. */
@@ -189,6 +215,7 @@ export class RecordRouter<K, V> {
   }
 
   #place(topic: TopicMetadata, route: Route<K, V>, entry: Entry<K, V>): void {
+    route.layout ??= layoutOf(topic);
     let partition: number;
     try {
       partition = entry.partition ?? this.#choose(topic, route, entry);
@@ -249,6 +276,8 @@ export class RecordRouter<K, V> {
     );
   }
 }
+
+const layoutOf = ({ topicId, partitions }: TopicMetadata) => ({ topicId, partitions: partitions.length });
 
 function expected(error: unknown): KafkaError | ClientError {
   if (error instanceof KafkaError || error instanceof ClientError) return error;

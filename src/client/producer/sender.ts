@@ -98,6 +98,18 @@ export class SenderCore {
     this.#sequences.setProducerId(producerId, producerEpoch);
   }
 
+  /**
+   * Starts over under a new producer id, because a restored or replaced cluster may give the old one to another
+   * producer. Batches in flight are numbered again: if they were written, it was to a log that is gone.
+   */
+  onClusterReset(): void {
+    this.#sequences.forgetProducerId();
+    for (const queue of this.accumulator.queues()) {
+      queue.producerId = -1;
+      queue.mustBumpEpoch = this.#raisesEpochs && queue.inFlight.length > 0;
+    }
+  }
+
   /** No node gives this producer an id: the batches that wait for one keep the error as their reason. */
   onNoProducerId(error: Error): void {
     for (const { producerId, oldest } of this.accumulator.active)

@@ -22,6 +22,11 @@ export class Sequences {
     this.#producerEpoch = producerEpoch;
   }
 
+  /** A transaction's id is replaced by its coordinator, before the next transaction begins. */
+  forgetProducerId(): void {
+    if (!this.#isEpochShared) this.#producerId = -1;
+  }
+
   get hasProducerId(): boolean {
     return this.#producerId >= 0;
   }

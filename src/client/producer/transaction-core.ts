@@ -55,6 +55,8 @@ export class TransactionCore {
   /** Records or offsets were sent, so there is something for the coordinator to end. */
   #hasContent = false;
   #cause: unknown;
+  /** The identity is from before the cluster was restored or replaced. */
+  #isStale = false;
 
   constructor(transactionalId: string) {
     this.#transactionalId = transactionalId;
@@ -95,7 +97,7 @@ export class TransactionCore {
   next(): TransactionStep | undefined {
     switch (this.#phase) {
       case 'beginning':
-        if (this.#producer === undefined) return 'initialize';
+        if (this.#producer === undefined || this.#isStale) return 'initialize';
         // The abort of the last transaction had no answer.
         if (this.#hasContent) return 'abort';
         this.#phase = 'open';
@@ -104,6 +106,8 @@ export class TransactionCore {
         return 'flush';
       case 'committing':
       case 'aborting':
+        // The new identity aborts whatever the restored cluster has open.
+        if (this.#isStale) return 'initialize';
         if (this.#hasContent) return this.#phase === 'committing' ? 'commit' : 'abort';
         this.#phase = 'idle';
         return undefined;
@@ -123,6 +127,22 @@ export class TransactionCore {
     }
     this.#producer = producer;
     this.#hasContent = false;
+    this.#isStale = false;
+  }
+
+  /**
+   * The cluster was restored or replaced, so it may lack some records of the transaction, which can only be aborted.
+   * Unlike a fenced producer, this one may go on under a new identity.
+   */
+  onClusterReset(error: Error): void {
+    this.#isStale = true;
+    if (!['open', 'flushing', 'committing', 'commitUnknown'].includes(this.#phase)) return;
+    this.#phase = 'failed';
+    this.#cause = error;
+  }
+
+  get isStale(): boolean {
+    return this.#isStale;
   }
 
   /** The coordinator refused a step or did not answer in time. Returns the error for the application. */

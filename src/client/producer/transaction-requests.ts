@@ -12,6 +12,7 @@ import {
 import { check, retryChange } from '../admin/retry.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import type { Consumed } from '../consumer/offset-committer.ts';
+import { ClientError } from '../errors.ts';
 import { addTo } from '../grouping.ts';
 import type { ProducerLimits } from './options.ts';
 import type { ProducerIdentity } from './transaction-core.ts';
@@ -71,10 +72,13 @@ export class TransactionRequests {
     request: Request,
     errorOf: (answer: Response) => number,
   ): Promise<Response> {
-    const { coordinators, runtime } = this.#cluster;
+    const { coordinators, metadata, runtime } = this.#cluster;
     const { maxBlockMs, requestTimeoutMs } = this.#limits;
     const deadlineMs = runtime.clock.monotonicMs() + maxBlockMs;
+    const { resets } = metadata.history;
     return retryChange(this.#cluster, deadlineMs, undefined, async () => {
+      // All other requests name an identity that the cluster gave out.
+      if (api.key !== InitProducerId.key && metadata.history.resets !== resets) throw clusterResetError();
       const leftMs = Math.max(1, deadlineMs - runtime.clock.monotonicMs());
       const timeoutMs = Math.min(requestTimeoutMs, leftMs);
       const answer = await coordinators.send(this.#transactionalId, api, request, errorOf, timeoutMs);
@@ -83,6 +87,9 @@ export class TransactionRequests {
     });
   }
 }
+
+export const clusterResetError = (): ClientError =>
+  new ClientError('TRANSACTION_FAILED', 'the cluster was restored or replaced during the transaction');
 
 const errorCodeOf = ({ errorCode }: { readonly errorCode: number }): number => errorCode;
 

@@ -10,7 +10,7 @@ import { type ProducerLimits, type ProducerOptions, producerSettings } from './o
 import { Producer } from './producer.ts';
 import type { ProducerRecord, RecordMetadata } from './record.ts';
 import { type ProducerIdentity, TransactionCore, type TransactionStep } from './transaction-core.ts';
-import { TransactionRequests } from './transaction-requests.ts';
+import { clusterResetError, TransactionRequests } from './transaction-requests.ts';
 
 /** The part of a producer that may be used within `transaction`. */
 export type Transaction<K = TextOrBytes, V = TextOrBytes> = Pick<
@@ -136,6 +136,14 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
     await super.close(options);
   }
 
+  /** @internal */
+  protected override onClusterReset(): void {
+    const error = clusterResetError();
+    this.#core.onClusterReset(error);
+    this.discard(error);
+    super.onClusterReset();
+  }
+
   /** Adds something to the transaction, which fails if that does. */
   #add<T>(send: () => Promise<T>, isEmpty = false): Promise<T> {
     try {
@@ -168,6 +176,8 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
         if (producer !== undefined) this.setProducerId(producer);
         this.#core.done(step, producer);
       } catch (error) {
+        // The core has decided already how the call goes on.
+        if (this.#core.isStale && step !== 'initialize') continue;
         const transactionalId = this.#transactionalId;
         this.#cluster.runtime.logger.warn(
           { transactionalId, step, err: error },

@@ -93,6 +93,7 @@ export class FakeCluster {
         },
         clock,
         timers,
+        realTime: { clock, timers },
         random,
         logger: silentLogger,
         warnings: { ...silentLogger, warn: (_, message) => this.warned.push(message) },

@@ -1,0 +1,69 @@
+/**
+ * After a connection was lost, checks that a node still belongs to the history that the client knows, before anything
+ * else is sent to it. Otherwise a fetch, a commit or a transaction could act on a restored cluster with positions and
+ * epochs from before the restore. The check costs one round trip per new connection.
+ */
+
+import { KafkaError } from '../../protocol/errors.ts';
+import type { MetadataResponse } from '../../protocol/messages/metadata.ts';
+import { isRetriable } from '../errors.ts';
+import type { MetadataCache } from './metadata-cache.ts';
+
+/** The part of `Cluster` that a check needs. */
+interface CheckedCluster {
+  readonly metadata: MetadataCache;
+  announceReset(): void;
+}
+
+export class NodeChecks {
+  readonly #cluster: CheckedCluster;
+  /** The addresses that have passed since they last lost a connection. */
+  readonly #passed = new Set<string>();
+  readonly #pending = new Map<string, Promise<void>>();
+  #hasDisconnected = false;
+
+  constructor(cluster: CheckedCluster) {
+    this.#cluster = cluster;
+  }
+
+  onDisconnected(url: string): void {
+    this.#hasDisconnected = true;
+    this.#passed.delete(url);
+  }
+
+  /**
+   * Returns the check that a request to this address must wait for, if any. It rejects if the request must not be sent.
+   * Requests that await it directly keep their order.
+   */
+  before(url: string, ask: () => Promise<MetadataResponse>): Promise<void> | undefined {
+    const pending = this.#pending.get(url);
+    if (pending !== undefined || this.#passed.has(url)) return pending;
+    if (!this.#hasDisconnected || this.#cluster.metadata.history.registrations.length === 0) {
+      this.#passed.add(url);
+      return undefined;
+    }
+    const check = this.#check(url, ask);
+    const done = () => this.#pending.delete(url);
+    check.then(done, done);
+    this.#pending.set(url, check);
+    return check;
+  }
+
+  async #check(url: string, ask: () => Promise<MetadataResponse>): Promise<void> {
+    const { metadata } = this.#cluster;
+    const known = metadata.history;
+    const response = await ask().catch((cause: Error) => {
+      // The request that waits was not sent, which its caller must be able to tell from a lost response.
+      throw isRetriable(cause) ? new KafkaError('BROKER_NOT_AVAILABLE', cause.message, { cause }) : cause;
+    });
+    const isDecided = metadata.observe(response, known);
+    this.#cluster.announceReset();
+    if (metadata.history.resets !== known.resets) throw notSentError();
+    if (!isDecided) throw new KafkaError('BROKER_NOT_AVAILABLE', `${url} is still loading its metadata`);
+    this.#passed.add(url);
+  }
+}
+
+/** The error of a request that was built before a reset. The next attempt builds it again. */
+export const notSentError = (): KafkaError =>
+  new KafkaError('BROKER_NOT_AVAILABLE', 'the cluster was restored or replaced');

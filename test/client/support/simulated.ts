@@ -1,0 +1,54 @@
+/** Real nodes and Node.js-like clients in virtual time. */
+
+import { expect } from 'vitest';
+import { SimCluster } from '../../../chaos/cluster/sim-cluster.ts';
+import { SimWorld } from '../../../chaos/sim/world.ts';
+import { silentLogger } from '../../../src/client/cluster/rpc.ts';
+import type { Consumer } from '../../../src/client/index.ts';
+import { OdradekClient } from '../../../src/client/index.ts';
+import type { NodeConfigInput } from '../../../src/server/config.ts';
+
+export async function simulated(nodes: 1 | 3, seed = 1, config: Partial<NodeConfigInput> = {}) {
+  const world = new SimWorld({ seed });
+  const cluster = new SimCluster(world, nodes, config);
+  const start = async (): Promise<void> => {
+    cluster.startAll();
+    expect(await world.runUntil(() => cluster.isReady, 60_000)).toBe(true);
+  };
+  await start();
+
+  /** A process on a machine of its own. */
+  const program = (name: string) => {
+    const machine = world.node(name);
+    const { network, clock, timers, random } = machine.platform;
+    const warnings: { readonly message: string; readonly fields: object }[] = [];
+    const logger = {
+      ...silentLogger,
+      warn: (fields: object, message: string) => warnings.push({ message, fields }),
+    };
+    const client = new OdradekClient(
+      { bootstrap: cluster.bootstrap },
+      { dialer: network, clock, timers, random, logger, hasPunctualTimers: true },
+    );
+    /** Blocks the event loop. The caller continues before the timers and messages that were held meanwhile. */
+    const block = async (durationMs: number): Promise<void> => {
+      machine.pause();
+      await new Promise<void>((resolve) => world.node('outside').platform.timers.set(durationMs, resolve));
+      machine.resume();
+    };
+    return { machine, client, warnings, block };
+  };
+
+  const run = <T>(promise: Promise<T>): Promise<T> => world.settle(promise, 600_000);
+  const wait = (durationMs: number) => world.run(world.nowMs + durationMs);
+  /** Reads in the background until the consumer is closed, and returns the list that the values are added to. */
+  const follow = <K, V>(consumer: Consumer<K, V>): (V | null | Error)[] => {
+    const values: (V | null | Error)[] = [];
+    const read = async () => {
+      for await (const { value } of consumer) values.push(value);
+    };
+    read().catch((error: Error) => values.push(error));
+    return values;
+  };
+  return { world, cluster, start, program, run, wait, follow };
+}
