@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import type { Argv } from 'yargs';
-import type { Consumer, TopicDescription } from '../../client/node.ts';
+import type { Consumer, DeserializationError, TopicDescription } from '../../client/node.ts';
 import { asError } from '../../platform/as-error.ts';
 import { type Connection, explainingTopic, withConnection } from '../connection.ts';
 import { type BytesRecord, type ConsumeGoal, consumeRecords } from '../consume/consume-records.ts';
@@ -37,6 +37,8 @@ interface ConsumeOptions extends Common {
   readonly partition: number | undefined;
   readonly maxRecords: number | undefined;
   readonly exitAtEnd: boolean;
+  readonly isolationLevel: (typeof ISOLATION_LEVELS)[number];
+  readonly skipUnreadable: boolean;
   readonly format: RecordFormatter;
   readonly schemas: boolean;
   readonly grep: string | undefined;
@@ -56,6 +58,7 @@ interface Reading extends LogEnds {
 
 type BytesConsumer = Consumer<Uint8Array, Uint8Array>;
 
+const ISOLATION_LEVELS = ['read_uncommitted', 'read_committed'] as const;
 const COMMIT_INTERVAL_MS = 1000;
 const POLL_RECORDS_MAX = 2000;
 const LEAVE_TIMEOUT_MS = 3000;
@@ -106,6 +109,18 @@ export function consumeCommand(cli: Argv<Common>): Argv<Common> {
           describe:
             'Stop at the end offsets that the partitions had at the start (--to latest); with --group once the group has committed them, so it waits for as long as another member does not commit',
         })
+        .option('isolation-level', {
+          choices: ISOLATION_LEVELS,
+          nargs: 1,
+          default: 'read_uncommitted' as const,
+          describe:
+            'read_committed leaves out aborted transactions, and ends the log before the first open one',
+        })
+        .option('skip-unreadable', {
+          type: 'boolean',
+          default: false,
+          describe: 'Report records and batches that cannot be decoded on standard error, and go on',
+        })
         .option('format', {
           type: 'string',
           nargs: 1,
@@ -151,6 +166,8 @@ async function consume(options: ConsumeOptions): Promise<void> {
         ...(group !== undefined && { group }),
         ...(options.schemas && { value: await schemaReader(options.bootstrap) }),
         autoOffsetReset: 'earliest',
+        isolationLevel: options.isolationLevel,
+        onDeserializationError: (error) => onUnreadable(error, options.skipUnreadable),
         autoCommitIntervalMs: COMMIT_INTERVAL_MS,
         pollRecordsMax: matches ? POLL_RECORDS_MAX : Math.min(recordsMax, POLL_RECORDS_MAX),
       });
@@ -178,7 +195,7 @@ function check({ group, from, to, grep, grepIn }: ConsumeOptions): void {
 }
 
 async function settle(connection: Connection, options: ConsumeOptions): Promise<Reading> {
-  const { topic, group } = options;
+  const { topic, group, isolationLevel } = options;
   const format = options.json ? parseFormat('json') : options.format;
   const { admin } = connection;
   const description = await describe(connection, topic);
@@ -186,7 +203,7 @@ async function settle(connection: Connection, options: ConsumeOptions): Promise<
   const partitions = partitionsOf(description, options.partition);
   const ends: LogEnds = {
     starts: await admin.listOffsets(partitions, 'earliest'),
-    ends: await admin.listOffsets(partitions, 'latest'),
+    ends: await admin.listOffsets(partitions, 'latest', { isolationLevel }),
   };
   const start = options.from ?? (group === undefined ? 'earliest' : 'committed');
   checkOffset(start, ends);
@@ -270,6 +287,12 @@ async function commitLast(consumer: BytesConsumer, group: string): Promise<void>
     const reason = asError(error).message;
     throw new Error(`group "${group}" may not know how far this got, and read some records again: ${reason}`);
   }
+}
+
+function onUnreadable(error: DeserializationError, isSkipped: boolean): void {
+  if (!isSkipped)
+    throw new Error(`${error.message}; --skip-unreadable goes on behind it`, { cause: error.cause });
+  note(`skipped: ${error.message}`);
 }
 
 function note(text: string): void {
