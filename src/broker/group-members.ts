@@ -12,6 +12,7 @@ import type { RequestContext } from './caller.ts';
 import { clientOf, watch } from './group-clients.ts';
 import { onHangUp } from './hang-ups.ts';
 import { serves } from './serves.ts';
+import { isAtLeast } from './versions.ts';
 
 export const consumerGroupHeartbeat = serves(ConsumerGroupHeartbeat, (context, request, from) => {
   watch(context, request, from);
@@ -25,12 +26,11 @@ const SKIPS_ASSIGNMENT_SINCE = 9;
 
 export const joinGroup = serves(JoinGroup, (context, request, from) => {
   const { coordinator } = context;
-  const isAtLeast = (version: number) => from.caller.encoding === 'websocket' || from.apiVersion >= version;
   const joining = {
     request,
     client: clientOf(context, from),
-    asksForId: isAtLeast(ASKS_FOR_ID_SINCE),
-    canSkipAssignment: isAtLeast(SKIPS_ASSIGNMENT_SINCE),
+    asksForId: isAtLeast(from, ASKS_FOR_ID_SINCE),
+    canSkipAssignment: isAtLeast(from, SKIPS_ASSIGNMENT_SINCE),
   };
   return unlessAbandoned(from, () => coordinator.abandoned(request), coordinator.join(joining));
 });
@@ -43,10 +43,13 @@ export const heartbeat = serves(Heartbeat, (context, request, from) =>
   context.coordinator.classicHeartbeat(request, clientOf(context, from)),
 );
 
+/** From this version on, a request lists its members (KIP-345). */
+const LISTS_MEMBERS_SINCE = 3;
+
 /** Older versions name one member, and are told its error as that of the request. */
-export const leaveGroup = serves(LeaveGroup, async ({ coordinator }, request) => {
+export const leaveGroup = serves(LeaveGroup, async ({ coordinator }, request, from) => {
   const { memberId } = request;
-  if (memberId === '') return await coordinator.leave(request);
+  if (memberId === '' && isAtLeast(from, LISTS_MEMBERS_SINCE)) return await coordinator.leave(request);
   const members = [{ memberId, groupInstanceId: null, reason: null }];
   const answer = await coordinator.leave({ ...request, members });
   return { ...answer, errorCode: answer.members[0]?.errorCode ?? answer.errorCode };
