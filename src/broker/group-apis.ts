@@ -23,11 +23,12 @@ import { authorizedOperations } from './authorized-operations.ts';
 import type { RequestContext } from './caller.ts';
 import type { BrokerContext } from './context.ts';
 import { askController } from './forward.ts';
+import { ownerOf } from './group-clients.ts';
 import { serves } from './serves.ts';
 import { isAtLeast } from './versions.ts';
 
-export const offsetCommit = serves(OffsetCommit, ({ coordinator }, request, { caller }) =>
-  coordinator.commitOffsets(request, caller.connectionId),
+export const offsetCommit = serves(OffsetCommit, (context, request, from) =>
+  context.coordinator.commitOffsets(request, from.caller.connectionId, ownerOf(context, from)),
 );
 
 /** Older versions ask for the offsets of one group, which then stand in the response itself. */

@@ -3,7 +3,7 @@
 import type { ClientInfo } from '../coordinator/decision.ts';
 import { PRINCIPALS_SINCE } from '../metadata/sections/groups.ts';
 import type { ConsumerGroupHeartbeatRequest } from '../protocol/messages/consumer-group-heartbeat.ts';
-import { principalText } from '../security/principal.ts';
+import { ANONYMOUS, principalText } from '../security/principal.ts';
 import type { RequestContext } from './caller.ts';
 import type { BrokerContext } from './context.ts';
 import { onHangUp } from './hang-ups.ts';
@@ -26,13 +26,25 @@ export function watch(
     });
 }
 
-export function clientOf({ access, image }: BrokerContext, { caller, clientId }: RequestContext): ClientInfo {
+/**
+ * The principal against whose limits a new group or transactional id counts. Without ACLs, unauthenticated
+ * clients are usually all clients, so only the limits of the cluster apply to them.
+ */
+export function ownerOf({ access }: BrokerContext, { caller }: RequestContext): string | null {
+  const principal = principalText(caller.principal);
+  return access.isOn || principal !== principalText(ANONYMOUS) ? principal : null;
+}
+
+export function clientOf(context: BrokerContext, from: RequestContext): ClientInfo {
+  const { access, image } = context;
+  const { caller, clientId } = from;
   const hasRights = access.isOn && image().catalogueLevel >= PRINCIPALS_SINCE;
   return {
     clientId: clientId ?? '',
     // The port is left out, because it changes with each connection while the member stays the same.
     clientHost: caller.remote.replace(/:\d+$/, ''),
     ...(hasRights && { principal: principalText(caller.principal) }),
+    owner: ownerOf(context, from),
     connectionId: caller.connectionId,
     heedsTimeouts: caller.encoding === 'websocket',
   };

@@ -3,6 +3,7 @@ import { AllocateProducerIds } from '../protocol/messages/allocate-producer-ids.
 import { InitProducerId, type InitProducerIdResponse } from '../protocol/messages/init-producer-id.ts';
 import type { BrokerContext } from './context.ts';
 import { askController } from './forward.ts';
+import { ownerOf } from './group-clients.ts';
 import { serves } from './serves.ts';
 import { knownTo } from './versions.ts';
 
@@ -60,7 +61,7 @@ const blocks = new WeakMap<BrokerContext, ProducerIdBlock>();
 export const initProducerId = serves(InitProducerId, async (context, request, from) => {
   const { transactionalId, producerId, producerEpoch } = request;
   if (transactionalId !== null) {
-    const initialized = await context.transactions.initProducer(request);
+    const initialized = await context.transactions.initProducer(request, ownerOf(context, from));
     return { ...initialized, errorCode: knownTo(from, FENCED_SINCE, initialized.errorCode) };
   }
   const block = blocks.get(context) ?? new ProducerIdBlock();

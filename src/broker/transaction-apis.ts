@@ -11,6 +11,7 @@ import { DescribeTransactions } from '../protocol/messages/describe-transactions
 import { EndTxn } from '../protocol/messages/end-txn.ts';
 import { ListTransactions } from '../protocol/messages/list-transactions.ts';
 import { TxnOffsetCommit } from '../protocol/messages/txn-offset-commit.ts';
+import { ownerOf } from './group-clients.ts';
 import { serves } from './serves.ts';
 import { isAtLeast, knownTo } from './versions.ts';
 
@@ -51,8 +52,8 @@ export const addOffsetsToTxn = serves(AddOffsetsToTxn, async ({ transactions }, 
   return { ...answer, errorCode: knownTo(from, FENCED_SINCE, answer.errorCode) };
 });
 
-export const txnOffsetCommit = serves(TxnOffsetCommit, ({ transactions }, request, from) =>
-  transactions.commitOffsets(request, isAtLeast(from, JOINS_SINCE)),
+export const txnOffsetCommit = serves(TxnOffsetCommit, (context, request, from) =>
+  context.transactions.commitOffsets(request, isAtLeast(from, JOINS_SINCE), ownerOf(context, from)),
 );
 
 export const endTxn = serves(EndTxn, async ({ transactions }, request, from) => {

@@ -10,10 +10,10 @@
 
 import type { MetadataImage } from '../metadata/image.ts';
 import type { MetadataRecord } from '../metadata/records.ts';
-import type { Clock, Counter, Logger, Random, Sample, Timer, Timers } from '../platform/ports.ts';
+import type { Clock, Counter, Logger, Random, Timer, Timers } from '../platform/ports.ts';
 import { silentMeter } from '../platform/silent-meter.ts';
 import type { Api, RequestOf, ResponseOf } from '../protocol/api.ts';
-import { KafkaError } from '../protocol/errors.ts';
+import { ERROR_CODE, KafkaError } from '../protocol/errors.ts';
 import { ConsumerGroupDescribe } from '../protocol/messages/consumer-group-describe.ts';
 import { ConsumerGroupHeartbeat } from '../protocol/messages/consumer-group-heartbeat.ts';
 import { DeleteGroups } from '../protocol/messages/delete-groups.ts';
@@ -41,10 +41,13 @@ import type { ClientInfo, Now } from './decision.ts';
 import { decideDeleteGroups, decideDeleteOffsets } from './deletion.ts';
 import { describeClassicGroup, describeGroup, listGroups } from './describe.ts';
 import { GroupLog, type MetadataLog } from './group-log.ts';
+import { LimitError, LimitRejections } from './limit-errors.ts';
 import { GROUP_LIMITS, type GroupLimits } from './limits.ts';
 import { COORDINATOR_METRICS } from './metrics.ts';
-import { expiredOffsets, fetchOffsets } from './offsets.ts';
+import { expiredOffsets, fetchOffsets, nextGroups } from './offsets.ts';
 import type { GroupCoordinatorOptions } from './options.ts';
+import { sampleGroups } from './usage.ts';
+import { groupIsFull } from './validate.ts';
 import { WaitingRequests } from './waiting-requests.ts';
 
 const UUID_BYTES = 16;
@@ -62,11 +65,14 @@ export class GroupCoordinator {
   readonly #core: GroupCoordinatorCore;
   readonly #rebalances: Counter;
   readonly #evictions: Counter;
+  readonly #rejections: LimitRejections;
   readonly #waiting = new WaitingRequests();
   /** Set while this node is the active controller; new for each term, so that nothing leaks between terms. */
   #active: GroupLog | undefined;
   #timer: Timer | undefined;
   #nextExpiryMs = 0;
+  /** The groups that the current pass has yet to check for expired offsets. */
+  #expiring: Iterator<string> | undefined;
 
   constructor(options: GroupCoordinatorOptions) {
     this.#log = options.log;
@@ -79,7 +85,10 @@ export class GroupCoordinator {
     const meter = options.meter ?? silentMeter;
     this.#rebalances = meter.counter(COORDINATOR_METRICS.rebalances);
     this.#evictions = meter.counter(COORDINATOR_METRICS.evictions);
-    meter.onScrape((sample) => this.#sample(sample));
+    this.#rejections = new LimitRejections(options);
+    meter.onScrape((sample) => {
+      if (this.#active) sampleGroups(this.#active.image(), this.#limits, sample);
+    });
   }
 
   /** Starts to coordinate as the new active controller, whose image holds all that earlier ones committed. */
@@ -100,6 +109,7 @@ export class GroupCoordinator {
     this.#timer = undefined;
     this.#active?.close();
     this.#active = undefined;
+    this.#expiring = undefined;
     this.#waiting.refuseAll(new KafkaError('NOT_COORDINATOR'));
   }
 
@@ -156,6 +166,8 @@ export class GroupCoordinator {
     const newMemberId = this.#newMemberId(request.groupInstanceId ?? client.clientId);
     return this.#decide(JoinGroup, request, (active) => {
       const outcome = this.#core.join(active.image(), { ...joining, newMemberId }, this.#now());
+      if (outcome.answers.some(({ response }) => response.errorCode === ERROR_CODE.GROUP_MAX_SIZE_REACHED))
+        this.#rejections.report(groupIsFull(this.#limits), { api: JoinGroup.name, groupId: request.groupId });
       const answered = this.#waiting.add(request);
       this.#carryOutUnasked(active, request.groupId, outcome);
       return answered;
@@ -200,11 +212,17 @@ export class GroupCoordinator {
   commitOffsets(
     request: RequestOf<typeof OffsetCommit>,
     connectionId: number,
+    owner: string | null = null,
   ): Promise<ResponseOf<typeof OffsetCommit>> {
     return this.#decide(OffsetCommit, request, async (active) => {
       const { groupId } = request;
-      const { commits, response } = this.#core.commit(active.image(), request, connectionId, this.#now());
-      if (commits.length > 0) await active.commit({ type: 'GroupOffsets', groupId, commits });
+      const decision = this.#core.commit(active.image(), request, connectionId, this.#now(), owner);
+      const { created, commits, response } = decision;
+      this.#reportLongMetadata(groupId, response);
+      if (commits.length === 0) return response;
+      const offsets = { type: 'GroupOffsets', groupId, commits } as const;
+      // A new group does not wait for a batch, so that the next decision already counts it.
+      await (created.length > 0 ? active.append([groupId], [...created, offsets]) : active.commit(offsets));
       return response;
     });
   }
@@ -213,8 +231,19 @@ export class GroupCoordinator {
   decideTransactionalCommit(
     image: MetadataImage,
     request: RequestOf<typeof TxnOffsetCommit>,
+    owner: string | null,
   ): ReturnType<GroupCoordinatorCore['commitInTransaction']> {
-    return this.#core.commitInTransaction(image, request, this.#now());
+    const decision = this.#core.commitInTransaction(image, request, this.#now(), owner);
+    this.#reportLongMetadata(request.groupId, decision.response);
+    return decision;
+  }
+
+  #reportLongMetadata(groupId: string, { topics }: ResponseOf<typeof OffsetCommit>): void {
+    const code = 'OFFSET_METADATA_TOO_LARGE';
+    if (!topics.some(({ partitions }) => partitions.some(({ errorCode }) => errorCode === ERROR_CODE[code])))
+      return;
+    const problem = `the metadata of an offset is longer than ${this.#limits.offsetMetadataBytesMax}`;
+    this.#rejections.report(new LimitError(code, 'offsetMetadataBytesMax', problem), { groupId });
   }
 
   readonly fetchOffsets: Handles<typeof OffsetFetch> = (request) =>
@@ -286,8 +315,13 @@ export class GroupCoordinator {
     }
   }
 
-  #newMemberId(prefix?: string): string {
+  /** The name only helps people to recognize the member, so it is truncated to keep the id within its limit. */
+  #newMemberId(name = ''): string {
     const uuid = uuidFrom(this.#random.bytes(UUID_BYTES));
+    // Half of a surrogate pair would not survive the way to the client and back.
+    const prefix = name
+      .slice(0, this.#limits.memberIdBytesMax - uuid.length - 1)
+      .replace(/[\uD800-\uDBFF]$/, '');
     return prefix ? `${prefix}-${uuid}` : uuid;
   }
 
@@ -358,10 +392,21 @@ export class GroupCoordinator {
         this.#evictions.add(evictions.length);
       });
     }
-    if (now.monotonicMs < this.#nextExpiryMs) return;
-    this.#nextExpiryMs = now.monotonicMs + this.#limits.offsetsRetentionCheckIntervalMs;
+    this.#expireOffsets(active, now);
+  }
+
+  /** Takes one step of the pass over all groups, which would block the controller if it were done at once. */
+  #expireOffsets(active: GroupLog, now: Now): void {
+    if (!this.#expiring && now.monotonicMs < this.#nextExpiryMs) return;
     active.appendWaiting();
-    const expired = expiredOffsets(active.image(), now.wallMs, this.#limits, this.#phaseOf);
+    const image = active.image();
+    if (!this.#expiring) {
+      this.#nextExpiryMs = now.monotonicMs + this.#limits.offsetsRetentionCheckIntervalMs;
+      this.#expiring = image.groups.keys();
+    }
+    const { groups, isLast } = nextGroups(image, this.#expiring);
+    if (isLast) this.#expiring = undefined;
+    const expired = expiredOffsets(image, groups, now.wallMs, this.#limits, this.#phaseOf);
     if (expired.length > 0) this.#forget(active, expired);
   }
 
@@ -374,19 +419,13 @@ export class GroupCoordinator {
       .catch((error: unknown) => this.#notCommitted(error, { records: expired.length }));
   }
 
-  #sample(sample: Sample): void {
-    if (!this.#active) return;
-    const { groups } = this.#active.image();
-    sample(COORDINATOR_METRICS.groups, groups.size);
-    for (const { id, members } of groups.values()) sample(COORDINATOR_METRICS.members, members.size, id);
-  }
-
   #notCommitted(error: unknown, ids: object): void {
     this.#failed(error, ids, 'Group decision was not committed');
   }
 
   #failed(error: unknown, ids: object, message: string): void {
-    if (error instanceof KafkaError)
+    if (error instanceof LimitError) this.#rejections.report(error, ids);
+    else if (error instanceof KafkaError)
       this.#logger.debug({ ...ids, code: error.code, reason: error.message }, message);
     else this.#logger.error({ ...ids, error }, message);
   }

@@ -43,13 +43,16 @@ import type { GroupLimits } from './limits.ts';
 import { isClassicAgain, toClassicGroup, toConsumerGroup } from './migration.ts';
 import { checkCommitter, decideCommit } from './offsets.ts';
 import { StreamsGroups } from './streams/streams-groups.ts';
-import { checkGroupId, checkJoin, checkRoom, JOIN_EPOCH } from './validate.ts';
+import { admitGroup, checkGroupId, checkJoin, JOIN_EPOCH } from './validate.ts';
 
 /** Time has passed, and this became due in one group: members are removed, records written, waiting members answered. */
 export interface Due extends Outcome {
   readonly groupId: string;
   readonly evictions: readonly Eviction[];
 }
+
+/** The accepted commits and the response. The records in `created` go before the commits, if there are any. */
+type CommitDecision = ReturnType<typeof decideCommit> & { readonly created: readonly MetadataRecord[] };
 
 const NOTHING: readonly Answer[] = [];
 
@@ -86,10 +89,11 @@ export class GroupCoordinatorCore {
     if (image.groups.get(groupId)?.topology) throw new KafkaError('GROUP_ID_NOT_FOUND', ofStreams(groupId));
     const classic = this.#classic.get(groupId);
     if (!classic || classic.phase === 'Empty') {
+      const created = request.memberEpoch === JOIN_EPOCH ? this.#admit(image, groupId, client.owner) : [];
       this.#classic.drop(groupId);
       const decision = this.#consumer.heartbeat(image, request, client, now);
       const records = this.#settle(image, groupId, decision.records, now);
-      return { ...decision, records, answers: NOTHING };
+      return { ...decision, records: [...created, ...records], answers: NOTHING };
     }
     checkGroupId(groupId, this.#limits);
     if (request.memberEpoch !== JOIN_EPOCH) throw new KafkaError('UNKNOWN_MEMBER_ID');
@@ -117,7 +121,8 @@ export class GroupCoordinatorCore {
         `stop the members of ${groupId} that have group.protocol=classic`,
       );
     this.#classic.drop(groupId);
-    const begun = this.#streams.begin(image, request);
+    const created = request.memberEpoch === JOIN_EPOCH ? this.#admit(image, groupId, client.owner) : [];
+    const begun = [...created, ...this.#streams.begin(image, request)];
     const { records, reply } = this.#streams.heartbeat(after(image, begun), request, client, now);
     return { records: [...begun, ...records], reply };
   }
@@ -130,8 +135,11 @@ export class GroupCoordinatorCore {
     if (image.groups.get(groupId)?.topology)
       throw new KafkaError('INCONSISTENT_GROUP_PROTOCOL', ofStreams(groupId));
     if (this.#isAssignedHere(image, groupId)) return this.#joinAssigned(image, joining, now);
-    checkRoom(image.groups, groupId, this.#limits);
-    return this.#classic.act(image, groupId, now, (group) => group.join(joining, now.monotonicMs));
+    const created = this.#admit(image, groupId, joining.client.owner);
+    const outcome = this.#classic.act(image, groupId, now, (group) => group.join(joining, now.monotonicMs));
+    // The group is stored at its first join, so that the limits also count those that never complete a generation.
+    const isKept = this.#classic.get(groupId) !== undefined;
+    return isKept ? { ...outcome, records: [...created, ...outcome.records] } : outcome;
   }
 
   #joinAssigned(image: MetadataImage, joining: Joining, now: Now): Outcome {
@@ -169,6 +177,7 @@ export class GroupCoordinatorCore {
   /** Removes members of the classic protocol, each with an answer of its own. */
   leave(image: MetadataImage, request: LeaveGroupRequest, now: Now): Outcome & { reply: LeaveGroupResponse } {
     const { groupId, members } = request;
+    checkGroupId(groupId, this.#limits);
     const isAssignedHere = this.#isAssignedHere(image, groupId);
     const outcomes: Outcome[] = [];
     const left: string[] = [];
@@ -215,13 +224,15 @@ export class GroupCoordinatorCore {
     request: OffsetCommitRequest,
     connectionId: number,
     now: Now,
-  ): ReturnType<typeof decideCommit> {
+    owner: string | null = null,
+  ): CommitDecision {
     this.#consumer.checkOrder(request, connectionId);
     this.#classic.checkOrder(request, connectionId);
     const classic = this.#classic.get(request.groupId);
     if (classic) classic.checkCommit(request);
     else checkCommitter(image, request);
-    return decideCommit(image, request, now.wallMs, this.#limits);
+    const created = this.#admit(image, request.groupId, owner);
+    return { ...decideCommit(image, request, now.wallMs, this.#limits), created };
   }
 
   /** The same for offsets of a transaction. Its producer may name no member, and is not checked then (KIP-447). */
@@ -229,7 +240,8 @@ export class GroupCoordinatorCore {
     image: MetadataImage,
     request: TxnOffsetCommitRequest,
     now: Now,
-  ): ReturnType<typeof decideCommit> {
+    owner: string | null,
+  ): CommitDecision {
     const { groupId, generationId, memberId, groupInstanceId } = request;
     const commit = {
       ...request,
@@ -248,7 +260,8 @@ export class GroupCoordinatorCore {
         throw error;
       }
     }
-    return decideCommit(image, commit, now.wallMs, this.#limits);
+    const created = this.#admit(image, groupId, owner);
+    return { ...decideCommit(image, commit, now.wallMs, this.#limits), created };
   }
 
   /** Does what has become due, group by group. Call it often; it costs a comparison per member. */
@@ -286,6 +299,10 @@ export class GroupCoordinatorCore {
   /** Tells what the members of a group that assigns for itself are doing. */
   phaseOf(groupId: string): Phase | undefined {
     return this.#classic.get(groupId)?.phase;
+  }
+
+  #admit(image: MetadataImage, groupId: string, owner: string | null = null): MetadataRecord[] {
+    return admitGroup(image, groupId, owner, this.#limits);
   }
 
   #isAssignedHere(image: MetadataImage, groupId: string): boolean {

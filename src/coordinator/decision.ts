@@ -6,6 +6,8 @@ export interface ClientInfo {
   readonly clientHost: string;
   /** The identity of the sender, such as `User:alice`, where rights matter. */
   readonly principal?: string;
+  /** The principal against whose limit a group counts if this request creates it. */
+  readonly owner?: string | null;
   /** The id of the request's connection. Ids rise in the order in which connections were made. */
   readonly connectionId: number;
   /**

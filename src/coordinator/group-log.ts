@@ -7,6 +7,7 @@
 import type { GroupImage, MetadataImage } from '../metadata/image.ts';
 import type { MetadataRecord, RecordOf } from '../metadata/records.ts';
 import { KafkaError } from '../protocol/errors.ts';
+import { LimitError } from './limit-errors.ts';
 import { partitionKey } from './partitions.ts';
 
 /** The part of the active controller that the coordinator uses. */
@@ -84,8 +85,8 @@ export class GroupLog {
   /** Commits offsets together with all others that wait. */
   commit(record: Offsets): Promise<MetadataImage> {
     if (this.#waitingCommits + record.commits.length > this.#commitsPendingMax) {
-      const limit = `${this.#commitsPendingMax} commits wait (commitsPendingMax)`;
-      return Promise.reject(new KafkaError('COORDINATOR_LOAD_IN_PROGRESS', limit));
+      const problem = `at most ${this.#commitsPendingMax} commits may wait for the metadata log`;
+      return Promise.reject(new LimitError('COORDINATOR_LOAD_IN_PROGRESS', 'commitsPendingMax', problem));
     }
     const gathered = new Promise<MetadataImage>((resolve, reject) => {
       this.#waiting.push({ record, resolve, reject });

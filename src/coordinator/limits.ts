@@ -70,7 +70,7 @@ export const GROUP_LIMITS: GroupLimits = {
   groupRebalanceTimeoutMsMax: 30 * 60_000,
   groupRebalanceTimeoutMs: 60_000,
   groupTickIntervalMs: 100,
-  groupsMax: 10_000,
+  groupsMax: 100_000,
   groupsPerPrincipalMax: 50_000,
   groupMembersMax: 1_000,
   groupIdBytesMax: 255,

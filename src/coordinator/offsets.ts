@@ -13,7 +13,7 @@ import { ZERO_UUID } from '../protocol/uuid.ts';
 import type { GroupLimits } from './limits.ts';
 import { partitionKey, toKeys } from './partitions.ts';
 import { isEmpty, type PhaseOf, subscribedTopics } from './subscriptions.ts';
-import { checkGroupId, checkRoom, JOIN_EPOCH } from './validate.ts';
+import { checkGroupId, JOIN_EPOCH } from './validate.ts';
 
 type Commit = RecordOf<'GroupOffsets'>['commits'][number];
 type AskedGroup = OffsetFetchRequest['groups'][number];
@@ -33,7 +33,6 @@ export function decideCommit(
   limits: GroupLimits,
 ): { commits: Commit[]; response: OffsetCommitResponse } {
   checkGroupId(request.groupId, limits);
-  checkRoom(image.groups, request.groupId, limits);
   const commits: Commit[] = [];
   const topics = request.topics.map(({ name = '', topicId, partitions }) => {
     const topic = topicAsked(image, topicId, name);
@@ -170,6 +169,26 @@ function allPartitions(
     }));
 }
 
+/** The expiry of so many groups and offsets takes a few milliseconds, and fits into one entry of the metadata log. */
+const EXPIRY_CHECKS_PER_STEP = 2_000;
+
+/** Takes the groups for one step of a pass over all of them, in their current state. */
+export function nextGroups(
+  image: MetadataImage,
+  groupIds: Iterator<string>,
+): { groups: GroupImage[]; isLast: boolean } {
+  const groups: GroupImage[] = [];
+  for (let checks = 0; checks < EXPIRY_CHECKS_PER_STEP; checks++) {
+    const { done, value: groupId } = groupIds.next();
+    if (done) return { groups, isLast: true };
+    const group = image.groups.get(groupId);
+    if (!group) continue;
+    groups.push(group);
+    for (const ofTopic of group.offsets.values()) checks += ofTopic.size;
+  }
+  return { groups, isLast: false };
+}
+
 /**
  * Returns the records that remove expired state: offsets that nobody has used for the retention time, offsets of
  * topics that are gone, and groups of which nothing is left. The time counts from the last commit, and for a
@@ -177,12 +196,13 @@ function allPartitions(
  */
 export function expiredOffsets(
   image: MetadataImage,
+  groups: Iterable<GroupImage>,
   wallMs: number,
   limits: GroupLimits,
   phaseOf: PhaseOf,
 ): MetadataRecord[] {
   const records: MetadataRecord[] = [];
-  for (const group of [...image.groups.values()].sort((a, b) => (a.id < b.id ? -1 : 1))) {
+  for (const group of groups) {
     const committed = new Set(
       [...group.offsets.keys()].flatMap((id) => topicAsked(image, id, '')?.name ?? []),
     );
@@ -202,7 +222,7 @@ export function expiredOffsets(
     // Removing the group removes its offsets as well. Removed one by one, the offsets of many groups would
     // not fit into an entry.
     if (kept === 0 && isEmpty(group, phaseOf)) records.push({ type: 'RemoveGroup', groupId: group.id });
-    else records.push(...expired);
+    else for (const record of expired) records.push(record);
   }
   return records;
 }

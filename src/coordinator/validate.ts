@@ -1,9 +1,13 @@
 /** The checks that a request to the coordinator must pass before any group is looked at. */
 
+import type { MetadataImage } from '../metadata/image.ts';
+import type { RecordOf } from '../metadata/records.ts';
+import { OWNERS_SINCE, shareOf } from '../metadata/shares.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import type { ConsumerGroupHeartbeatRequest } from '../protocol/messages/consumer-group-heartbeat.ts';
 import type { JoinGroupRequest } from '../protocol/messages/join-group.ts';
 import { ASSIGNORS } from './consumer/assignors.ts';
+import { LimitError } from './limit-errors.ts';
 import type { GroupLimits } from './limits.ts';
 
 /** The epoch that a member sends to join. */
@@ -18,38 +22,81 @@ export function checkGroupId(groupId: string, limits: GroupLimits): void {
   // This counts UTF-16 units, of which each takes at most three bytes in UTF-8. That is accurate enough for a
   // limit.
   if (groupId.length > limits.groupIdBytesMax)
-    throw new KafkaError('INVALID_GROUP_ID', `the group id is longer than ${limits.groupIdBytesMax}`);
+    throw new LimitError(
+      'INVALID_GROUP_ID',
+      'groupIdBytesMax',
+      `the group id is longer than ${limits.groupIdBytesMax}`,
+    );
 }
 
-/** Throws when the group does not exist and the cluster has no room for another one. */
-export function checkRoom(
-  groups: { readonly size: number; has(groupId: string): boolean },
+/**
+ * Returns the record that creates a group; none if the group exists, or the feature level lacks that record. The
+ * first other record of the group creates it then.
+ * @throws LimitError when the cluster or the owner has no room for another group
+ */
+export function admitGroup(
+  { groups, groupShares, catalogueLevel }: MetadataImage,
   groupId: string,
-  { groupsMax }: GroupLimits,
+  owner: string | null,
+  limits: GroupLimits,
+): RecordOf<'CreateGroup'>[] {
+  if (groups.has(groupId)) return [];
+  checkGroupId(groupId, limits);
+  const { groupsMax, groupsPerPrincipalMax } = limits;
+  const remedy = 'delete unused groups, or raise the limit';
+  if (owner !== null && shareOf(groupShares, owner) >= groupsPerPrincipalMax) {
+    const problem = `${owner} may create ${groupsPerPrincipalMax} groups: ${remedy}`;
+    throw new LimitError('POLICY_VIOLATION', 'groupsPerPrincipalMax', problem);
+  }
+  if (groups.size >= groupsMax)
+    throw new LimitError(
+      'POLICY_VIOLATION',
+      'groupsMax',
+      `the cluster may have ${groupsMax} groups: ${remedy}`,
+    );
+  return catalogueLevel >= OWNERS_SINCE ? [{ type: 'CreateGroup', groupId, owner }] : [];
+}
+
+export const groupIsFull = ({ groupMembersMax }: GroupLimits): LimitError =>
+  new LimitError('GROUP_MAX_SIZE_REACHED', 'groupMembersMax', `a group may have ${groupMembersMax} members`);
+
+export function checkSessionTimeout(sessionTimeoutMs: number, limits: GroupLimits): void {
+  const { groupMinSessionTimeoutMs: min, groupMaxSessionTimeoutMs: max } = limits;
+  if (sessionTimeoutMs >= min && sessionTimeoutMs <= max) return;
+  const limit = sessionTimeoutMs < min ? 'groupMinSessionTimeoutMs' : 'groupMaxSessionTimeoutMs';
+  throw new LimitError('INVALID_SESSION_TIMEOUT', limit, `session.timeout.ms must be from ${min} to ${max}`);
+}
+
+function checkMemberIds(
+  memberId: string,
+  instanceId: string | null,
+  { memberIdBytesMax }: GroupLimits,
 ): void {
-  if (groups.size >= groupsMax && !groups.has(groupId))
-    throw new KafkaError('GROUP_MAX_SIZE_REACHED', `the cluster has ${groupsMax} groups (groupsMax)`);
+  if (memberId.length <= memberIdBytesMax && (instanceId?.length ?? 0) <= memberIdBytesMax) return;
+  const problem = `the member id or group.instance.id is longer than ${memberIdBytesMax}`;
+  throw new LimitError('INVALID_REQUEST', 'memberIdBytesMax', problem);
 }
 
 export function checkJoin(request: JoinGroupRequest, limits: GroupLimits): void {
   const { groupId, memberId, groupInstanceId, sessionTimeoutMs, protocols } = request;
   checkGroupId(groupId, limits);
-  const { groupMinSessionTimeoutMs: min, groupMaxSessionTimeoutMs: max } = limits;
-  if (sessionTimeoutMs < min || sessionTimeoutMs > max)
-    throw new KafkaError('INVALID_SESSION_TIMEOUT', `session.timeout.ms must be from ${min} to ${max}`);
+  checkSessionTimeout(sessionTimeoutMs, limits);
   const bytes = protocols.reduce((sum, { name, metadata }) => sum + name.length + metadata.length, 0);
-  if (bytes > limits.memberMetadataBytesMax)
-    throw new KafkaError(
-      'INVALID_REQUEST',
-      `what a member tells of itself is longer than ${limits.memberMetadataBytesMax} bytes`,
-    );
-  if (memberId.length > limits.memberIdBytesMax || (groupInstanceId?.length ?? 0) > limits.memberIdBytesMax)
-    throw new KafkaError('INVALID_REQUEST', `the member id is longer than ${limits.memberIdBytesMax}`);
+  if (bytes > limits.memberMetadataBytesMax) {
+    const problem = `the metadata of the member is larger than ${limits.memberMetadataBytesMax} bytes`;
+    throw new LimitError('INVALID_REQUEST', 'memberMetadataBytesMax', problem);
+  }
+  checkMemberIds(memberId, groupInstanceId, limits);
 }
 
 export function checkHeartbeat(request: ConsumerGroupHeartbeatRequest, limits: GroupLimits): void {
   checkGroupId(request.groupId, limits);
-  const problem = heartbeatProblem(request, limits);
+  checkMemberIds(request.memberId, request.instanceId, limits);
+  if ((request.subscribedTopicNames?.length ?? 0) > limits.subscribedTopicsMax) {
+    const tooMany = `the subscription has more than ${limits.subscribedTopicsMax} topics`;
+    throw new LimitError('INVALID_REQUEST', 'subscribedTopicsMax', tooMany);
+  }
+  const problem = heartbeatProblem(request);
   if (problem) throw new KafkaError('INVALID_REQUEST', problem);
   if (request.subscribedTopicRegex && request.subscribedTopicRegex.length > limits.topicPatternLengthMax)
     throw new KafkaError(
@@ -64,16 +111,12 @@ export function checkHeartbeat(request: ConsumerGroupHeartbeatRequest, limits: G
   }
 }
 
-function heartbeatProblem(request: ConsumerGroupHeartbeatRequest, limits: GroupLimits): string | undefined {
+function heartbeatProblem(request: ConsumerGroupHeartbeatRequest): string | undefined {
   const { memberId, memberEpoch, subscribedTopicNames, subscribedTopicRegex, topicPartitions } = request;
   if (memberId === '') return 'the member id is empty; a member chooses its own, a random uuid';
-  if (memberId.length > limits.memberIdBytesMax)
-    return `the member id is longer than ${limits.memberIdBytesMax}`;
   const lowest = request.instanceId === null ? LEAVE_EPOCH : LEAVE_FOR_A_WHILE_EPOCH;
   if (memberEpoch < lowest) return `the member epoch is ${memberEpoch}; it must be ${lowest} or more`;
   if (request.instanceId === '') return 'the group instance id is empty; leave it out, or give it a name';
-  if (subscribedTopicNames && subscribedTopicNames.length > limits.subscribedTopicsMax)
-    return `the subscription has more than ${limits.subscribedTopicsMax} topics`;
   if (memberEpoch !== JOIN_EPOCH) return undefined;
   if (subscribedTopicNames === null && !subscribedTopicRegex)
     return 'a join must name the subscribed topics, or have a pattern for them';

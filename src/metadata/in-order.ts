@@ -1,6 +1,32 @@
+import { hash } from 'immutable';
 import type { PersistentMap } from './persistent-map.ts';
+
+/** Sorting so many entries takes about a millisecond. */
+const SORTED_AT_ONCE_MAX = 1024;
+
+const byKey = <K extends string | number>([a]: [K, unknown], [b]: [K, unknown]): number => (a < b ? -1 : 1);
 
 /** Returns the entries of a map by ascending key. The maps hash their keys, so their own order means nothing. */
 export function inOrder<K extends string | number, V>(map: PersistentMap<K, V>): [K, V][] {
-  return [...map.entries()].sort(([a], [b]) => (a < b ? -1 : 1));
+  return [...map.entries()].sort(byKey);
+}
+
+/**
+ * Yields the entries in an order that depends on the keys alone, without sorting a large map, which would block
+ * the event loop for seconds. A large map is a hash trie: only keys with equal hashes are in insertion order.
+ */
+export function* inStableOrder<V>(map: PersistentMap<string, V>): Generator<[string, V]> {
+  if (map.size <= SORTED_AT_ONCE_MAX) return yield* inOrder(map);
+  let colliding: [string, V][] = [];
+  let collidingHash = 0;
+  for (const entry of map) {
+    const entryHash = hash(entry[0]);
+    if (entryHash !== collidingHash) {
+      yield* colliding.sort(byKey);
+      colliding = [];
+      collidingHash = entryHash;
+    }
+    colliding.push(entry);
+  }
+  yield* colliding.sort(byKey);
 }

@@ -1,6 +1,6 @@
 /**
  * Snapshots of the image: the records that make it from nothing, in chunks, each preceded by its length
- * (u32). The ids are sorted, so equal images have equal bytes on every node.
+ * (u32). Their order depends on the ids alone, so equal images have equal bytes on every node.
  */
 
 import { OLDEST_CATALOGUE_VERSION } from '../protocol/catalogue-version.ts';
@@ -60,15 +60,27 @@ function framed(records: readonly MetadataRecord[], level: number): Uint8Array[]
   return [length, chunk];
 }
 
-/** Decodes the image from all bytes of a snapshot that was taken at `index`. Throws `ProtocolError`. */
+/**
+ * Decodes the image from all bytes of a snapshot that was taken at `index`. It is built chunk by chunk, since all
+ * records together would take more memory than the image itself. Throws `ProtocolError`.
+ */
 export function decodeSnapshot(bytes: Uint8Array, index: number): MetadataImage {
-  const [header, ...records] = decodeSnapshotRecords(bytes);
+  const [head = NOTHING, ...chunks] = chunksOf(bytes);
+  const [header, ...first] = decodeRecords(head);
   if (header?.type !== 'SnapshotHeader') throw new ProtocolError('the snapshot has no header');
   if (header.version !== SNAPSHOT_VERSION)
     throw new ProtocolError(`the snapshot has version ${header.version}, not ${SNAPSHOT_VERSION}`);
-  if (header.recordCount !== records.length)
-    throw new ProtocolError(`the snapshot has ${records.length} records, not ${header.recordCount}`);
-  return imageFrom(records, index);
+  let image = MetadataImage.EMPTY;
+  let recordCount = 0;
+  const add = (records: readonly MetadataRecord[]) => {
+    recordCount += records.length;
+    if (index > 0) image = image.at(0).apply(records, index);
+  };
+  add(first);
+  for (const chunk of chunks) add(decodeRecords(chunk));
+  if (header.recordCount !== recordCount)
+    throw new ProtocolError(`the snapshot has ${recordCount} records, not ${header.recordCount}`);
+  return image;
 }
 
 /** Decodes the records of a snapshot, its header first. Throws `ProtocolError`. */
@@ -98,9 +110,4 @@ function* chunksOf(bytes: Uint8Array): Generator<Uint8Array> {
     if (position > bytes.length) throw new ProtocolError('the snapshot is cut inside a chunk');
     yield bytes.subarray(start, position);
   }
-}
-
-function imageFrom(records: readonly MetadataRecord[], index: number): MetadataImage {
-  if (index === 0) return MetadataImage.EMPTY;
-  return MetadataImage.EMPTY.apply(records, index);
 }

@@ -60,7 +60,7 @@ export class ActiveController {
       mayKnow: ({ principal, clientHost }, topic) =>
         typeof principal !== 'string' || access.mayKnow(principal, clientHost, topic),
       log: this.controller,
-      limits: { offsetsRetentionMs: limits.offsetsRetentionMs },
+      limits,
     });
     this.transactions = new TransactionCoordinator({
       ...{ ...ports, log: this.controller, groups: this.coordinator, writeMarkers, limits },

@@ -319,7 +319,7 @@ describe('a coordinator', () => {
     expect(log.committed.groups.get('g')?.offsets.get(TOPIC)?.get(0)?.offset).toBe(2);
   });
 
-  it('expires the offsets of many groups at once, as after a long time off, by an entry that the log takes', async () => {
+  it('expires the offsets of many groups in short steps, as after a long time off, by entries that the log takes', async () => {
     const position = { topicId: TOPIC, offset: 1, leaderEpoch: 0, metadata: '', commitTimestampMs: 0 };
     const commits = Array.from({ length: 1_000 }, (_, partition) => ({ ...position, partition }));
     const groupIds = Array.from({ length: 100 }, (_, n) => `console-consumer-${n}`);
@@ -328,6 +328,8 @@ describe('a coordinator', () => {
     time.nowMs += GROUP_LIMITS.offsetsRetentionMs;
     coordinator.onLeader();
     await time.pass(200);
+    expect(log.committed.groups.size).toBeGreaterThan(90);
+    await time.pass(5_000);
     expect(log.committed.groups.size).toBe(0);
     expect(Math.max(...log.proposals.map(entryBytes))).toBeLessThan(ENTRY_BYTES_MAX);
   });

@@ -61,7 +61,8 @@ function groupOf({ protocolType, subscribed, pattern = null, emptySinceMs = -1 }
 function expiredOf(setting: Setting, idleMs = RETENTION_MS): string[] {
   const phaseOf = () => setting.phase;
   const nowMs = COMMITTED_AT_MS + idleMs;
-  return expiredOffsets(groupOf(setting), nowMs, GROUP_LIMITS, phaseOf).map((record) =>
+  const image = groupOf(setting);
+  return expiredOffsets(image, image.groups.values(), nowMs, GROUP_LIMITS, phaseOf).map((record) =>
     record.type === 'RemoveGroupOffsets' && record.topicId === TOPICS.dropped ? 'dropped' : 'group',
   );
 }

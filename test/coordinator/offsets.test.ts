@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { GROUP_LIMITS } from '../../src/coordinator/limits.ts';
-import { decideCommit, fetchOffsets } from '../../src/coordinator/offsets.ts';
+import { fetchOffsets } from '../../src/coordinator/offsets.ts';
 import { ERROR_CODE } from '../../src/protocol/errors.ts';
 import { CLIENT, code, coreWorld, TOPIC } from './support/core-world.ts';
 
@@ -53,17 +52,6 @@ describe('offsets', () => {
     const epochs = { groupEpoch: 3, assignmentEpoch: 3, assignorName: 'range', emptySinceMs: -1 };
     apply([{ type: 'Group', groupId: 'g', ...epochs, classic }]);
     expect(fetchAs('a', -1).errorCode).toBe(ERROR_CODE.NONE);
-  });
-
-  it('make no more groups than there may be', () => {
-    const limits = { ...GROUP_LIMITS, groupsMax: 2 };
-    const topics = [{ topicId: TOPIC, partitions: [] }];
-    const outside = { memberId: '', generationIdOrMemberEpoch: -1, groupInstanceId: null, topics };
-    const commitFor = (groupId: string) =>
-      decideCommit(world.image, { groupId, ...outside }, world.nowMs, limits);
-    for (const groupId of ['one', 'two']) apply([{ type: 'GroupOffsets', groupId, commits: [] }]);
-    expect(() => commitFor('three')).toThrow(code('GROUP_MAX_SIZE_REACHED'));
-    expect(commitFor('two').response.topics).toHaveLength(1);
   });
 
   it('of a group without members are free to whoever assigns partitions by hand', () => {

@@ -114,7 +114,7 @@ export class ClassicGroup {
       } else if (memberId !== '') {
         this.#joinAgain(this.#members.named(request), joining, nowMs);
       } else if (joining.asksForId && groupInstanceId === null) {
-        this.#promised.set(newMemberId, nowMs + request.sessionTimeoutMs);
+        this.#promise(newMemberId, nowMs + request.sessionTimeoutMs);
         throw new JoinRefusal('MEMBER_ID_REQUIRED', newMemberId);
       } else {
         this.#add(joining, newMemberId, nowMs);
@@ -238,6 +238,14 @@ export class ClassicGroup {
   dissolve(code: ErrorName): readonly Answer[] {
     for (const member of this.#members) this.#answers.refuse(member, code);
     return this.#answers.take();
+  }
+
+  /** A client that keeps asking for ids without joining must not fill the memory: the oldest id is dropped. */
+  #promise(memberId: string, untilMs: number): void {
+    const [oldest] = this.#promised.keys();
+    if (oldest !== undefined && this.#promised.size >= this.#limits.groupMembersMax)
+      this.#promised.delete(oldest);
+    this.#promised.set(memberId, untilMs);
   }
 
   #nextDueMs(): number {

@@ -19,7 +19,7 @@ import type { OffsetCommitRequest } from '../../protocol/messages/offset-commit.
 import type { ClientInfo, Decision, Now } from '../decision.ts';
 import type { GroupLimits } from '../limits.ts';
 import { isSubset, NO_PARTITIONS, sameKeys, toKeys, toTopics } from '../partitions.ts';
-import { checkHeartbeat, checkRoom, JOIN_EPOCH, LEAVE_FOR_A_WHILE_EPOCH } from '../validate.ts';
+import { checkHeartbeat, groupIsFull, JOIN_EPOCH, LEAVE_FOR_A_WHILE_EPOCH } from '../validate.ts';
 import { Group, membersOf } from './group.ts';
 import {
   asksForOthers,
@@ -71,7 +71,7 @@ export class ConsumerGroups {
 
   /** Starts afresh as the active controller. Every member of the image gets time to send a heartbeat. */
   reset(image: MetadataImage, now: Now, predecessor: Predecessor = 'unknown'): void {
-    const assignedHere = image.groups.filter(({ classic }) => classic === null);
+    const assignedHere = image.groups.filter(({ classic, members }) => classic === null && members.size > 0);
     this.#sessions.reset(assignedHere, now.monotonicMs, predecessor);
   }
 
@@ -104,7 +104,7 @@ export class ConsumerGroups {
         classic === null && this.#sessions.mayBeAlive(group.groupId, holder.memberId, now.monotonicMs),
     );
     if (predecessor) group.replace(predecessor, request.memberId);
-    else if (!known) this.#checkNewcomer(image, group, request);
+    else if (!known) this.#checkNewcomer(group, request);
     if (known && request.memberEpoch !== JOIN_EPOCH) {
       checkMemberEpoch(known, request);
       this.#sessions.checkRevocation(request.groupId, request.memberId, now.monotonicMs);
@@ -284,15 +284,9 @@ export class ConsumerGroups {
     return { records: group.records(), reply };
   }
 
-  #checkNewcomer(image: MetadataImage, group: Group, { memberId, memberEpoch }: HeartbeatRequest): void {
+  #checkNewcomer(group: Group, { memberId, memberEpoch }: HeartbeatRequest): void {
     if (memberEpoch !== JOIN_EPOCH) throw unknownMember(memberId);
-    checkRoom(image.groups, group.groupId, this.#limits);
-    const { groupMembersMax } = this.#limits;
-    if (group.members.size >= groupMembersMax)
-      throw new KafkaError(
-        'GROUP_MAX_SIZE_REACHED',
-        `the group has ${groupMembersMax} members (groupMembersMax)`,
-      );
+    if (group.members.size >= this.#limits.groupMembersMax) throw groupIsFull(this.#limits);
   }
 
   #advance(

@@ -7,8 +7,8 @@
 
 import type { MetadataImage } from '../../metadata/image.ts';
 import type { MetadataRecord } from '../../metadata/records.ts';
-import { TRANSACTIONS_SINCE, type TransactionImage } from '../../metadata/sections/transactions.ts';
-import type { Clock, Counter, Logger, Meter, Sample, Timer, Timers } from '../../platform/ports.ts';
+import { TRANSACTIONS_SINCE } from '../../metadata/sections/transactions.ts';
+import type { Clock, Counter, Logger, Meter, Timer, Timers } from '../../platform/ports.ts';
 import { silentMeter } from '../../platform/silent-meter.ts';
 import type { Api, RequestOf, ResponseOf } from '../../protocol/api.ts';
 import { codeOf, ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
@@ -23,8 +23,11 @@ import { refusalTo } from '../../protocol/refusal.ts';
 import type { GroupCoordinator } from '../coordinator.ts';
 import type { Decision } from '../decision.ts';
 import { GroupLog, type MetadataLog } from '../group-log.ts';
+import { LimitError, LimitRejections } from '../limit-errors.ts';
+import { sampleTransactions } from '../usage.ts';
 import { describeTransaction, listTransactions } from './describe.ts';
 import { abortByForce, complete, endTransaction, overdue } from './ending.ts';
+import { IdleIds } from './idle-ids.ts';
 import { addGroup, addPartitions, checkGroup } from './joining.ts';
 import { TRANSACTION_LIMITS, type TransactionLimits } from './limits.ts';
 import {
@@ -34,7 +37,7 @@ import {
   type WriteTxnMarkersResponse,
 } from './markers.ts';
 import { TRANSACTION_METRICS } from './metrics.ts';
-import { expired, initProducer } from './producers.ts';
+import { initProducer } from './producers.ts';
 import { isPrepared } from './transaction.ts';
 
 type Handles<A> = (request: RequestOf<A>) => Promise<ResponseOf<A>>;
@@ -60,6 +63,7 @@ export interface TransactionCoordinatorOptions {
 interface Term {
   readonly log: GroupLog;
   readonly markers: Markers;
+  readonly idleIds: IdleIds;
   /** By transactional id, requests that wait until the markers of its last transaction are written. */
   readonly waiting: Map<string, Set<() => void>>;
   nextCheckMs: number;
@@ -72,6 +76,8 @@ export class TransactionCoordinator {
   readonly #options: TransactionCoordinatorOptions;
   readonly #limits: TransactionLimits;
   readonly #ended: Readonly<Record<Outcome, Counter>>;
+  readonly #evicted: Counter;
+  readonly #rejections: LimitRejections;
   #term: Term | undefined;
   #timer: Timer | undefined;
 
@@ -81,7 +87,11 @@ export class TransactionCoordinator {
     const meter = options.meter ?? silentMeter;
     const counter = (outcome: Outcome) => meter.counter(TRANSACTION_METRICS.ended, outcome);
     this.#ended = { committed: counter('committed'), aborted: counter('aborted'), forced: counter('forced') };
-    meter.onScrape((sample) => this.#sample(sample));
+    this.#evicted = meter.counter(TRANSACTION_METRICS.evicted);
+    this.#rejections = new LimitRejections(options);
+    meter.onScrape((sample) => {
+      if (this.#term) sampleTransactions(this.#term.log.image(), this.#limits, sample);
+    });
   }
 
   /** Starts to coordinate as the new active controller. It has the markers written that its predecessor owed. */
@@ -90,12 +100,13 @@ export class TransactionCoordinator {
     const term: Term = {
       log: new GroupLog(this.#options.log, 0),
       markers: new Markers(epoch, this.#limits.markerRetryIntervalMs),
+      idleIds: new IdleIds(this.#limits),
       waiting: new Map(),
       nextCheckMs: 0,
     };
     this.#term = term;
-    const { transactions } = term.log.image();
-    for (const transaction of transactions.values())
+    const { transactions, openTransactions } = term.log.image();
+    for (const transaction of openTransactions.values())
       if (isPrepared(transaction)) term.markers.add(transaction);
     this.#options.logger.info(
       { transactionalIds: transactions.size, unfinished: term.markers.size },
@@ -112,18 +123,31 @@ export class TransactionCoordinator {
     for (const waiting of term?.waiting.values() ?? []) for (const resume of waiting) resume();
   }
 
-  readonly initProducer: Handles<typeof InitProducerId> = (request) =>
-    this.#handle(InitProducerId, request, async (term) => {
+  /** @param owner The principal against whose limit the transactional id counts if it is new */
+  initProducer(
+    request: RequestOf<typeof InitProducerId>,
+    owner: string | null = null,
+  ): Promise<ResponseOf<typeof InitProducerId>> {
+    return this.#handle(InitProducerId, request, async (term) => {
       const transactionalId = request.transactionalId ?? '';
+      let evicted: string[] = [];
       const producer = await this.#carryOut(term, transactionalId, (image, wallMs) => {
-        const decision = initProducer(image, transactionalId, request, wallMs, this.#limits);
+        const decision = initProducer(image, transactionalId, request, wallMs, this.#limits, owner);
         if (decision.reply === undefined)
           this.#onForced(image, transactionalId, 'another producer took over');
-        return decision;
+        if (image.transactions.has(transactionalId)) return decision;
+        const removals = term.idleIds.makeRoom(image, transactionalId, owner);
+        evicted = removals.map((removal) => removal.transactionalId);
+        return { records: [...removals, ...decision.records], reply: decision.reply };
       });
-      this.#options.logger.info({ transactionalId, ...producer }, 'Transactional producer initialized');
+      this.#evicted.add(evicted.length);
+      this.#options.logger.info(
+        { transactionalId, ...producer, ...(evicted.length > 0 && { evicted }) },
+        'Transactional producer initialized',
+      );
       return { throttleTimeMs: 0, errorCode: ERROR_CODE.NONE, ...producer };
     });
+  }
 
   /** Each transaction of the request gets its own answer. */
   readonly addPartitions: Handles<typeof AddPartitionsToTxn> = (request) =>
@@ -162,21 +186,27 @@ export class TransactionCoordinator {
   /**
    * Stores offsets that count once the transaction commits.
    * @param joins True for clients that do not announce the group before (KIP-890)
+   * @param owner The principal against whose limit the group counts if it is new
    */
   commitOffsets(
     request: RequestOf<typeof TxnOffsetCommit>,
     joins: boolean,
+    owner: string | null = null,
   ): Promise<ResponseOf<typeof TxnOffsetCommit>> {
     const { transactionalId, groupId } = request;
     return this.#handle(TxnOffsetCommit, request, (term) =>
       this.#carryOut(term, transactionalId, (image, wallMs) => {
         const joined = joins ? addGroup(image, request, wallMs) : checkGroup(image, request);
-        const { commits, response } = this.#options.groups.decideTransactionalCommit(image, request);
+        const { created, commits, response } = this.#options.groups.decideTransactionalCommit(
+          image,
+          request,
+          owner,
+        );
         const topics = response.topics.map(({ name = '', partitions }) => ({ name, partitions }));
         const reply = { ...response, topics };
         if (commits.length === 0) return { records: [], reply };
         const offsets = { type: 'PendingOffsets', groupId, transactionalId, commits } as const;
-        return { records: [...joined, offsets], reply };
+        return { records: [...created, ...joined, offsets], reply };
       }),
     );
   }
@@ -338,18 +368,31 @@ export class TransactionCoordinator {
       // The topics of the missing markers may have been deleted.
       this.#finish(term);
     }
-    if (clock.monotonicMs() < term.nextCheckMs) return;
-    term.nextCheckMs = clock.monotonicMs() + this.#limits.transactionCheckIntervalMs;
+    const isDue = clock.monotonicMs() >= term.nextCheckMs;
+    if (isDue) {
+      term.nextCheckMs = clock.monotonicMs() + this.#limits.transactionCheckIntervalMs;
+      this.#abortOverdue(term);
+    }
+    if (isDue || term.idleIds.isScanning) this.#removeExpired(term);
+  }
+
+  #abortOverdue(term: Term): void {
     const image = term.log.image();
-    if (image.transactions.size === 0) return;
-    const wallMs = clock.wallMs();
+    const wallMs = this.#options.clock.wallMs();
     for (const transaction of overdue(image, wallMs)) {
       const { transactionalId } = transaction;
       this.#onForced(image, transactionalId, 'it was open for longer than transaction.timeout.ms');
       this.#appendUnasked(term, transactionalId, abortByForce(transaction, wallMs));
     }
-    for (const record of expired(image, wallMs, this.#limits))
-      this.#appendUnasked(term, record.transactionalId, [record]);
+  }
+
+  #removeExpired(term: Term): void {
+    const removals = term.idleIds.step(term.log.image(), this.#options.clock.wallMs());
+    if (removals.length === 0) return;
+    const transactionalIds = removals.map(({ transactionalId }) => transactionalId);
+    term.log
+      .append(transactionalIds, removals)
+      .catch((error: unknown) => this.#refused(error, { removals: removals.length }));
   }
 
   /** If this is lost with the leadership, the next controller decides the same. */
@@ -368,17 +411,10 @@ export class TransactionCoordinator {
     );
   }
 
-  #sample(sample: Sample): void {
-    if (!this.#term) return;
-    const counts = new Map<TransactionImage['state'], number>();
-    for (const { state } of this.#term.log.image().transactions.values())
-      counts.set(state, (counts.get(state) ?? 0) + 1);
-    for (const [state, count] of counts) sample(TRANSACTION_METRICS.transactions, count, state);
-  }
-
   #refused(error: unknown, ids: object): void {
     const { logger } = this.#options;
-    if (error instanceof KafkaError)
+    if (error instanceof LimitError) this.#rejections.report(error, ids);
+    else if (error instanceof KafkaError)
       logger.debug({ ...ids, code: error.code, reason: error.message }, 'Transaction request refused');
     else logger.error({ ...ids, error }, 'Transaction request refused');
   }

@@ -65,7 +65,7 @@ export function abortByForce(
 
 /** Transactions that are open for longer than their producer allowed. */
 export const overdue = (image: MetadataImage, wallMs: number): TransactionImage[] =>
-  [...image.transactions.values()].filter(
+  [...image.openTransactions.values()].filter(
     ({ state, startedMs, timeoutMs }) => state === 'Ongoing' && startedMs + timeoutMs < wallMs,
   );
 

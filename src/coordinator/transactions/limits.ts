@@ -25,7 +25,7 @@ export const TRANSACTION_LIMITS: TransactionLimits = {
   markerRetryIntervalMs: 100,
   markerTimeoutMs: 3_000,
   markerWaitMs: 1_000,
-  transactionalIdsMax: 100_000,
+  transactionalIdsMax: 1_000_000,
   transactionalIdsPerPrincipalMax: 500_000,
   transactionalIdLengthMax: 1_024,
 };

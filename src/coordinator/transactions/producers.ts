@@ -1,11 +1,12 @@
 /** Gives transactional producers their ids and epochs, by which a new one fences the one before (KIP-98, KIP-360). */
 
 import type { MetadataImage } from '../../metadata/image.ts';
-import type { RecordOf } from '../../metadata/records.ts';
+import { OWNERS_SINCE } from '../../metadata/shares.ts';
 import type { RequestOf } from '../../protocol/api.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import type { InitProducerId } from '../../protocol/messages/init-producer-id.ts';
 import type { Decision } from '../decision.ts';
+import { LimitError } from '../limit-errors.ts';
 import { abortByForce } from './ending.ts';
 import type { TransactionLimits } from './limits.ts';
 import {
@@ -21,6 +22,8 @@ import {
 /**
  * Makes the sender the producer of a transactional id. The reply is undefined when that first takes an end of
  * the transaction of its predecessor: the request is to be decided again after it.
+ *
+ * @param owner The principal against whose limit a new id counts. The caller makes room for it.
  */
 export function initProducer(
   image: MetadataImage,
@@ -28,22 +31,19 @@ export function initProducer(
   request: Pick<RequestOf<typeof InitProducerId>, 'transactionTimeoutMs' | 'producerId' | 'producerEpoch'>,
   wallMs: number,
   limits: TransactionLimits,
+  owner: string | null = null,
 ): Decision<Producer | undefined> {
   const { transactionTimeoutMs: timeoutMs } = request;
   checkTransactionalId(transactionalId, limits);
   if (timeoutMs <= 0 || timeoutMs > limits.transactionMaxTimeoutMs)
-    throw new KafkaError(
+    throw new LimitError(
       'INVALID_TRANSACTION_TIMEOUT',
+      'transactionMaxTimeoutMs',
       `transaction.timeout.ms must be from 1 to ${limits.transactionMaxTimeoutMs}`,
     );
   const known = image.transactions.get(transactionalId);
   const fresh = { timeoutMs, state: 'Empty', startedMs: -1, partitions: [], groupIds: [] } as const;
   if (!known) {
-    if (image.transactions.size >= limits.transactionalIdsMax)
-      throw new KafkaError(
-        'COORDINATOR_NOT_AVAILABLE',
-        `there are ${limits.transactionalIdsMax} transactional ids`,
-      );
     const { next, allocation } = newProducer(image, wallMs);
     const none = { previous: null, marker: null, transactionVersion: 0 };
     const first = {
@@ -53,6 +53,7 @@ export function initProducer(
       ...fresh,
       ...none,
       changedMs: wallMs,
+      owner: image.catalogueLevel >= OWNERS_SINCE ? owner : null,
     } as const;
     return { records: [...allocation, first], reply: next };
   }
@@ -73,19 +74,9 @@ export function initProducer(
 function checkTransactionalId(transactionalId: string, limits: TransactionLimits): void {
   if (transactionalId === '') throw new KafkaError('INVALID_REQUEST', 'the transactional id is empty');
   if (transactionalId.length > limits.transactionalIdLengthMax)
-    throw new KafkaError(
+    throw new LimitError(
       'INVALID_REQUEST',
+      'transactionalIdLengthMax',
       `the transactional id is longer than ${limits.transactionalIdLengthMax} characters`,
     );
 }
-
-/** Forgets transactional ids that nobody has used for a long time. */
-export const expired = (
-  image: MetadataImage,
-  wallMs: number,
-  { transactionalIdExpirationMs }: TransactionLimits,
-): RecordOf<'RemoveTransaction'>[] =>
-  [...image.transactions.values()]
-    .filter(({ state }) => state !== 'Ongoing' && state !== 'PrepareCommit' && state !== 'PrepareAbort')
-    .filter(({ changedMs }) => changedMs + transactionalIdExpirationMs < wallMs)
-    .map(({ transactionalId }) => ({ type: 'RemoveTransaction', transactionalId }));

@@ -8,9 +8,10 @@
 import { topology } from '../../protocol/messages/streams-group-heartbeat.ts';
 import { array, bool, bytes, int32, int64, string, struct, uuid } from '../../protocol/schema.ts';
 import { defaultOf } from '../../protocol/schema-value.ts';
-import { inOrder } from '../in-order.ts';
+import { inOrder, inStableOrder } from '../in-order.ts';
 import { type PersistentMap, persistentMap } from '../persistent-map.ts';
 import { type Entry, type FieldsOf, section } from '../section.ts';
+import { addShare, internedOwner, NO_SHARES, OWNERS_SINCE, type Shares } from '../shares.ts';
 import { catalogueLevel } from './catalogue-level.ts';
 import { topics } from './topics.ts';
 import { TRANSACTIONS_SINCE } from './transactions.ts';
@@ -131,6 +132,12 @@ const records = {
     since: STREAMS_SINCE,
     fields: struct({ groupId: string(), topology: topology.nullable() }),
   },
+  /** Creates a group. `owner` is the principal against whose limit it counts, such as `User:alice`. */
+  CreateGroup: {
+    id: 35,
+    since: OWNERS_SINCE,
+    fields: struct({ groupId: string(), owner: string().nullable() }),
+  },
 };
 
 type Commit = FieldsOf<typeof records, 'GroupOffsets'>['commits'][number];
@@ -147,6 +154,8 @@ export type GroupMemberImage = Omit<FieldsOf<typeof records, 'GroupMember'>, 'gr
 
 export interface GroupImage extends Omit<FieldsOf<typeof records, 'Group'>, 'groupId'> {
   readonly id: string;
+  /** The principal that created the group; null if it counts against no principal's limit. */
+  readonly owner: string | null;
   /** Set for a group of Kafka Streams that has members. */
   readonly topology: StreamsTopology | null;
   /** By member id. */
@@ -165,12 +174,14 @@ type Offsets = GroupImage['offsets'];
 export interface GroupsState {
   /** By group id. */
   readonly groups: Groups;
+  /** Counts the groups that have an owner. */
+  readonly groupShares: Shares;
   /** The log end offset of each partition of `__consumer_offsets`; empty until the cluster's level has it. */
   readonly offsetsLogEnds: readonly number[];
 }
 
 export const groups = section({
-  empty: { groups: persistentMap(), offsetsLogEnds: [] } as GroupsState,
+  empty: { groups: persistentMap(), groupShares: NO_SHARES, offsetsLogEnds: [] } as GroupsState,
   records,
   otherRecords: {
     RemoveTopic: topics.records.RemoveTopic,
@@ -178,6 +189,13 @@ export const groups = section({
   },
 
   apply: {
+    CreateGroup({ groups, groupShares }, { groupId, owner }) {
+      if (groups.has(groupId)) return {};
+      return {
+        groups: groups.set(groupId, { ...emptyGroup(groupId), owner: internedOwner(groupShares, owner) }),
+        groupShares: owner === null ? groupShares : addShare(groupShares, owner, 1),
+      };
+    },
     Group: changeGroup((_, { type, groupId, ...fields }) => fields),
     GroupMember: changeGroup(({ members }, { type, groupId, ...member }) => ({
       members: members.set(member.memberId, member),
@@ -224,17 +242,27 @@ export const groups = section({
       const left = offsets.get(topicId)?.delete(partition);
       return { offsets: left?.size ? offsets.set(topicId, left) : offsets.delete(topicId) };
     }),
-    RemoveGroup: ({ groups }, { groupId }) => ({ groups: groups.delete(groupId) }),
+    RemoveGroup({ groups, groupShares }, { groupId }) {
+      const owner = groups.get(groupId)?.owner ?? null;
+      return {
+        groups: groups.delete(groupId),
+        groupShares: owner === null ? groupShares : addShare(groupShares, owner, -1),
+      };
+    },
     /**
      * Removes the offsets committed for a deleted topic: a later topic of the same name is another one, which
      * begins at offset 0.
      */
     RemoveTopic: ({ groups }, { topicId }) => ({
-      groups: groups.map((group) => {
-        const isPending = group.pendingOffsets.find((offsets) => offsets.has(topicId)) !== undefined;
-        if (!isPending && !group.offsets.has(topicId)) return group;
-        const pendingOffsets = group.pendingOffsets.map((offsets) => offsets.delete(topicId));
-        return { ...group, offsets: group.offsets.delete(topicId), pendingOffsets };
+      groups: groups.withMutations((next) => {
+        for (const group of groups.values()) {
+          const isPending =
+            group.pendingOffsets.size > 0 &&
+            group.pendingOffsets.find((offsets) => offsets.has(topicId)) !== undefined;
+          if (!isPending && !group.offsets.has(topicId)) continue;
+          const pendingOffsets = group.pendingOffsets.map((offsets) => offsets.delete(topicId));
+          next.set(group.id, { ...group, offsets: group.offsets.delete(topicId), pendingOffsets });
+        }
       }),
     }),
   },
@@ -242,7 +270,8 @@ export const groups = section({
   *recordsOf({ groups, offsetsLogEnds }) {
     const isLogged = offsetsLogEnds.length > 0;
     if (isLogged) yield { type: 'OffsetsLogEnds', logEndOffsets: offsetsLogEnds };
-    for (const [groupId, group] of inOrder(groups)) {
+    for (const [groupId, group] of inStableOrder(groups)) {
+      if (group.owner !== null) yield { type: 'CreateGroup', groupId, owner: group.owner };
       yield { type: 'Group', groupId, ...group };
       if (group.topology) yield { type: 'GroupTopology', groupId, topology: group.topology };
       for (const [, member] of inOrder(group.members)) yield { type: 'GroupMember', groupId, ...member };
@@ -270,7 +299,10 @@ function changeGroup<Record extends { readonly groupId: string }>(
 function emptyGroup(id: string): GroupImage {
   const { groupId, ...fields } = defaultOf(records.Group.fields)() as FieldsOf<typeof records, 'Group'>;
   return {
-    ...{ id, ...fields, topology: null },
+    id,
+    ...fields,
+    owner: null,
+    topology: null,
     members: persistentMap(),
     targets: persistentMap(),
     offsets: persistentMap(),
@@ -287,21 +319,21 @@ export function offsetsPartitionOf(groupId: string): number {
 }
 
 function commitOffsets(
-  { groups, offsetsLogEnds }: GroupsState,
+  { groups, groupShares, offsetsLogEnds }: GroupsState,
   { groupId, commits }: { readonly groupId: string; readonly commits: readonly Commit[] },
   entry: Entry,
 ): GroupsState {
   const group = groups.get(groupId) ?? emptyGroup(groupId);
   if (offsetsLogEnds.length === 0) {
     const offsets = withCommits(group.offsets, commits, () => -1);
-    return { groups: groups.set(groupId, { ...group, offsets }), offsetsLogEnds };
+    return { groups: groups.set(groupId, { ...group, offsets }), groupShares, offsetsLogEnds };
   }
   const partition = offsetsPartitionOf(groupId);
   const logEnds = entry.own(offsetsLogEnds);
   let logEnd = logEnds[partition] ?? 0;
   const offsets = withCommits(group.offsets, commits, () => logEnd++);
   logEnds[partition] = logEnd;
-  return { groups: groups.set(groupId, { ...group, offsets }), offsetsLogEnds: logEnds };
+  return { groups: groups.set(groupId, { ...group, offsets }), groupShares, offsetsLogEnds: logEnds };
 }
 
 /** Drops the pending offsets of partitions whose offsets are committed outside of transactions, as these are newer. */

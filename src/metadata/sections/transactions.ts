@@ -4,22 +4,28 @@
  */
 
 import { array, int8, int16, int32, int64, string, struct, uuid } from '../../protocol/schema.ts';
-import { inOrder } from '../in-order.ts';
-import { persistentMap } from '../persistent-map.ts';
-import { type FieldsOf, section } from '../section.ts';
+import { inStableOrder } from '../in-order.ts';
+import { type PersistentMap, persistentMap } from '../persistent-map.ts';
+import { type FieldsOf, section, unfit } from '../section.ts';
+import { addShare, internedOwner, NO_SHARES, OWNERS_SINCE, type Shares } from '../shares.ts';
 import { topics } from './topics.ts';
 
 /** From this version of the catalogue on, there are transactions. */
 export const TRANSACTIONS_SINCE = 5;
 
 /** Kafka's names of the states. Once a transaction is decided, it is completed by its markers. */
-export type TransactionState =
-  | 'Empty'
-  | 'Ongoing'
-  | 'PrepareCommit'
-  | 'PrepareAbort'
-  | 'CompleteCommit'
-  | 'CompleteAbort';
+const STATES = [
+  'Empty',
+  'Ongoing',
+  'PrepareCommit',
+  'PrepareAbort',
+  'CompleteCommit',
+  'CompleteAbort',
+] as const;
+export type TransactionState = (typeof STATES)[number];
+
+/** A longer id counts as several, so that the limits on their number also bound their memory. */
+const CHARACTERS_PER_WEIGHT = 128;
 
 const producer = { producerId: int64(), producerEpoch: int16() };
 
@@ -49,42 +55,133 @@ const records = {
       transactionVersion: int8(),
       /** The producer that the markers name, until all are written. */
       marker: struct(producer).nullable(),
+      /** The principal that created the id, such as `User:alice`; null if it counts against no principal's limit. */
+      owner: string().nullable().sinceCatalogue(OWNERS_SINCE).optional(),
     }),
   },
   RemoveTransaction: { id: 21, since: TRANSACTIONS_SINCE, fields: struct({ transactionalId: string() }) },
 };
 
-export interface TransactionImage extends Omit<FieldsOf<typeof records, 'Transaction'>, 'state'> {
+type TransactionFields = FieldsOf<typeof records, 'Transaction'>;
+
+export interface TransactionImage extends Required<Omit<TransactionFields, 'state'>> {
   readonly state: TransactionState;
 }
 
-export const transactions = section({
+/** All but `transactions` is derived from it, so that periodic work need not scan a million idle ids. */
+export interface TransactionsState {
   /** By transactional id. */
-  empty: { transactions: persistentMap<string, TransactionImage>() },
+  readonly transactions: PersistentMap<string, TransactionImage>;
+  /** Those that are ongoing, or still lack markers. */
+  readonly openTransactions: PersistentMap<string, TransactionImage>;
+  readonly transactionsByState: PersistentMap<TransactionState, number>;
+  readonly transactionalIdShares: Shares;
+  readonly openTransactionShares: Shares;
+}
+
+export const isOpen = ({ state }: TransactionImage): boolean =>
+  state === 'Ongoing' || state === 'PrepareCommit' || state === 'PrepareAbort';
+
+/** The number of ids that this one counts as. */
+export const weightOf = (transactionalId: string): number =>
+  Math.ceil(transactionalId.length / CHARACTERS_PER_WEIGHT);
+
+export const transactions = section({
+  empty: {
+    transactions: persistentMap(),
+    openTransactions: persistentMap(),
+    transactionsByState: persistentMap(),
+    transactionalIdShares: NO_SHARES,
+    openTransactionShares: NO_SHARES,
+  } as TransactionsState,
   records,
   otherRecords: { RemoveTopic: topics.records.RemoveTopic },
 
   apply: {
-    Transaction: ({ transactions }, { type, state, ...fields }) => ({
-      transactions: transactions.set(fields.transactionalId, {
-        ...fields,
-        state: state as TransactionState,
-      }),
-    }),
-    RemoveTransaction: ({ transactions }, { transactionalId }) => ({
-      transactions: transactions.delete(transactionalId),
-    }),
+    Transaction: (state, record) => replace(state, record.transactionalId, imageOf(state, record)),
+    RemoveTransaction: (state, { transactionalId }) => replace(state, transactionalId, undefined),
     /** A deleted topic gets no marker. */
-    RemoveTopic: ({ transactions }, { topicId }) => ({
-      transactions: transactions.map((transaction) =>
-        transaction.partitions.some((each) => each.topicId === topicId)
-          ? { ...transaction, partitions: transaction.partitions.filter((each) => each.topicId !== topicId) }
-          : transaction,
-      ),
-    }),
+    RemoveTopic(before, { topicId }) {
+      let state = before;
+      for (const [transactionalId, transaction] of before.openTransactions) {
+        const partitions = transaction.partitions.filter((each) => each.topicId !== topicId);
+        if (partitions.length < transaction.partitions.length)
+          state = replace(state, transactionalId, { ...transaction, partitions });
+      }
+      return state === before ? {} : state;
+    },
   },
 
   *recordsOf({ transactions }) {
-    for (const [, transaction] of inOrder(transactions)) yield { type: 'Transaction', ...transaction };
+    for (const [, transaction] of inStableOrder(transactions)) yield { type: 'Transaction', ...transaction };
   },
 });
+
+const NONE: readonly never[] = [];
+
+/** Shares all values that repeat from id to id, which almost halves the memory of an idle one. */
+function imageOf(
+  { transactions, transactionalIdShares }: TransactionsState,
+  record: TransactionFields,
+): TransactionImage {
+  const state = STATES.find((each) => each === record.state);
+  if (!state) throw unfit(record, STATES);
+  return {
+    transactionalId: transactions.get(record.transactionalId)?.transactionalId ?? record.transactionalId,
+    producerId: record.producerId,
+    producerEpoch: record.producerEpoch,
+    previous: record.previous,
+    timeoutMs: record.timeoutMs,
+    state,
+    startedMs: record.startedMs,
+    changedMs: record.changedMs,
+    partitions: record.partitions.length > 0 ? record.partitions : NONE,
+    groupIds: record.groupIds.length > 0 ? record.groupIds : NONE,
+    transactionVersion: record.transactionVersion,
+    marker: record.marker,
+    owner: internedOwner(transactionalIdShares, record.owner ?? null),
+  };
+}
+
+/** Sets or removes a transactional id, and updates all that is derived from it. */
+function replace(
+  state: TransactionsState,
+  transactionalId: string,
+  after: TransactionImage | undefined,
+): TransactionsState {
+  const before = state.transactions.get(transactionalId);
+  const openAfter = after && isOpen(after) ? after : undefined;
+  const openBefore = before && isOpen(before) ? before : undefined;
+  const put = (map: TransactionsState['transactions'], value: TransactionImage | undefined) =>
+    value ? map.set(value.transactionalId, value) : map.delete(transactionalId);
+  return {
+    transactions: put(state.transactions, after),
+    openTransactions: put(state.openTransactions, openAfter),
+    transactionsByState:
+      before?.state === after?.state
+        ? state.transactionsByState
+        : countState(countState(state.transactionsByState, before, -1), after, 1),
+    transactionalIdShares: moveShare(state.transactionalIdShares, before, after),
+    openTransactionShares: moveShare(state.openTransactionShares, openBefore, openAfter),
+  };
+}
+
+function countState(
+  counts: TransactionsState['transactionsByState'],
+  transaction: TransactionImage | undefined,
+  delta: number,
+): TransactionsState['transactionsByState'] {
+  if (!transaction) return counts;
+  const count = (counts.get(transaction.state) ?? 0) + delta;
+  return count === 0 ? counts.delete(transaction.state) : counts.set(transaction.state, count);
+}
+
+function moveShare(
+  shares: Shares,
+  from: TransactionImage | undefined,
+  to: TransactionImage | undefined,
+): Shares {
+  if (from?.owner === to?.owner) return shares;
+  const without = from ? addShare(shares, from.owner, -weightOf(from.transactionalId)) : shares;
+  return to ? addShare(without, to.owner, weightOf(to.transactionalId)) : without;
+}

@@ -1,9 +1,10 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { describeTransaction, listTransactions } from '../../../src/coordinator/transactions/describe.ts';
 import { complete, endTransaction, overdue } from '../../../src/coordinator/transactions/ending.ts';
+import { IdleIds } from '../../../src/coordinator/transactions/idle-ids.ts';
 import { addGroup, addPartitions, checkGroup } from '../../../src/coordinator/transactions/joining.ts';
 import { TRANSACTION_LIMITS } from '../../../src/coordinator/transactions/limits.ts';
-import { expired, initProducer } from '../../../src/coordinator/transactions/producers.ts';
+import { initProducer } from '../../../src/coordinator/transactions/producers.ts';
 import type { Producer } from '../../../src/coordinator/transactions/transaction.ts';
 import { MetadataImage } from '../../../src/metadata/image.ts';
 import type { MetadataRecord } from '../../../src/metadata/records.ts';
@@ -219,17 +220,16 @@ it('a transaction is overdue after its timeout, and a transactional id without u
   const producer = started();
   add(producer);
   nowMs += TIMEOUT_MS;
+  const expired = () => new IdleIds(TRANSACTION_LIMITS).step(image, nowMs);
   expect(overdue(image, nowMs)).toEqual([]);
   expect(overdue(image, nowMs + 1)).toHaveLength(1);
   nowMs += TRANSACTION_LIMITS.transactionalIdExpirationMs + 1;
-  expect(expired(image, nowMs, TRANSACTION_LIMITS)).toEqual([]);
+  expect(expired()).toEqual([]);
   end(producer, true);
   finish();
-  expect(expired(image, nowMs, TRANSACTION_LIMITS)).toEqual([]);
+  expect(expired()).toEqual([]);
   nowMs += TRANSACTION_LIMITS.transactionalIdExpirationMs + 1;
-  expect(expired(image, nowMs, TRANSACTION_LIMITS)).toEqual([
-    { type: 'RemoveTransaction', transactionalId: ID },
-  ]);
+  expect(expired()).toEqual([{ type: 'RemoveTransaction', transactionalId: ID }]);
 });
 
 it('administrators find transactions by state, producer, duration and pattern', () => {

@@ -1,0 +1,53 @@
+/** Samples the gauges of groups and transactional ids, and how close they are to their limits. */
+
+import type { MetadataImage } from '../metadata/image.ts';
+import type { Shares } from '../metadata/shares.ts';
+import type { Metric, Sample } from '../platform/ports.ts';
+import type { GroupLimits } from './limits.ts';
+import { COORDINATOR_METRICS } from './metrics.ts';
+import type { TransactionLimits } from './transactions/limits.ts';
+import { TRANSACTION_METRICS } from './transactions/metrics.ts';
+
+const { limitUsage } = COORDINATOR_METRICS;
+
+export function sampleGroups(
+  { groups, groupShares }: MetadataImage,
+  limits: GroupLimits,
+  sample: Sample,
+): void {
+  sample(COORDINATOR_METRICS.groups, groups.size);
+  let mostMembers = 0;
+  for (const { id, members } of groups.values()) {
+    sample(COORDINATOR_METRICS.members, members.size, id);
+    mostMembers = Math.max(mostMembers, members.size);
+  }
+  const largestShare = sampleShares(groupShares, COORDINATOR_METRICS.groupsByPrincipal, sample);
+  sample(limitUsage, groups.size / limits.groupsMax, 'groupsMax');
+  sample(limitUsage, largestShare / limits.groupsPerPrincipalMax, 'groupsPerPrincipalMax');
+  sample(limitUsage, mostMembers / limits.groupMembersMax, 'groupMembersMax');
+}
+
+export function sampleTransactions(
+  { transactionsByState, transactionalIdShares: shares }: MetadataImage,
+  limits: TransactionLimits,
+  sample: Sample,
+): void {
+  for (const [state, count] of transactionsByState) sample(TRANSACTION_METRICS.transactions, count, state);
+  const largestShare = sampleShares(shares, TRANSACTION_METRICS.idsByPrincipal, sample);
+  sample(limitUsage, shares.total / limits.transactionalIdsMax, 'transactionalIdsMax');
+  sample(
+    limitUsage,
+    largestShare / limits.transactionalIdsPerPrincipalMax,
+    'transactionalIdsPerPrincipalMax',
+  );
+}
+
+/** Returns the largest share. */
+function sampleShares({ byOwner }: Shares, metric: Metric, sample: Sample): number {
+  let largest = 0;
+  for (const { owner, count } of byOwner.values()) {
+    sample(metric, count, owner);
+    largest = Math.max(largest, count);
+  }
+  return largest;
+}

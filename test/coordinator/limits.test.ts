@@ -1,0 +1,271 @@
+/** The limits on groups and transactional ids: who is rejected or evicted, and how an operator learns of it. */
+import { describe, expect, test } from 'vitest';
+import { GroupCoordinator } from '../../src/coordinator/coordinator.ts';
+import type { GroupLimits } from '../../src/coordinator/limits.ts';
+import { TransactionCoordinator } from '../../src/coordinator/transactions/coordinator.ts';
+import { TRANSACTION_LIMITS, type TransactionLimits } from '../../src/coordinator/transactions/limits.ts';
+import type { MetadataRecord } from '../../src/metadata/records.ts';
+import { OWNERS_SINCE } from '../../src/metadata/shares.ts';
+import { decodeSnapshot, encodeSnapshot } from '../../src/metadata/snapshot.ts';
+import { PrometheusMeter } from '../../src/platform/prometheus.ts';
+import { errorDefinition } from '../../src/protocol/errors.ts';
+import { CLIENT, EMPTY, TOPIC } from './support/core-world.ts';
+import { FakeLog, FakeLogger, FakeTime, fakeRandom, topicRecords } from './support/fakes.ts';
+
+const ALICE = 'User:alice';
+const BOB = 'User:bob';
+const errorName = (code = -1) => errorDefinition(code).name;
+const offset = { partitionIndex: 0, committedOffset: 1, committedLeaderEpoch: -1, committedMetadata: '' };
+
+function coordinators(limits: Partial<GroupLimits & TransactionLimits>, level = OWNERS_SINCE) {
+  const time = new FakeTime();
+  const log = new FakeLog();
+  const logger = new FakeLogger();
+  const meter = new PrometheusMeter(time);
+  const options = { log, logger, meter, limits, clock: time, timers: time, random: fakeRandom };
+  const groups = new GroupCoordinator(options);
+  const transactions = new TransactionCoordinator({
+    ...options,
+    groups,
+    writeMarkers: () => expect.unreachable(),
+  });
+  void log.propose([{ type: 'CatalogueLevel', level }, ...topicRecords('t', TOPIC, 1)]);
+  /** Another node takes over, with only a snapshot to go by. */
+  const failOver = () => {
+    log.committed = decodeSnapshot(Buffer.concat([...encodeSnapshot(log.committed)]), log.committed.index);
+    log.lose();
+    groups.onLeader();
+    transactions.onLeader(1);
+  };
+  failOver();
+
+  async function init(transactionalId: string, owner: string | null = null) {
+    time.nowMs += 1;
+    const fresh = { producerId: -1, producerEpoch: -1, enable2Pc: false, keepPreparedTxn: false };
+    const request = { ...fresh, transactionalId, transactionTimeoutMs: 60_000 };
+    const { errorCode, producerId, producerEpoch } = await transactions.initProducer(request, owner);
+    return { error: errorName(errorCode), transactionalId, producerId, producerEpoch };
+  }
+
+  async function begin(transactionalId: string, owner: string | null = null) {
+    await transactions.addOffsets({ ...(await init(transactionalId, owner)), groupId: 'g' });
+  }
+
+  const join = (groupId: string, owner: string | null, asksForId = true) =>
+    groups.join({
+      request: {
+        groupId,
+        memberId: '',
+        groupInstanceId: null,
+        sessionTimeoutMs: 10_000,
+        rebalanceTimeoutMs: 10_000,
+        protocolType: 'consumer',
+        protocols: [{ name: 'range', metadata: new Uint8Array(0) }],
+      },
+      client: { ...CLIENT, owner },
+      asksForId,
+      canSkipAssignment: true,
+    });
+
+  /** Every request that can create a group. Each returns its error code. */
+  const create = {
+    async OffsetCommit(groupId: string, owner: string | null) {
+      const sender = { groupId, memberId: '', generationIdOrMemberEpoch: -1, groupInstanceId: null };
+      const request = { ...sender, topics: [{ topicId: TOPIC, partitions: [offset] }] };
+      return (await groups.commitOffsets(request, 1, owner)).topics[0]?.partitions[0]?.errorCode;
+    },
+    async TxnOffsetCommit(groupId: string, owner: string | null) {
+      const sender = {
+        ...(await init(`${groupId} ${time.nowMs}`)),
+        groupId,
+        generationId: -1,
+        memberId: '',
+        groupInstanceId: null,
+      };
+      const request = { ...sender, topics: [{ name: 't', partitions: [offset] }] };
+      return (await transactions.commitOffsets(request, true, owner)).topics[0]?.partitions[0]?.errorCode;
+    },
+    async JoinGroup(groupId: string, owner: string | null) {
+      const { errorCode } = await join(groupId, owner);
+      return errorName(errorCode) === 'MEMBER_ID_REQUIRED' ? 0 : errorCode;
+    },
+    async ConsumerGroupHeartbeat(groupId: string, owner: string | null) {
+      const request = { ...EMPTY, groupId, memberId: 'm', subscribedTopicNames: ['t'] };
+      return (await groups.heartbeat(request, { ...CLIENT, owner })).errorCode;
+    },
+    async StreamsGroupHeartbeat(groupId: string, owner: string | null) {
+      const request = {
+        ...EMPTY,
+        groupId,
+        memberId: 'm',
+        topology: { epoch: 0, subtopologies: [] },
+        activeTasks: [],
+        standbyTasks: [],
+        warmupTasks: [],
+        endpointInformationEpoch: 0,
+        processId: null,
+        userEndpoint: null,
+        clientTags: null,
+        taskOffsets: null,
+        taskEndOffsets: null,
+        shutdownApplication: false,
+      };
+      return (await groups.streamsHeartbeat(request, { ...CLIENT, owner })).errorCode;
+    },
+  };
+
+  const ids = () => [...log.committed.transactions.keys()].sort();
+  const warnings = () => logger.lines.filter(({ level }) => level === 'warn').map(({ fields }) => fields);
+  const metrics = async () => (await meter.scrape()).body.split('\n');
+  return { time, log, groups, failOver, init, begin, join, create, ids, warnings, metrics };
+}
+
+describe('groups', () => {
+  test.each([
+    'OffsetCommit',
+    'TxnOffsetCommit',
+    'JoinGroup',
+    'ConsumerGroupHeartbeat',
+    'StreamsGroupHeartbeat',
+  ] as const)('%s creates no more than the principal and the cluster may have', async (api) => {
+    const { create, failOver, warnings, metrics } = coordinators({ groupsMax: 3, groupsPerPrincipalMax: 2 });
+    const attempt = async (groupId: string, owner: string | null) =>
+      errorName(await create[api](groupId, owner));
+    // Concurrent requests count each other's groups.
+    const concurrent = await Promise.all(['a1', 'a2', 'a3'].map((groupId) => attempt(groupId, ALICE)));
+    expect(concurrent).toEqual(['NONE', 'NONE', 'POLICY_VIOLATION']);
+    failOver();
+    expect(await attempt('a3', ALICE)).toBe('POLICY_VIOLATION');
+    expect(await attempt('b1', BOB)).toBe('NONE');
+    expect(await attempt('b2', BOB)).toBe('POLICY_VIOLATION');
+    expect(await attempt('b1', ALICE)).not.toBe('POLICY_VIOLATION');
+    expect(warnings()).toMatchObject([
+      { limit: 'limits.groupsPerPrincipalMax', reason: expect.stringContaining(ALICE) },
+      { limit: 'limits.groupsPerPrincipalMax' },
+      { limit: 'limits.groupsMax' },
+    ]);
+    expect(await metrics()).toEqual(
+      expect.arrayContaining([
+        'odradek_coordinator_limit_rejections_total{limit="groupsPerPrincipalMax"} 2',
+        'odradek_coordinator_limit_usage_ratio{limit="groupsMax"} 1',
+        'odradek_principal_groups{principal="User:alice"} 2',
+      ]),
+    );
+  });
+
+  test('a deleted or expired group no longer counts against its principal', async () => {
+    const { create, groups, time } = coordinators({
+      groupsPerPrincipalMax: 1,
+      offsetsRetentionMs: 1_000,
+      offsetsRetentionCheckIntervalMs: 1_000,
+    });
+    await create.OffsetCommit('one', ALICE);
+    await groups.deleteGroups({ groupsNames: ['one'] });
+    expect(await create.OffsetCommit('two', ALICE)).toBe(0);
+    await time.pass(3_000);
+    expect(await create.OffsetCommit('three', ALICE)).toBe(0);
+  });
+
+  test('a member that a full classic group rejects is logged with the limit', async () => {
+    const { join, warnings } = coordinators({ groupMembersMax: 1 });
+    void join('full', null, false);
+    expect(errorName((await join('full', null)).errorCode)).toBe('GROUP_MAX_SIZE_REACHED');
+    expect(warnings()).toMatchObject([{ limit: 'limits.groupMembersMax', groupId: 'full' }]);
+  });
+});
+
+describe('transactional ids', () => {
+  test('the longest-idle one without an open transaction makes room', async () => {
+    const { init, begin, ids, metrics } = coordinators({ transactionalIdsMax: 3 });
+    await begin('open');
+    await init('used again');
+    await init('idle');
+    await init('used again');
+    expect((await init('new')).error).toBe('NONE');
+    expect(ids()).toEqual(['new', 'open', 'used again']);
+    // It was the next candidate when `idle` was evicted.
+    await init('used again');
+    await init('newer');
+    expect(ids()).toEqual(['newer', 'open', 'used again']);
+    expect(await metrics()).toContain('odradek_transactional_ids_evicted_total 2');
+  });
+
+  test('a principal at its limit evicts only its own, also after a fail-over', async () => {
+    const { init, ids, failOver } = coordinators({ transactionalIdsPerPrincipalMax: 2 });
+    await init('bob', BOB);
+    for (const id of ['a1', 'a2', 'a3']) await init(id, ALICE);
+    failOver();
+    await init('a4', ALICE);
+    expect(ids()).toEqual(['a3', 'a4', 'bob']);
+  });
+
+  test('open transactions are never evicted: the new id is rejected, and the log names the limit', async () => {
+    const { init, begin, ids, warnings } = coordinators({
+      transactionalIdsMax: 2,
+      transactionalIdsPerPrincipalMax: 1,
+    });
+    await begin('alice', ALICE);
+    expect((await init('new', ALICE)).error).toBe('POLICY_VIOLATION');
+    await begin('bob', BOB);
+    expect((await init('new')).error).toBe('POLICY_VIOLATION');
+    expect(ids()).toEqual(['alice', 'bob']);
+    expect(warnings()).toMatchObject([
+      { limit: 'limits.transactionalIdsPerPrincipalMax' },
+      { limit: 'limits.transactionalIdsMax' },
+    ]);
+  });
+
+  test('a long id counts as several', async () => {
+    const { init, ids } = coordinators({ transactionalIdsMax: 4 });
+    for (const id of ['a', 'b', 'c', 'd']) await init(id);
+    await init('x'.repeat(300));
+    expect(ids()).toEqual(['d', 'x'.repeat(300)]);
+  });
+
+  const MANY = 25_000;
+  const idle = (n: number): MetadataRecord => ({
+    type: 'Transaction',
+    transactionalId: `idle ${n}`,
+    producerId: n,
+    producerEpoch: 0,
+    previous: null,
+    timeoutMs: 60_000,
+    state: 'CompleteCommit',
+    startedMs: -1,
+    changedMs: n - MANY,
+    partitions: [],
+    groupIds: [],
+    transactionVersion: 0,
+    marker: null,
+  });
+
+  test('many are scanned in steps, which find the oldest and the expired ones', async () => {
+    const { init, log, time } = coordinators({ transactionalIdsMax: MANY });
+    await log.propose(Array.from({ length: MANY }, (_, n) => idle(n)));
+    expect((await init('new')).error).toBe('COORDINATOR_LOAD_IN_PROGRESS');
+    await time.pass(1_000);
+    for (const id of ['new', 'newer']) expect((await init(id)).error).toBe('NONE');
+    expect([0, 1, 2].map((n) => log.committed.transactions.has(`idle ${n}`))).toEqual([false, false, true]);
+
+    log.proposals.length = 0;
+    await time.pass(2_000);
+    time.wallMs = () => time.nowMs + TRANSACTION_LIMITS.transactionalIdExpirationMs;
+    await time.pass(3_000);
+    expect(log.committed.transactions.size).toBe(0);
+    expect(log.proposals.length).toBeLessThan(20);
+    expect(Math.max(...log.proposals.map(({ length }) => length))).toBeLessThan(MANY / 4);
+  });
+});
+
+test('below feature level 10 no owner is stored, and the limits of the cluster apply', async () => {
+  const limits = { groupsMax: 2, groupsPerPrincipalMax: 1, transactionalIdsPerPrincipalMax: 1 };
+  const { create, init, ids, failOver } = coordinators(limits, OWNERS_SINCE - 1);
+  for (const id of ['one', 'two']) {
+    expect(await create.OffsetCommit(id, ALICE)).toBe(0);
+    await init(id, ALICE);
+  }
+  // A snapshot is encoded at the level of its image, and rejects what that level lacks.
+  failOver();
+  expect(ids()).toEqual(['one', 'two']);
+  expect(errorName(await create.OffsetCommit('three', ALICE))).toBe('POLICY_VIOLATION');
+});
