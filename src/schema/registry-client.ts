@@ -28,9 +28,12 @@ export interface SchemaVersion extends SchemaText {
 export class SchemaRegistryError extends Error {
   override readonly name = 'SchemaRegistryError';
   readonly errorCode: number;
+  /** False for a schema id that does not exist (40403). A consumer may skip a record with such an id. */
+  readonly retriable: boolean;
 
   constructor(errorCode: number, message: string, options?: ErrorOptions) {
     super(message, options);
+    this.retriable = errorCode !== 40403;
     this.errorCode = errorCode;
   }
 }

@@ -2,6 +2,7 @@
 
 import type { Serde } from '../client/index.ts';
 import { reusing } from '../client/serde.ts';
+import { asError } from '../platform/as-error.ts';
 import { Input, Output, type Writer } from './bytes.ts';
 import { type RegistryOptions, SchemaRegistry, type SchemaText } from './registry-client.ts';
 import { byTopic, type SubjectStrategy } from './subjects.ts';
@@ -90,9 +91,16 @@ export function schemaSerde<T>(language: Language<T>, options: SchemaOptions): S
     const tag = tagOf(named, language.place?.(schema) ?? NOTHING);
     return { tag, write: language.writer(schema) };
   });
-  const readers = new Cache(async (id: SchemaId) =>
-    language.reader(await whole(await registry.schema(id, form)), own && (await whole(own))),
-  );
+  const readers = new Cache(async (id: SchemaId) => {
+    const written = await whole(await registry.schema(id, form));
+    const wanted = own && (await whole(own));
+    try {
+      return language.reader(written, wanted);
+    } catch (error) {
+      // The schemas do not fit, however often they are loaded. A consumer may skip such a record.
+      throw Object.assign(asError(error), { retriable: false });
+    }
+  });
   const intoBuffer = () => {
     let output = new Output();
     let written: Uint8Array | undefined;
