@@ -14,13 +14,14 @@ import {
   splitBatches,
   stampAppendTime,
   stampBatch,
+  stampMaxTimestamp,
   verifyBatch,
 } from '../protocol/record-batch.ts';
 import { encodeMarker } from '../protocol/transaction-marker.ts';
 import type { LogConfig } from './log-config.ts';
 import type { LogState } from './log-state.ts';
 import type { CheckOptions, SentMarker } from './producer-states.ts';
-import { checkKeys, checkTimestamps, tooFarAhead } from './record-checks.ts';
+import { checkRecords, tooFarAhead } from './record-checks.ts';
 
 export interface LeaderAppend {
   readonly baseOffset: number;
@@ -38,6 +39,7 @@ export function appendLeaderBatch(
   options: CheckOptions,
 ): LeaderAppend {
   const header = checkClientBatch(batch, state.config, nowWallMs);
+  const maxTimestamp = checkRecords(header, batch, state.config, nowWallMs, options.decompressor);
   const before = header.producerId < 0 ? undefined : state.producers.check(header, options);
   if (before !== undefined)
     return { baseOffset: before.baseOffset, lastOffset: before.lastOffset, duplicate: true };
@@ -49,6 +51,8 @@ export function appendLeaderBatch(
     );
   stampBatch(batch, 0, state.logEndOffset, leaderEpoch);
   if (state.config.timestampType === 'LogAppendTime') stampAppendTime(batch, 0, nowWallMs);
+  // Indexes and retention trust the header, so it is corrected, as in Kafka.
+  else if (header.maxTimestamp !== maxTimestamp) stampMaxTimestamp(batch, 0, maxTimestamp);
   const stamped = readBatchHeader(batch);
   state.append(stamped, batch, nowWallMs);
   return { baseOffset: stamped.baseOffset, lastOffset: state.logEndOffset - 1, duplicate: false };
@@ -103,8 +107,6 @@ function checkClientBatch(batch: Uint8Array, config: LogConfig, nowWallMs: numbe
     throw new KafkaError('INVALID_RECORD', `${others} bytes follow the one batch that a request brings`);
   }
   checkHeader(header, config);
-  if (config.timestampType === 'CreateTime') checkTimestamps(header, first, config, nowWallMs);
-  if (config.isCompacted) checkKeys(header, first);
   return header;
 }
 
@@ -143,7 +145,7 @@ function checkReadable(batch: Uint8Array, config: LogConfig, nowWallMs: number):
   const latest = Math.max(readInt64(batch, FIELD.baseTimestamp), readInt64(batch, FIELD.maxTimestamp));
   if (latest <= Number.MAX_SAFE_INTEGER) return;
   if (crc32c(batch, FIELD.attributes) === readUint32(batch, FIELD.crc))
-    throw tooFarAhead(latest, config, nowWallMs);
+    throw new KafkaError('INVALID_TIMESTAMP', tooFarAhead(latest, config, nowWallMs));
 }
 
 function asKafkaErrors<T>(act: () => T): T {

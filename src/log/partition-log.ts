@@ -4,7 +4,6 @@
  */
 
 import { asError } from '../platform/as-error.ts';
-import { loadAllCodecs } from '../protocol/compression.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import { decodeProducers, encodeProducers, type OffsetsCheckpoint } from './checkpoint-format.ts';
 import { LogCleaner } from './compaction/log-cleaner.ts';
@@ -336,7 +335,6 @@ export class PartitionLog {
 
   setConfig(config: LogConfig): void {
     this.#state.config = config;
-    if (config.isCompacted) loadAllCodecs();
     if (this.writer.isDirty) this.flusher.request();
   }
 

@@ -90,11 +90,6 @@ export async function loadCompressor(id: number): Promise<void> {
   }
 }
 
-/** Begins to load every codec, for a caller that will have to open batches at once. Some may not be installed. */
-export function loadAllCodecs(): void {
-  for (const id of Object.values(COMPRESSION)) loadCodec(id).catch(() => {});
-}
-
 /** Returns a loaded codec. Throws `UNSUPPORTED_COMPRESSION_TYPE` if it is not loaded: see `loadCodec` and `loadCompressor`. */
 export function codecOf(id: number): Codec {
   const codec = codecs.get(id);

@@ -217,6 +217,11 @@ export function stampBatch(
 export function stampAppendTime(bytes: Uint8Array, position: number, timestampMs: number): void {
   const attributes = readInt16(bytes, position + FIELD.attributes);
   writeInt16(bytes, position + FIELD.attributes, attributes | ATTRIBUTE.logAppendTime);
+  stampMaxTimestamp(bytes, position, timestampMs);
+}
+
+/** Writes the largest timestamp in place; renews the CRC. */
+export function stampMaxTimestamp(bytes: Uint8Array, position: number, timestampMs: number): void {
   writeInt64(bytes, position + FIELD.maxTimestamp, timestampMs);
   stampCrc(bytes, position);
 }

@@ -1,0 +1,76 @@
+/**
+ * `make bench-validation`: the CPU time that a leader spends on validating produced records, per GB of uncompressed
+ * records. The values are JSON, in batches of 16 KiB (the default of Java's producer) and 256 KiB.
+ */
+import { DEFAULT_LOG_CONFIG } from '../../src/log/log-config.ts';
+import { checkRecords } from '../../src/log/record-checks.ts';
+import { silentLogger } from '../../src/platform/logger.ts';
+import { nodeCodecs } from '../../src/protocol/codecs/native.ts';
+import {
+  COMPRESSION,
+  type CompressionId,
+  loadCompressor,
+  setCodecLoader,
+} from '../../src/protocol/compression.ts';
+import { readBatchHeader } from '../../src/protocol/record-batch.ts';
+import { RecordBatchBuilder } from '../../src/protocol/record-batch-builder.ts';
+
+const GB = 1e9;
+const ROUND_BYTES = 40e6;
+const ROUNDS = 3;
+const DISTINCT_BYTES = 2 ** 21;
+const NOW_MS = 1_700_000_000_000;
+
+let state = 1;
+function below(bound: number): number {
+  state = (state * 48_271) % 0x7fff_ffff;
+  return state % bound;
+}
+
+function jsonValue(bytes: number): Uint8Array {
+  let text = '';
+  while (text.length < bytes)
+    text += JSON.stringify({
+      flight: below(5000),
+      status: ['late', 'on time'][below(2)],
+      id: below(2 ** 30).toString(36),
+    });
+  return Buffer.from(text.slice(0, bytes));
+}
+
+function measure(compression: CompressionId, valueBytes: number, batchBytes: number): string {
+  const batches = Array.from({ length: DISTINCT_BYTES / batchBytes }, () => {
+    const builder = new RecordBatchBuilder({ sizeBytesMax: batchBytes, compression });
+    while (builder.tryAppend({ timestamp: NOW_MS + builder.count, key: null, value: jsonValue(valueBytes) }));
+    const plainBytes = builder.sizeBytes;
+    const batch = builder.build();
+    return { batch, header: readBatchHeader(batch), plainBytes };
+  });
+  const round = (): number => {
+    const before = process.cpuUsage();
+    let bytes = 0;
+    while (bytes < ROUND_BYTES) {
+      for (const { batch, header, plainBytes } of batches) {
+        checkRecords(header, batch, DEFAULT_LOG_CONFIG, NOW_MS);
+        bytes += plainBytes;
+      }
+    }
+    const { user, system } = process.cpuUsage(before);
+    return (user + system) / 1e6 / (bytes / GB);
+  };
+  return (Array.from({ length: ROUNDS }, round).sort((a, b) => a - b)[ROUNDS >> 1] as number).toFixed(2);
+}
+
+setCodecLoader(nodeCodecs(silentLogger));
+console.log(`CPU seconds per GB, median of ${ROUNDS} rounds, Node.js ${process.versions.node}\n`);
+console.log(
+  '| compression | 100 B, 16 KiB batches | 1 KiB, 16 KiB batches | 100 B, 256 KiB batches | 1 KiB, 256 KiB batches |',
+);
+console.log('| --- | --- | --- | --- | --- |');
+for (const [name, id] of Object.entries(COMPRESSION)) {
+  await loadCompressor(id);
+  const cells = [2 ** 14, 2 ** 18].flatMap((batchBytes) =>
+    [100, 1024].map((bytes) => measure(id, bytes, batchBytes)),
+  );
+  console.log(`| ${name} | ${cells.join(' | ')} |`);
+}
