@@ -2,9 +2,10 @@
  * `make bench-validation`: the CPU time that a leader spends on validating produced records, per GB of uncompressed
  * records. The values are JSON, in batches of 16 KiB (the default of Java's producer) and 256 KiB.
  */
+
+import { silentLogger } from '../../src/client/cluster/rpc.ts';
 import { DEFAULT_LOG_CONFIG } from '../../src/log/log-config.ts';
 import { checkRecords } from '../../src/log/record-checks.ts';
-import { silentLogger } from '../../src/platform/logger.ts';
 import { nodeCodecs } from '../../src/protocol/codecs/native.ts';
 import {
   COMPRESSION,

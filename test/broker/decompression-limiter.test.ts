@@ -1,7 +1,7 @@
 import { gzipSync } from 'node:zlib';
 import { beforeAll, expect, test, vi } from 'vitest';
 import { DecompressionLimiter } from '../../src/broker/decompression-limiter.ts';
-import { silentLogger } from '../../src/platform/logger.ts';
+import { silentLogger } from '../../src/client/cluster/rpc.ts';
 import { nodeCodecs } from '../../src/protocol/codecs/native.ts';
 import {
   COMPRESSION,

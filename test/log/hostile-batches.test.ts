@@ -1,7 +1,7 @@
 /** Batches that an earlier release may have stored, and that must do no harm. */
 import { gzipSync } from 'node:zlib';
 import { beforeAll, expect, test } from 'vitest';
-import { silentLogger } from '../../src/platform/logger.ts';
+import { silentLogger } from '../../src/client/cluster/rpc.ts';
 import { writeInt64 } from '../../src/protocol/bytes.ts';
 import { nodeCodecs } from '../../src/protocol/codecs/native.ts';
 import { COMPRESSION, loadCodec, setCodecLoader } from '../../src/protocol/compression.ts';
