@@ -10,6 +10,7 @@ import {
   writeSync,
 } from 'node:fs';
 import { attempt, nodeDisk } from './disk.ts';
+import { FILE_MODE } from './file-modes.ts';
 import type { Disk, DiskFile } from './ports.ts';
 
 /**
@@ -21,7 +22,7 @@ export const blockingDisk: Disk = {
   readDir: (path) => atOnce(path, () => readdirSync(path).sort()),
   open: async (path, options) => {
     const flags = constants.O_RDWR | (options?.create === true ? constants.O_CREAT : 0);
-    return new BlockingFile(path, await atOnce(path, () => openSync(path, flags)));
+    return new BlockingFile(path, await atOnce(path, () => openSync(path, flags, FILE_MODE)));
   },
 };
 

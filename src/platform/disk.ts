@@ -1,20 +1,12 @@
 import { createHash } from 'node:crypto';
 import { constants, writev } from 'node:fs';
-import {
-  access,
-  type FileHandle,
-  mkdir,
-  open,
-  readdir,
-  readFile,
-  rename,
-  stat,
-  statfs,
-} from 'node:fs/promises';
+import { access, type FileHandle, mkdir, open, readdir, readFile, rename, stat } from 'node:fs/promises';
 import { platform, release, uptime } from 'node:os';
 import { dirname } from 'node:path';
 import { DirectAppends, hasSafeDirectWrites } from './direct-appends.ts';
 import { began, ended, underWay } from './disk-calls.ts';
+import { diskSpace } from './disk-space.ts';
+import { DIRECTORY_MODE, FILE_MODE } from './file-modes.ts';
 import { openFilesMax } from './open-files.ts';
 import { type Disk, DiskError, type DiskFile } from './ports.ts';
 import { removeGently } from './removal.ts';
@@ -33,7 +25,7 @@ export const nodeDisk: Disk = {
   open: async (path, options) => {
     const isDurable = options?.durable === true && HAS_DURABLE_WRITES;
     const flags = flagsFor(isDurable) | (options?.create === true ? constants.O_CREAT : 0);
-    return new NodeFile(path, await attempt(path, open(path, flags)), isDurable);
+    return new NodeFile(path, await attempt(path, open(path, flags, FILE_MODE)), isDurable);
   },
   mkdir: async (path) => {
     await attempt(path, makeFolders(path));
@@ -51,6 +43,8 @@ export const nodeDisk: Disk = {
   rename: (from, to) => attempt(from, rename(from, to)),
   remove: (path) => attempt(path, removeGently(path)),
   syncDir: async (path) => {
+    // Windows fails the sync of a directory with EPERM, and Node.js has no other way to make a new name durable there.
+    if (process.platform === 'win32') return;
     const folder = await attempt(path, open(path, constants.O_RDONLY | constants.O_DIRECTORY));
     try {
       await attempt(path, folder.sync());
@@ -58,10 +52,7 @@ export const nodeDisk: Disk = {
       await folder.close();
     }
   },
-  space: async (path) => {
-    const { blocks, bavail, bsize } = await attempt(path, statfs(path));
-    return { totalBytes: blocks * bsize, usableBytes: bavail * bsize };
-  },
+  space: (path) => attempt(path, diskSpace(path)),
   bootId,
 };
 
@@ -219,7 +210,7 @@ function skipBytes(parts: readonly Uint8Array[], bytes: number): Uint8Array[] {
  */
 async function makeFolders(path: string): Promise<void> {
   try {
-    await mkdir(path);
+    await mkdir(path, DIRECTORY_MODE);
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     if (code === 'ENOENT' && dirname(path) !== path && !(await isFolder(dirname(path)))) {

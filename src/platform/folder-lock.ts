@@ -1,7 +1,8 @@
 import { rmSync } from 'node:fs';
-import { open, rm, stat } from 'node:fs/promises';
+import { chmod, open, rm, stat } from 'node:fs/promises';
 import { connect, createServer } from 'node:net';
 import { join } from 'node:path';
+import { FILE_MODE } from './file-modes.ts';
 import { DiskError } from './ports.ts';
 
 /**
@@ -23,6 +24,8 @@ export async function lockFolder(path: string): Promise<void> {
     await claim(`\0odradek-${dev}-${ino}`, path);
     await rm(file, { force: true });
     await claim(file, path);
+    // There is no such file on a file system without sockets.
+    await chmod(file, FILE_MODE).catch(() => {});
     // The file is removed at the end, since not every tool can copy a folder with a socket in it.
     process.once('exit', () => rmSync(join(path, '.lock'), { force: true }));
   } finally {

@@ -4,8 +4,9 @@
  * no start finds half a file.
  */
 
-import { type FileHandle, lstat, open, readdir, rm, statfs } from 'node:fs/promises';
+import { type FileHandle, lstat, open, readdir, rm } from 'node:fs/promises';
 import { isUnderWaySince, underWay } from './disk-calls.ts';
+import { diskSpace } from './disk-space.ts';
 import { openFilesMax } from './open-files.ts';
 import { setTimeout } from './real-timers.ts';
 
@@ -73,8 +74,7 @@ async function shrink(path: string, file: FileHandle): Promise<void> {
 
 async function isScarce({ fd }: FileHandle): Promise<boolean> {
   // The file has no other name any more. Where the system does not know this one, the file is freed in steps to its end.
-  const space = await statfs(`/proc/self/fd/${fd}`).catch(() => undefined);
+  const space = await diskSpace(`/proc/${process.pid}/fd/${fd}`).catch(() => undefined);
   if (space === undefined) return false;
-  const { bavail, blocks, bsize } = space;
-  return bavail * bsize < Math.min(SCARCE.bytes, blocks * bsize * SCARCE.share);
+  return space.usableBytes < Math.min(SCARCE.bytes, space.totalBytes * SCARCE.share);
 }

@@ -1,5 +1,6 @@
 import { existsSync, mkdirSync } from 'node:fs';
 import { dirname } from 'node:path';
+import { DIRECTORY_MODE } from '../../platform/file-modes.ts';
 
 /**
  * Makes a folder and its parents. The recursive `mkdir` of Node.js never returns on a file system that takes
@@ -8,5 +9,5 @@ import { dirname } from 'node:path';
 export function makeFolder(path: string): void {
   if (existsSync(path)) return;
   makeFolder(dirname(path));
-  mkdirSync(path);
+  mkdirSync(path, DIRECTORY_MODE);
 }

@@ -1,0 +1,7 @@
+/**
+ * The permissions of what a node creates, before the umask. Data directories hold records and password hashes, so other
+ * users get no access. The group may read, for backups and for Kubernetes' `fsGroup`.
+ */
+
+export const DIRECTORY_MODE = 0o750;
+export const FILE_MODE = 0o640;

@@ -1,0 +1,60 @@
+import { mkdtempSync, readdirSync, rmSync, statfsSync, statSync } from 'node:fs';
+import { open } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { blockingDisk } from '../../src/platform/blocking-disk.ts';
+import { nodeDisk } from '../../src/platform/disk.ts';
+import { spaceFrom } from '../../src/platform/disk-space.ts';
+import { lockFolder } from '../../src/platform/folder-lock.ts';
+
+function temporaryDirectory(): string {
+  const dir = mkdtempSync(join(tmpdir(), 'odradek-disk-'));
+  onTestFinished(() => rmSync(dir, { recursive: true }));
+  return dir;
+}
+
+test('other users have no access to the directories and files that a node creates', async () => {
+  const dir = temporaryDirectory();
+  await nodeDisk.mkdir(join(dir, 'data/log'));
+  await lockFolder(join(dir, 'data'));
+  await (await nodeDisk.open(join(dir, 'data/node.json'), { create: true })).close();
+  await (await blockingDisk.open(join(dir, 'data/log/compacted'), { create: true })).close();
+  const names = readdirSync(dir, { recursive: true, encoding: 'utf8' });
+  expect(names.length).toBeGreaterThanOrEqual(4);
+  expect(names.filter((name) => (statSync(join(dir, name)).mode & 0o007) !== 0)).toEqual([]);
+});
+
+/** What Docker Desktop's bind mounts report. */
+const VIRTIOFS = { type: 0x65735546, bsize: 2 ** 20, blocks: 1000, bavail: 250 };
+
+test('free space is counted in frsize', async () => {
+  expect(await spaceFrom({ ...VIRTIOFS, frsize: 512 }, tmpdir())).toEqual({
+    totalBytes: 512_000,
+    usableBytes: 128_000,
+  });
+});
+
+test.skipIf(process.platform !== 'linux')(
+  'where Node.js reports no frsize, the block size comes from stat',
+  async () => {
+    const { bsize } = statfsSync(tmpdir());
+    expect(await spaceFrom(VIRTIOFS, tmpdir())).toEqual({
+      totalBytes: 1000 * bsize,
+      usableBytes: 250 * bsize,
+    });
+  },
+);
+
+test('a directory is not synced on Windows, where that always fails', async () => {
+  const dir = temporaryDirectory();
+  const handle = await open(dir);
+  await handle.close();
+  vi.spyOn(Object.getPrototypeOf(handle), 'sync').mockRejectedValue(
+    Object.assign(new Error('fsync'), { code: 'EPERM' }),
+  );
+  onTestFinished(() => void vi.restoreAllMocks());
+  await expect(nodeDisk.syncDir(dir)).rejects.toMatchObject({ code: 'EPERM' });
+  vi.spyOn(process, 'platform', 'get').mockReturnValue('win32');
+  await expect(nodeDisk.syncDir(dir)).resolves.toBeUndefined();
+});
