@@ -15,6 +15,7 @@
  */
 
 import type { CheckOptions, ProducerEntry, SentMarker, Verification } from '../log/producer-states.ts';
+import { Pause } from '../platform/pause.ts';
 import type { Clock, Logger, Meter, Timer, Timers } from '../platform/ports.ts';
 import { ERROR_CODE, type ErrorName } from '../protocol/errors.ts';
 import type { FetchRequest, FetchResponse } from '../protocol/messages/fetch.ts';
@@ -44,6 +45,8 @@ import {
 
 /** With more partitions than this, a tick is for every second of them, or every third, and so on in turn. */
 const TICKED_MAX = 500;
+/** A fetch waits at most this long for the log of a new partition, since its other partitions wait with it. */
+const OPENING_WAIT_MS_MAX = 1000;
 
 export interface ReplicaManagerOptions extends ReplicationPeers {
   readonly nodeId: number;
@@ -243,7 +246,28 @@ export class ReplicaManager {
 
   /** Serves a consumer or a follower; waits for `minBytes`, for `maxWaitMs` at most. */
   fetch(request: FetchRequest, reserve?: ReserveAnswer): Promise<FetchResponse> {
-    return this.#purgatory.fetch(request, reserve);
+    // Followers retry, and their sessions depend on the order of their fetches.
+    const opening = request.replicaState.replicaId < 0 ? this.#untilOpen(request.topics) : undefined;
+    if (!opening) return this.#purgatory.fetch(request, reserve);
+    return opening.then(() => this.#purgatory.fetch(request, reserve));
+  }
+
+  /** Waits for the logs of new partitions that this broker is about to lead; undefined when there are none. */
+  #untilOpen(topics: FetchRequest['topics']): Promise<void> | undefined {
+    let opening: Set<Promise<void>> | undefined;
+    for (const { topicId, partitions } of topics) {
+      for (const { partition } of partitions) {
+        const created = this.partition(topicId, partition)?.opening;
+        if (!created) continue;
+        opening ??= new Set();
+        opening.add(created);
+      }
+    }
+    if (!opening) return undefined;
+    const pause = new Pause(this.#options);
+    pause.extend(OPENING_WAIT_MS_MAX);
+    void Promise.all(opening).then(() => pause.end());
+    return pause.over;
   }
 
   async listOffset(
@@ -253,7 +277,9 @@ export class ReplicaManager {
     currentLeaderEpoch = -1,
     isolationLevel = 0,
   ): Promise<ListedOffset> {
-    const led = this.partition(topicId, partition)?.ledFor(currentLeaderEpoch, -1);
+    const found = this.partition(topicId, partition);
+    if (found?.opening) await found.opening;
+    const led = found?.ledFor(currentLeaderEpoch, -1);
     if (typeof led === 'object') return led.reader.listOffset(timestamp, consumerWith(isolationLevel));
     const errorCode = ERROR_CODE[led ?? 'NOT_LEADER_OR_FOLLOWER'];
     return { partitionIndex: partition, errorCode, timestamp: -1, offset: -1, leaderEpoch: -1 };
@@ -265,7 +291,9 @@ export class ReplicaManager {
     offset: number,
     timeoutMs: number,
   ): Promise<DeletedRecords> {
-    const led = this.partition(topicId, partition)?.ledFor(-1, -1);
+    const found = this.partition(topicId, partition);
+    if (found?.opening) await found.opening;
+    const led = found?.ledFor(-1, -1);
     if (typeof led === 'object') return led.deleteRecords(offset, timeoutMs);
     const errorCode = ERROR_CODE[led ?? 'NOT_LEADER_OR_FOLLOWER'];
     return { partitionIndex: partition, lowWatermark: -1, errorCode };
