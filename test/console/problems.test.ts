@@ -50,6 +50,15 @@ test('a dead node comes before the partitions that lack it', () => {
   );
 });
 
+test('a lost partition comes with the command that accepts the loss', () => {
+  expect(problemsOf({ ...HEALTHY, topics: [topic('orders', undefined, [])] })).toMatchObject([
+    {
+      what: '1 partition lost: orders-0',
+      next: expect.stringContaining('odradek topics elect-leaders orders --partition 0 --unclean'),
+    },
+  ]);
+});
+
 test('a partition without a leader, a quorum without one', () => {
   expect(found({ topics: [topic('orders', undefined, [2])] })).toEqual([
     '1 partition without a leader: orders-0',

@@ -1,5 +1,7 @@
 import { type Cell, table } from '../output.ts';
+import { partitionName } from '../partition-name.ts';
 import { bold, green, red, yellow } from '../style.ts';
+import { acceptLossCommand, isLost } from './lost-partitions.ts';
 import {
   countStates,
   PARTITION_STATES,
@@ -48,7 +50,13 @@ export function partitionTable(
   const [head = '', ...lines] = table([...(withTopic ? ['topic'] : []), ...titles, ...more], rows).split(
     '\n',
   );
-  return [bold(head), ...lines.map((line, i) => PAINT[partitions[i]?.state ?? 'ok'](line))].join('\n');
+  const painted = lines.map((line, i) => PAINT[partitions[i]?.state ?? 'ok'](line));
+  return [bold(head), ...painted, ...partitions.filter(isLost).map(lostLine)].join('\n');
+}
+
+function lostLine(lost: PartitionHealth): string {
+  const problem = `${partitionName(lost)} is lost: its last in-sync replica lost its data`;
+  return red(`${problem}. To accept the loss, run: ${acceptLossCommand(lost)}`);
 }
 
 const UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];

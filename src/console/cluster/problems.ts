@@ -1,4 +1,5 @@
 /** Finds what is wrong with a cluster, and says it in words, with the next step. */
+import { acceptLossCommand, isLost } from '../../cli/health/lost-partitions.ts';
 import { votersLost } from '../../cli/health/lost-voters.ts';
 import type { Admin, ClusterDescription, LogDirDescription, TopicDescription } from '../../client/index.ts';
 import { addressText } from '../../platform/address.ts';
@@ -54,8 +55,16 @@ function* ofPartitions({ cluster, topics = [] }: Findings): Iterable<Problem> {
   const partitions = topics.flatMap(({ name, partitions }) =>
     partitions.map((each) => ({ ...each, name: `${name}-${each.partition}`, topic: name })),
   );
+  const lost = partitions.filter(isLost);
+  if (lost[0])
+    yield {
+      level: 'bad',
+      what: `${counted(lost.length, 'partition')} lost: ${some(lost)}`,
+      next: `The last in-sync replica lost its data. To accept the loss, run: ${acceptLossCommand(lost[0])}`,
+      at: ['topics'],
+    };
   const [offline, led] = [
-    partitions.filter(({ leader }) => leader === undefined),
+    partitions.filter((each) => each.leader === undefined && !isLost(each)),
     partitions.filter(({ leader }) => leader !== undefined),
   ];
   if (offline.length > 0) {
