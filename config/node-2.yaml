@@ -4,7 +4,7 @@
 # Unique in the cluster. A node id is never given to another machine.
 nodeId: 2
 
-# All that this node must not lose. Wiping it makes the node a new one, which rejoins without a vote.
+# All that this node must not lose. Wiping it makes the node a new one, which has to copy its replicas and regain its vote.
 dataDir: data/node-2
 
 # One listener serves clients and peers (ws://) and health checks (http://: /healthz, /readyz).

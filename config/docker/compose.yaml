@@ -5,7 +5,10 @@
 # use the nodes' names: node-1:9091, or ws://node-1:7001.
 x-node: &node
   image: odradek
-  build: { context: ../.., dockerfile: config/docker/Dockerfile }
+  # The image is built here, by node-1 alone: parallel builds of one tag collide.
+  pull_policy: never
+  # A node exits on a disk error and relies on its supervisor to start it again.
+  restart: unless-stopped
   stop_grace_period: 60s
 x-environment: &environment
   ODRADEK_VOTERS: 1@node-1:7001,2@node-2:7001,3@node-3:7001
@@ -16,6 +19,7 @@ x-environment: &environment
 services:
   node-1:
     <<: *node
+    build: { context: ../.., dockerfile: config/docker/Dockerfile }
     environment:
       <<: *environment
       ODRADEK_NODE_ID: "1"
@@ -25,6 +29,7 @@ services:
     volumes: ["node-1:/var/lib/odradek"]
   node-2:
     <<: *node
+    depends_on: [node-1]
     environment:
       <<: *environment
       ODRADEK_NODE_ID: "2"
@@ -34,6 +39,7 @@ services:
     volumes: ["node-2:/var/lib/odradek"]
   node-3:
     <<: *node
+    depends_on: [node-1]
     environment:
       <<: *environment
       ODRADEK_NODE_ID: "3"
