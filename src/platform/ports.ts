@@ -50,6 +50,8 @@ export interface Digests {
 export interface CloseReason {
   readonly code: 'refused' | 'timeout' | 'closed' | 'reset' | 'protocol' | 'unreachable' | 'oversized';
   readonly message: string;
+  /** Set with `protocol` if this side received a message above its own `messageBytesMax`. */
+  readonly isOverLimit?: boolean;
 }
 
 /** The facts that TLS tells of the other side of a connection. */

@@ -121,7 +121,7 @@ class WebSocketConnection implements Connection {
       this.#fail({ code: 'protocol', message: 'a text message, where only binary ones are spoken' });
     } else if (data.byteLength > this.#messageBytesMax) {
       const message = `a message of ${data.byteLength} bytes, above the limit of ${this.#messageBytesMax}`;
-      this.#fail({ code: 'protocol', message });
+      this.#fail({ code: 'protocol', message, isOverLimit: true });
     } else {
       this.#undelivered.push(new Uint8Array(data));
       this.#deliver();

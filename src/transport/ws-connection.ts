@@ -265,6 +265,8 @@ function reasonOf(error: Error & { code?: string; errors?: (Error & { code?: str
   const { message } = error.errors?.[0] ?? error;
   if (message === 'Opening handshake has timed out') return { code: 'timeout', message };
   if (message === 'Unexpected server response: 503') return { code: 'closed', message: 'the server is full' };
+  if (error.code === 'WS_ERR_UNSUPPORTED_MESSAGE_LENGTH')
+    return { code: 'protocol', message, isOverLimit: true };
   // The peer went away during the handshake.
   if (message === 'socket hang up') return { code: 'reset', message };
   return reasonOfSocketError(error.errors?.[0] ?? error);
