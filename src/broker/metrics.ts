@@ -35,6 +35,13 @@ export const BROKER_METRICS = {
     help: 'Produced batches that were rejected by limits.decompressedBytesMax: for the batch, the request or the node',
     worry: 'it keeps growing: a producer sends decompression bombs, or the limit is too low',
   },
+  failedLogins: {
+    name: 'odradek_failed_logins_total',
+    type: 'counter',
+    labels: ['reason'],
+    help: 'Failed authentications by SASL or HTTP: checked (credentials), or rejected unchecked (loginFailureRatePerAddressMax)',
+    worry: 'it keeps growing: a client has outdated credentials, or somebody is guessing passwords',
+  },
   endedLogins: {
     name: 'odradek_ended_logins_total',
     type: 'counter',
