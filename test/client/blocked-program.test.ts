@@ -2,12 +2,13 @@
 
 import { expect, test } from 'vitest';
 import { type ConsumerOptions, string } from '../../src/client/index.ts';
+import type { NodeConfigInput } from '../../src/server/config.ts';
 import { simulated } from './support/simulated.ts';
 
 type Options = Omit<ConsumerOptions, 'key' | 'value'>;
 
-async function withRecords(nodes: 1 | 3 = 1) {
-  const sim = await simulated(nodes);
+async function withRecords(nodes: 1 | 3 = 1, config: Partial<NodeConfigInput> = {}) {
+  const sim = await simulated(nodes, 1, config);
   const { client } = sim.program('writer');
   await sim.run(client.admin().createTopic({ name: 't', partitions: 1, replicationFactor: nodes }));
   await sim.run(client.producer().sendMany(['a', 'b', 'c'].map((value) => ({ topic: 't', value }))));
@@ -39,12 +40,19 @@ test.each([
   [30_000, {}],
   [100_000, { sessionTimeoutMs: 120_000 }],
 ])('a handler that blocks for %i ms gets each record once, with %o', async (blockMs, options) => {
-  const { member, handleThree, run } = await withRecords();
+  const { member, handleThree, run, wait } = await withRecords();
   const slow = member('slow', options);
   expect(await run(handleThree(slow, blockMs))).toEqual(['a', 'b', 'c']);
   await run(slow.consumer.commitSync());
+  // The automatic commits that follow must not move the offset back.
+  await wait(6_000);
   expect(await run(slow.consumer.committed([{ topic: 't', partition: 0 }]))).toMatchObject([{ offset: 3 }]);
   expect(slow.warnings).toEqual([]);
+});
+
+test('a node of an older release grants 6 s, which is enough for 4 s per record', async () => {
+  const { member, handleThree, run } = await withRecords(1, { catalogueVersion: 9 });
+  expect(await run(handleThree(member('slow'), 4_000))).toEqual(['a', 'b', 'c']);
 });
 
 test('a blocked member keeps its partitions when the coordinator is killed', async () => {

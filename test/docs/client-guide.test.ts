@@ -33,7 +33,7 @@ test('the programs of the client guide run as they stand there', async () => {
   }
   await cluster.stop();
   rmSync(dir, { recursive: true });
-  const [produced, consumed, loaded, shared, invoiced, failed, withSchema] = output;
+  const [produced, consumed, skipped, loaded, shared, invoiced, failed, withSchema] = output;
   expect(withSchema).toBe('Ada owes 4000\n');
   expect(produced).toMatch(/^order at \d:0\n$/);
   expect(consumed?.trim().split('\n').sort()).toEqual([
@@ -42,9 +42,10 @@ test('the programs of the client guide run as they stand there', async () => {
     'bob owes 8',
     'bob owes 9',
   ]);
+  expect(skipped).toBe('event 1\nevent 3\n');
   expect(loaded).toBe('tea costs 4\n');
   expect(shared).toBe('reads 3 partitions\n');
   expect(invoiced).toMatch(/^4 invoices$/m);
   expect(failed).toContain('UNKNOWN_TOPIC_OR_PARTITION is surely not in the log\n');
-  expect(output).toHaveLength(7);
+  expect(output).toHaveLength(8);
 });

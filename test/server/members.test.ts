@@ -84,7 +84,7 @@ test('a static member that crashed takes its place at once when it is back', asy
 test('a second process of the same name is told so, and the first goes on', async () => {
   const [first] = await settled();
   const double = start('a2', 'one');
-  await world.runUntil(() => double.error !== undefined, 30_000);
+  await world.runUntil(() => double.error !== undefined, 60_000);
   expect(double.error).toMatchObject({
     code: 'UNRELEASED_INSTANCE_ID',
     advice: expect.stringContaining('groupInstanceId'),

@@ -208,6 +208,16 @@ interface RpcLinkOptions {
   readonly onDisconnected: (reason: string) => void;
 }
 
+/** A response was too large, and ended its connection. Other requests on that connection fail with it. */
+export class ResponseLimitError extends KafkaError {
+  override readonly advice = 'Raise responseBytesMax of the client, or lower fetchBytesMax of the consumer.';
+
+  constructor({ url, responseBytesMax }: RpcLinkOptions, cause: RpcError) {
+    const message = `a response of ${url} is larger than ${responseBytesMax} bytes (responseBytesMax)`;
+    super('NETWORK_EXCEPTION', message, { cause });
+  }
+}
+
 /** A link over the transport's `RpcClient`: its failures become the `KafkaError`s that the client knows. */
 export class RpcLink implements NodeLink {
   readonly #options: RpcLinkOptions;
@@ -266,6 +276,7 @@ export class RpcLink implements NodeLink {
     const { code, message, maybeExecuted } = error;
     const options = { cause: error };
     if (code === 'unsupported-version') return new KafkaError('UNSUPPORTED_VERSION', message, options);
+    if (maybeExecuted && error.reason?.isOverLimit) return new ResponseLimitError(this.#options, error);
     if (!maybeExecuted) return new KafkaError('BROKER_NOT_AVAILABLE', message, options);
     return new KafkaError(code === 'timeout' ? 'REQUEST_TIMED_OUT' : 'NETWORK_EXCEPTION', message, options);
   }

@@ -60,6 +60,8 @@ export class ConsumerCommits {
       offsets === undefined
         ? this.#handedOut()
         : commitsOf(this.#cluster, offsets, deadlineMs, this.#positions);
+    // Otherwise the next automatic commit would move the offsets back to the start of the last poll.
+    if (offsets === undefined) this.#positions.markDone();
     for (const state of this.#positions.all()) state.committed = -1;
     await this.#committer.commit(commits, deadlineMs, offsets !== undefined);
   }

@@ -42,6 +42,7 @@ export class FetchPositions {
   readonly #touched = new Set<PartitionState>();
   /** Partitions with an error that the application has not been told of. */
   readonly #failed = new Set<PartitionState>();
+  #reported: Error | undefined;
   /** The index in `#rotation` of the partition that hands out next. */
   #turn = 0;
   #rotation: PartitionState[] = [];
@@ -258,8 +259,13 @@ export class FetchPositions {
     state.generation++;
   }
 
+  /** Tells the application of an error that stops no partition. */
+  report(error: Error): void {
+    this.#reported = error;
+  }
+
   get hasError(): boolean {
-    return this.#failed.size > 0;
+    return this.#failed.size > 0 || this.#reported !== undefined;
   }
 
   /** The next failure that the application has not been told of. */
@@ -268,7 +274,9 @@ export class FetchPositions {
       this.#failed.delete(state);
       return state.error;
     }
-    return undefined;
+    const reported = this.#reported;
+    this.#reported = undefined;
+    return reported;
   }
 
   /** The partition that hands out next, if any: it keeps its turn until its current batch is used up. */

@@ -9,6 +9,7 @@ import { Fetch, type FetchRequest, type FetchResponse } from '../../protocol/mes
 import { compressionsIn } from '../../protocol/record-batch.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import type { PartitionMetadata } from '../cluster/metadata-cache.ts';
+import { ResponseLimitError } from '../cluster/node-links.ts';
 import { addTo, topicsOf } from '../grouping.ts';
 import { AbortedBatches } from './aborted-batches.ts';
 import type { FetchPositions } from './fetch-positions.ts';
@@ -165,6 +166,8 @@ export class Fetcher {
         if (answer !== undefined) this.#onAnswer(state, answer);
       }
     } catch (error) {
+      // The fetch is repeated, because the response may have been another consumer's. But that may never succeed.
+      if (error instanceof ResponseLimitError) this.#positions.report(error);
       for (const { state, generation } of asked) {
         if (state.generation === generation) this.#onFailure(state, error as Error);
       }

@@ -110,7 +110,8 @@ const CONSUMER_DEFAULTS = {
    * The group removes this member after this long without a heartbeat, in milliseconds (`session.timeout.ms`).
    * No heartbeat is sent while a handler blocks the event loop: it may do so for 6 s less than this at a time, and
    * for at least half of it. The partitions of a frozen or unreachable process move after this time, and those of a
-   * killed one within seconds. Default 45,000, or `maxPollIntervalMs` if that is shorter; at least 6,000.
+   * killed one within seconds. Default 45,000, or a shorter `maxPollIntervalMs` or `rebalanceTimeoutMs`;
+   * at least 6,000.
    */
   sessionTimeoutMs: 45_000,
   /**
@@ -241,7 +242,11 @@ export function consumerSettings(options: GeneralOptions): ConsumerSettings {
     rebalanceTimeoutMs: options.maxPollIntervalMs ?? rebalanceTimeoutMs,
     sessionTimeoutMs: Math.max(
       SESSION_TIMEOUT_MS_MIN,
-      Math.min(sessionTimeoutMs, options.maxPollIntervalMs ?? sessionTimeoutMs),
+      Math.min(
+        sessionTimeoutMs,
+        options.maxPollIntervalMs ?? sessionTimeoutMs,
+        options.rebalanceTimeoutMs ?? sessionTimeoutMs,
+      ),
     ),
   };
   const limits = withLimits('consumer', defaults, options, {

@@ -278,7 +278,9 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
       input = this.#serializer.serialize(record, timestamp);
       bufferBytes = bufferBytesOf(input);
       if (bufferBytes > OPENED_BYTES_MAX && this.#settings.compression !== COMPRESSION.none)
-        throw new RangeError('too large to compress');
+        throw new RangeError(
+          `a compressed record may have at most ${OPENED_BYTES_MAX} bytes; use compression 'none'`,
+        );
     } catch (cause) {
       const message = `a record for ${record.topic} cannot be serialized: ${asError(cause).message}`;
       delivery.failed(tag, new ClientError('SERIALIZATION_FAILED', message, { cause }));
