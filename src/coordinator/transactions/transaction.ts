@@ -1,8 +1,8 @@
 /** The steps that the rules of transactions have in common. */
 
-import { nextProducerIdAt } from '../../controller/producer-ids.ts';
 import type { MetadataImage } from '../../metadata/image.ts';
 import type { RecordOf } from '../../metadata/records.ts';
+import { nextProducerIdAt } from '../../metadata/sections/producer-ids.ts';
 import type { TransactionImage } from '../../metadata/sections/transactions.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 

@@ -8,3 +8,19 @@ export const producerIds = section({
   apply: { ProducerIds: (_, { nextProducerId }) => ({ nextProducerId }) },
   recordsOf: ({ nextProducerId }) => [{ type: 'ProducerIds', nextProducerId }],
 });
+
+const IDS_PER_MS = 1024;
+/** The year 2109. A later time would leave too few of the integers that JavaScript represents exactly. */
+const WALL_MS_MAX = 2 ** 42;
+
+/**
+ * Returns the next producer id, which grows with the time as well as with the counter. A cluster that is restored
+ * from a copy, or set up again, has an older counter, while producers still use ids that were given out since. Two
+ * producers with one id would have their records dropped as duplicates of each other's.
+ */
+export function nextProducerIdAt(
+  { nextProducerId }: { readonly nextProducerId: number },
+  wallMs: number,
+): number {
+  return Math.max(nextProducerId, Math.floor(Math.min(wallMs, WALL_MS_MAX)) * IDS_PER_MS);
+}
