@@ -94,7 +94,7 @@ export class AccessControl {
     if (!acls) return haveNodesProof ? ALL_THAT_CLIENTS_DO : undefined;
     const permissions = this.#current();
     const sender = senderOf(from);
-    if (permissions.isSuperUser(sender.principal)) return undefined;
+    if (permissions.isSuperUser(sender)) return undefined;
     return {
       may: (operation, resource, name) => permissions.may(sender, operation, resource, name),
       mayOnAnyTopic: (operation) => permissions.mayOnAny(sender, operation, 'topic'),

@@ -1,5 +1,6 @@
 /** The quotas that clients can have, and the entities that can have them, under Kafka's names. */
 
+import { canonicalAddress, uncompressedAddress } from '../platform/address.ts';
 import type { MetadataImage } from './image.ts';
 import { type QuotaEntityPart, quotaEntityKey } from './sections/client-quotas.ts';
 
@@ -61,7 +62,8 @@ export function clientQuotaProblem(
 export function connectionRateOf(quotas: MetadataImage['clientQuotas'], address: string): number | undefined {
   const rateOf = (entityName: string | null) =>
     quotas.get(quotaEntityKey([{ entityType: IP, entityName }]))?.values.get(CONNECTION_RATE);
-  return rateOf(address) ?? rateOf(null);
+  const canonical = canonicalAddress(address);
+  return rateOf(address) ?? rateOf(canonical) ?? rateOf(uncompressedAddress(canonical)) ?? rateOf(null);
 }
 
 /** The clients that share one quota, and where it is set. */

@@ -40,3 +40,10 @@ export function canonicalAddress(address: string): string {
   const halves = mapped?.map((half) => Number.parseInt(half, 16));
   return halves?.flatMap((half) => [half >> 8, half & 0xff]).join('.') ?? shortest;
 }
+
+/** A canonical IPv6 address as Java writes it, without `::`. */
+export function uncompressedAddress(address: string): string {
+  if (!address.includes('::')) return address;
+  const [head = [], tail = []] = address.split('::').map((half) => half.split(':').filter(Boolean));
+  return [...head, ...new Array(Math.max(0, 8 - head.length - tail.length)).fill('0'), ...tail].join(':');
+}

@@ -1,6 +1,7 @@
 /** Decides who may do what, by the entries of the access control list (as Kafka's StandardAuthorizer does). */
 
 import type { AclImage } from '../metadata/acls.ts';
+import { canonicalAddress } from '../platform/address.ts';
 import {
   OPERATION,
   type Operation,
@@ -10,12 +11,14 @@ import {
   type Resource,
   WILDCARD,
 } from '../protocol/access.ts';
+import { PrefixIndex } from './prefix-index.ts';
 import { type Principal, principalText } from './principal.ts';
+import { escapedTwice, fromJavaSpelling } from './subject-names.ts';
 
 /** The sender of a request, as entries name it. */
 export interface Sender {
   readonly principal: Principal;
-  /** The IP address. */
+  /** The IP address, as `canonicalAddress` spells it. */
   readonly host: string;
 }
 
@@ -36,72 +39,137 @@ const IMPLIED_BY: { readonly [operation in Operation]?: readonly Operation[] } =
   describeConfigs: ['alterConfigs'],
 };
 
-/** The entries for the resources of one type, by the name in their pattern. */
-class Entries {
-  readonly literal = new Map<string, AclImage[]>();
-  readonly prefixed = new Map<string, AclImage[]>();
+/** The operations that entries allow and deny, a bit for each. */
+interface Grant {
+  allowed: number;
+  denied: number;
+}
 
-  add(acl: AclImage): void {
-    const byName = acl.patternType === PATTERN.prefixed ? this.prefixed : this.literal;
-    const known = byName.get(acl.resourceName);
-    if (known) known.push(acl);
-    else byName.set(acl.resourceName, [acl]);
+/** The entries of one resource pattern, by `granteeOf` their principal and host. */
+type Grants = Map<string, Grant>;
+
+const granteeOf = (principal: string, host: string): string => `${host.length} ${host}${principal}`;
+
+/** The entries for the resources of one type. A check costs the same with ten of them as with 100,000. */
+class Entries {
+  readonly #literal = new Map<string, Grants>();
+  readonly #prefixed: PrefixIndex<Grants>;
+  /** For each grantee, a name for each pattern on which it is allowed something. */
+  readonly allowedTo = new Map<string, { readonly name: string; readonly grant: Grant }[]>();
+
+  constructor(acls: readonly AclImage[]) {
+    const prefixed = new Map<string, Grants>();
+    for (const { patternType, resourceName, principal, host, operation, permissionType } of acls) {
+      const isPrefix = patternType === PATTERN.prefixed;
+      const grants = obtain(isPrefix ? prefixed : this.#literal, resourceName, (): Grants => new Map());
+      const grantee = granteeOf(fromJavaSpelling(principal), canonicalAddress(host));
+      const grant = obtain(grants, grantee, () => ({ allowed: 0, denied: 0 }));
+      if (permissionType === PERMISSION.deny) grant.denied |= 1 << operation;
+      else {
+        const name = isPrefix ? resourceName + IN_NO_NAME : resourceName;
+        if (grant.allowed === 0) obtain(this.allowedTo, grantee, () => []).push({ name, grant });
+        grant.allowed |= 1 << operation;
+      }
+    }
+    this.#prefixed = new PrefixIndex(prefixed);
   }
 
   /** The entries whose pattern covers a name. */
-  covering(name: string): AclImage[] {
-    const found = [...(this.literal.get(WILDCARD) ?? [])];
-    if (name !== WILDCARD) found.push(...(this.literal.get(name) ?? []));
-    if (this.prefixed.size > 0)
-      for (let length = 1; length <= name.length; length++)
-        found.push(...(this.prefixed.get(name.slice(0, length)) ?? []));
-    return found;
+  covering(name: string): Grants[] {
+    const literal = [this.#literal.get(WILDCARD), this.#literal.get(name)];
+    return [...literal.filter((grants) => grants !== undefined), ...this.#prefixed.covering(name)];
   }
+}
+
+function obtain<Key, Value>(map: Map<Key, Value>, key: Key, create: () => Value): Value {
+  const value = map.get(key) ?? create();
+  map.set(key, value);
+  return value;
+}
+
+/** The identities under which entries and `superUsers` can name a sender. */
+interface Identities {
+  readonly isSuperUser: boolean;
+  readonly grantees: readonly string[];
 }
 
 export class Permissions {
   readonly #options: PermissionOptions;
-  readonly #byType = new Map<number, Entries>();
+  readonly #superUsers: ReadonlySet<string>;
+  readonly #acls = new Map<number, AclImage[]>();
+  /** Each type is indexed when it is first needed. */
+  readonly #entries = new Map<Resource, Entries>();
+  /** A request checks many names for one sender. */
+  #last: (Sender & Identities) | undefined;
 
   constructor(acls: Iterable<AclImage>, options: PermissionOptions) {
     this.#options = options;
-    for (const acl of acls) {
-      const entries = this.#byType.get(acl.resourceType) ?? new Entries();
-      entries.add(acl);
-      this.#byType.set(acl.resourceType, entries);
-    }
+    this.#superUsers = new Set(options.superUsers.map(fromJavaSpelling));
+    for (const acl of acls) obtain(this.#acls, acl.resourceType, () => []).push(acl);
   }
 
-  isSuperUser(principal: Principal): boolean {
-    return this.#options.superUsers.includes(principalText(principal));
+  isSuperUser(sender: Sender): boolean {
+    return this.#identitiesOf(sender).isSuperUser;
   }
 
   /** A denial wins over any permission. */
   may(sender: Sender, operation: Operation, resource: Resource, name: string): boolean {
-    if (this.isSuperUser(sender.principal)) return true;
-    const covering = this.#byType.get(RESOURCE[resource])?.covering(name) ?? [];
+    const { isSuperUser, grantees } = this.#identitiesOf(sender);
+    if (isSuperUser) return true;
+    const covering = this.#entriesOf(resource).covering(name);
     // Nobody acts as a node only because no entry forbids it.
     if (covering.length === 0)
       return this.#options.allowEveryoneIfNoAclFound && operation !== 'clusterAction';
-    const entries = covering.filter((acl) => isFor(acl, sender));
-    const isOf = (acl: AclImage, permission: number, operations: readonly number[]) =>
-      acl.permissionType === permission && operations.includes(acl.operation);
-    const named = [OPERATION.all, OPERATION[operation]];
-    if (entries.some((acl) => isOf(acl, PERMISSION.deny, named))) return false;
-    const implying = (IMPLIED_BY[operation] ?? []).map((each) => OPERATION[each]);
-    return entries.some((acl) => isOf(acl, PERMISSION.allow, [...named, ...implying]));
+    let [allowed, denied] = [0, 0];
+    for (const grants of covering) {
+      for (const grantee of grantees) {
+        const grant = grants.get(grantee);
+        allowed |= grant?.allowed ?? 0;
+        denied |= grant?.denied ?? 0;
+      }
+    }
+    return (denied & denying(operation)) === 0 && (allowed & allowing(operation)) !== 0;
   }
 
   /** Returns whether there could be a resource of this type on which the sender may do that. */
   mayOnAny(sender: Sender, operation: Operation, resource: Resource): boolean {
-    const { literal, prefixed } = this.#byType.get(RESOURCE[resource]) ?? new Entries();
-    // Any other name is covered by the same entries as one of these, or by fewer that allow.
-    const names = [...literal.keys(), ...['', ...prefixed.keys()].map((prefix) => prefix + IN_NO_NAME)];
-    return names.some((name) => this.may(sender, operation, resource, name));
+    // Only entries for every name cover this one. Any other permission comes from an entry for the sender.
+    if (this.may(sender, operation, resource, IN_NO_NAME)) return true;
+    const { allowedTo } = this.#entriesOf(resource);
+    const wanted = allowing(operation);
+    return this.#identitiesOf(sender).grantees.some((grantee) =>
+      allowedTo
+        .get(grantee)
+        ?.some(
+          ({ name, grant }) => (grant.allowed & wanted) !== 0 && this.may(sender, operation, resource, name),
+        ),
+    );
+  }
+
+  #entriesOf(resource: Resource): Entries {
+    return obtain(this.#entries, resource, () => new Entries(this.#acls.get(RESOURCE[resource]) ?? []));
+  }
+
+  #identitiesOf({ principal, host }: Sender): Identities {
+    if (this.#last?.principal === principal && this.#last.host === host) return this.#last;
+    const text = principalText(principal);
+    const spellings = text.includes('=')
+      ? [...new Set([text, escapedTwice(text)].map(fromJavaSpelling))]
+      : [text];
+    this.#last = {
+      principal,
+      host,
+      isSuperUser: spellings.some((each) => this.#superUsers.has(each)),
+      grantees: [...spellings, EVERYBODY].flatMap((each) => [
+        granteeOf(each, host),
+        granteeOf(each, WILDCARD),
+      ]),
+    };
+    return this.#last;
   }
 }
 
-function isFor({ principal, host }: AclImage, sender: Sender): boolean {
-  if (principal !== EVERYBODY && principal !== principalText(sender.principal)) return false;
-  return host === WILDCARD || host === sender.host;
-}
+const denying = (operation: Operation): number => (1 << OPERATION.all) | (1 << OPERATION[operation]);
+
+const allowing = (operation: Operation): number =>
+  (IMPLIED_BY[operation] ?? []).reduce((bits, each) => bits | (1 << OPERATION[each]), denying(operation));

@@ -4,6 +4,7 @@ import type { Platform, Random } from '../platform/ports.ts';
 import { mappingOf } from '../security/mapping-rules.ts';
 import { CLUSTER_SECRET, NODE, type Principal, USER } from '../security/principal.ts';
 import { ScramClient } from '../security/scram-client.ts';
+import { escapedTwice } from '../security/subject-names.ts';
 import type { TokenCheck } from '../security/tokens.ts';
 import { issuerKeys } from '../transport/issuer-keys.ts';
 import { type Login, saslLogin } from '../transport/login.ts';
@@ -26,7 +27,7 @@ export function certificatePrincipal({ principalMapping, nodeSubject }: NodeConf
   const nameOf = mappingOf(principalMapping);
   const ofNodes = nodeSubject === undefined ? undefined : new RegExp(`^(?:${nodeSubject})$`);
   return (subject: string): Principal | undefined => {
-    if (ofNodes?.test(subject)) return { type: NODE, name: subject };
+    if (ofNodes?.test(subject) || ofNodes?.test(escapedTwice(subject))) return { type: NODE, name: subject };
     const name = nameOf(subject);
     return name === undefined ? undefined : { type: USER, name };
   };

@@ -148,8 +148,11 @@ export function tlsOf(socket: Socket): ConnectionTls | undefined {
   return { subject: certificate && distinguishedName(certificate.subject) };
 }
 
-/** A name as Kafka writes it (RFC 2253): the most specific part first, such as `CN=alice,O=Example`. */
+/**
+ * A name as Kafka writes it (RFC 2253): the most specific part first, such as `CN=alice,O=Example`. Node.js has escaped
+ * the values already, and joins those of one part with ` + `.
+ */
 function distinguishedName(subject: string): string {
-  const parts = subject.split('\n').map((part) => part.replaceAll(/[,+"\\<>;]/g, '\\$&'));
+  const parts = subject.split('\n').map((part) => part.replaceAll(' + ', '+'));
   return parts.reverse().join(',');
 }

@@ -1,8 +1,10 @@
 import fc from 'fast-check';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import type { AclImage } from '../../src/metadata/acls.ts';
+import { canonicalAddress } from '../../src/platform/address.ts';
 import { OPERATION, type Operation, PATTERN, PERMISSION, RESOURCE } from '../../src/protocol/access.ts';
 import { Permissions, type Sender } from '../../src/security/permissions.ts';
+import { PrefixIndex } from '../../src/security/prefix-index.ts';
 
 const alice: Sender = { principal: { type: 'User', name: 'alice' }, host: '10.0.0.1' };
 
@@ -112,4 +114,68 @@ test('decisions are those of a model that reads every entry', () => {
     }),
     { numRuns: 1500 },
   );
+});
+
+describe('a DENY rule matches in every spelling', () => {
+  const isDenied = (changes: Partial<AclImage>, sender: Sender) => {
+    const rules = [
+      entry({ principal: 'User:*' }),
+      entry({ principal: 'User:*', permissionType: PERMISSION.deny, ...changes }),
+    ];
+    return !new Permissions(rules, strict).may(sender, 'read', 'topic', 'orders');
+  };
+
+  test.each([
+    ['0:0:0:0:0:0:0:1', '::1'],
+    ['2001:0DB8:0:0:0:0:0:00A1', '2001:db8::a1'],
+    ['[2001:db8::a1]', '2001:db8::a1'],
+    ['fe80:0:0:0:0:0:0:1%2', 'fe80::1%eth0'],
+    ['10.0.0.1', '::ffff:10.0.0.1'],
+    ['::ffff:a00:1', '10.0.0.1'],
+  ])('of the host: %s for %s', (host, remote) => {
+    expect(isDenied({ host }, { ...alice, host: canonicalAddress(remote) })).toBe(true);
+    expect(isDenied({ host }, { ...alice, host: '::2' })).toBe(false);
+  });
+
+  // The first spellings are what X500Principal.getName() of Java 17 returns for the certificate.
+  test.each([
+    [String.raw`CN=alice,O=Example\, Inc.`, String.raw`CN=alice,O=Example\, Inc.`],
+    ['1.2.840.113549.1.9.1=#160d61406578616d706c652e6f7267,CN=alice', 'emailAddress=a@example.org,CN=alice'],
+    [
+      'CN=alice+UID=u1,2.5.4.12=#0c024472,2.5.4.5=#13023432,STREET=1 Main',
+      'CN=alice+UID=u1,title=Dr,serialNumber=42,street=1 Main',
+    ],
+    [String.raw`OU=\#Zürich\ ,OU=a\=b\#c\;d\\e\"f\<g\>`, String.raw`OU=\#Zürich\ ,OU=a=b#c\;d\\e\"f\<g\>`],
+    // ACLs that were written for earlier releases.
+    [String.raw`CN=alice,O=Example\\\, Inc.`, String.raw`CN=alice,O=Example\, Inc.`],
+    [String.raw`CN=alice \+ UID=u1`, 'CN=alice+UID=u1'],
+  ])('of the subject: %s', (written, name) => {
+    const senderOf = (subject: string) => ({ ...alice, principal: { type: 'User', name: subject } });
+    expect(isDenied({ principal: `User:${written}` }, senderOf(name))).toBe(true);
+    expect(isDenied({ principal: `User:${written}` }, senderOf(`${name},C=US`))).toBe(false);
+    expect(
+      new Permissions([], { ...strict, superUsers: [`User:${written}`] }).isSuperUser(senderOf(name)),
+    ).toBe(true);
+  });
+});
+
+test('the index of prefixes finds what a scan finds', () => {
+  const text = fc.stringMatching(/^[ab]{0,6}$/);
+  fc.assert(
+    fc.property(fc.uniqueArray(text, { maxLength: 40, size: 'max' }), text, (prefixes, name) => {
+      const found = new PrefixIndex(new Map(prefixes.map((prefix) => [prefix, prefix]))).covering(name);
+      expect(found.sort()).toEqual(prefixes.filter((prefix) => name.startsWith(prefix)).sort());
+    }),
+    { numRuns: 1000 },
+  );
+});
+
+test('among many ACLs, the search for any permitted topic checks only those of the sender', () => {
+  const others = Array.from({ length: 10_000 }, (_, index) =>
+    entry({ resourceName: `t${index}`, principal: `User:${index}` }),
+  );
+  const permissions = new Permissions([...others, entry({ operation: OPERATION.write })], strict);
+  const checks = vi.spyOn(permissions, 'may');
+  expect(permissions.mayOnAny(alice, 'write', 'topic')).toBe(true);
+  expect(checks).toHaveBeenCalledTimes(2);
 });

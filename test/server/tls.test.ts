@@ -18,6 +18,7 @@ import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 import { RpcClient } from '../../src/transport/rpc-client.ts';
 import { TlsIdentity } from '../../src/transport/tls.ts';
 import { WsDialer } from '../../src/transport/ws-dialer.ts';
+import { recordingLogger } from '../transport/support/recording-logger.ts';
 import { KafkaPeer } from './support/kafka-peer.ts';
 
 const hasOpenssl = spawnSync('openssl', ['version']).status === 0;
@@ -122,6 +123,22 @@ describe.skipIf(!hasOpenssl)('nodes with certificates (needs openssl)', () => {
 });
 
 describe.skipIf(!hasOpenssl)('a certificate (needs openssl)', () => {
+  test('has its subject escaped once, as in Kafka', async () => {
+    const dir = mkdtempSync(join(tmpdir(), 'odradek-tls-'));
+    const { certFile, keyFile } = makeCertificate(dir, 'Example, Inc.');
+    const tls = { certFile, keyFile, caFile: certFile, clientCertificates: 'required' } as const;
+    const { logger, lines } = recordingLogger();
+    await using cluster = await startCluster({ logger, config: { security: { tls } } });
+    const dialer = new WsDialer({ identity: new TlsIdentity(tls, silentLogger) });
+    await using client = new Odradek({ bootstrap: [cluster.node(1).url.replace('ws:', 'wss:')] }, { dialer });
+    await client.admin().createTopic({ name: 'orders' });
+    const principal = String.raw`User:CN=Example\, Inc.,O=Odradek`;
+    expect(lines.map(({ fields }) => fields)).toContainEqual(
+      expect.objectContaining({ audit: 'changed', principal }),
+    );
+    rmSync(dir, { recursive: true, force: true });
+  });
+
   test('that is replaced counts for new connections, and one that does not fit its key is left aside', async () => {
     const dir = mkdtempSync(join(tmpdir(), 'odradek-tls-'));
     const [first, second] = [makeCertificate(dir, 'first'), makeCertificate(dir, 'second')];

@@ -1,0 +1,59 @@
+/**
+ * The spellings of a certificate's subject (RFC 2253). An ACL must match in each of them: a DENY rule that misses
+ * because of its spelling fails silently.
+ */
+
+/** Java writes these attributes as an OID and DER in hex, where OpenSSL has a name and text. */
+const ATTRIBUTE_NAMES: Readonly<Record<string, string>> = {
+  '1.2.840.113549.1.9.1': 'emailAddress',
+  '2.5.4.4': 'SN',
+  '2.5.4.5': 'serialNumber',
+  '2.5.4.12': 'title',
+  '2.5.4.13': 'description',
+  '2.5.4.15': 'businessCategory',
+  '2.5.4.17': 'postalCode',
+  '2.5.4.42': 'GN',
+  '2.5.4.43': 'initials',
+  '2.5.4.44': 'generationQualifier',
+  '2.5.4.46': 'dnQualifier',
+  '2.5.4.65': 'pseudonym',
+  '2.5.4.97': 'organizationIdentifier',
+  STREET: 'street',
+};
+
+/** One attribute, up to the next separator that is not escaped. */
+const ATTRIBUTE = /(?:\\.|[^\\,+])+/gs;
+/** A UTF8String, PrintableString or IA5String, and its length. */
+const DER_STRING = /^#(?:0c|13|16)(?:[0-7][\da-f]|81[\da-f]{2})((?:[\da-f]{2})*)$/i;
+const USER_PREFIX = 'User:';
+const SPECIAL = /[,+"\\<>;]/g;
+
+/** Rewrites a subject or principal from Java's spelling, and so Kafka's, to that of principals here. Other names are unchanged. */
+export function fromJavaSpelling(name: string): string {
+  if (!name.includes('=')) return name;
+  const start = name.startsWith(USER_PREFIX) ? USER_PREFIX.length : 0;
+  return (
+    name.slice(0, start) +
+    name.slice(start).replace(ATTRIBUTE, (attribute) => {
+      const at = attribute.indexOf('=');
+      if (at < 0) return attribute;
+      const [type, value] = [attribute.slice(0, at), attribute.slice(at + 1)];
+      const hex = DER_STRING.exec(value)?.[1];
+      const text = hex === undefined ? withoutOptionalEscapes(value) : decoded(hex).replace(SPECIAL, '\\$&');
+      return `${Object.hasOwn(ATTRIBUTE_NAMES, type) ? ATTRIBUTE_NAMES[type] : type}=${text}`;
+    })
+  );
+}
+
+/** Java escapes every `=` and `#`. RFC 4514 requires that only of a leading `#`. */
+const withoutOptionalEscapes = (value: string): string =>
+  value.replace(/\\(.)/gs, (pair, character: string, at: number) =>
+    character === '=' || (character === '#' && at > 0) ? character : pair,
+  );
+
+const decoded = (hex: string): string =>
+  new TextDecoder().decode(Uint8Array.from(hex.match(/../g) ?? [], (pair) => Number.parseInt(pair, 16)));
+
+/** A subject as releases before feature level 10 spelled it. Stored ACLs and configs may still have that form. */
+export const escapedTwice = (subject: string): string =>
+  subject.replace(/\\.|\+/gs, (part) => (part === '+' ? ' \\+ ' : part.replace(SPECIAL, '\\$&')));
