@@ -20,6 +20,7 @@ import type { Api } from './api.ts';
 import { readInt32, writeInt32 } from './bytes.ts';
 import { CATALOGUE_VERSION } from './catalogue-version.ts';
 import { crc32c } from './crc32c.ts';
+import { type EntryBudget, MessageLimitError } from './message-limits.ts';
 import { PartsReader } from './message-parts.ts';
 import { packArrays, readMsgpack } from './msgpack.ts';
 import { ProtocolError } from './protocol-error.ts';
@@ -80,15 +81,24 @@ export function encodeRequest<Request>(
 
 /**
  * Encodes a response for a reader of `catalogueVersion`, as the parts of one message. Record batches are not
- * copied.
+ * copied, and do not count against `bytesMax`. @throws MessageLimitError
  */
 export function encodeResponse<Response>(
   api: Api<unknown, Response>,
   correlationId: number,
   body: Response,
   catalogueVersion = CATALOGUE_VERSION,
+  bytesMax = Number.POSITIVE_INFINITY,
 ): Uint8Array[] {
-  return encodeMessage(responseHeaderCodec, { correlationId }, api.msgpack.response, body, catalogueVersion);
+  const parts = encodeMessage(
+    responseHeaderCodec,
+    { correlationId },
+    api.msgpack.response,
+    body,
+    catalogueVersion,
+  );
+  if ((parts[0]?.length ?? 0) > bytesMax) throw new MessageLimitError('responseBytesMax', bytesMax);
+  return parts;
 }
 
 function encodeMessage<Header, Body>(
@@ -118,7 +128,12 @@ export function decodeRequestHeader(parts: readonly Uint8Array[]): RequestFrame 
   return { apiKey, apiVersion, correlationId, clientId, body, raw };
 }
 
-export function decodeRequestBody<Request>(api: Api<Request, unknown>, frame: RequestFrame): Request {
+export function decodeRequestBody<Request>(
+  api: Api<Request, unknown>,
+  frame: RequestFrame,
+  budget?: EntryBudget,
+): Request {
+  frame.raw.budget = budget;
   return decodeBody(api.msgpack.request, `${api.name} request`, frame);
 }
 

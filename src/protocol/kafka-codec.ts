@@ -15,6 +15,7 @@ import { writeInt32 } from './bytes.ts';
 import { compileKafka, type KafkaCode, NO_KNOWN_TAGS } from './kafka-compiler.ts';
 import { KafkaReader } from './kafka-reader.ts';
 import { KafkaWriter } from './kafka-writer.ts';
+import type { EntryBudget } from './message-limits.ts';
 import { ApiVersions } from './messages/api-versions.ts';
 import { ProtocolError } from './protocol-error.ts';
 import { type Schema, string } from './schema.ts';
@@ -48,29 +49,31 @@ export function decodeKafkaRequestHeader(frame: Uint8Array): KafkaRequestFrame {
 export function decodeKafkaRequestBody<Request>(
   api: Api<Request, unknown>,
   frame: Pick<KafkaRequestFrame, 'apiVersion' | 'rest'>,
+  budget?: EntryBudget,
 ): Request {
   const { request, isFlexible } = codecOf(api, frame.apiVersion);
-  const reader = new KafkaReader(frame.rest);
+  const reader = new KafkaReader(frame.rest, budget);
   if (isFlexible) NO_KNOWN_TAGS.read(reader, {});
   return request.read(reader) as Request;
 }
 
 /**
  * The parts of a response, to be sent one after the other: the size first. Record batches in it are not
- * copied.
+ * copied, and do not count against `bytesMax`. @throws MessageLimitError
  */
 export function encodeKafkaResponse<Response>(
   api: Api<unknown, Response>,
   apiVersion: number,
   correlationId: number,
   body: Response,
+  bytesMax?: number,
 ): Uint8Array[] {
   const { response, hasFlexibleResponseHeader } = codecOf(api, apiVersion);
   return frameOf((writer) => {
     writer.int32(correlationId);
     if (hasFlexibleResponseHeader) NO_KNOWN_TAGS.write(writer, {});
     response.write(writer, body);
-  });
+  }, bytesMax);
 }
 
 /** The parts of a request, to be sent one after the other: the size first. */
@@ -108,8 +111,8 @@ export function decodeKafkaResponse<Response>(
   return { correlationId, body };
 }
 
-function frameOf(write: (writer: KafkaWriter) => void): Uint8Array[] {
-  const writer = new KafkaWriter();
+function frameOf(write: (writer: KafkaWriter) => void, bytesMax?: number): Uint8Array[] {
+  const writer = new KafkaWriter(bytesMax);
   writer.int32(0);
   write(writer);
   const parts = writer.parts();

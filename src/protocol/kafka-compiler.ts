@@ -10,6 +10,7 @@
 
 import type { KafkaReader } from './kafka-reader.ts';
 import { KafkaWriter } from './kafka-writer.ts';
+import { isNameField } from './message-limits.ts';
 import { ProtocolError } from './protocol-error.ts';
 import type { Marks, Schema, Shape } from './schema.ts';
 import { addRuns, arrayOf, defaultOf, isDefaultOf, scalarCheck, structOf } from './schema-value.ts';
@@ -150,7 +151,10 @@ function contentOf(shape: Sized, path: string, dialect: Dialect, length: LengthC
           length.write(writer, bytes.length);
           writer.bytes(bytes);
         },
-        read: (reader, count) => check(reader.take(count)),
+        read(reader, count) {
+          reader.budget?.chargeBytes(count);
+          return check(reader.take(count));
+        },
       };
     }
     case 'records':
@@ -166,11 +170,13 @@ function string(
   length: LengthCode,
 ): Content {
   const check = scalarCheck(shape, path);
+  const isName = isNameField(path);
   return {
     write: (writer, value) => writer.utf8(check(value) as string, (count) => length.write(writer, count)),
     read(reader, count) {
       if (count > shape.bytesMax)
         throw new ProtocolError(`${path} has ${count} bytes, above ${shape.bytesMax}`);
+      reader.budget?.chargeBytes(count, isName);
       return reader.utf8(count);
     },
   };
@@ -203,6 +209,7 @@ function array(element: KafkaCode, lengthMax: number, path: string, length: Leng
     read(reader, count) {
       if (count > lengthMax || count * elementBytesMin > reader.remaining)
         throw new ProtocolError(`${path} has ${count} elements where ${reader.remaining} bytes remain`);
+      reader.budget?.chargeEntries(count);
       const elements: unknown[] = [];
       for (let i = 0; i < count; i++) elements.push(element.read(reader));
       return elements;
@@ -294,6 +301,7 @@ function taggedFields(present: readonly Field[]): TaggedFields {
     },
     read(reader, value) {
       for (let count = reader.unsignedVarint(); count > 0; count--) {
+        reader.budget?.chargeEntries(1);
         const field = byTag.get(reader.unsignedVarint());
         const length = reader.unsignedVarint();
         if (field) value[field.name] = reader.within(length, field.code.read);

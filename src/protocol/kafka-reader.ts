@@ -1,4 +1,5 @@
 import { readInt8, readInt16, readInt32, readInt64 } from './bytes.ts';
+import type { EntryBudget } from './message-limits.ts';
 import { ProtocolError } from './protocol-error.ts';
 import { readUtf8 } from './utf8.ts';
 import { uuidFromBytes } from './uuid.ts';
@@ -8,11 +9,14 @@ const UUID_BYTES = 16;
 
 /** Reads a message in Kafka's encoding from front to back. Throws a `ProtocolError` beyond its end. */
 export class KafkaReader {
+  /** Set where the message comes from a client. */
+  readonly budget: EntryBudget | undefined;
   readonly #bytes: Uint8Array;
   #position = 0;
   #end: number;
 
-  constructor(bytes: Uint8Array) {
+  constructor(bytes: Uint8Array, budget?: EntryBudget) {
+    this.budget = budget;
     this.#bytes = bytes;
     this.#end = bytes.length;
   }

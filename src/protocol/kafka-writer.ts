@@ -1,4 +1,5 @@
 import { writeInt16, writeInt32, writeInt64 } from './bytes.ts';
+import { MessageLimitError } from './message-limits.ts';
 import { utf8Bytes, writeUtf8 } from './utf8.ts';
 import { uuidToBytes } from './uuid.ts';
 
@@ -14,6 +15,13 @@ export class KafkaWriter {
   /** The part that is being written is `#chunk` from `#start` to `#position`. */
   #start = 0;
   #position = 0;
+  readonly #bytesMax: number;
+  #bytes = 0;
+
+  /** `bytesMax` limits a response, apart from its record batches. */
+  constructor(bytesMax = Number.POSITIVE_INFINITY) {
+    this.#bytesMax = bytesMax;
+  }
 
   int8(value: number): void {
     const position = this.#reserve(1);
@@ -102,6 +110,8 @@ export class KafkaWriter {
 
   /** Makes room; returns where it begins. */
   #reserve(length: number): number {
+    this.#bytes += length;
+    if (this.#bytes > this.#bytesMax) throw new MessageLimitError('responseBytesMax', this.#bytesMax);
     const position = this.#position;
     if (position + length <= this.#chunk.length) {
       this.#position += length;

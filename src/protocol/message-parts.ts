@@ -5,9 +5,12 @@
 
 import { readUint32 } from './bytes.ts';
 import { crc32c } from './crc32c.ts';
+import type { EntryBudget } from './message-limits.ts';
 import { ProtocolError } from './protocol-error.ts';
 
 export class PartsReader {
+  /** Set where the message comes from a client. The decoders of its head charge it. */
+  budget: EntryBudget | undefined;
   readonly #parts: readonly Uint8Array[];
   #index = 0;
   #position = 0;

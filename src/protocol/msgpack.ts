@@ -17,6 +17,8 @@ export const DEPTH_MAX = 32;
  * the bytes of the packed form.
  */
 export const ELEMENTS_MAX = 4_000_000;
+/** An empty byte array is two bytes when packed, and some 200 when unpacked. */
+const ELEMENTS_PER_BYTE_ARRAY = 12;
 
 const FIXED_ARRAY = 0x90;
 const FIXED_STRING = 0xa0;
@@ -147,6 +149,7 @@ class MsgpackReader {
 
   #copy(length: number): Uint8Array {
     const at = this.#pass(length);
+    this.#count(ELEMENTS_PER_BYTE_ARRAY);
     // The `slice` of Node's Buffer would not copy.
     const copy = new Uint8Array(length);
     copy.set(this.#bytes.subarray(at, at + length));
@@ -158,13 +161,17 @@ class MsgpackReader {
     return readUtf8(this.#bytes, at, at + length);
   }
 
+  #count(elements: number): void {
+    this.#elements += elements;
+    if (this.#elements > ELEMENTS_MAX)
+      throw new ProtocolError(`the message has more than ${ELEMENTS_MAX} elements`);
+  }
+
   #array(count: number): unknown[] {
     // Every element takes at least one byte, so a count beyond what remains is a lie.
     const left = this.#bytes.length - this.#position;
     if (count > left) throw new ProtocolError(`an array of ${count} where ${left} bytes remain`);
-    this.#elements += count;
-    if (this.#elements > ELEMENTS_MAX)
-      throw new ProtocolError(`the message has more than ${ELEMENTS_MAX} elements`);
+    this.#count(count);
     this.#depth++;
     if (this.#depth > DEPTH_MAX) throw new ProtocolError(`arrays are nested deeper than ${DEPTH_MAX}`);
     const values: unknown[] = new Array(count);

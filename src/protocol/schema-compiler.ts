@@ -10,6 +10,7 @@
  */
 
 import { KafkaError } from './errors.ts';
+import { isNameField } from './message-limits.ts';
 import type { PartsReader } from './message-parts.ts';
 import type { Schema, Shape } from './schema.ts';
 import {
@@ -57,6 +58,19 @@ function compileShape(shape: Shape, path: string): Code {
       return array(compileField(shape.element, `${path}[]`), shape.lengthMax, path);
     case 'struct':
       return struct(shape.fields, path);
+    case 'string':
+    case 'bytes': {
+      const check = scalarCheck(shape, path);
+      const isName = isNameField(path);
+      return {
+        encode: check,
+        decode(wire, raw) {
+          const value = check(wire) as string | Uint8Array;
+          raw.budget?.chargeBytes(value.length, isName);
+          return value;
+        },
+      };
+    }
     default: {
       // A scalar is the same here and on the wire.
       const check = scalarCheck(shape, path);
@@ -89,7 +103,11 @@ function array(element: Code, lengthMax: number, path: string): Code {
   return {
     encode: (value, raw, version) =>
       arrayOf(value, lengthMax, path).map((each) => element.encode(each, raw, version)),
-    decode: (wire, raw) => arrayOf(wire, lengthMax, path).map((each) => element.decode(each, raw)),
+    decode(wire, raw) {
+      const elements = arrayOf(wire, lengthMax, path);
+      raw.budget?.chargeEntries(elements.length);
+      return elements.map((each) => element.decode(each, raw));
+    },
   };
 }
 

@@ -95,7 +95,10 @@ export function addRuns(value: unknown, runs: Uint8Array[], path: string): numbe
 
 /** Takes a run of each of these lengths from `source`. */
 export function takeRuns(lengths: unknown, source: PartsReader, path: string): Uint8Array[] {
-  return arrayOf(lengths, RECORD_RUNS_MAX, path).map((length) => {
+  const runs = arrayOf(lengths, RECORD_RUNS_MAX, path);
+  // The first run is paid for by its partition.
+  source.budget?.chargeEntries(Math.max(0, runs.length - 1));
+  return runs.map((length) => {
     if (Number.isInteger(length) && (length as number) >= 1) return source.take(length as number);
     throw wrongValue(path, 'lengths of runs', length);
   });

@@ -8,6 +8,7 @@ import { GROUP_LIMITS } from '../coordinator/limits.ts';
 import { TRANSACTION_LIMITS } from '../coordinator/transactions/limits.ts';
 import { REGEX_SIZE_MAX } from '../platform/patterns.ts';
 import { CATALOGUE_VERSION, OLDEST_CATALOGUE_VERSION } from '../protocol/catalogue-version.ts';
+import { MESSAGE_LIMITS } from '../protocol/message-limits.ts';
 import { mappingOf } from '../security/mapping-rules.ts';
 import {
   advertisedPort,
@@ -90,6 +91,16 @@ const limits = z.strictObject({
     .default(100 * 1024 * 1024)
     .describe(
       'What the batches of one produce request may decompress to for validation; one batch, at most 64 MiB. Per second, it also limits what the node decompresses beyond 64 times the compressed size.',
+    ),
+  requestEntriesMax: count(1000, 100_000_000)
+    .default(MESSAGE_LIMITS.requestEntriesMax)
+    .describe(
+      'Topics, partitions and other list entries in one request of a client, all lists together. Every 100 bytes of a name or other string count as one more; records do not count.',
+    ),
+  responseBytesMax: bytes(64 * 1024)
+    .default(MESSAGE_LIMITS.responseBytesMax)
+    .describe(
+      'The largest response to a client, not counting fetched records. A larger one is replaced by an error.',
     ),
   regexSizeMax: count(100, 1_000_000)
     .default(REGEX_SIZE_MAX)

@@ -6,6 +6,7 @@ import {
   encodeKafkaResponse,
   type KafkaRequestFrame,
 } from '../protocol/kafka-codec.ts';
+import { EntryBudget, MESSAGE_LIMITS } from '../protocol/message-limits.ts';
 import { ApiVersions } from '../protocol/messages/api-versions.ts';
 import { Produce } from '../protocol/messages/produce.ts';
 import type { Wire, WireRequest } from './wire.ts';
@@ -39,23 +40,35 @@ class KafkaRequest implements WireRequest {
     this.#frame = frame;
   }
 
-  decode(api: AnyApi): unknown {
-    this.#body = decodeKafkaRequestBody(api, this.#frame);
+  decode(api: AnyApi, budget?: EntryBudget): unknown {
+    this.#body = decodeKafkaRequestBody(api, this.#frame, budget);
     return this.#body;
   }
 
-  encode(api: AnyApi, response: unknown): Uint8Array[] {
-    return encodeKafkaResponse(api, this.apiVersion, this.correlationId, response);
+  encode(api: AnyApi, response: unknown, _catalogueVersion: number, bytesMax?: number): Uint8Array[] {
+    return encodeKafkaResponse(api, this.apiVersion, this.correlationId, response, bytesMax);
   }
 
-  encodeRefusal(refusal: Refusal, api: AnyApi | undefined): Uint8Array[] | undefined {
+  encodeRefusal(
+    refusal: Refusal,
+    api: AnyApi | undefined,
+    catalogueVersion: number,
+    limits = MESSAGE_LIMITS,
+  ): Uint8Array[] | undefined {
     if (api === undefined) return undefined;
     if (api.key === ApiVersions.key && refusal.code === ERROR_CODE.UNSUPPORTED_VERSION)
       return this.#unsupportedApiVersions();
-    const body = this.#decodeOnce(api);
+    const body = this.#decodeOnce(api, new EntryBudget(limits.requestEntriesMax));
     if (body === undefined) return undefined;
     const response = api.refusal?.(body, refusal);
-    return response === undefined ? undefined : this.encode(api, response);
+    try {
+      return response === undefined
+        ? undefined
+        : this.encode(api, response, catalogueVersion, limits.responseBytesMax);
+    } catch {
+      // An error for each part of the request can itself be too large.
+      return undefined;
+    }
   }
 
   /**
@@ -78,11 +91,11 @@ class KafkaRequest implements WireRequest {
   }
 
   /** Decodes the body once. Even a version that is not served may be known well enough to be answered. */
-  #decodeOnce(api: AnyApi): unknown {
+  #decodeOnce(api: AnyApi, budget: EntryBudget): unknown {
     const [min, max] = api.kafka?.versions ?? [0, -1];
     if (this.#body !== undefined || this.apiVersion < min || this.apiVersion > max) return this.#body;
     try {
-      return this.decode(api);
+      return this.decode(api, budget);
     } catch {
       return undefined;
     }

@@ -60,6 +60,13 @@ export const TRANSPORT_METRICS = {
       'bytesBeforeLoginMax, requestBytesMax), or asked for by a page of another origin (origin)',
     worry: 'it grows',
   },
+  beyondLimit: {
+    name: 'odradek_request_limit_rejections_total',
+    type: 'counter',
+    labels: ['limit'],
+    help: 'Requests that were rejected for their entries (requestEntriesMax) or for the size of their response (responseBytesMax)',
+    worry: 'it grows: the log names the client',
+  },
   waiting: {
     name: 'odradek_requests_waiting',
     type: 'gauge',

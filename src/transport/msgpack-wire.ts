@@ -5,6 +5,7 @@ import {
   encodeResponse,
   type RequestFrame,
 } from '../protocol/codec.ts';
+import type { EntryBudget } from '../protocol/message-limits.ts';
 import { RpcFailure } from './rpc-error.ts';
 import type { Wire, WireRequest } from './wire.ts';
 
@@ -32,12 +33,12 @@ class MsgpackRequest implements WireRequest {
     this.#frame = frame;
   }
 
-  decode(api: AnyApi): unknown {
-    return decodeRequestBody(api, this.#frame);
+  decode(api: AnyApi, budget?: EntryBudget): unknown {
+    return decodeRequestBody(api, this.#frame, budget);
   }
 
-  encode(api: AnyApi, response: unknown, catalogueVersion: number): Uint8Array[] {
-    return encodeResponse(api, this.correlationId, response, catalogueVersion);
+  encode(api: AnyApi, response: unknown, catalogueVersion: number, bytesMax?: number): Uint8Array[] {
+    return encodeResponse(api, this.correlationId, response, catalogueVersion, bytesMax);
   }
 
   encodeRefusal(

@@ -3,6 +3,7 @@ import type { AnyApi } from '../protocol/api.ts';
 import { agreedVersion } from '../protocol/catalogue-version.ts';
 import type { Encoding } from '../protocol/encoding.ts';
 import { codeOf, ERROR_CODE, KafkaError } from '../protocol/errors.ts';
+import { EntryBudget, MessageLimitError, type MessageLimits } from '../protocol/message-limits.ts';
 import { ApiVersions } from '../protocol/messages/api-versions.ts';
 import type { OriginalCaller } from '../protocol/messages/proxy-connection.ts';
 import { SaslAuthenticate } from '../protocol/messages/sasl-authenticate.ts';
@@ -34,7 +35,7 @@ export interface PeerRules {
 }
 
 /** The limits of one connection. While it is at any of them, the server does not read from it. */
-export interface RpcLimits {
+export interface RpcLimits extends MessageLimits {
   /** The number of requests that are started but not answered. */
   readonly inFlightRequestsMax: number;
   /** The total bytes of those requests. */
@@ -349,12 +350,15 @@ export class RpcConnection implements Caller {
         started.onSent = fn;
       };
       const context = { caller: this, clientId, apiVersion, reserveAnswer, afterSent };
-      const response = await handler(request.decode(api), context);
+      // Nodes exchange the state of whole clusters.
+      const limits = this.#isPeer(request) ? undefined : this.#options.limits;
+      const budget = limits && new EntryBudget(limits.requestEntriesMax);
+      const response = await handler(request.decode(api, budget), context);
       started.answeredAt = meter.now();
       seen.handleSeconds.observe(started.answeredAt - startedAt);
       if (response === undefined) return 'nothing';
       events.answered(api, response);
-      return request.encode(api, response, this.#catalogueVersion);
+      return request.encode(api, response, this.#catalogueVersion, limits?.responseBytesMax);
     } catch (error) {
       started.answeredAt = meter.now();
       return this.#failure(request, error as Error, route?.api);
@@ -366,11 +370,19 @@ export class RpcConnection implements Caller {
     const code = codeOf(error);
     this.#options.events.failed(api, code);
     const message = error.message.slice(0, ERROR_MESSAGE_CHARS_MAX);
-    const answer = request.encodeRefusal({ code, message }, api, this.#catalogueVersion);
+    const answer = request.encodeRefusal(
+      { code, message },
+      api,
+      this.#catalogueVersion,
+      this.#options.limits,
+    );
     const fields = { remote: this.remote, clientId, apiKey, apiVersion };
     if (code === ERROR_CODE.UNKNOWN_SERVER_ERROR)
       this.#logger.error({ ...fields, err: error }, 'A request handler failed');
-    else if (error instanceof ProtocolError)
+    else if (error instanceof MessageLimitError) {
+      this.#options.events.beyondLimit(error.limit);
+      this.#logger.warn({ ...fields, reason: message }, 'Rejected a request that is beyond a limit');
+    } else if (error instanceof ProtocolError)
       this.#logger.warn({ ...fields, err: error }, 'A message breaks the protocol');
     else if (answer === undefined)
       this.#logger.warn(

@@ -1,6 +1,7 @@
 import type { Counter, Histogram, Meter } from '../platform/ports.ts';
 import type { AnyApi } from '../protocol/api.ts';
 import { ERROR_CODE, errorDefinition } from '../protocol/errors.ts';
+import type { MessageLimits } from '../protocol/message-limits.ts';
 import type { ConnectionLimit } from './connection-limiter.ts';
 import { TRANSPORT_METRICS as M } from './metrics.ts';
 
@@ -56,6 +57,10 @@ export class RpcEvents {
   answered(api: AnyApi, response: unknown): void {
     const { errorCode } = response as { readonly errorCode?: number };
     if (errorCode !== undefined && errorCode !== ERROR_CODE.NONE) this.failed(api, errorCode);
+  }
+
+  beyondLimit(limit: keyof MessageLimits): void {
+    this.meter.counter(M.beyondLimit, limit).add();
   }
 
   refused(reason: ConnectionLimit | 'origin'): void {

@@ -16,6 +16,7 @@ import type {
 import { silentMeter } from '../platform/silent-meter.ts';
 import { CATALOGUE_VERSION } from '../protocol/catalogue-version.ts';
 import { ERROR_CODE } from '../protocol/errors.ts';
+import { MESSAGE_LIMITS } from '../protocol/message-limits.ts';
 import { ApiVersions, type ApiVersionsResponse } from '../protocol/messages/api-versions.ts';
 import type { Principal } from '../security/principal.ts';
 import { ConnectionGate, PROBATION_SOCKETS_MAX, type Slot } from './connection-gate.ts';
@@ -106,6 +107,7 @@ const REFUSALS: Partial<Record<ConnectionLimit, string>> = {
 };
 
 const LIMITS = {
+  ...MESSAGE_LIMITS,
   requestBytesMax: 100 * 2 ** 20,
   connectionsMax: 10_000,
   connectionsPerAddressMax: 1_000_000,

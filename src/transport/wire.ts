@@ -1,5 +1,6 @@
 import type { AnyApi, Refusal, Versions } from '../protocol/api.ts';
 import type { Encoding } from '../protocol/encoding.ts';
+import type { EntryBudget, MessageLimits } from '../protocol/message-limits.ts';
 
 /**
  * One encoding of the message catalogue, as a server needs it: it turns the bytes of a message into a
@@ -23,10 +24,10 @@ export interface WireRequest {
   readonly apiVersion: number;
   readonly correlationId: number;
   readonly clientId: string | null;
-  /** @throws ProtocolError */
-  decode(api: AnyApi): unknown;
+  /** @throws ProtocolError, MessageLimitError */
+  decode(api: AnyApi, budget?: EntryBudget): unknown;
   /** @param catalogueVersion The version that the caller reads; ignored where `apiVersion` says it all. */
-  encode(api: AnyApi, response: unknown, catalogueVersion: number): Uint8Array[];
+  encode(api: AnyApi, response: unknown, catalogueVersion: number, bytesMax?: number): Uint8Array[];
   /**
    * Encodes the answer to a request that was refused. `api` is set if the API is served, in whatever version.
    * Returns undefined if the protocol has no words for the refusal; the connection is closed then.
@@ -35,6 +36,7 @@ export interface WireRequest {
     refusal: Refusal,
     api: AnyApi | undefined,
     catalogueVersion: number,
+    limits?: MessageLimits,
   ): Uint8Array[] | undefined;
   /** Returns whether the request may be started before those ahead of it are answered. */
   mayOverlap(): boolean;
