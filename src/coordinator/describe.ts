@@ -2,6 +2,7 @@
 
 import type { GroupImage, MetadataImage, TopicPartitions } from '../metadata/image.ts';
 import type { GroupMemberImage } from '../metadata/sections/groups.ts';
+import { topicAsked } from '../metadata/topic-asked.ts';
 import {
   CONSUMER_PROTOCOL_TYPE,
   readAssignment,
@@ -13,6 +14,7 @@ import type { ConsumerGroupDescribeResponse } from '../protocol/messages/consume
 import type { DescribeGroupsResponse } from '../protocol/messages/describe-groups.ts';
 import type { ListGroupsRequest, ListGroupsResponse } from '../protocol/messages/list-groups.ts';
 import { ProtocolError } from '../protocol/protocol-error.ts';
+import { ZERO_UUID } from '../protocol/uuid.ts';
 import type { Phase } from './classic/classic-group.ts';
 import { metadataOf } from './classic/member.ts';
 import type { PhaseOf } from './subscriptions.ts';
@@ -83,7 +85,7 @@ export function describeGroup(
   const named = (topics: TopicPartitions) => ({
     topicPartitions: topics.map(({ topicId, partitions }) => ({
       topicId,
-      topicName: image.topics.get(topicId)?.name ?? '',
+      topicName: topicAsked(image, topicId, '')?.name ?? '',
       partitions: [...partitions],
     })),
   });
@@ -163,7 +165,7 @@ export function wordsOf(
     };
   const { subscribedTopicNames, rackId, memberEpoch, assignedPartitions } = member;
   const assigned = assignedPartitions.flatMap(({ topicId, partitions }) => {
-    const topic = image.topics.get(topicId)?.name;
+    const topic = topicAsked(image, topicId, '')?.name;
     return topic === undefined ? [] : [{ topic, partitions: [...partitions] }];
   });
   const memberMetadata = writeSubscription({
@@ -186,7 +188,7 @@ function assignedByLeader(
   if (!classic || group.classic?.protocolType !== CONSUMER_PROTOCOL_TYPE) return [];
   try {
     return readAssignment(classic.assignment).assignedPartitions.flatMap(({ topic, partitions }) => {
-      const topicId = image.topicByName(topic)?.id;
+      const topicId = topicAsked(image, ZERO_UUID, topic)?.id;
       return topicId === undefined ? [] : [{ topicId, partitions }];
     });
   } catch (error) {

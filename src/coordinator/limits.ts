@@ -1,5 +1,7 @@
 /** The limits and intervals of the group coordinator. */
 
+import { REGEX_SIZE_MAX } from '../platform/patterns.ts';
+
 export interface GroupLimits {
   /** A member that sends no heartbeat for this long is removed, so a crash is noticed by then. */
   readonly groupSessionTimeoutMs: number;
@@ -43,7 +45,7 @@ export interface GroupLimits {
   /** A member of the classic protocol tells the others no more than this, under all protocols together. */
   readonly memberMetadataBytesMax: number;
   readonly subscribedTopicsMax: number;
-  readonly topicPatternLengthMax: number;
+  readonly regexSizeMax: number;
   readonly offsetMetadataBytesMax: number;
   /**
    * Committed offsets are kept for this long after their commit, and after the group became empty. As long as
@@ -77,7 +79,7 @@ export const GROUP_LIMITS: GroupLimits = {
   memberIdBytesMax: 255,
   memberMetadataBytesMax: 1024 * 1024,
   subscribedTopicsMax: 10_000,
-  topicPatternLengthMax: 4_096,
+  regexSizeMax: REGEX_SIZE_MAX,
   offsetMetadataBytesMax: 4_096,
   offsetsRetentionMs: 7 * 24 * 60 * 60_000,
   offsetsRetentionCheckIntervalMs: 10 * 60_000,

@@ -8,9 +8,11 @@
 import type { MetadataImage } from '../metadata/image.ts';
 import type { MetadataRecord } from '../metadata/records.ts';
 import type { GroupImage, TopicPartitions } from '../metadata/sections/groups.ts';
+import { topicAsked } from '../metadata/topic-asked.ts';
 import { CONSUMER_PROTOCOL_TYPE, readAssignment, writeAssignment } from '../protocol/consumer-protocol.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import { ProtocolError } from '../protocol/protocol-error.ts';
+import { ZERO_UUID } from '../protocol/uuid.ts';
 import { recordsOf } from './classic/classic-groups.ts';
 import type { ClassicState } from './classic/member.ts';
 import { electProtocol, metadataOf, NO_ASSIGNMENT } from './classic/member.ts';
@@ -48,7 +50,7 @@ function assignedIn(assignment: Uint8Array, groupId: string, image: MetadataImag
     const { assignedPartitions, userData } = readAssignment(assignment);
     if (userData && userData.length > 0) throw refusal(groupId, 'its assignor hands out data of its own');
     return assignedPartitions.flatMap(({ topic, partitions }) => {
-      const topicId = image.topicByName(topic)?.id;
+      const topicId = topicAsked(image, ZERO_UUID, topic)?.id;
       return topicId === undefined ? [] : [{ topicId, partitions }];
     });
   } catch (error) {
@@ -102,7 +104,7 @@ export function toClassicGroup(
     if (!member.classic) continue;
     const { protocols } = member.classic;
     const assignedPartitions = member.assignedPartitions.flatMap(({ topicId, partitions }) => {
-      const topic = image.topics.get(topicId)?.name;
+      const topic = topicAsked(image, topicId, '')?.name;
       return topic === undefined ? [] : [{ topic, partitions: [...partitions] }];
     });
     const subscribedBy = metadataOf({ protocols }, protocolName ?? '');

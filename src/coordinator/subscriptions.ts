@@ -34,5 +34,7 @@ export function subscribedTopics(
   const subscribed = members.flatMap(({ subscribedTopicNames: names, subscribedTopicRegex: pattern }) =>
     pattern === null ? names : [...names, ...patterns.matches(pattern, among)],
   );
+  if (members.some(({ subscribedTopicRegex: pattern }) => pattern !== null && patterns.problemOf(pattern)))
+    return 'unknown';
   return new Set(subscribed.filter((name) => among.has(name)));
 }

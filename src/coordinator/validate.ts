@@ -98,11 +98,6 @@ export function checkHeartbeat(request: ConsumerGroupHeartbeatRequest, limits: G
   }
   const problem = heartbeatProblem(request);
   if (problem) throw new KafkaError('INVALID_REQUEST', problem);
-  if (request.subscribedTopicRegex && request.subscribedTopicRegex.length > limits.topicPatternLengthMax)
-    throw new KafkaError(
-      'INVALID_REGULAR_EXPRESSION',
-      `the pattern of topics is longer than ${limits.topicPatternLengthMax} characters`,
-    );
   if (request.serverAssignor !== null && !ASSIGNORS.has(request.serverAssignor)) {
     throw new KafkaError(
       'UNSUPPORTED_ASSIGNOR',

@@ -19,3 +19,16 @@ export function allTopics(image: MetadataImage): TopicImage[] {
 export function unknownTopic(topicId: string): 'UNKNOWN_TOPIC_ID' | 'UNKNOWN_TOPIC_OR_PARTITION' {
   return topicId === ZERO_UUID ? 'UNKNOWN_TOPIC_OR_PARTITION' : 'UNKNOWN_TOPIC_ID';
 }
+
+/** The partitions that a request names. It may name a topic more than once. */
+export function partitionsByTopic(
+  named: readonly (readonly [topic: string, partitions: readonly number[]])[],
+): ReadonlyMap<string, ReadonlySet<number>> {
+  const byTopic = new Map<string, Set<number>>();
+  for (const [topic, partitions] of named) {
+    const known = byTopic.get(topic) ?? new Set();
+    for (const partition of partitions) known.add(partition);
+    byTopic.set(topic, known);
+  }
+  return byTopic;
+}

@@ -32,7 +32,7 @@ export class PatternError extends Error {
 export interface PatternOptions {
   /** Whether the pattern must match the whole text, or any part of it. */
   readonly match: 'whole' | 'part';
-  readonly sizeMax?: number;
+  readonly sizeMax?: number | undefined;
 }
 
 /**
@@ -59,7 +59,9 @@ export function compilePattern(
     set.compile();
   } catch (cause) {
     if (!(cause instanceof RE2JSException)) throw cause;
-    throw new PatternError('syntax', `not a pattern in the syntax of RE2: ${cause.message}`, { cause });
+    throw new PatternError('syntax', `not a pattern in the syntax of RE2: ${cause.message.slice(0, 200)}`, {
+      cause,
+    });
   }
   // RE2 would discard a full automaton and start again, as often as needed. Its memory is the only
   // deterministic measure of the work done, so a full automaton ends the job instead.

@@ -1,10 +1,12 @@
-import { RE2JS } from 're2js';
+import { RE2Set } from 're2js';
 import { beforeEach, describe, expect, it, vi } from 'vitest';
+import { subscriptionTo } from '../../src/client/consumer/options.ts';
 import { TopicPatterns } from '../../src/coordinator/consumer/topic-patterns.ts';
 import { GroupCoordinatorCore } from '../../src/coordinator/core.ts';
 import { decideDeleteOffsets } from '../../src/coordinator/deletion.ts';
 import { GROUP_LIMITS } from '../../src/coordinator/limits.ts';
 import { MetadataImage } from '../../src/metadata/image.ts';
+import { OFFSETS_TOPIC_ID } from '../../src/metadata/offsets-topic.ts';
 import type { MetadataRecord } from '../../src/metadata/records.ts';
 import type { ConsumerGroupHeartbeatRequest } from '../../src/protocol/messages/consumer-group-heartbeat.ts';
 import { uuidFromBytes } from '../../src/protocol/uuid.ts';
@@ -77,11 +79,37 @@ describe('a member that subscribes by a pattern', () => {
   it.each([
     ['a syntax error', '('],
     ['what RE2 does not have', '(?=orders)'],
-    ['too many characters', 'a'.repeat(GROUP_LIMITS.topicPatternLengthMax + 1)],
+    ['too many characters', 'a'.repeat(GROUP_LIMITS.regexSizeMax + 1)],
+    ['too many repetitions', 'a{1000}'.repeat(580)],
   ])('is refused for %s', (_, subscribedTopicRegex) => {
     const refusal = expect.objectContaining({ code: 'INVALID_REGULAR_EXPRESSION' });
     expect(() => beat(0, { subscribedTopicRegex })).toThrow(refusal);
     expect(image.groups.size).toBe(0);
+  });
+
+  it('is told so if the stored pattern is beyond the limit of a new coordinator', () => {
+    const { epoch } = beat(0, { subscribedTopicRegex: 'orders-.{0,200}' });
+    core = new GroupCoordinatorCore({ ...GROUP_LIMITS, regexSizeMax: 100 });
+    core.reset(image, NOW);
+    const next = beat(epoch);
+    expect(next.assigned).toEqual([]);
+    expect(() => beat(next.epoch)).toThrow('limits.regexSizeMax is 100');
+  });
+
+  it('gets __consumer_offsets as in Kafka, unless the pattern is a RegExp of our client', () => {
+    image = Object.assign(image.at(image.index), { offsetsLogEnds: [0, 0] });
+    const topicsFor = (subscription: Partial<ConsumerGroupHeartbeatRequest>) => {
+      beat(0, subscription);
+      const target = image.groups.get('g')?.targets.get('a') ?? [];
+      beat(-1);
+      return target.map(({ topicId }) => topicId);
+    };
+    expect(topicsFor({ subscribedTopicRegex: '^__consumer_off.*' })).toEqual([OFFSETS_TOPIC_ID]);
+    expect(topicsFor({ subscribedTopicNames: ['__consumer_offsets'] })).toEqual([OFFSETS_TOPIC_ID]);
+    expect(topicsFor({ subscribedTopicRegex: subscriptionTo(/.*/).pattern ?? null })).toEqual([
+      idOf(1),
+      idOf(2),
+    ]);
   });
 
   it('protects the committed offsets of the topics that it reads', () => {
@@ -96,12 +124,12 @@ describe('the matches of patterns', () => {
   const names = Array.from({ length: 10_000 }, (_, i) => `topic-${i}`);
 
   it('are looked for once; later on, only new topics are compared', () => {
-    const compared = vi.spyOn(RE2JS.prototype, 'testExact');
+    const compared = vi.spyOn(RE2Set.prototype, 'match');
     const patterns = new TopicPatterns();
     const before = new Set(names);
     const all = ['topic-.*', '.*99'];
     for (const pattern of [...all, ...all]) patterns.matches(pattern, before);
-    expect(compared).toHaveBeenCalledTimes(all.length * names.length);
+    expect(compared).toHaveBeenCalledTimes(all.length * (names.length + 1));
     compared.mockClear();
     const after = new Set(['topic-99-99', ...names.slice(100)]);
     expect(patterns.matches('.*99', after)).toEqual([
@@ -110,6 +138,15 @@ describe('the matches of patterns', () => {
     ]);
     expect(compared).toHaveBeenCalledTimes(1);
     compared.mockRestore();
+  });
+
+  it('are kept up to a size, not up to a number of patterns', () => {
+    const patterns = new TopicPatterns();
+    const topics = new Set(names);
+    const first = patterns.matches('.*', topics);
+    expect(patterns.matches('.*', topics)).toBe(first);
+    for (let index = 0; index < 2000; index++) patterns.matches(`${index}`.padEnd(10_001, 'a'), topics);
+    expect(patterns.matches('.*', topics)).not.toBe(first);
   });
 
   it('are found in linear time, whatever the pattern', () => {

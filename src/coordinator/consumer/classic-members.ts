@@ -6,6 +6,7 @@
  */
 
 import type { MetadataImage } from '../../metadata/image.ts';
+import { topicAsked } from '../../metadata/topic-asked.ts';
 import {
   CONSUMER_PROTOCOL_TYPE,
   type ConsumerSubscription,
@@ -17,6 +18,7 @@ import type { HeartbeatRequest, HeartbeatResponse } from '../../protocol/message
 import type { JoinGroupRequest, JoinGroupResponse } from '../../protocol/messages/join-group.ts';
 import type { SyncGroupRequest, SyncGroupResponse } from '../../protocol/messages/sync-group.ts';
 import { ProtocolError } from '../../protocol/protocol-error.ts';
+import { ZERO_UUID } from '../../protocol/uuid.ts';
 import { checkProtocols, type Joining, JoinRefusal } from '../classic/joining.ts';
 import { NO_ASSIGNMENT } from '../classic/member.ts';
 import type { MemberNamed } from '../classic/roster.ts';
@@ -92,7 +94,7 @@ export class ClassicMembers {
       (protocolName ?? preferred?.name) === preferred?.name;
     if (!preferred || !isConsistent) throw new KafkaError('INCONSISTENT_GROUP_PROTOCOL');
     const assignedPartitions = toTopics(member.assigned).flatMap(({ topicId, partitions }) => {
-      const topic = image.topics.get(topicId);
+      const topic = topicAsked(image, topicId, '');
       return topic ? [{ topic: topic.name, partitions }] : [];
     });
     const assignment = writeAssignment({ assignedPartitions, userData: null }, preferred.metadata);
@@ -150,7 +152,7 @@ function subscriptionOf(request: JoinGroupRequest, members: Iterable<Member>): C
 
 function ownedBy({ ownedPartitions }: ConsumerSubscription, image: MetadataImage) {
   return ownedPartitions.flatMap(({ topic, partitions }) => {
-    const topicId = image.topicByName(topic)?.id;
+    const topicId = topicAsked(image, ZERO_UUID, topic)?.id;
     return topicId === undefined ? [] : [{ topicId, partitions }];
   });
 }

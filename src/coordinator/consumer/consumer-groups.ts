@@ -55,7 +55,7 @@ type HeartbeatResponse = ConsumerGroupHeartbeatResponse;
 export class ConsumerGroups {
   readonly #limits: GroupLimits;
   readonly #sessions: Sessions;
-  readonly #patterns = new TopicPatterns();
+  readonly #patterns: TopicPatterns;
   readonly #mayKnow: MayKnow | undefined;
   /**
    * For each group (by its `members` object), the parts of the image that its target was last compared with.
@@ -66,6 +66,7 @@ export class ConsumerGroups {
   constructor(limits: GroupLimits, mayKnow?: MayKnow) {
     this.#limits = limits;
     this.#mayKnow = mayKnow;
+    this.#patterns = new TopicPatterns(limits.regexSizeMax);
     this.#sessions = new Sessions(limits);
   }
 
@@ -87,7 +88,6 @@ export class ConsumerGroups {
     classic: ClassicPart | null = null,
   ): Decision<HeartbeatResponse> {
     checkHeartbeat(request, this.#limits);
-    if (request.subscribedTopicRegex) this.#patterns.check(request.subscribedTopicRegex);
     this.#sessions.checkOrder(request.groupId, request.memberId, 'heartbeat', client.connectionId);
     if (request.memberEpoch < JOIN_EPOCH) return this.#leave(image, request, client, now);
     const group = new Group(
@@ -97,6 +97,9 @@ export class ConsumerGroups {
       this.#mayKnow,
     );
     const known = group.members.get(request.memberId);
+    if (request.subscribedTopicRegex) this.#patterns.matches(request.subscribedTopicRegex, image.topicIds);
+    const pattern = request.subscribedTopicRegex ?? known?.subscribedTopicRegex;
+    if (pattern) this.#patterns.check(pattern);
     const predecessor = predecessorOf(
       group,
       request,

@@ -3,19 +3,16 @@
  * from the image to the draft. Parts that did not change are not written.
  */
 
-import type { GroupImage, GroupMemberImage } from '../../metadata/image.ts';
+import type { GroupImage, GroupMemberImage, MetadataImage } from '../../metadata/image.ts';
 import type { MetadataRecord, RecordOf } from '../../metadata/records.ts';
+import { topicAsked } from '../../metadata/topic-asked.ts';
+import { ZERO_UUID } from '../../protocol/uuid.ts';
 import { NO_PARTITIONS, type PartitionKey, parseKey, sameKeys, toKeys, toTopics } from '../partitions.ts';
 import { assignTasks } from '../streams/tasks.ts';
-import { arrange, type TaskSource, type Topics } from '../streams/topology.ts';
+import { arrange, type TaskSource } from '../streams/topology.ts';
 import { ASSIGNORS, type AssignorMember, assignUniform, DEFAULT_ASSIGNOR } from './assignors.ts';
 import type { Member } from './member.ts';
-import type { MayKnow, TopicNames, TopicPatterns } from './topic-patterns.ts';
-
-/** The part of the cluster's topics that a group uses. */
-export interface TopicsView extends Topics {
-  readonly topicIds: TopicNames;
-}
+import type { MayKnow, TopicPatterns } from './topic-patterns.ts';
 
 type Targets = ReadonlyMap<string, ReadonlySet<PartitionKey>>;
 type Members = ReadonlyMap<string, Member>;
@@ -95,7 +92,7 @@ export class Group {
   }
 
   /** Begins a new group epoch and computes the target assignment for it. */
-  rebalance(topics: TopicsView, wallMs: number): void {
+  rebalance(topics: MetadataImage, wallMs: number): void {
     this.epoch += 1;
     if (this.members.size === 0) {
       this.#targets = new Map();
@@ -106,7 +103,7 @@ export class Group {
     this.emptySinceMs = -1;
     this.assignorName = this.#electAssignor();
     const counts = this.#partitionCounts(topics);
-    const idOf = (name: string) => topics.topicByName(name)?.id;
+    const idOf = (name: string) => topicAsked(topics, ZERO_UUID, name)?.id;
     const members = [...this.members.values()].map(
       (member): AssignorMember => ({
         memberId: member.memberId,
@@ -129,7 +126,7 @@ export class Group {
    * True when topics have changed since the target was computed: it lacks a partition of a subscribed topic,
    * or has one that is gone.
    */
-  isTargetStale(topics: TopicsView): boolean {
+  isTargetStale(topics: MetadataImage): boolean {
     const counts = this.#partitionCounts(topics);
     let missing = 0;
     for (const count of counts.values()) missing += count;
@@ -180,18 +177,18 @@ export class Group {
   }
 
   /** What the tasks of a Kafka Streams application read; nothing until all its topics are there. */
-  #taskSources(topics: TopicsView): readonly TaskSource[] | undefined {
+  #taskSources(topics: MetadataImage): readonly TaskSource[] | undefined {
     if (!this.topology) return undefined;
     const { sources, status } = arrange(this.topology, topics);
     return status.length === 0 ? sources : [];
   }
 
-  #partitionCounts(topics: TopicsView): Map<string, number> {
+  #partitionCounts(topics: MetadataImage): Map<string, number> {
     const tasks = this.#taskSources(topics);
     if (tasks) return new Map(tasks.flatMap(({ counts }) => [...counts]));
     const counts = new Map<string, number>();
     for (const name of this.#subscribedTopics([...this.members.values()], topics)) {
-      const topic = topics.topicByName(name);
+      const topic = topicAsked(topics, ZERO_UUID, name);
       if (topic) counts.set(topic.id, topic.partitions.length);
     }
     return counts;
@@ -201,7 +198,7 @@ export class Group {
    * The names of all topics that any of these members subscribes to, by name or by pattern. As in Kafka, a pattern does
    * not match what the member may not know of.
    */
-  #subscribedTopics(members: readonly Member[], { topicIds }: TopicsView): string[] {
+  #subscribedTopics(members: readonly Member[], { topicIds }: MetadataImage): string[] {
     const subscribers = new Map(
       members.map((member) => {
         const { subscribedTopicRegex: pattern, principal, clientHost } = member;

@@ -1,9 +1,10 @@
 /**
  * Subscriptions by pattern (KIP-848): which topics match. Patterns come from outside, so they are in the
- * syntax of RE2, which matches in linear time. As in Kafka, a pattern has to match the whole name.
+ * syntax of RE2, and their cost is bounded. As in Kafka, a pattern has to match the whole name.
  */
 
-import { RE2JS, RE2JSException } from 're2js';
+import { OFFSETS_TOPIC_NAME } from '../../metadata/offsets-topic.ts';
+import { compilePattern, PatternError, REGEX_SIZE_MAX } from '../../platform/patterns.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 
 /** The names of all topics. It is another object as soon as a topic was created or deleted. */
@@ -20,36 +21,68 @@ export type MayKnow = (
 ) => boolean;
 
 interface Resolved {
-  readonly pattern: RE2JS;
   /** The topics among which `matches` were looked for. */
   readonly topics: TopicNames;
   readonly matches: readonly string[];
+  /** The reason why the pattern is rejected. It then matches nothing. */
+  readonly problem?: string;
 }
 
-/** The most patterns whose matches are kept. Beyond that, the ones that were needed first are matched anew. */
-const PATTERNS_KEPT_MAX = 1_000;
+/** The memory for patterns and their matches. Beyond it, the oldest ones are dropped, and matched again when needed. */
+const CACHE_BYTES_MAX = 32 * 2 ** 20;
 
 const NO_TOPICS: TopicNames = new Set<string>();
 
+/**
+ * The form in which our client sends a RegExp. Like a `Pattern` of Java's consumer (`exclude.internal.topics`), it does
+ * not match internal topics. Every other pattern does, as in Kafka.
+ */
+const FROM_REGEXP = /^(\(\?i\))?\.\*\(\?:.*\)\.\*$/s;
+
 export class TopicPatterns {
+  readonly #sizeMax: number;
   readonly #resolved = new Map<string, Resolved>();
+  #bytes = 0;
   #change = { from: NO_TOPICS, to: NO_TOPICS, created: [] as readonly string[] };
 
-  /** @throws KafkaError INVALID_REGULAR_EXPRESSION */
+  constructor(sizeMax = REGEX_SIZE_MAX) {
+    this.#sizeMax = sizeMax;
+  }
+
+  /**
+   * Rejects a pattern that `matches` could not resolve. A stored pattern may be such a one too, under a lower limit or
+   * among more topics than when it was accepted. @throws KafkaError INVALID_REGULAR_EXPRESSION
+   */
   check(pattern: string): void {
-    if (!this.#resolved.has(pattern)) this.#keep(pattern, unresolved(pattern));
+    const problem = this.problemOf(pattern);
+    if (problem !== undefined) throw new KafkaError('INVALID_REGULAR_EXPRESSION', problem);
+  }
+
+  problemOf(pattern: string): string | undefined {
+    return this.#resolved.get(pattern)?.problem;
   }
 
   /** Returns the names of the topics that match. Only topics created since the last call are compared. */
   matches(pattern: string, topics: TopicNames): readonly string[] {
-    const known = this.#resolved.get(pattern) ?? unresolved(pattern);
-    if (known.topics === topics) return known.matches;
-    const matches = [
-      ...known.matches.filter((name) => topics.has(name)),
-      ...this.#created(known.topics, topics).filter((name) => known.pattern.testExact(name)),
-    ];
-    this.#keep(pattern, { ...known, topics, matches });
-    return matches;
+    const known = this.#resolved.get(pattern);
+    if (known && (known.topics === topics || known.problem !== undefined)) return known.matches;
+    const kept = known?.matches.filter((name) => topics.has(name) || name === OFFSETS_TOPIC_NAME) ?? [];
+    const internal = known || FROM_REGEXP.test(pattern) ? [] : [OFFSETS_TOPIC_NAME];
+    const added = [...internal, ...this.#created(known?.topics ?? NO_TOPICS, topics)];
+    const resolved = this.#resolve(pattern, topics, kept, added);
+    this.#keep(pattern, resolved);
+    return resolved.matches;
+  }
+
+  #resolve(pattern: string, topics: TopicNames, kept: string[], added: string[]): Resolved {
+    // A compiled pattern can take megabytes, so only its matches are kept.
+    try {
+      const isMatch = compilePattern(pattern, { match: 'whole', sizeMax: this.#sizeMax });
+      return { topics, matches: [...kept, ...added.filter(isMatch)] };
+    } catch (error) {
+      if (!(error instanceof PatternError)) throw error;
+      return { topics: NO_TOPICS, matches: [], problem: error.message };
+    }
   }
 
   /** All patterns ask for the same change in turn, so the last one is remembered. */
@@ -60,19 +93,22 @@ export class TopicPatterns {
   }
 
   #keep(pattern: string, resolved: Resolved): void {
-    this.#resolved.delete(pattern);
+    this.#drop(pattern);
+    for (const oldest of this.#resolved.keys()) {
+      if (this.#bytes + bytesOf(pattern, resolved) <= CACHE_BYTES_MAX) break;
+      this.#drop(oldest);
+    }
     this.#resolved.set(pattern, resolved);
-    const [oldest] = this.#resolved.keys();
-    if (this.#resolved.size > PATTERNS_KEPT_MAX && oldest !== undefined) this.#resolved.delete(oldest);
+    this.#bytes += bytesOf(pattern, resolved);
+  }
+
+  #drop(pattern: string): void {
+    const known = this.#resolved.get(pattern);
+    if (known) this.#bytes -= bytesOf(pattern, known);
+    this.#resolved.delete(pattern);
   }
 }
 
-function unresolved(pattern: string): Resolved {
-  try {
-    return { pattern: RE2JS.compile(pattern), topics: NO_TOPICS, matches: [] };
-  } catch (cause) {
-    if (!(cause instanceof RE2JSException)) throw cause;
-    const message = `${JSON.stringify(pattern)} is not a pattern in the syntax of RE2: ${cause.message}`;
-    throw new KafkaError('INVALID_REGULAR_EXPRESSION', message, { cause });
-  }
-}
+/** An estimate. The names belong to the image; a kilobyte stands for the entry and its version of the topics. */
+const bytesOf = (pattern: string, { matches, problem = '' }: Resolved): number =>
+  1024 + 2 * (pattern.length + problem.length) + 8 * matches.length;

@@ -21,7 +21,7 @@ import type { GroupLimits } from '../limits.ts';
 import { toKeys, toTopics } from '../partitions.ts';
 import { JOIN_EPOCH } from '../validate.ts';
 import { partitionsOf, tasksOf } from './tasks.ts';
-import { type Arrangement, arrange } from './topology.ts';
+import { type Arrangement, arrange, topologyProblem } from './topology.ts';
 
 /** Settings of Apache Kafka for warm-up tasks, which its clients want to be told. */
 const WARMUP = { acceptableRecoveryLag: 10_000, taskOffsetIntervalMs: 60_000 };
@@ -56,6 +56,8 @@ export class StreamsGroups {
     // No release of Kafka Streams sends them yet.
     if (topology.subtopologies.some(({ sourceTopicRegex }) => sourceTopicRegex.length > 0))
       throw new KafkaError('STREAMS_INVALID_TOPOLOGY', 'source topics must be named, not given by a pattern');
+    const problem = topologyProblem(topology);
+    if (problem) throw new KafkaError('STREAMS_INVALID_TOPOLOGY', problem);
     this.#stopping.delete(groupId);
     return [{ type: 'GroupTopology', groupId, topology }];
   }

@@ -34,10 +34,20 @@ const inTurn = (keys: ReadonlySet<PartitionKey>): Set<PartitionKey> =>
 /** The partitions that these tasks read. */
 export function partitionsOf(tasks: Readonly<Tasks>, sources: readonly TaskSource[]): Set<PartitionKey> {
   const keys = new Set<PartitionKey>();
-  for (const { subtopologyId, partitions } of tasks)
-    for (const [topicId, count] of sources.find((source) => source.subtopologyId === subtopologyId)?.counts ??
-      [])
-      for (const partition of partitions) if (partition < count) keys.add(partitionKey(topicId, partition));
+  const named = new Map<string, Set<number>>();
+  for (const { subtopologyId, partitions } of tasks) {
+    const known = named.get(subtopologyId) ?? new Set();
+    for (const partition of partitions) known.add(partition);
+    named.set(subtopologyId, known);
+  }
+  // A member may name any number of tasks, so this goes by the partitions that exist.
+  for (const { subtopologyId, counts } of sources) {
+    const partitions = named.get(subtopologyId);
+    if (!partitions) continue;
+    for (const [topicId, count] of counts)
+      for (let partition = 0; partition < count; partition++)
+        if (partitions.has(partition)) keys.add(partitionKey(topicId, partition));
+  }
   return keys;
 }
 

@@ -4,6 +4,7 @@
  */
 
 import type { StreamsTopology } from '../../metadata/sections/groups.ts';
+import { topicNameProblem } from '../../metadata/topic-name.ts';
 import { STREAMS_STATUS } from '../../protocol/messages/streams-group-heartbeat.ts';
 import type { PartitionCounts } from '../consumer/assignors.ts';
 
@@ -39,6 +40,35 @@ export interface Arrangement {
   readonly missing: readonly InternalTopic[];
 }
 
+/** The status of a heartbeat lists at most this many topics. */
+const LISTED_MAX = 20;
+
+export function statusDetailOf(items: readonly string[], separator: string): string {
+  const more = items.length > LISTED_MAX ? [`and ${items.length - LISTED_MAX} more`] : [];
+  return [...items.slice(0, LISTED_MAX), ...more].join(separator);
+}
+
+/** The names of all topics that an application reads or writes on its own behalf. */
+export const topicNamesOf = ({ subtopologies }: StreamsTopology): string[] =>
+  subtopologies.flatMap((subtopology) => [
+    ...sourcesOf(subtopology),
+    ...subtopology.repartitionSinkTopics,
+    ...subtopology.stateChangelogTopics.map(({ name }) => name),
+  ]);
+
+/**
+ * Finds what Kafka Streams itself never builds. If subtopologies could share a source, a few bytes for each would
+ * multiply the tasks of a large topic.
+ */
+export function topologyProblem(topology: StreamsTopology): string | undefined {
+  const invalid = topicNamesOf(topology).find((name) => topicNameProblem(name) !== undefined);
+  if (invalid !== undefined) return topicNameProblem(invalid);
+  const sources = topology.subtopologies.flatMap((subtopology) => [...new Set(sourcesOf(subtopology))]);
+  if (new Set(sources).size < sources.length) return 'two subtopologies read the same topic';
+  const ids = new Set(topology.subtopologies.map(({ subtopologyId }) => subtopologyId));
+  return ids.size < topology.subtopologies.length ? 'two subtopologies have the same id' : undefined;
+}
+
 /** Arranges the tasks of an application by the topics that there are. */
 export function arrange(topology: StreamsTopology, topics: Topics): Arrangement {
   const partitions = new Partitions(topology, topics);
@@ -59,7 +89,7 @@ export function arrange(topology: StreamsTopology, topics: Topics): Arrangement 
     names: readonly string[],
     missing: InternalTopic[] = [],
   ) => {
-    const status = [{ statusCode: STREAMS_STATUS[code], statusDetail: names.join(', ') }];
+    const status = [{ statusCode: STREAMS_STATUS[code], statusDetail: statusDetailOf(names, ', ') }];
     return { topicNames, sources, status, missing };
   };
   const absent = partitions.absentSources();
@@ -90,6 +120,8 @@ class Partitions {
   readonly #repartition: ReadonlySet<string>;
   /** The numbers of repartition topics. */
   readonly #decided = new Map<string, number>();
+  /** The subtopologies that write to each repartition topic. */
+  readonly #writers = new Map<string, Subtopology[]>();
 
   constructor({ subtopologies }: StreamsTopology, topics: Topics) {
     this.#subtopologies = subtopologies;
@@ -97,6 +129,13 @@ class Partitions {
     const repartition = subtopologies.flatMap(({ repartitionSourceTopics }) => repartitionSourceTopics);
     this.#repartition = new Set(repartition.map(({ name }) => name));
     for (const { name, partitions } of repartition) if (partitions > 0) this.#decided.set(name, partitions);
+    for (const subtopology of subtopologies) {
+      for (const name of subtopology.repartitionSinkTopics) {
+        const writers = this.#writers.get(name) ?? [];
+        writers.push(subtopology);
+        this.#writers.set(name, writers);
+      }
+    }
   }
 
   /** The topics that the application wants to be there. */
@@ -108,7 +147,7 @@ class Partitions {
 
   /** Gives topics that are joined as many partitions as each other. Returns those for which that is not possible. */
   copartition(): string[] {
-    for (const name of this.#repartition) this.#count(name);
+    this.#decideRepartitionTopics();
     return this.#subtopologies.flatMap((subtopology) =>
       subtopology.copartitionGroups.flatMap((group) => {
         const internal = at(subtopology.repartitionSourceTopics, group.repartitionSourceTopics);
@@ -118,7 +157,7 @@ class Partitions {
         ];
         const numbers = new Set(fixed.map((name) => this.#count(name)));
         if (numbers.size > 1) return fixed;
-        const [number = Math.max(0, ...internal.map(({ name }) => this.#count(name)))] = numbers;
+        const [number = this.#widest(internal.map(({ name }) => name))] = numbers;
         for (const { name } of internal) this.#decided.set(name, number);
         return [];
       }),
@@ -128,8 +167,8 @@ class Partitions {
   /** The repartition topics and changelogs, each with its number. */
   internalTopics(): InternalTopic[] {
     return this.#subtopologies.flatMap((subtopology) => {
-      const sources = sourcesOf(subtopology);
-      const number = this.#widest(sources);
+      const sources = new Set(sourcesOf(subtopology));
+      const number = this.#widest([...sources]);
       return [
         ...subtopology.repartitionSourceTopics.map((topic) => ({
           ...topic,
@@ -137,25 +176,46 @@ class Partitions {
         })),
         // A table can be restored from the topic that it is made of.
         ...subtopology.stateChangelogTopics
-          .filter(({ name }) => !sources.includes(name))
+          .filter(({ name }) => !sources.has(name))
           .map((topic) => ({ ...topic, partitions: number })),
       ];
     });
   }
 
-  /** A repartition topic has as many partitions as the widest topic of those who write to it. */
+  /**
+   * A repartition topic has as many partitions as the widest topic that its writers read. This visits each subtopology
+   * once, after those that it depends on, and with a stack of its own, since a chain of them can be long.
+   */
+  #decideRepartitionTopics(): void {
+    const widths = new Map<Subtopology, number>();
+    const entered = new Set<Subtopology | string>(this.#decided.keys());
+    const stack = [...this.#repartition]
+      .reverse()
+      .map((node: Subtopology | string) => ({ node, isLeaving: false }));
+    for (let step = stack.pop(); step; step = stack.pop()) {
+      const { node, isLeaving } = step;
+      const writers = typeof node === 'string' ? (this.#writers.get(node) ?? []) : [];
+      if (isLeaving) {
+        if (typeof node !== 'string') widths.set(node, this.#widest(sourcesOf(node)));
+        else
+          this.#decided.set(
+            node,
+            writers.reduce((widest, writer) => Math.max(widest, widths.get(writer) ?? 0), 0),
+          );
+      } else if (!entered.has(node)) {
+        // A topology that reads what it writes gets no further, since it has been entered.
+        entered.add(node);
+        stack.push({ node, isLeaving: true });
+        const before =
+          typeof node === 'string' ? writers : node.repartitionSourceTopics.map(({ name }) => name);
+        for (const each of before) stack.push({ node: each, isLeaving: false });
+      }
+    }
+  }
+
   #count(name: string): number {
-    const known = this.#decided.get(name);
-    if (known !== undefined) return known;
-    if (!this.#repartition.has(name)) return this.#topics.topicByName(name)?.partitions.length ?? 0;
-    // A topology that reads what it writes gets no further.
-    this.#decided.set(name, 0);
-    const writers = this.#subtopologies.filter(({ repartitionSinkTopics }) =>
-      repartitionSinkTopics.includes(name),
-    );
-    const number = this.#widest(writers.flatMap((writer) => sourcesOf(writer)));
-    this.#decided.set(name, number);
-    return number;
+    if (this.#repartition.has(name)) return this.#decided.get(name) ?? 0;
+    return this.#topics.topicByName(name)?.partitions.length ?? 0;
   }
 
   #widest(names: readonly string[]): number {

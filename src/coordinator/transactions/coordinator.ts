@@ -226,7 +226,7 @@ export class TransactionCoordinator {
 
   readonly list: Handles<typeof ListTransactions> = (request) =>
     this.#handle(ListTransactions, request, async ({ log }) =>
-      listTransactions(await log.read(), request, this.#options.clock.wallMs()),
+      listTransactions(await log.read(), request, this.#options.clock.wallMs(), this.#limits.regexSizeMax),
     );
 
   readonly describe: Handles<typeof DescribeTransactions> = (request) =>

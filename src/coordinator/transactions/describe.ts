@@ -4,13 +4,13 @@ import type { MetadataImage } from '../../metadata/image.ts';
 import { OFFSETS_TOPIC_NAME } from '../../metadata/offsets-topic.ts';
 import { offsetsPartitionOf } from '../../metadata/sections/groups.ts';
 import type { TransactionImage } from '../../metadata/sections/transactions.ts';
-import { ERROR_CODE } from '../../protocol/errors.ts';
+import { compilePattern, PatternError } from '../../platform/patterns.ts';
+import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
 import type { DescribeTransactionsResponse } from '../../protocol/messages/describe-transactions.ts';
 import type {
   ListTransactionsRequest,
   ListTransactionsResponse,
 } from '../../protocol/messages/list-transactions.ts';
-import { TopicPatterns } from '../consumer/topic-patterns.ts';
 
 type Described = DescribeTransactionsResponse['transactionStates'][number];
 
@@ -23,22 +23,28 @@ export function listTransactions(
   image: MetadataImage,
   { stateFilters, producerIdFilters, durationFilter, transactionalIdPattern }: ListTransactionsRequest,
   wallMs: number,
+  regexSizeMax?: number,
 ): ListTransactionsResponse {
-  const ids = new Set(image.transactions.keys());
-  const named = transactionalIdPattern
-    ? new Set(new TopicPatterns().matches(transactionalIdPattern, ids))
-    : ids;
-  const found = [...image.transactions.values()].filter(
-    ({ transactionalId, producerId, state, startedMs }) =>
-      named.has(transactionalId) &&
-      (stateFilters.length === 0 || stateFilters.includes(state)) &&
-      (producerIdFilters.length === 0 || producerIdFilters.includes(producerId)) &&
+  const [states, producerIds] = [new Set(stateFilters), new Set(producerIdFilters)];
+  let found = [...image.transactions.values()].filter(
+    ({ producerId, state, startedMs }) =>
+      (states.size === 0 || states.has(state)) &&
+      (producerIds.size === 0 || producerIds.has(producerId)) &&
       (durationFilter < 0 || (startedMs >= 0 && wallMs - startedMs > durationFilter)),
   );
+  try {
+    if (transactionalIdPattern) {
+      const isMatch = compilePattern(transactionalIdPattern, { match: 'whole', sizeMax: regexSizeMax });
+      found = found.filter(({ transactionalId }) => isMatch(transactionalId));
+    }
+  } catch (cause) {
+    if (!(cause instanceof PatternError)) throw cause;
+    throw new KafkaError('INVALID_REGULAR_EXPRESSION', cause.message, { cause });
+  }
   return {
     throttleTimeMs: 0,
     errorCode: ERROR_CODE.NONE,
-    unknownStateFilters: stateFilters.filter((state) => !STATES.has(state)),
+    unknownStateFilters: [...states].filter((state) => !STATES.has(state)),
     transactionStates: found
       .sort((a, b) => (a.transactionalId < b.transactionalId ? -1 : 1))
       .map(({ transactionalId, producerId, state: transactionState }) => ({

@@ -1,5 +1,7 @@
 /** The limits and intervals of the transaction coordinator. */
 
+import { REGEX_SIZE_MAX } from '../../platform/patterns.ts';
+
 export interface TransactionLimits {
   /** The longest time that a producer may ask for to leave a transaction open. */
   readonly transactionMaxTimeoutMs: number;
@@ -10,6 +12,7 @@ export interface TransactionLimits {
   /** A partition that could not write its marker is asked again after this time. */
   readonly markerRetryIntervalMs: number;
   readonly markerTimeoutMs: number;
+  readonly regexSizeMax: number;
   /** A request that meets an unfinished transaction waits for its markers this long. */
   readonly markerWaitMs: number;
   readonly transactionalIdsMax: number;
@@ -24,6 +27,7 @@ export const TRANSACTION_LIMITS: TransactionLimits = {
   transactionCheckIntervalMs: 1_000,
   markerRetryIntervalMs: 100,
   markerTimeoutMs: 3_000,
+  regexSizeMax: REGEX_SIZE_MAX,
   markerWaitMs: 1_000,
   transactionalIdsMax: 1_000_000,
   transactionalIdsPerPrincipalMax: 500_000,
