@@ -1,11 +1,13 @@
 /** Decides about entries of the access control list. */
 
-import { type AclImage, aclProblem, filterProblem, isWanted } from '../metadata/acls.ts';
+import { type AclFilter, type AclImage, aclProblem, filterProblem, isWanted } from '../metadata/acls.ts';
 import type { MetadataImage } from '../metadata/image.ts';
+import { aclKey } from '../metadata/sections/acls.ts';
+import { PATTERN } from '../protocol/access.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import type { CreateAclsRequest, CreateAclsResponse } from '../protocol/messages/create-acls.ts';
 import type { DeleteAclsRequest, DeleteAclsResponse } from '../protocol/messages/delete-acls.ts';
-import { attempt } from './answers.ts';
+import { attempt, groupBy } from './answers.ts';
 import { type Decision, Draft } from './draft.ts';
 
 /** Every node keeps all entries in memory, and reads those of a name for each request. */
@@ -21,6 +23,7 @@ export function createAcls(
       const acl = { ...rest, patternType };
       const problem = aclProblem(acl);
       if (problem) throw new KafkaError('INVALID_REQUEST', problem);
+      if (draft.image.acls.has(aclKey(acl))) return;
       if (draft.image.acls.size >= ACLS_MAX)
         throw new KafkaError('POLICY_VIOLATION', `there are ${ACLS_MAX} entries, and no more may be added`);
       draft.push({ type: 'AccessControlEntry', ...acl });
@@ -36,12 +39,14 @@ export function deleteAcls(
 ): Decision<DeleteAclsResponse> {
   const draft = new Draft(image);
   const removed = new Set<AclImage>();
+  const candidatesFor = aclFinder(image);
   const filterResults = filters.map((filter) => {
     const matching: AclImage[] = [];
     const outcome = attempt(() => {
       const problem = filterProblem(filter);
       if (problem) throw new KafkaError('INVALID_REQUEST', problem);
-      matching.push(...[...image.acls.values()].filter((acl) => isWanted(acl, filter)));
+      for (const acl of candidatesFor(filter))
+        if (!removed.has(acl) && isWanted(acl, filter)) matching.push(acl);
     });
     for (const acl of matching) removed.add(acl);
     return {
@@ -52,4 +57,27 @@ export function deleteAcls(
   draft.pushAll([...removed].map((acl) => ({ type: 'RemoveAccessControlEntry' as const, ...acl })));
   for (const acl of removed) draft.note(acl, 'Removed an access control entry');
   return { draft, reply: () => ({ throttleTimeMs: 0, filterResults }) };
+}
+
+/** The filters of one request may scan the entries this often together, at the most entries that there can be. */
+const SCANS_MAX = 20;
+
+/** Returns a function that finds the entries which a filter may match. It throws once a request has scanned too many. */
+function aclFinder({ acls }: MetadataImage): (filter: AclFilter) => readonly AclImage[] {
+  const all = [...acls.values()];
+  const byName = groupBy(all, ({ resourceName }) => resourceName);
+  const byPrincipal = groupBy(all, ({ principal }) => principal);
+  let left = SCANS_MAX * ACLS_MAX;
+  return ({ resourceNameFilter: name, patternTypeFilter, principalFilter: principal }) => {
+    const named = name === null || patternTypeFilter === PATTERN.match ? all : (byName.get(name) ?? []);
+    const owned = principal === null ? all : (byPrincipal.get(principal) ?? []);
+    const candidates = named.length < owned.length ? named : owned;
+    if (candidates.length > left)
+      throw new KafkaError(
+        'INVALID_REQUEST',
+        'the request has too many broad filters; send this one in another request',
+      );
+    left -= candidates.length;
+    return candidates;
+  };
 }

@@ -7,6 +7,9 @@ export interface Outcome {
   errorMessage: string | null;
 }
 
+/** A message may quote the request, and must still fit its field. */
+const MESSAGE_LENGTH_MAX = 1000;
+
 /** Runs one item of a request. A `KafkaError` is the item's answer; anything else is a broken invariant. */
 export function attempt(run: () => void): Outcome {
   try {
@@ -14,7 +17,7 @@ export function attempt(run: () => void): Outcome {
     return { errorCode: 0, errorMessage: null };
   } catch (error) {
     if (!(error instanceof KafkaError)) throw error;
-    return { errorCode: error.errorCode, errorMessage: error.message };
+    return { errorCode: error.errorCode, errorMessage: error.message.slice(0, MESSAGE_LENGTH_MAX) };
   }
 }
 
@@ -31,4 +34,14 @@ export function countBy(names: readonly string[]): Map<string, number> {
   const counts = new Map<string, number>();
   for (const name of names) counts.set(name, (counts.get(name) ?? 0) + 1);
   return counts;
+}
+
+export function groupBy<Item>(items: Iterable<Item>, keyOf: (item: Item) => string): Map<string, Item[]> {
+  const groups = new Map<string, Item[]>();
+  for (const item of items) {
+    const known = groups.get(keyOf(item));
+    if (known) known.push(item);
+    else groups.set(keyOf(item), [item]);
+  }
+  return groups;
 }

@@ -10,6 +10,7 @@ import {
   type TopicImage,
 } from '../metadata/image.ts';
 import type { RecordOf } from '../metadata/records.ts';
+import { partitionsByTopic } from '../metadata/topic-asked.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import type {
   AlterPartitionReassignmentsRequest,
@@ -132,14 +133,15 @@ export function listReassignments(
   image: MetadataImage,
   { topics: asked }: ListPartitionReassignmentsRequest,
 ): Decision<ListPartitionReassignmentsResponse> {
-  const wanted = asked && new Map(asked.map(({ name, partitionIndexes }) => [name, partitionIndexes]));
+  const wanted =
+    asked && partitionsByTopic(asked.map(({ name, partitionIndexes }) => [name, partitionIndexes]));
   const topics = image
     .sortedTopics()
     .filter(({ name }) => !wanted || wanted.has(name))
     .map(({ name, partitions }) => ({
       name,
       partitions: partitions
-        .filter(({ partition }) => wanted?.get(name)?.includes(partition) ?? true)
+        .filter(({ partition }) => wanted?.get(name)?.has(partition) ?? true)
         .flatMap(underWay),
     }))
     .filter(({ partitions }) => partitions.length > 0);

@@ -9,7 +9,7 @@ import type {
   AlterUserScramCredentialsResponse,
 } from '../protocol/messages/alter-user-scram-credentials.ts';
 import { SCRAM_ITERATIONS, SCRAM_MECHANISMS, scramKeys } from '../protocol/scram.ts';
-import { attempt, countBy } from './answers.ts';
+import { attempt, countBy, groupBy } from './answers.ts';
 import { type Decision, Draft } from './draft.ts';
 
 const USER_CHARS_MAX = 255;
@@ -24,13 +24,12 @@ export function alterScramUsers(
 ): Decision<AlterUserScramCredentialsResponse> {
   const draft = new Draft(image);
   const named = countBy([...deletions, ...upsertions].map(({ name, mechanism }) => `${mechanism} ${name}`));
-  const users = new Set([...deletions, ...upsertions].map(({ name }) => name));
-  const results = [...users].map((user) => {
-    const isOfUser = ({ name }: { readonly name: string }) => name === user;
+  const [deletionsOf, upsertionsOf] = [groupBy(deletions, nameOf), groupBy(upsertions, nameOf)];
+  const results = [...new Set([...deletionsOf.keys(), ...upsertionsOf.keys()])].map((user) => {
     const outcome = attempt(() => {
       const changes = [
-        ...deletions.filter(isOfUser).map((each) => deletionOf(image, each)),
-        ...upsertions.filter(isOfUser).map(credentialOf),
+        ...(deletionsOf.get(user) ?? []).map((each) => deletionOf(image, each)),
+        ...(upsertionsOf.get(user) ?? []).map(credentialOf),
       ];
       if (changes.some(({ mechanism }) => (named.get(`${mechanism} ${user}`) ?? 0) > 1))
         throw new KafkaError('DUPLICATE_RESOURCE');
@@ -41,6 +40,8 @@ export function alterScramUsers(
   });
   return { draft, reply: () => ({ throttleTimeMs: 0, results }) };
 }
+
+const nameOf = ({ name }: { readonly name: string }): string => name;
 
 function deletionOf(image: MetadataImage, { name: user, mechanism }: Deletion) {
   if (!image.scramCredentials.has(credentialKey({ user, mechanism })))

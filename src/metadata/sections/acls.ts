@@ -26,7 +26,7 @@ const records = {
 
 export type AclImage = FieldsOf<typeof records, 'AccessControlEntry'>;
 
-const keyOf = (acl: AclImage): string =>
+export const aclKey = (acl: AclImage): string =>
   JSON.stringify([
     ...[acl.resourceType, acl.resourceName, acl.patternType, acl.principal, acl.host],
     ...[acl.operation, acl.permissionType],
@@ -37,8 +37,8 @@ export const acls = section({
   empty: { acls: persistentMap() as PersistentMap<string, AclImage> },
   records,
   apply: {
-    AccessControlEntry: ({ acls }, { type, ...acl }) => ({ acls: acls.set(keyOf(acl), acl) }),
-    RemoveAccessControlEntry: ({ acls }, acl) => ({ acls: acls.delete(keyOf(acl)) }),
+    AccessControlEntry: ({ acls }, { type, ...acl }) => ({ acls: acls.set(aclKey(acl), acl) }),
+    RemoveAccessControlEntry: ({ acls }, acl) => ({ acls: acls.delete(aclKey(acl)) }),
   },
   *recordsOf({ acls }) {
     for (const [, acl] of inOrder(acls)) yield { type: 'AccessControlEntry', ...acl };
