@@ -23,6 +23,7 @@ export function changesIn(rule: Rule, request: Fields, response: Fields): Change
   const results = listsIn(response).flat().filter(isFields);
   const byName = new Map<string, Fields>();
   for (const result of results.toReversed()) for (const key of keysOf(result)) byName.set(key, result);
+  const reported = new Set<string>();
   return (items.length > 0 ? items : [request]).flatMap((item, index): Change[] => {
     const [key] = keysOf(item);
     // ACLs have no names: their results are in the order of the request.
@@ -32,7 +33,11 @@ export function changesIn(rule: Rule, request: Fields, response: Fields): Change
       ? outcomeOf({ errorCode: response.errorCode })
       : outcomeOf(result ?? {});
     if (outcome === undefined) return [];
-    const detail = isFields(item) ? item : undefined;
+    const text = JSON.stringify(item);
+    if (reported.has(text)) return [];
+    reported.add(text);
+    // An unclean election can lose records, so its type belongs to the change.
+    const detail = isFields(item) ? { ...item, electionType: request.electionType } : undefined;
     return [{ operation: rule.operation, ...resourceOf(rule, request, item, result), detail, outcome }];
   });
 }
@@ -51,12 +56,13 @@ function resourceOf(
   return { resourceType: on, resource: name ?? '' };
 }
 
-/** Undefined if every part was rejected. */
+/** Undefined if every part was rejected, or if the result lists nothing that was affected. */
 function outcomeOf(result: Fields): Change['outcome'] | undefined {
   if (result.errorCode === ERROR_CODE.REQUEST_TIMED_OUT) return 'unknown';
   if (result.errorCode) return undefined;
-  const parts = listsIn(result).flat().filter(isFields).map(outcomeOf);
-  return parts.length === 0 || parts.includes('done') ? 'done' : parts.find(Boolean);
+  const lists = listsIn(result);
+  const parts = lists.flat().filter(isFields).map(outcomeOf);
+  return lists.length === 0 || parts.includes('done') ? 'done' : parts.find(Boolean);
 }
 
 /** The values by which an item of a request and its result find each other. */

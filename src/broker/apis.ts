@@ -7,6 +7,7 @@ export * from './acl-apis.ts';
 export { describeClientQuotas } from './client-quotas/describe.ts';
 export { listConfigResources } from './config-resources.ts';
 export * from './controller-apis.ts';
+export { createTopics } from './create-topics.ts';
 export { deleteRecords } from './delete-records.ts';
 export { describeCluster } from './describe-cluster.ts';
 export { describeConfigs } from './describe-configs.ts';

@@ -12,7 +12,6 @@ import { AlterPartitionReassignments } from '../protocol/messages/alter-partitio
 import { BrokerHeartbeat } from '../protocol/messages/broker-heartbeat.ts';
 import { BrokerRegistration } from '../protocol/messages/broker-registration.ts';
 import { CreatePartitions } from '../protocol/messages/create-partitions.ts';
-import { CreateTopics } from '../protocol/messages/create-topics.ts';
 import { DeleteTopics } from '../protocol/messages/delete-topics.ts';
 import { ElectLeaders } from '../protocol/messages/elect-leaders.ts';
 import { IncrementalAlterConfigs } from '../protocol/messages/incremental-alter-configs.ts';
@@ -21,7 +20,6 @@ import { RemoveRaftVoter } from '../protocol/messages/remove-raft-voter.ts';
 import { ZERO_UUID } from '../protocol/uuid.ts';
 import { controllerOnly, passedOn } from './forward.ts';
 
-export const createTopics = passedOn(CreateTopics);
 /** Older versions of Kafka's protocol send names alone. They are treated as topics with an unknown id. */
 export const deleteTopics = passedOn(DeleteTopics, ({ topics, topicNames, timeoutMs }) => {
   const named = topicNames.map((name) => ({ name, topicId: ZERO_UUID }));

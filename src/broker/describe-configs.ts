@@ -30,13 +30,14 @@ export const describeConfigs = serves(DescribeConfigs, (context, request) => {
 
 function describe(context: BrokerContext, resource: Resource, request: DescribeConfigsRequest): Result {
   const { resourceType, resourceName, configurationKeys } = resource;
+  const keys = new Set(configurationKeys);
   const answer = (code: ErrorName, errorMessage: string | null, configs: Entry[] = []): Result => ({
     errorCode: ERROR_CODE[code],
     errorMessage,
     resourceType,
     resourceName,
     configs: configs
-      .filter(({ name }) => !configurationKeys?.length || configurationKeys.includes(name))
+      .filter(({ name }) => keys.size === 0 || keys.has(name))
       .map((entry) => ({
         ...entry,
         synonyms: request.includeSynonyms ? entry.synonyms : [],

@@ -1,4 +1,5 @@
 import { isCordoned } from '../metadata/broker-configs.ts';
+import { partitionsByTopic } from '../metadata/topic-asked.ts';
 import { ERROR_CODE } from '../protocol/errors.ts';
 import { DescribeLogDirs, type DescribeLogDirsResponse } from '../protocol/messages/describe-log-dirs.ts';
 import type { ReplicaLogDescription } from '../replication/types.ts';
@@ -13,7 +14,7 @@ const UNKNOWN_SPACE = { totalBytes: -1, usableBytes: -1 };
 export const describeLogDirs = serves(
   DescribeLogDirs,
   async ({ config, replicas, disk, image, nodeId }, { topics: asked }) => {
-    const wanted = asked && new Map(asked.map(({ topic, partitions }) => [topic, new Set(partitions)]));
+    const wanted = asked && partitionsByTopic(asked.map(({ topic, partitions }) => [topic, partitions]));
     const topics = new Map<string, TopicAnswer>();
     let isFull = false;
     for (const log of replicas.describeLogs()) {

@@ -24,6 +24,7 @@ import type { RequestContext } from './caller.ts';
 import type { BrokerContext } from './context.ts';
 import { askController } from './forward.ts';
 import { ownerOf } from './group-clients.ts';
+import { hasHiddenTopic, topicsOfClassicGroup, topicsOfGroup } from './hidden-topics.ts';
 import { serves } from './serves.ts';
 import { isAtLeast } from './versions.ts';
 
@@ -82,7 +83,7 @@ export const consumerGroupDescribe = serves(ConsumerGroupDescribe, async (contex
     alsoClassic: from.caller.encoding === 'websocket',
   });
   const groups = answer.groups.map((group) =>
-    hasHiddenTopic(group, context, from) ? refused(group) : group,
+    hasHiddenTopic(ConsumerGroupDescribe, context, from, () => topicsOfGroup(group)) ? refused(group) : group,
   );
   if (!request.includeAuthorizedOperations) return { ...answer, groups };
   return { ...answer, groups: withOperations(groups, context, from) };
@@ -90,19 +91,11 @@ export const consumerGroupDescribe = serves(ConsumerGroupDescribe, async (contex
 
 type Described = ConsumerGroupDescribeResponse['groups'][number];
 
-/** A group would tell of topics that the caller may not know of, so Kafka refuses all of it. */
-function hasHiddenTopic({ members }: Described, { access }: BrokerContext, from: RequestContext): boolean {
-  const assigned = members.flatMap(({ assignment, targetAssignment }) => [
-    ...assignment.topicPartitions,
-    ...targetAssignment.topicPartitions,
-  ]);
-  const names = new Set(assigned.map(({ topicName }) => topicName));
-  return [...names].some((name) => !access.may(from, 'describe', 'topic', name));
-}
+const HIDDEN_TOPICS = 'the group has topics that the caller may not describe';
 
 const refused = ({ groupId }: Described): Described => ({
   ...{ groupId, errorCode: ERROR_CODE.TOPIC_AUTHORIZATION_FAILED },
-  errorMessage: 'the group has topics that the caller may not describe',
+  errorMessage: HIDDEN_TOPICS,
   ...{ groupState: '', groupEpoch: 0, assignmentEpoch: 0, assignorName: '', members: [] },
 });
 
@@ -122,9 +115,12 @@ const NOT_FOUND_SINCE = 6;
 
 export const describeGroups = serves(DescribeGroups, async (context, request, from) => {
   const answer = await context.coordinator.describeClassicGroups(request);
-  const groups = request.includeAuthorizedOperations
-    ? withOperations(answer.groups, context, from)
-    : answer.groups;
+  const shown = answer.groups.map((group) => {
+    if (!hasHiddenTopic(DescribeGroups, context, from, () => topicsOfClassicGroup(group))) return group;
+    const errorCode = ERROR_CODE.TOPIC_AUTHORIZATION_FAILED;
+    return { ...group, errorCode, errorMessage: HIDDEN_TOPICS, members: [] };
+  });
+  const groups = request.includeAuthorizedOperations ? withOperations(shown, context, from) : shown;
   if (isAtLeast(from, NOT_FOUND_SINCE)) return { ...answer, groups };
   const older = groups.map((group) =>
     group.errorCode === ERROR_CODE.GROUP_ID_NOT_FOUND ? { ...group, errorCode: ERROR_CODE.NONE } : group,

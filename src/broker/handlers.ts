@@ -11,6 +11,7 @@ import * as apis from './apis.ts';
 import { isPeer, type RequestContext } from './caller.ts';
 import type { BrokerContext } from './context.ts';
 import { authenticated, guarded } from './guard.ts';
+import { answeringOnce } from './repeated-names.ts';
 import type { ServedApi } from './serves.ts';
 
 /** One served API; the transport's routes have this shape. */
@@ -25,7 +26,8 @@ export function brokerRoutes(context: BrokerContext): BrokerRoute[] {
   const isUpToDate = untilRegistered(context);
   const served: readonly ServedApi[] = Object.values(apis);
   return served.map(({ api, handler, isPassedOn, isGuardedWithin }) => {
-    const permitted = audited(api, isGuardedWithin ? authenticated(api, handler) : guarded(api, handler));
+    const checked = isGuardedWithin ? authenticated(api, handler) : guarded(api, handler);
+    const permitted = answeringOnce(api, audited(api, checked));
     return {
       api,
       handler: async (request, from) => {

@@ -19,7 +19,7 @@ import type { RequestContext } from './caller.ts';
 import { type BrokerContext, currentLeaderOf, leaderEndpoints } from './context.ts';
 import { FirstSequence } from './first-sequences.ts';
 import { serves } from './serves.ts';
-import { verifyTransaction } from './transaction-checks.ts';
+import { isTransactionalBatch, verifyTransaction } from './transaction-checks.ts';
 
 type TopicAnswer = ProduceResponse['responses'][number];
 type PartitionData = ProduceRequest['topicData'][number]['partitionData'][number];
@@ -31,6 +31,10 @@ const ACKS_VALID: ReadonlySet<number> = new Set([-1, 0, 1]);
 /** Appends to partitions led here, and answers once the records are as safe as `acks` demands. */
 export const produce = serves(Produce, async (context, request, from) => {
   const refusal = requestProblem(request);
+  if (refusal?.code === 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED')
+    context.audit.denied(Produce.name, from, [
+      { operation: 'write', resourceType: 'transactionalId', resource: '' },
+    ]);
   const loading = context.decompression.loadCodecs(request);
   if (loading) await loading;
   const decompressor = context.decompression.forRequest();
@@ -83,7 +87,14 @@ interface Problem {
   readonly message: string;
 }
 
-function requestProblem({ acks }: Pick<ProduceRequest, 'acks'>): Problem | undefined {
+function requestProblem({ acks, transactionalId, topicData }: ProduceRequest): Problem | undefined {
+  // The permission to write to a transaction is checked by its id (KIP-98).
+  const isTransactional = ({ records }: PartitionData) => records.some(isTransactionalBatch);
+  if (transactionalId === null && topicData.some(({ partitionData }) => partitionData.some(isTransactional)))
+    return {
+      code: 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED',
+      message: 'a transactional batch requires a transactional id',
+    };
   if (ACKS_VALID.has(acks)) return undefined;
   return { code: 'INVALID_REQUIRED_ACKS', message: `acks is ${acks}; it must be -1 (all), 0 or 1` };
 }

@@ -1,8 +1,13 @@
 /** The API by which Kafka Streams takes part in groups (KIP-1071). The server creates its internal topics. */
 
-import { arrange, type InternalTopic } from '../coordinator/streams/topology.ts';
+import {
+  arrange,
+  type InternalTopic,
+  statusDetailOf,
+  topicNamesOf,
+} from '../coordinator/streams/topology.ts';
 import { CLUSTER_NAME } from '../protocol/access.ts';
-import { ERROR_CODE } from '../protocol/errors.ts';
+import { ERROR_CODE, KafkaError } from '../protocol/errors.ts';
 import { CreateTopics } from '../protocol/messages/create-topics.ts';
 import {
   STREAMS_STATUS,
@@ -13,12 +18,21 @@ import type { RequestContext } from './caller.ts';
 import type { BrokerContext } from './context.ts';
 import { askController } from './forward.ts';
 import { clientOf, watch } from './group-clients.ts';
+import { hasHiddenTopic } from './hidden-topics.ts';
 import { serves } from './serves.ts';
 
 /** The member asks again soon in any case. */
 const CREATE_TIMEOUT_MS = 3_000;
 
 export const streamsGroupHeartbeat = serves(StreamsGroupHeartbeat, async (context, request, from) => {
+  // The response shows which topics of the group's topology exist, and how many partitions they have.
+  const topologies = [request.topology, context.image().groups.get(request.groupId)?.topology];
+  const topics = () => topologies.flatMap((topology) => (topology ? topicNamesOf(topology) : []));
+  if (hasHiddenTopic(StreamsGroupHeartbeat, context, from, topics))
+    throw new KafkaError(
+      'TOPIC_AUTHORIZATION_FAILED',
+      'the topology has topics that the caller may not describe',
+    );
   watch(context, request, from);
   const answer = await context.coordinator.streamsHeartbeat(request, clientOf(context, from));
   const isMissing = ({ statusCode }: { statusCode: number }) =>
@@ -27,7 +41,7 @@ export const streamsGroupHeartbeat = serves(StreamsGroupHeartbeat, async (contex
   if (!topology || !answer.status?.some(isMissing)) return answer;
   const { missing } = arrange(topology, context.image());
   const problems = await createTopics(context, missing, from);
-  return problems.length === 0 ? answer : withDetail(answer, isMissing, problems.join('; '));
+  return problems.length === 0 ? answer : withDetail(answer, isMissing, statusDetailOf(problems, '; '));
 });
 
 const withDetail = (
@@ -49,6 +63,10 @@ async function createTopics(
     context.access.may(from, 'create', 'cluster', CLUSTER_NAME) ||
     context.access.may(from, 'create', 'topic', name);
   const [denied] = topics.filter(({ name }) => !mayCreate(name));
+  if (denied)
+    context.audit.denied(StreamsGroupHeartbeat.name, from, [
+      { operation: 'create', resourceType: 'topic', resource: denied.name },
+    ]);
   if (denied) return [`no right to create ${denied.name}`];
   const request = {
     topics: topics.map(({ name, partitions, replicationFactor, topicConfigs }) => ({

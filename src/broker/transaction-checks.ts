@@ -49,27 +49,31 @@ export function verifyTransaction(
   topic: TopicImage,
   { index, records }: { readonly index: number; readonly records: readonly Uint8Array[] },
   { caller, apiVersion }: RequestContext,
-): Promise<{ readonly error: ErrorName; readonly verification: Verification }> | undefined {
+): Promise<{ readonly error: ErrorName; readonly verification: Verification | undefined }> | undefined {
   const [batch] = records;
-  if (transactionalId === null || batch === undefined || batch.length < RECORD_BATCH_HEADER_BYTES)
-    return undefined;
-  if ((readInt16(batch, FIELD.attributes) & ATTRIBUTE.transactional) === 0) return undefined;
+  if (transactionalId === null || batch === undefined || !isTransactionalBatch(batch)) return undefined;
   const producer = {
     producerId: readInt64(batch, FIELD.producerId),
     producerEpoch: readInt16(batch, FIELD.producerEpoch),
   };
   const { producerId, producerEpoch } = producer;
   const unverified = context.replicas.unverified(topic.id, index, producerId, producerEpoch);
-  if (unverified === undefined) return undefined;
+  // A partition that takes part already would accept the batch from any caller who knows the producer id.
+  const isOwner = context.image().transactions.get(transactionalId)?.producerId === producerId;
+  if (unverified === undefined && isOwner) return undefined;
   const version = caller.encoding === 'kafka' ? apiVersion : JOINS_SINCE;
-  const verifyOnly = version < JOINS_SINCE;
-  const verification = { ...unverified, hasOwnEpoch: !verifyOnly };
+  const verifyOnly = version < JOINS_SINCE || unverified === undefined;
+  const verification = unverified && { ...unverified, hasOwnEpoch: !verifyOnly };
   const checks = checksOf.get(context) ?? new TransactionChecks(context);
   checksOf.set(context, checks);
   return checks
     .ask({ transactionalId, ...producer, verifyOnly, topic: topic.name, partition: index })
     .then((error) => ({ error: inTermsOf(version, error), verification }));
 }
+
+export const isTransactionalBatch = (batch: Uint8Array): boolean =>
+  batch.length >= RECORD_BATCH_HEADER_BYTES &&
+  (readInt16(batch, FIELD.attributes) & ATTRIBUTE.transactional) !== 0;
 
 /** Turns an error of the coordinator into one that producers of that version of Produce know what to do with. */
 function inTermsOf(version: number, error: ErrorName): ErrorName {
@@ -110,24 +114,27 @@ class TransactionChecks {
   async #send(): Promise<void> {
     const waiting = this.#waiting;
     this.#waiting = [];
-    const transactions = transactionsOf(waiting.map(({ check }) => check));
-    const errorOf = await this.#request({ transactions });
+    const errorOf = await this.#request(transactionsOf(waiting.map(({ check }) => check)));
     for (const { check, resolve } of waiting) resolve(errorOf(check));
   }
 
   /** Returns the answer for each check of the request. */
-  async #request(request: AddPartitionsToTxnRequest): Promise<(check: Check) => ErrorName> {
+  async #request(transactions: ReadonlyMap<string, Transaction>): Promise<(check: Check) => ErrorName> {
+    const request = { transactions: [...transactions.values()] };
     const options = { isRepeatable: true, attemptTimeoutMs: ATTEMPT_MS_MAX };
     try {
       const answer = await askController(this.#context, AddPartitionsToTxn, request, ANSWER_MS_MAX, options);
       const { errorCode = ERROR_CODE.NONE } = answer;
       if (errorCode !== ERROR_CODE.NONE) return () => errorDefinition(errorCode).name;
       // The coordinator answers in the order of the request, which may name a transactional id twice.
+      const errors = new Map<string, number>();
+      for (const [at, key] of [...transactions.keys()].entries())
+        for (const { name, resultsByPartition } of answer.resultsByTransaction[at]?.topicResults ?? [])
+          for (const { partitionIndex, partitionErrorCode } of resultsByPartition)
+            errors.set(`${partitionIndex} ${name} ${key}`, partitionErrorCode);
       return (check) => {
-        const at = request.transactions.findIndex((transaction) => isOf(transaction, check));
-        const topic = answer.resultsByTransaction[at]?.topicResults.find(({ name }) => name === check.topic);
-        const partition = topic?.resultsByPartition.find((each) => each.partitionIndex === check.partition);
-        return partition ? errorDefinition(partition.partitionErrorCode).name : 'COORDINATOR_NOT_AVAILABLE';
+        const code = errors.get(`${check.partition} ${check.topic} ${transactionKey(check)}`);
+        return code === undefined ? 'COORDINATOR_NOT_AVAILABLE' : errorDefinition(code).name;
       };
     } catch (error) {
       return () => errorDefinition(codeOf(error)).name;
@@ -137,25 +144,22 @@ class TransactionChecks {
 
 type Transaction = AddPartitionsToTxnRequest['transactions'][number];
 
-function isOf(transaction: Transaction, check: Check): boolean {
-  return (
-    transaction.transactionalId === check.transactionalId &&
-    transaction.producerId === check.producerId &&
-    transaction.producerEpoch === check.producerEpoch &&
-    transaction.verifyOnly === check.verifyOnly
-  );
-}
+const transactionKey = ({ producerId, producerEpoch, verifyOnly, transactionalId }: Check): string =>
+  `${producerId} ${producerEpoch} ${verifyOnly} ${transactionalId}`;
 
-function transactionsOf(checks: readonly Check[]): Transaction[] {
-  const transactions: Transaction[] = [];
+/** Groups checks by `transactionKey`. */
+function transactionsOf(checks: readonly Check[]): Map<string, Transaction> {
+  const transactions = new Map<string, Transaction>();
+  const partitionsOf = new Map<string, number[]>();
   for (const check of checks) {
     const { topic: name, partition, ...ids } = check;
-    const known = transactions.find((each) => isOf(each, check));
-    const transaction = known ?? { ...ids, topics: [] };
-    if (!known) transactions.push(transaction);
-    const topic = transaction.topics.find((each) => each.name === name);
-    if (topic) topic.partitions.push(partition);
-    else transaction.topics.push({ name, partitions: [partition] });
+    const key = transactionKey(check);
+    const transaction = transactions.get(key) ?? { ...ids, topics: [] };
+    transactions.set(key, transaction);
+    const partitions = partitionsOf.get(`${name} ${key}`) ?? [];
+    if (partitions.push(partition) > 1) continue;
+    partitionsOf.set(`${name} ${key}`, partitions);
+    transaction.topics.push({ name, partitions });
   }
   return transactions;
 }

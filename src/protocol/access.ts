@@ -42,7 +42,7 @@ export const WILDCARD = '*';
 export const CLUSTER_NAME = 'kafka-cluster';
 
 /** A field of a message, or (after a dot) one within it or within the items of its list. */
-type Path<T> = { [K in keyof T & string]: K | `${K}.${Inner<NonNullable<T[K]>>}` }[keyof T & string];
+export type Path<T> = { [K in keyof T & string]: K | `${K}.${Inner<NonNullable<T[K]>>}` }[keyof T & string];
 type Inner<T> = T extends Uint8Array
   ? never
   : T extends readonly (infer Item)[]

@@ -1,6 +1,6 @@
 /** Declares an API of the message catalogue: its key, its versions, its request and its response. */
 
-import type { Access, AccessTo } from './access.ts';
+import type { Access, AccessTo, Path } from './access.ts';
 import type { Complete, Schema } from './schema.ts';
 import { type Compiled, compile } from './schema-compiler.ts';
 
@@ -51,6 +51,14 @@ interface InKafka<Request, Response> {
   refusal(request: Complete<Request>, refusal: Refusal): Response | undefined;
 }
 
+/** The lists in which each name counts once (`broker/repeated-names.ts`). A path leads to the innermost list. */
+interface Distinct<RequestPath = string, ResponsePath = string> {
+  /** The handler sees only the first mention. */
+  readonly request?: readonly RequestPath[];
+  /** The handler sees every mention, since it rejects repetitions or lets the last one win, as Kafka does. */
+  readonly response?: readonly ResponsePath[];
+}
+
 /** An API as it was declared, with its compiled msgpack encoding. */
 export interface Api<Request, Response>
   extends Declaration<Request, Response>,
@@ -58,6 +66,7 @@ export interface Api<Request, Response>
   readonly since: number;
   /** The rights that a caller needs. */
   readonly access: Access;
+  readonly distinct?: Distinct;
   readonly kafka?: KafkaVersions;
   readonly msgpack: { readonly request: Compiled<Request>; readonly response: Compiled<Response> };
 }
@@ -68,6 +77,7 @@ export type AnyApi = Api<unknown, unknown>;
 export function api<Request, Response>(
   declaration: Declaration<Request, Response> & {
     readonly access: AccessTo<NoInfer<Request>, NoInfer<Response>>;
+    readonly distinct?: Distinct<Path<Complete<NoInfer<Request>>>, Path<Complete<NoInfer<Response>>>>;
   } & (InKafka<Request, NoInfer<Response>> | { readonly kafka?: never }),
 ): Api<Request, Response> {
   const { name, request, response, since = 0 } = declaration;

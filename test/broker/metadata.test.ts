@@ -228,7 +228,6 @@ describe('descriptions', () => {
     const response = await ask(DescribeConfigs, {
       resources: [
         resource(2, 't'),
-        resource(2, 't', ['retention.ms']),
         resource(2, 'none'),
         resource(4, '1'),
         resource(4, '2'),
@@ -237,7 +236,13 @@ describe('descriptions', () => {
       includeSynonyms: true,
       includeDocumentation: true,
     });
-    const [all, one, none, own, other, unknown] = response.results;
+    const [all, none, own, other, unknown] = response.results;
+    const some = {
+      resources: [resource(2, 't', ['retention.ms'])],
+      includeSynonyms: true,
+      includeDocumentation: true,
+    };
+    const [one] = (await ask(DescribeConfigs, some)).results;
     expect(all?.configs.map(({ name }) => name)).toEqual([...TOPIC_CONFIGS.keys()]);
     expect(all?.configs.every(({ documentation }) => documentation)).toBe(true);
     expect(all?.configs.find(({ name }) => name === 'flush')).toMatchObject({

@@ -36,6 +36,7 @@ const LISTS = ['ListGroups', 'ListTransactions'];
 
 beforeEach(() => {
   resetWorld();
+  world.onController = async () => ({ topics: [] });
   const options = { ...EVERYBODY_MAY, acls: true, superUsers: ['User:root'] };
   world.context = { ...world.context, access: new AccessControl(options, () => world.image, world.logger) };
 });
@@ -139,4 +140,27 @@ test('a node is believed about its callers once it has proved itself', async () 
   await ask(ProxyConnection, told, { ...PEER, caller: { ...PEER.caller, handOver } });
   await ask(ProxyConnection, told, { ...PEER, caller: { ...PEER.caller, handOver, principal: node } });
   expect(handedOver).toEqual([{ remote, listener, isEncrypted: false, subject: null }, told]);
+});
+
+test('before authentication, no handler runs but those of the open APIs', async () => {
+  const access = new AccessControl(
+    { ...EVERYBODY_MAY, loginRequired: true },
+    () => world.image,
+    world.logger,
+  );
+  // Whatever a handler does, it needs one of the other parts of its context.
+  const { audit, refusals, logins } = world.context;
+  const reached: (string | symbol)[] = [];
+  const allowed: Record<string | symbol, unknown> = { access, audit, refusals, logins };
+  const context = new Proxy(world.context, {
+    get(all, name) {
+      if (!(name in allowed)) reached.push(name);
+      return allowed[name] ?? Reflect.get(all, name);
+    },
+  });
+  const routes = brokerRoutes(context).filter(({ api }) => !OPEN.includes(api.name));
+  reached.length = 0;
+  for (const { api, handler } of routes)
+    await expect(handler(sampleOf(api.request), CLIENT), api.name).rejects.toThrow('requires authentication');
+  expect(reached).toEqual([]);
 });

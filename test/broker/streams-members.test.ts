@@ -1,11 +1,12 @@
 import { beforeEach, expect, test, vi } from 'vitest';
+import { AccessControl } from '../../src/broker/access-control.ts';
 import {
   NOTHING_NEW,
   STREAMS_STATUS,
   StreamsGroupHeartbeat,
   type StreamsGroupHeartbeatRequest,
 } from '../../src/protocol/messages/streams-group-heartbeat.ts';
-import { ask, CLIENT, resetWorld, world } from './support/fake-broker.ts';
+import { ask, CLIENT, EVERYBODY_MAY, resetWorld, world } from './support/fake-broker.ts';
 
 /** Counts the records of the topic `t`, which has two partitions. */
 const REQUEST: StreamsGroupHeartbeatRequest = {
@@ -69,4 +70,18 @@ test('the member is told why they could not be', async () => {
   });
   const { status } = await ask(StreamsGroupHeartbeat, REQUEST, CLIENT);
   expect(status).toMatchObject([{ statusDetail: 'counts: it has too many partitions' }]);
+});
+
+test('a member must be allowed to describe the internal topics too', async () => {
+  const denial = { resourceType: 2, resourceName: 'counts', patternType: 3, principal: 'User:*', host: '*' };
+  world.image = world.image.apply(
+    [{ type: 'AccessControlEntry', ...denial, operation: 8, permissionType: 2 }],
+    2,
+  );
+  const options = { ...EVERYBODY_MAY, acls: true, allowEveryoneIfNoAclFound: true };
+  world.context = { ...world.context, access: new AccessControl(options, () => world.image, world.logger) };
+  await expect(ask(StreamsGroupHeartbeat, REQUEST, CLIENT)).rejects.toMatchObject({
+    code: 'TOPIC_AUTHORIZATION_FAILED',
+  });
+  expect(world.context.coordinator.streamsHeartbeat).not.toHaveBeenCalled();
 });

@@ -72,8 +72,15 @@ describe('a transactional batch', () => {
   });
 
   it('asks nothing while its transaction is open in the partition', async () => {
+    const transactions = new Map([['a', { producerId: KNOWN_PRODUCER }]]);
+    world.image = Object.assign(world.image.at(world.image.index + 1), { transactions });
     expect(await send('a', [0], 12, KNOWN_PRODUCER)).toEqual([0]);
     expect(world.calls).toEqual([]);
+  });
+
+  it('asks even then, unless this node knows that the transactional id has this producer', async () => {
+    expect(await send('new', [0], 12, KNOWN_PRODUCER)).toEqual([0]);
+    expect(asked).toMatchObject([{ transactionalId: 'new', verifyOnly: true }]);
   });
 
   it.each([

@@ -40,9 +40,9 @@ export const AddPartitionsToTxn = api({
       when: ({ transactions }) => transactions.length === 0,
     },
     { operation: 'write', on: 'topic', named: 'v3AndBelowTopics' },
-    { operation: 'write', on: 'transactionalId', named: 'transactions' },
-    { operation: 'write', on: 'topic', named: 'transactions.topics' },
+    { operation: 'clusterAction', on: 'cluster', when: ({ transactions }) => transactions.length > 0 },
   ],
+  distinct: { request: ['v3AndBelowTopics.partitions'] },
   request: struct({
     transactions: array(
       struct({

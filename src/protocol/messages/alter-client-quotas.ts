@@ -11,6 +11,7 @@ export const AlterClientQuotas = api({
   maxVersion: 0,
   kafka: { versions: [0, 1], flexible: 1 },
   access: [{ operation: 'alterConfigs', on: 'cluster' }],
+  distinct: { response: ['entries'] },
   request: struct({
     entries: array(
       struct({

@@ -12,6 +12,7 @@ export const AlterConfigs = api({
   maxVersion: 0,
   kafka: { versions: [0, 2], flexible: 2 },
   access: [{ operation: 'alterConfigs', on: 'config', named: 'resources' }],
+  distinct: { response: ['responses'] },
   request: struct({
     resources: array(
       struct({

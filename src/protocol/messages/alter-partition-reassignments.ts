@@ -11,6 +11,7 @@ export const AlterPartitionReassignments = api({
   maxVersion: 0,
   kafka: { versions: [0, 1], flexible: 0 },
   access: [{ operation: 'alter', on: 'cluster' }],
+  distinct: { response: ['responses.partitions'] },
   request: struct({
     timeoutMs: int32().default(60_000),
     allowReplicationFactorChange: bool().since(1).default(true),

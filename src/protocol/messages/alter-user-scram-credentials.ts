@@ -11,6 +11,7 @@ export const AlterUserScramCredentials = api({
   maxVersion: 0,
   kafka: { versions: [0, 0], flexible: 0 },
   access: [{ operation: 'alter', on: 'cluster' }],
+  distinct: { response: ['results'] },
   request: struct({
     deletions: array(struct({ name: string(), mechanism: int8() })),
     upsertions: array(

@@ -16,6 +16,7 @@ export const ConsumerGroupDescribe = api({
   maxVersion: 0,
   kafka: { versions: [0, 1], flexible: 0 },
   access: [{ operation: 'describe', on: 'group', named: 'groupIds' }],
+  distinct: { request: ['groupIds'] },
   request: struct({
     groupIds: array(string()),
     includeAuthorizedOperations: bool().sinceCatalogue(4, { ignorable: true }).optional(),

@@ -10,6 +10,7 @@ export const CreatePartitions = api({
   maxVersion: 0,
   kafka: { versions: [0, 3], flexible: 2 },
   access: [{ operation: 'alter', on: 'topic', named: 'topics' }],
+  distinct: { response: ['results'] },
   request: struct({
     topics: array(
       struct({

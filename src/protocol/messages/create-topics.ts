@@ -11,6 +11,7 @@ export const CreateTopics = api({
   maxVersion: 0,
   kafka: { versions: [2, 7], flexible: 5 },
   access: [{ operation: 'create', on: 'topic', named: 'topics', orOnCluster: 'create' }],
+  distinct: { response: ['topics'] },
   request: struct({
     topics: array(
       struct({

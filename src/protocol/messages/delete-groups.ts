@@ -10,6 +10,7 @@ export const DeleteGroups = api({
   maxVersion: 0,
   kafka: { versions: [0, 2], flexible: 2 },
   access: [{ operation: 'delete', on: 'group', named: 'groupsNames' }],
+  distinct: { request: ['groupsNames'] },
   request: struct({
     groupsNames: array(string()),
   }),

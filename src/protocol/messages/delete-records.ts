@@ -11,6 +11,7 @@ export const DeleteRecords = api({
   maxVersion: 0,
   kafka: { versions: [0, 2], flexible: 2 },
   access: [{ operation: 'delete', on: 'topic', named: 'topics' }],
+  distinct: { request: ['topics.partitions'] },
   request: struct({
     topics: array(
       struct({

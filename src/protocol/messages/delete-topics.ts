@@ -14,6 +14,7 @@ export const DeleteTopics = api({
     { operation: 'delete', on: 'topic', named: 'topics' },
     { operation: 'delete', on: 'topic', named: 'topicNames' },
   ],
+  distinct: { request: ['topics', 'topicNames'] },
   request: struct({
     topics: array(struct({ name: string().nullable(), topicId: uuid() })).since(6),
     /** Kafka's versions up to 5 know topics only by these names. */

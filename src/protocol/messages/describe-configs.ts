@@ -10,6 +10,7 @@ export const DescribeConfigs = api({
   maxVersion: 0,
   kafka: { versions: [1, 4], flexible: 4 },
   access: [{ operation: 'describeConfigs', on: 'config', named: 'resources' }],
+  distinct: { request: ['resources'] },
   request: struct({
     resources: array(
       struct({

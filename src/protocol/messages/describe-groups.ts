@@ -12,6 +12,7 @@ export const DescribeGroups = api({
   maxVersion: 0,
   kafka: { versions: [0, 6], flexible: 5 },
   access: [{ operation: 'describe', on: 'group', named: 'groups' }],
+  distinct: { request: ['groups'] },
   request: struct({
     groups: array(string()),
     includeAuthorizedOperations: bool().since(3).optional(),

@@ -10,6 +10,7 @@ export const DescribeProducers = api({
   maxVersion: 0,
   kafka: { versions: [0, 0], flexible: 0 },
   access: [{ operation: 'read', on: 'topic', named: 'topics' }],
+  distinct: { request: ['topics.partitionIndexes'] },
   request: struct({
     topics: array(struct({ name: string(), partitionIndexes: array(int32()) })),
   }),

@@ -31,6 +31,7 @@ export const DescribeQuorum = api({
   maxVersion: 0,
   kafka: { versions: [0, 2], flexible: 0 },
   access: [{ operation: 'describe', on: 'cluster' }],
+  distinct: { request: ['topics.partitions'] },
   request: struct({
     topics: array(struct({ topicName: string(), partitions: array(struct({ partitionIndex: int32() })) }))
       .sinceCatalogue(4, { ignorable: true })

@@ -16,6 +16,7 @@ export const DescribeTopicPartitions = api({
   maxVersion: 0,
   kafka: { versions: [0, 0], flexible: 0 },
   access: [{ operation: 'describe', on: 'topic', named: 'topics', isAllIfEmpty: true }],
+  distinct: { request: ['topics'] },
   request: struct({
     topics: array(struct({ name: string() })),
     responsePartitionLimit: int32().default(2_000),

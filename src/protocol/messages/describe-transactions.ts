@@ -14,6 +14,7 @@ export const DescribeTransactions = api({
     { operation: 'describe', on: 'transactionalId', named: 'transactionalIds' },
     { operation: 'describe', on: 'topic', shown: 'transactionStates.topics' },
   ],
+  distinct: { request: ['transactionalIds'] },
   request: struct({ transactionalIds: array(string()) }),
   response: struct({
     throttleTimeMs: int32(),

@@ -11,6 +11,7 @@ export const DescribeUserScramCredentials = api({
   maxVersion: 0,
   kafka: { versions: [0, 0], flexible: 0 },
   access: [{ operation: 'describe', on: 'cluster' }],
+  distinct: { request: ['users'] },
   request: struct({ users: array(struct({ name: string() })).nullable() }),
   response: struct({
     throttleTimeMs: int32(),

@@ -10,6 +10,7 @@ export const ElectLeaders = api({
   maxVersion: 0,
   kafka: { versions: [0, 2], flexible: 2 },
   access: [{ operation: 'alter', on: 'cluster' }],
+  distinct: { request: ['topicPartitions.partitions'] },
   request: struct({
     electionType: int8().since(1),
     topicPartitions: array(struct({ topic: string(), partitions: array(int32()) })).nullable(),

@@ -22,6 +22,7 @@ export const Fetch = api({
       when: ({ replicaState }) => replicaState.replicaId < 0,
     },
   ],
+  distinct: { request: ['topics.partitions'] },
   request: struct({
     clusterId: string().since(12).tagged(0).nullable().optional(),
     /** The id of the fetching replica, in Kafka's older versions. Only consumers use those here. */

@@ -44,6 +44,7 @@ export const FindCoordinator = api({
       when: ({ keyType }) => keyType !== 0,
     },
   ],
+  distinct: { request: ['coordinatorKeys'] },
   request: struct({
     key: string().until(3).optional(),
     keyType: int8().since(1),

@@ -11,6 +11,7 @@ export const IncrementalAlterConfigs = api({
   maxVersion: 0,
   kafka: { versions: [0, 1], flexible: 1 },
   access: [{ operation: 'alterConfigs', on: 'config', named: 'resources' }],
+  distinct: { response: ['responses'] },
   request: struct({
     resources: array(
       struct({

@@ -13,6 +13,7 @@ export const ListOffsets = api({
   maxVersion: 0,
   kafka: { versions: [1, 11], flexible: 6 },
   access: [{ operation: 'describe', on: 'topic', named: 'topics' }],
+  distinct: { request: ['topics.partitions'] },
   request: struct({
     replicaId: int32().default(-1),
     isolationLevel: int8().since(2),

@@ -11,6 +11,7 @@ export const ListPartitionReassignments = api({
   maxVersion: 0,
   kafka: { versions: [0, 0], flexible: 0 },
   access: [{ operation: 'describe', on: 'cluster' }],
+  distinct: { request: ['topics.partitionIndexes'] },
   request: struct({
     timeoutMs: int32().default(60_000),
     topics: array(struct({ name: string(), partitionIndexes: array(int32()) })).nullable(),

@@ -11,6 +11,7 @@ export const Metadata = api({
   maxVersion: 0,
   kafka: { versions: [0, 13], flexible: 9 },
   access: [{ operation: 'describe', on: 'topic', named: 'topics', shown: 'topics' }],
+  distinct: { request: ['topics'] },
   request: struct({
     topics: array(struct({ topicId: uuid().since(10), name: string().nullable({ since: 10 }) })).nullable({
       since: 1,

@@ -16,6 +16,7 @@ export const OffsetCommit = api({
     { operation: 'read', on: 'group', named: 'groupId' },
     { operation: 'read', on: 'topic', named: 'topics' },
   ],
+  distinct: { response: ['topics.partitions'] },
   request: struct({
     groupId: string(),
     /** -1 for a commit outside a group (assign). */

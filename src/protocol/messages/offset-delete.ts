@@ -14,6 +14,7 @@ export const OffsetDelete = api({
     { operation: 'delete', on: 'group', named: 'groupId' },
     { operation: 'read', on: 'topic', named: 'topics' },
   ],
+  distinct: { request: ['topics.partitions'] },
   request: struct({
     groupId: string(),
     topics: array(struct({ name: string(), partitions: array(struct({ partitionIndex: int32() })) })),

@@ -41,6 +41,7 @@ export const OffsetFetch = api({
     { operation: 'describe', on: 'group', named: 'groups' },
     { operation: 'describe', on: 'topic', named: 'groups.topics', shown: 'groups.topics' },
   ],
+  distinct: { request: ['topics.partitionIndexes', 'groups.topics.partitionIndexes'] },
   request: struct({
     groupId: string().until(7).sinceCatalogue(4, { ignorable: true }).optional(),
     topics: array(struct({ name: string(), partitionIndexes: array(int32()) }))

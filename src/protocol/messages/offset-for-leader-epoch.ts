@@ -10,6 +10,7 @@ export const OffsetForLeaderEpoch = api({
   maxVersion: 0,
   kafka: { versions: [2, 4], flexible: 4 },
   access: [{ operation: 'describe', on: 'topic', named: 'topics', orOnCluster: 'clusterAction' }],
+  distinct: { request: ['topics.partitions'] },
   request: struct({
     replicaId: int32().since(3).default(-1),
     topics: array(

@@ -15,6 +15,7 @@ export const TxnOffsetCommit = api({
     { operation: 'read', on: 'group', named: 'groupId' },
     { operation: 'read', on: 'topic', named: 'topics' },
   ],
+  distinct: { response: ['topics.partitions'] },
   request: struct({
     transactionalId: string(),
     groupId: string(),

@@ -10,6 +10,7 @@ export const UpdateFeatures = api({
   maxVersion: 0,
   kafka: { versions: [0, 2], flexible: 0 },
   access: [{ operation: 'alter', on: 'cluster' }],
+  distinct: { request: ['featureUpdates'] },
   request: struct({
     timeoutMs: int32().default(60_000),
     featureUpdates: array(

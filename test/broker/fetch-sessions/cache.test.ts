@@ -147,3 +147,11 @@ describe('The sessions of a node', () => {
     expect(ids.every((id) => id > 0)).toBe(true);
   });
 });
+
+it('lets no other principal use or end a session', () => {
+  const cache = newCache();
+  const id = open(cache, ['a/0']);
+  expect(cache.begin(request(id, 1, []), false, 0, 'User:mallory')).toBe('FETCH_SESSION_ID_NOT_FOUND');
+  cache.begin(request(id, -1, []), false, 0, 'User:mallory');
+  expect(next(cache, request(id, 1, [])).read).toEqual(['a/0']);
+});
