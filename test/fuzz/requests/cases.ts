@@ -1,0 +1,182 @@
+/**
+ * Draws expensive requests from the declarations of the APIs: long strings, long and repeated lists, and lists that
+ * are long at several depths. Everything else is plausible, so that a request gets past the first checks of its handler.
+ */
+import type { AnyApi } from '../../../src/protocol/api.ts';
+import { encodeRequest } from '../../../src/protocol/codec.ts';
+import { encodeKafkaRequest } from '../../../src/protocol/kafka-codec.ts';
+import type { Schema } from '../../../src/protocol/schema.ts';
+import { ZERO_UUID } from '../../../src/protocol/uuid.ts';
+
+/** What the node has before each request. */
+export const EXISTING = { topic: 'orders', partitions: 100, group: 'readers', transactionalId: 'writer' };
+
+export interface Case {
+  readonly description: string;
+  readonly encoding: 'kafka' | 'websocket';
+  readonly parts: readonly Uint8Array[];
+  /** The items of all lists. */
+  readonly entries: number;
+}
+
+export interface Surroundings {
+  readonly topicId: string;
+  /** A valid record batch. */
+  readonly batch: Uint8Array;
+}
+
+/** Mulberry32. */
+export function randomOf(seed: number) {
+  let state = Math.imul(seed, 0x9e3779b1);
+  const float = () => {
+    state = (state + 0x6d2b79f5) | 0;
+    let bits = Math.imul(state ^ (state >>> 15), 1 | state);
+    bits = (bits + Math.imul(bits ^ (bits >>> 7), 61 | bits)) ^ bits;
+    return ((bits ^ (bits >>> 14)) >>> 0) / 2 ** 32;
+  };
+  return { float, pick: <T>(values: readonly T[]) => values[Math.floor(float() * values.length)] as T };
+}
+
+const LONG_STRINGS = {
+  letters: (length: number) => 'o'.repeat(length),
+  controls: (length: number) => '\u0001'.repeat(length),
+  commas: (length: number) => 'a,'.repeat(length / 2),
+  repetitions: (length: number) => 'a{1000}'.repeat(length / 7),
+};
+const STRING_BYTES_MAX = 2_000_000;
+
+/** The values that make a field meaningful, by its name. */
+const PLAUSIBLE: readonly (readonly [RegExp, readonly unknown[]])[] = [
+  [/^maxWaitMs$/, [0]],
+  [/^replicaId$/, [-1]],
+  [/^acks$/, [1]],
+  [/imeoutMs$/, [10_000]],
+  [/^sessionId$|^memberEpoch$|^keyType$/, [0]],
+  [/^sessionEpoch$|^generationId|^currentLeaderEpoch$|^lastFetchedEpoch$|^timestamp$/, [-1, -1, 0]],
+  [/[mM]axBytes$|^responsePartitionLimit$/, [1_000_000]],
+  [/^resourceType(Filter)?$/, [2, 2, 2, 4]],
+  [/[pP]atternType(Filter)?$|^operation$|^permissionType$/, [3, 3, 2, 1]],
+  [/^numPartitions$|^replicationFactor$/, [-1, 1]],
+  [/^(brokerIds|replicas|mechanism)$/, [1]],
+  [/^iterations$/, [4096]],
+  [/^(groupId|groupIds|groups|groupsNames|coordinatorKeys)$/, [EXISTING.group, 'new-group']],
+  [/ransactionalIds?$/, [EXISTING.transactionalId]],
+  [/^principal/, ['User:alice']],
+  [/^host/, ['*']],
+  [/^protocolType$/, ['consumer']],
+  [/^serverAssignor$/, ['uniform']],
+  [/^entityType$/, ['user']],
+];
+const PLAUSIBLE_IN_LISTS: Readonly<Record<string, readonly unknown[]>> = {
+  'configs.name': ['cleanup.policy', 'retention.ms'],
+  'configs.value': ['delete', '1000'],
+  'ops.key': ['producer_byte_rate'],
+};
+
+/** The paths of all lists and of all strings that a request has in this version. */
+function pathsIn(schema: Schema<unknown>, version: number | undefined, path = ''): [string, string][] {
+  const { shape, marks } = schema;
+  if (version !== undefined && (version < marks.since || version > marks.until)) return [];
+  if (shape.kind === 'struct')
+    return shape.fields.flatMap(([name, field]) => pathsIn(field, version, `${path}.${name}`));
+  if (shape.kind === 'array') return [[path, 'list'], ...pathsIn(shape.element, version, `${path}[]`)];
+  return shape.kind === 'string' || shape.kind === 'bytes' ? [[path, 'string']] : [];
+}
+
+/** Draws a request with up to about `size` entries. */
+export function caseOf(api: AnyApi, seed: number, size: number, { topicId, batch }: Surroundings): Case {
+  const { float, pick } = randomOf(seed);
+  const [min = 0, max = 0] = api.kafka?.served ?? [];
+  const version =
+    api.kafka && float() < 0.7 ? pick([max, min + Math.floor(float() * (max - min + 1))]) : undefined;
+  const paths = pathsIn(api.request, version);
+  const [lists = [], strings = []] = ['list', 'string'].map((kind) =>
+    paths.filter((each) => each[1] === kind).map(([path]) => path),
+  );
+  const long = [...new Set(Array.from({ length: pick([1, 1, 2, 3]) }, () => pick(lists)))].filter(Boolean);
+  // Lists within each other share the entries, while lists beside each other get them all.
+  const isNested = (a: string, b: string) => a.startsWith(`${b}[]`) || b.startsWith(`${a}[]`);
+  const lengthOf = (path: string) =>
+    long.includes(path)
+      ? Math.floor(size ** (1 / (1 + long.filter((other) => isNested(path, other)).length)))
+      : 1;
+  const counted = new Set(long.filter(() => float() < 0.5));
+  const longString = lists.length === 0 || float() < 0.4 ? pick(strings) : undefined;
+  const style = pick(Object.keys(LONG_STRINGS) as (keyof typeof LONG_STRINGS)[]);
+  const copies = long
+    .filter((path) => longString?.startsWith(`${path}[]`))
+    .reduce((n, path) => n * lengthOf(path), 1);
+  const longLength = Math.floor(Math.min(pick([240, 9000, 32_000]), STRING_BYTES_MAX / copies));
+  const usesIds = version === undefined ? float() < 0.3 : true;
+
+  // All items of a list get the same choices, as they would from somebody who knows the handler.
+  const choices = new Map<string, unknown>();
+  const choose = (path: string, values: readonly unknown[]) => {
+    if (!choices.has(path)) choices.set(path, pick(values));
+    return choices.get(path);
+  };
+  let entries = 0;
+  /** `index` is the place in the innermost list whose items differ. */
+  const draw = ({ shape, marks }: Schema<unknown>, path: string, index?: number): unknown => {
+    const names = path.replaceAll('[]', '').split('.');
+    const name = names.at(-1) ?? '';
+    const isWanted = [...long, longString].some((each) => each?.startsWith(path));
+    const mayBeNull = marks.nullable && !isWanted && name !== 'name' && name !== 'value';
+    if (mayBeNull && choose(`${path}?`, [true, true, false])) return null;
+    const known =
+      PLAUSIBLE_IN_LISTS[names.slice(-2).join('.')] ?? PLAUSIBLE.find(([field]) => field.test(name))?.[1];
+    const plausible = (type: string, others: readonly unknown[]) =>
+      choose(path, known?.every((value) => typeof value === type) ? known : others);
+    switch (shape.kind) {
+      case 'struct':
+        return Object.fromEntries(
+          shape.fields.map(([key, field]) => [key, draw(field, `${path}.${key}`, index)]),
+        );
+      case 'array': {
+        const length = isWanted || choose(`${path}#`, [true, true, false]) ? lengthOf(path) : 0;
+        entries += length;
+        return Array.from({ length: Math.min(length, shape.lengthMax) }, (_, at) =>
+          draw(
+            shape.element,
+            `${path}[]`,
+            counted.has(path) ? at : choose(`${path}^`, [true, false]) ? index : undefined,
+          ),
+        );
+      }
+      case 'string': {
+        const text =
+          path === longString ? LONG_STRINGS[style](longLength) : plausible('string', [EXISTING.topic]);
+        const differs = index !== undefined && choose(`${path}+`, known ? [true, false] : [true]);
+        return `${text}${differs ? index : ''}`.slice(0, shape.bytesMax);
+      }
+      case 'bytes':
+        return new Uint8Array(Math.min(path === longString ? longLength : 16, shape.bytesMax));
+      case 'records':
+        return [batch];
+      case 'uuid':
+        return name === 'topicId' && usesIds ? topicId : ZERO_UUID;
+      case 'bool':
+        return choose(path, [true, false]);
+      default: {
+        const isCounter = index !== undefined && !known && choose(`${path}+`, [true, true, false]);
+        const range = { int8: 100, int16: 30_000, uint16: 30_000 }[shape.kind as string] ?? 2 ** 31;
+        return isCounter ? index % range : plausible('number', [0, 0, 1]);
+      }
+    }
+  };
+  const request = draw(api.request, '');
+  const parts =
+    version === undefined
+      ? encodeRequest(api, api.maxVersion, 1, 'fuzzer', request)
+      : encodeKafkaRequest(api, version, 1, 'fuzzer', request);
+  const traits = [
+    ...long.map((path) => `${lengthOf(path)} ${counted.has(path) ? 'different' : 'equal'} ${path}`),
+    ...(longString ? [`${longLength} ${style} in ${longString}`] : []),
+  ];
+  return {
+    description: `${api.name} ${version === undefined ? 'over WebSocket' : `v${version}`}: ${traits.join(', ')}`,
+    encoding: version === undefined ? 'websocket' : 'kafka',
+    parts,
+    entries,
+  };
+}
