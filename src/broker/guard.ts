@@ -29,12 +29,12 @@ export function guarded<Request, Response>(
 ): Handler<Complete<Request>, Response> {
   const { access } = api;
   if (access === 'everybody') return handler;
-  return authenticated(api, (context, request, from) => {
+  return (context, request, from) => {
     const judge = context.access.judgeOf(from);
     return judge
       ? answerAdmitted({ api, access, handler, judge }, context, request, from)
       : handler(context, request, from);
-  });
+  };
 }
 
 /**

@@ -26,8 +26,8 @@ export function brokerRoutes(context: BrokerContext): BrokerRoute[] {
   const isUpToDate = untilRegistered(context);
   const served: readonly ServedApi[] = Object.values(apis);
   return served.map(({ api, handler, isPassedOn, isGuardedWithin }) => {
-    const checked = isGuardedWithin ? authenticated(api, handler) : guarded(api, handler);
-    const permitted = answeringOnce(api, audited(api, checked));
+    const checked = isGuardedWithin ? handler : guarded(api, handler);
+    const permitted = authenticated(api, answeringOnce(api, audited(api, checked)));
     return {
       api,
       handler: async (request, from) => {

@@ -12,6 +12,7 @@ import type { RequestContext } from './caller.ts';
 import { type ClusterView, describePartition, viewOf } from './cluster-view.ts';
 import type { BrokerContext } from './context.ts';
 import { askController } from './forward.ts';
+import { loggable } from './loggable.ts';
 import { serves } from './serves.ts';
 
 type Asked = NonNullable<MetadataRequest['topics']>[number];
@@ -152,7 +153,10 @@ async function createMissing(
         context.logger.info({ topic: name, ...fromOf(from) }, 'Created a topic because it was asked for');
     }
   } catch (error) {
-    context.logger.info({ names, err: error, ...fromOf(from) }, 'Topics could not be created');
+    context.logger.info(
+      { ...loggable({ names, ...fromOf(from) }), err: error },
+      'Topics could not be created',
+    );
   }
 }
 

@@ -4,7 +4,7 @@ import { isCordoned } from '../metadata/broker-configs.ts';
 import { type MetadataImage, NO_LEADER } from '../metadata/image.ts';
 import type { RecordOf } from '../metadata/records.ts';
 import { KafkaError } from '../protocol/errors.ts';
-import { clusterLoadOf, place } from './placement.ts';
+import { type Load, place } from './placement.ts';
 
 export interface NewPartitions {
   readonly count: number;
@@ -13,6 +13,7 @@ export interface NewPartitions {
   readonly topicSoFar: readonly (readonly number[])[];
   /** A number in [0, 1) that decides which of equal brokers comes first. */
   readonly start: number;
+  readonly clusterLoad: ReadonlyMap<number, Load>;
 }
 
 /** Lets the controller choose the replicas, among brokers that are neither fenced nor stopping nor drained. */
@@ -24,8 +25,7 @@ export function placeReplicas(image: MetadataImage, wanted: NewPartitions): numb
       `replication factor ${wanted.replicationFactor} is larger than the number of available brokers, ` +
         `${sites.length} (${image.brokers.size} registered): start more, or choose a smaller factor`,
     );
-  const clusterLoad = clusterLoadOf(image);
-  return place({ ...wanted, sites, partitions: wanted.count, clusterLoad });
+  return place({ ...wanted, sites, partitions: wanted.count });
 }
 
 /** Checks replicas that somebody chose by hand for one partition, which has some of them already. */

@@ -5,7 +5,7 @@
  * rack while there are others.
  */
 
-import { type MetadataImage, type PartitionImage, targetReplicasOf } from '../metadata/image.ts';
+import { type MetadataImage, targetReplicasOf } from '../metadata/image.ts';
 
 /** A broker that can take replicas. */
 export interface Site {
@@ -121,13 +121,18 @@ function count(replicas: readonly (Candidate | undefined)[], load: (candidate: C
 /** Preferred leaders and replicas per broker. */
 export function clusterLoadOf(image: MetadataImage): Map<number, Load> {
   const loads = new Map<number, Load>();
-  const add = (partition: PartitionImage) =>
-    targetReplicasOf(partition).forEach((id, i) => {
+  for (const { partitions } of image.topics.values()) addLoad(loads, partitions.map(targetReplicasOf));
+  return loads;
+}
+
+/** Adds partitions, each given by its replicas, the preferred leader first. */
+export function addLoad(loads: Map<number, Load>, partitions: readonly (readonly number[])[]): void {
+  for (const replicas of partitions) {
+    replicas.forEach((id, i) => {
       const load = loads.get(id) ?? { leaders: 0, replicas: 0 };
       load.replicas++;
       if (i === 0) load.leaders++;
       loads.set(id, load);
     });
-  for (const topic of image.topics.values()) topic.partitions.forEach(add);
-  return loads;
+  }
 }

@@ -16,6 +16,7 @@ import { attempt, countBy, unknownTopic } from './answers.ts';
 import type { ControllerConfig } from './config.ts';
 import { type Decision, Draft } from './draft.ts';
 import { checkManualReplicas, newPartitionRecord, placeReplicas } from './new-partitions.ts';
+import { addLoad, clusterLoadOf, type Load } from './placement.ts';
 import { configRecord, withDefaults } from './topic-configs.ts';
 
 type NewTopic = CreateTopicsRequest['topics'][number];
@@ -28,9 +29,11 @@ export interface Entropy {
   readonly wallMs: number;
 }
 
-/** The number of partitions that one request may still create. */
 interface Budget {
+  /** The number of partitions that one request may still create. */
   left: number;
+  /** Kept up to date, since counting it again for each of thousands of topics would be quadratic. */
+  readonly clusterLoad: Map<number, Load>;
 }
 
 export class Topics {
@@ -58,7 +61,11 @@ export class Topics {
         name: topic.name,
         ...outcome,
         // Also describes a topic that exists already: a client that missed the first answer learns its id.
-        ...created(draft.image, draft.image.topicByName(topic.name), request.validateOnly),
+        ...created(
+          draft.image,
+          counts.get(topic.name) === 1 ? draft.image.topicByName(topic.name) : undefined,
+          request.validateOnly,
+        ),
       };
     });
     const response = { throttleTimeMs: 0, topics };
@@ -75,6 +82,7 @@ export class Topics {
       configRecord(draft.image, topicId, config),
     );
     const assignments = this.#assignmentsOf(draft.image, topic, budget, start);
+    addLoad(budget.clusterLoad, assignments);
     draft.push({ type: 'Topic', name, topicId }, ...configs);
     draft.pushAll(assignments.map((replicas, p) => newPartitionRecord(draft.image, topicId, p, replicas)));
     draft.note({ topic: name, topicId, partitions: assignments.length }, 'Created a topic');
@@ -90,7 +98,13 @@ export class Topics {
     if (replicationFactor < 1)
       throw new KafkaError('INVALID_REPLICATION_FACTOR', `${replicationFactor} is not a replication factor`);
     this.#checkBudget(budget, count);
-    const replicas = placeReplicas(image, { count, replicationFactor, topicSoFar: [], start });
+    const replicas = placeReplicas(image, {
+      count,
+      replicationFactor,
+      topicSoFar: [],
+      start,
+      clusterLoad: budget.clusterLoad,
+    });
     budget.left -= count;
     return replicas;
   }
@@ -165,7 +179,16 @@ export class Topics {
         `the manual assignment has ${chosen.length} partitions, but ${count} are new`,
       );
     for (const replicas of chosen ?? []) checkManualReplicas(draft.image, replicas, replicationFactor);
-    const added = chosen ?? placeReplicas(draft.image, { count, replicationFactor, topicSoFar, start });
+    const added =
+      chosen ??
+      placeReplicas(draft.image, {
+        count,
+        replicationFactor,
+        topicSoFar,
+        start,
+        clusterLoad: budget.clusterLoad,
+      });
+    addLoad(budget.clusterLoad, added);
     draft.pushAll(
       added.map((replicas, i) => newPartitionRecord(draft.image, topic.id, before + i, replicas)),
     );
@@ -177,7 +200,10 @@ export class Topics {
     let partitions = 0;
     for (const topic of image.topics.values()) partitions += topic.partitions.length;
     const { partitionsPerRequestMax, partitionsMax } = this.#config;
-    return { left: Math.min(partitionsPerRequestMax, Math.max(0, partitionsMax - partitions)) };
+    return {
+      left: Math.min(partitionsPerRequestMax, Math.max(0, partitionsMax - partitions)),
+      clusterLoad: clusterLoadOf(image),
+    };
   }
 
   #checkBudget(budget: Budget, count: number): void {

@@ -2,7 +2,7 @@ import { isPeerId } from '../broker/caller.ts';
 import { ClientThrottle } from '../broker/client-quotas/throttle.ts';
 import type { BrokerContext } from '../broker/context.ts';
 import { FEATURES } from '../broker/features.ts';
-import { guarded } from '../broker/guard.ts';
+import { authenticated, guarded } from '../broker/guard.ts';
 import { brokerRoutes } from '../broker/handlers.ts';
 import type { Platform } from '../platform/ports.ts';
 import type { Api } from '../protocol/api.ts';
@@ -31,7 +31,10 @@ export function apiServer(context: BrokerContext, { config, platform, raft, peer
   const passingOn = new PassingOn(peers, logger);
   const throttle = new ClientThrottle({ clock, timers, logger, meter, image });
   const raftRoute = (api: Api<unknown, unknown>) => {
-    const handler = guarded(api, (_, body) => raft.handle(api, body));
+    const handler = authenticated(
+      api,
+      guarded(api, (_, body) => raft.handle(api, body)),
+    );
     return route(api, (body, from) => handler(context, body, from));
   };
   return new RpcServer({

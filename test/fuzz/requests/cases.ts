@@ -73,6 +73,22 @@ const PLAUSIBLE_IN_LISTS: Readonly<Record<string, readonly unknown[]>> = {
   'ops.key': ['producer_byte_rate'],
 };
 
+const fields = new Map<string, { readonly name: string; readonly known: readonly unknown[] | undefined }>();
+
+/** The name of the field at a path, and its plausible values. */
+function fieldAt(path: string) {
+  let field = fields.get(path);
+  if (!field) {
+    const names = path.replaceAll('[]', '').split('.');
+    const name = names.at(-1) ?? '';
+    const known =
+      PLAUSIBLE_IN_LISTS[names.slice(-2).join('.')] ?? PLAUSIBLE.find(([pattern]) => pattern.test(name))?.[1];
+    field = { name, known };
+    fields.set(path, field);
+  }
+  return field;
+}
+
 /** The paths of all lists and of all strings that a request has in this version. */
 function pathsIn(schema: Schema<unknown>, version: number | undefined, path = ''): [string, string][] {
   const { shape, marks } = schema;
@@ -115,16 +131,14 @@ export function caseOf(api: AnyApi, seed: number, size: number, { topicId, batch
     if (!choices.has(path)) choices.set(path, pick(values));
     return choices.get(path);
   };
+  const wanted = longString ? [...long, longString] : long;
   let entries = 0;
   /** `index` is the place in the innermost list whose items differ. */
   const draw = ({ shape, marks }: Schema<unknown>, path: string, index?: number): unknown => {
-    const names = path.replaceAll('[]', '').split('.');
-    const name = names.at(-1) ?? '';
-    const isWanted = [...long, longString].some((each) => each?.startsWith(path));
+    const { name, known } = fieldAt(path);
+    const isWanted = wanted.some((each) => each.startsWith(path));
     const mayBeNull = marks.nullable && !isWanted && name !== 'name' && name !== 'value';
     if (mayBeNull && choose(`${path}?`, [true, true, false])) return null;
-    const known =
-      PLAUSIBLE_IN_LISTS[names.slice(-2).join('.')] ?? PLAUSIBLE.find(([field]) => field.test(name))?.[1];
     const plausible = (type: string, others: readonly unknown[]) =>
       choose(path, known?.every((value) => typeof value === type) ? known : others);
     switch (shape.kind) {
