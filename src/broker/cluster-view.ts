@@ -1,6 +1,6 @@
 /** The brokers and partitions of the cluster as one caller sees them, which depends on its listener. */
 
-import type { MetadataImage, PartitionImage } from '../metadata/image.ts';
+import type { BrokerImage, MetadataImage, PartitionImage } from '../metadata/image.ts';
 import { ERROR_CODE, type ErrorName } from '../protocol/errors.ts';
 import type { MetadataResponse } from '../protocol/messages/metadata.ts';
 import type { RequestContext } from './caller.ts';
@@ -10,20 +10,28 @@ type PartitionAnswer = MetadataResponse['topics'][number]['partitions'][number];
 
 export interface ClusterView {
   readonly image: MetadataImage;
-  /** The brokers that are not fenced and have a listener of the name by which the caller came. */
+  /** The brokers to list, all of which have a listener of the name by which the caller came. */
   readonly brokers: MetadataResponse['brokers'];
-  /** Their ids. */
+  /** The ids of those that are not fenced. */
   readonly reachable: ReadonlySet<number>;
 }
 
+/**
+ * Kafka's clients are also shown a fenced node that was the coordinator a moment ago. librdkafka and
+ * @platformatic/kafka look for a new coordinator when they fail to connect to the old one, but wait forever once
+ * it is missing from the metadata.
+ */
 export function viewOf(context: BrokerContext, from: RequestContext): ClusterView {
   const image = context.image();
+  const isListed = ({ id, fenced }: BrokerImage) =>
+    !fenced || (from.caller.encoding === 'kafka' && context.controller.isRecentCoordinator(id));
   const brokers = image.sortedBrokers().flatMap((broker) => {
     const listener = listenerOf(broker, from);
-    if (broker.fenced || !listener) return [];
+    if (!isListed(broker) || !listener) return [];
     return [{ nodeId: broker.id, host: listener.host, port: listener.port, rack: broker.rack }];
   });
-  return { image, brokers, reachable: new Set(brokers.map(({ nodeId }) => nodeId)) };
+  const live = brokers.map(({ nodeId }) => nodeId).filter((id) => !image.broker(id)?.fenced);
+  return { image, brokers, reachable: new Set(live) };
 }
 
 /**

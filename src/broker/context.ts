@@ -72,6 +72,8 @@ type Replicas = Pick<
 interface ControllerAccess {
   /** The id of the node that this one takes for the active controller. */
   controllerId(): number | undefined;
+  /** True for the active controller, and for a node that was it until a few seconds ago. */
+  isRecentCoordinator(nodeId: number): boolean;
   /** Handles the request on this node; rejects with NOT_CONTROLLER when it is not the active controller. */
   handle<Request, Response>(api: Api<Request, Response>, request: Request): Promise<Response>;
   /** Sends a request to the active controller once; rejects when no answer comes within `timeoutMs`. */

@@ -25,6 +25,12 @@ export interface ActiveControllerOptions {
   readonly writeMarkers: TransactionCoordinatorOptions['writeMarkers'];
 }
 
+/**
+ * Kafka's clients are shown a former coordinator for this long. Apache Kafka lists a crashed broker about as
+ * long (`broker.session.timeout.ms`, 9 s), so every client copes with it.
+ */
+const FORMER_COORDINATOR_LISTED_MS = 10_000;
+
 /** The services that decide for the whole cluster. They are active while this node leads the quorum. */
 export class ActiveController {
   readonly controller: Controller;
@@ -34,6 +40,8 @@ export class ActiveController {
   readonly #voterChanges: VoterChanges;
   /** The last leader of the quorum; undefined when that is, or was, this node. */
   #predecessor: { readonly id: number; readonly epoch: number; isDead: boolean } | undefined;
+  /** By node id, the time until which it counts as a recent coordinator; infinite for the current one. */
+  readonly #coordinatorUntilMs = new Map<number, number>();
 
   constructor(options: ActiveControllerOptions) {
     this.#options = options;
@@ -104,8 +112,22 @@ export class ActiveController {
   /** Call this when the quorum may have another leader. */
   onQuorumChange(): void {
     const { leaderId, epoch } = this.#options.raft;
+    if (leaderId !== undefined) this.#noteCoordinator(leaderId);
     if (leaderId === undefined || leaderId === this.#options.config.nodeId) return;
     if (epoch !== this.#predecessor?.epoch) this.#predecessor = { id: leaderId, epoch, isDead: false };
+  }
+
+  /** True for the last known coordinator, and for those that it replaced a few seconds ago. */
+  isRecentCoordinator(nodeId: number): boolean {
+    const untilMs = this.#coordinatorUntilMs.get(nodeId) ?? Number.NEGATIVE_INFINITY;
+    return this.#options.platform.clock.monotonicMs() < untilMs;
+  }
+
+  #noteCoordinator(leaderId: number): void {
+    const latestMs = this.#options.platform.clock.monotonicMs() + FORMER_COORDINATOR_LISTED_MS;
+    for (const [id, untilMs] of this.#coordinatorUntilMs)
+      this.#coordinatorUntilMs.set(id, Math.min(untilMs, latestMs));
+    this.#coordinatorUntilMs.set(leaderId, Number.POSITIVE_INFINITY);
   }
 
   nodeDied(id: number): void {

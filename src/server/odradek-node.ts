@@ -409,6 +409,7 @@ export class OdradekNode {
       transactions: this.transactions,
       controller: {
         controllerId: () => this.raft.leaderId,
+        isRecentCoordinator: (id) => this.#active.isRecentCoordinator(id),
         handle: (api, request) => this.#active.handle(api, request),
         send: (api, request, timeoutMs) => this.#link.send(api, request, timeoutMs, 'forward'),
       },

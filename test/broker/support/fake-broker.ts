@@ -156,6 +156,7 @@ export function resetWorld(): void {
     }),
     controller: {
       controllerId: () => world.controllerId,
+      isRecentCoordinator: (id) => id === world.controllerId,
       handle: ask('handle') as BrokerContext['controller']['handle'],
       send: ask('send') as BrokerContext['controller']['send'],
     },
