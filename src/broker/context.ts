@@ -19,6 +19,7 @@ import type { RequestContext } from './caller.ts';
 import type { DecompressionLimiter } from './decompression-limiter.ts';
 import type { FetchSessionCache } from './fetch-sessions/cache.ts';
 import type { Logins } from './logins.ts';
+import type { MetadataCatchUp } from './metadata-catch-up.ts';
 import type { OffsetsLog } from './offsets-topic/log.ts';
 import type { Refusals } from './refusals.ts';
 
@@ -40,6 +41,7 @@ export interface BrokerContext {
   readonly decompression: DecompressionLimiter;
   readonly slabs: Slabs;
   readonly offsetsLog: OffsetsLog;
+  readonly catchUp: Pick<MetadataCatchUp, 'until'>;
   /** Both answer NOT_COORDINATOR by themselves wherever this node is not the active controller. */
   readonly coordinator: GroupCoordinator;
   readonly transactions: TransactionCoordinator;

@@ -1,3 +1,4 @@
+import type { MetadataImage } from '../metadata/image.ts';
 import { topicAsked, unknownTopic } from '../metadata/topic-asked.ts';
 import type { Slabs } from '../platform/slabs.ts';
 import { COMPRESSION } from '../protocol/compression.ts';
@@ -11,6 +12,7 @@ import { principalText } from '../security/principal.ts';
 import type { RequestContext } from './caller.ts';
 import { type BrokerContext, currentLeaderOf, leaderEndpoints } from './context.ts';
 import { guarded } from './guard.ts';
+import { hasPartition } from './metadata-catch-up.ts';
 import { fetchAll } from './offsets-topic/fetch.ts';
 import { serves } from './serves.ts';
 
@@ -69,6 +71,12 @@ async function read(
   request: Complete<FetchRequest>,
   from: RequestContext,
 ): Promise<FetchResponse> {
+  const isKnown = (image: MetadataImage): boolean =>
+    request.topics.every(({ topicId, topic, partitions }) =>
+      partitions.every(({ partition }) => hasPartition(image, topicId, topic, partition)),
+    );
+  const catchingUp = request.replicaState.replicaId < 0 && context.catchUp.until(isKnown);
+  if (catchingUp) await catchingUp;
   const { asked, names, unknown } = byId(context, request);
   const fetched = await fetchAll(context, asked, (bytesMax) => from.reserveAnswer(bytesMax));
   from.afterSent?.(() => giveBack(context.slabs, fetched));

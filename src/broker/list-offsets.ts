@@ -6,6 +6,7 @@ import { ZERO_UUID } from '../protocol/uuid.ts';
 import type { ListedOffset } from '../replication/partition-reader.ts';
 import type { RequestContext } from './caller.ts';
 import type { BrokerContext } from './context.ts';
+import { hasPartition } from './metadata-catch-up.ts';
 import { serves } from './serves.ts';
 
 type Asked = ListOffsetsRequest['topics'][number]['partitions'][number];
@@ -23,6 +24,11 @@ const OFFSET_NOT_AVAILABLE_SINCE = 5;
 
 /** Finds offsets by timestamp in the partitions that this broker leads. */
 export const listOffsets = serves(ListOffsets, async (context, request, from) => {
+  await context.catchUp.until((image) =>
+    request.topics.every(({ name, partitions }) =>
+      partitions.every(({ partitionIndex }) => hasPartition(image, ZERO_UUID, name, partitionIndex)),
+    ),
+  );
   const topics = await Promise.all(
     request.topics.map(async ({ name, partitions }) => ({
       name,

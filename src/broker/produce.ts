@@ -18,6 +18,7 @@ import type { Verification } from '../replication/types.ts';
 import type { RequestContext } from './caller.ts';
 import { type BrokerContext, currentLeaderOf, leaderEndpoints } from './context.ts';
 import { FirstSequence } from './first-sequences.ts';
+import { hasPartition } from './metadata-catch-up.ts';
 import { serves } from './serves.ts';
 import { isTransactionalBatch, verifyTransaction } from './transaction-checks.ts';
 
@@ -40,7 +41,7 @@ export const produce = serves(Produce, async (context, request, from) => {
   const decompressor = context.decompression.forRequest();
   const responses = await Promise.all(
     request.topicData.map(async ({ topicId, name, partitionData }): Promise<TopicAnswer> => {
-      const topic = topicAsked(context.image(), topicId, name);
+      let topic = topicAsked(context.image(), topicId, name);
       const answer = (data: PartitionData, mayGoOn: () => boolean) => {
         if (refusal) return produceRefusal(undefined, data.index, refusal.code, refusal.message);
         if (!topic) return produceRefusal(undefined, data.index, unknownTopic(topicId));
@@ -48,7 +49,7 @@ export const produce = serves(Produce, async (context, request, from) => {
         if (problem) return produceRefusal(undefined, data.index, problem.code, problem.message);
         return append(context, request, topic, data, from, mayGoOn, decompressor);
       };
-      const partitionResponses = partitionData.map((data) => {
+      const inSequence = (data: PartitionData) => {
         // Our own clients start a new sequence when they are told that the log does not know them.
         if (from.caller.encoding === 'websocket') return answer(data, () => false);
         const first = new FirstSequence(from.caller, `${name} ${topicId} ${data.index}`, data.records[0]);
@@ -56,12 +57,19 @@ export const produce = serves(Produce, async (context, request, from) => {
         if (!(produced instanceof Promise)) first.answered(produced.errorCode !== ERROR_CODE.NONE);
         else void produced.then(({ errorCode }) => first.answered(errorCode !== ERROR_CODE.NONE));
         return produced;
-      });
-      return {
-        name,
-        topicId: topic?.id ?? topicId,
-        partitionResponses: await Promise.all(partitionResponses),
       };
+      // Each partition waits by itself. Otherwise a later request could overtake this one on a known partition.
+      const partitionResponses = await Promise.all(
+        partitionData.map((data) => {
+          const catchingUp = context.catchUp.until((image) => hasPartition(image, topicId, name, data.index));
+          if (!catchingUp) return inSequence(data);
+          return catchingUp.then(() => {
+            topic = topicAsked(context.image(), topicId, name);
+            return inSequence(data);
+          });
+        }),
+      );
+      return { name, topicId: topic?.id ?? topicId, partitionResponses };
     }),
   );
   const leaders = new Set<number>();

@@ -13,6 +13,7 @@ import { FetchSessionCache } from '../broker/fetch-sessions/cache.ts';
 import { HangingTransactions } from '../broker/hanging-transactions.ts';
 import { HttpAccess } from '../broker/http-access.ts';
 import { Logins } from '../broker/logins.ts';
+import { MetadataCatchUp } from '../broker/metadata-catch-up.ts';
 import { OffsetsLog } from '../broker/offsets-topic/log.ts';
 import { Refusals } from '../broker/refusals.ts';
 import { writeMarkers } from '../broker/write-txn-markers.ts';
@@ -24,6 +25,7 @@ import { OFFLINE_REPLICAS_SINCE } from '../metadata/image.ts';
 import type { Listener, Logger, Platform, Sample } from '../platform/ports.ts';
 import { timedDisk } from '../platform/timed-disk.ts';
 import { AlterPartition } from '../protocol/messages/alter-partition.ts';
+import { DescribeQuorum } from '../protocol/messages/describe-quorum.ts';
 import { Fetch } from '../protocol/messages/fetch.ts';
 import { WriteTxnMarkers } from '../protocol/messages/write-txn-markers.ts';
 import { uuidFrom } from '../protocol/uuid.ts';
@@ -89,6 +91,7 @@ export class OdradekNode {
   readonly #active: ActiveController;
   readonly #voterAddresses: VoterAddresses;
   readonly #link: ControllerLink;
+  readonly #catchUp: MetadataCatchUp;
   readonly #lifecycle: BrokerLifecycle;
   readonly #hangingTransactions: HangingTransactions;
   readonly #server: RpcServer;
@@ -146,6 +149,15 @@ export class OdradekNode {
       controllerId: () => this.raft.leaderId,
       handle: (api, request) => this.#active.handle(api, request),
     });
+    this.#catchUp = new MetadataCatchUp({
+      clock: platform.clock,
+      timers: platform.timers,
+      image,
+      commitIndex: async (timeoutMs) =>
+        this.raft.role === 'leader'
+          ? this.raft.commitIndex
+          : (await this.#link.send(DescribeQuorum, {}, timeoutMs)).highWatermark,
+    });
     this.#lifecycle = this.#createLifecycle();
     this.replicas = this.#createReplicas();
     this.#hangingTransactions = new HangingTransactions({
@@ -170,6 +182,7 @@ export class OdradekNode {
       this.controller.onApplied(after);
       void this.replicas.applyAssignments(assignmentDelta(before, after, config.nodeId));
       this.#onBrokerEpoch();
+      this.#catchUp.onApplied(after);
       if (before.brokers === after.brokers) return;
       this.#listeners.compare(before, after);
       void this.#voterAddresses.update();
@@ -388,6 +401,7 @@ export class OdradekNode {
     return {
       ...this.#ports(),
       fetchSessions,
+      catchUp: this.#catchUp,
       decompression: new DecompressionLimiter({
         ...this.#ports(),
         bytesMax: this.config.limits.decompressedBytesMax,

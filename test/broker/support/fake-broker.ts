@@ -149,6 +149,7 @@ export function resetWorld(): void {
     slabs: new Slabs(),
     fetchSessions: new FetchSessionCache(fakeRandom),
     offsetsLog: new OffsetsLog(() => world.image, time),
+    catchUp: { until: () => undefined },
     coordinator: groups,
     transactions: new TransactionCoordinator({
       ...{ log: new FakeLog(), groups, clock: time, timers, logger },

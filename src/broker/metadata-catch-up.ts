@@ -1,0 +1,91 @@
+/**
+ * A client may hear of a new partition from a node that has applied more of the metadata log than the partition's leader.
+ * Some clients do not retry their first request. So before this node reports a partition as unknown, it applies everything
+ * that was committed when the request arrived.
+ */
+
+import type { MetadataImage } from '../metadata/image.ts';
+import { OFFSETS_TOPIC_ID, OFFSETS_TOPIC_NAME } from '../metadata/offsets-topic.ts';
+import { topicAsked } from '../metadata/topic-asked.ts';
+import { Pause } from '../platform/pause.ts';
+import type { Clock, Timers } from '../platform/ports.ts';
+
+/** The longest wait for the controller's response, and again for the entries. Each normally takes one round trip. */
+const WAIT_MS_MAX = 250;
+
+export interface MetadataCatchUpOptions {
+  readonly clock: Clock;
+  readonly timers: Timers;
+  image(): MetadataImage;
+  /** Asks the controller for the commit index of the metadata log. */
+  commitIndex(timeoutMs: number): Promise<number>;
+}
+
+/** True when the image has this partition of the topic that a request names by id or by name. */
+export function hasPartition(
+  image: MetadataImage,
+  topicId: string,
+  name: string,
+  partition: number,
+): boolean {
+  // Its partitions are never new, and each look-up would describe all of them.
+  if (topicId === OFFSETS_TOPIC_ID || name === OFFSETS_TOPIC_NAME) return true;
+  return partition < (topicAsked(image, topicId, name)?.partitions.length ?? 0);
+}
+
+interface Waiter {
+  isKnown(image: MetadataImage): boolean;
+  resolve(): void;
+}
+
+export class MetadataCatchUp {
+  readonly #options: MetadataCatchUpOptions;
+  /** In the order of arrival, so that batches for one partition are appended in that order. */
+  readonly #waiters = new Set<Waiter>();
+  readonly #applying: Pause;
+  #targetIndex = 0;
+  #isRunning = false;
+
+  constructor(options: MetadataCatchUpOptions) {
+    this.#options = options;
+    this.#applying = new Pause(options);
+  }
+
+  /**
+   * Returns undefined if `isKnown` holds already. Otherwise resolves as soon as it does, or when this node has caught up or
+   * given up. However many requests wait, at most one request to the controller is in flight.
+   */
+  until(isKnown: (image: MetadataImage) => boolean): Promise<void> | undefined {
+    if (isKnown(this.#options.image())) return undefined;
+    return new Promise((resolve) => {
+      this.#waiters.add({ isKnown, resolve });
+      if (!this.#isRunning) void this.#run();
+    });
+  }
+
+  /** Call this after each change of the image, once the replicas have their assignments. */
+  onApplied(image: MetadataImage): void {
+    for (const waiter of this.#waiters) if (waiter.isKnown(image)) this.#release(waiter);
+    if (image.index >= this.#targetIndex) this.#applying.end();
+  }
+
+  async #run(): Promise<void> {
+    const { image, commitIndex } = this.#options;
+    this.#isRunning = true;
+    while (this.#waiters.size > 0) {
+      // Requests that arrive later need a commit index that is read later.
+      const covered = [...this.#waiters];
+      // Without a controller, the client gets the retriable error that this node's metadata implies.
+      this.#targetIndex = await commitIndex(WAIT_MS_MAX).catch(() => 0);
+      if (image().index < this.#targetIndex) this.#applying.extend(WAIT_MS_MAX);
+      await this.#applying.over;
+      for (const waiter of covered) this.#release(waiter);
+    }
+    this.#isRunning = false;
+  }
+
+  #release(waiter: Waiter): void {
+    this.#waiters.delete(waiter);
+    waiter.resolve();
+  }
+}
