@@ -17,6 +17,7 @@ import { say, sayJson, table } from '../output.ts';
 import { UsageError } from '../run.ts';
 import { show, type View, type WatchOptions, withWatch } from '../watch.ts';
 import { deleteRecordsCommand } from './delete-records.ts';
+import { electLeadersCommand } from './elect-leaders.ts';
 import { moveCommand } from './moving.ts';
 
 interface Common {
@@ -38,7 +39,7 @@ const OFFSETS_TIMEOUT_MS = 2000;
 /** `odradek topics`, with the commands about whole topics. */
 export function topicsCommand(cli: Argv<Common>): Argv<Common> {
   return cli.command('topics', 'Create, list, describe, alter, move and delete topics', (topics) =>
-    deleteRecordsCommand(moveCommand(topics))
+    electLeadersCommand(deleteRecordsCommand(moveCommand(topics)))
       .command(
         'create <name>',
         'Create a topic',
@@ -95,7 +96,10 @@ export function topicsCommand(cli: Argv<Common>): Argv<Common> {
         (command: Argv<Common>) => named(command).example('$0 topics delete flights', 'Without asking back'),
         remove,
       )
-      .demandCommand(1, 'Name what to do: create, list, describe, alter, move, delete or delete-records'),
+      .demandCommand(
+        1,
+        'Name what to do: create, list, describe, alter, move, elect-leaders, delete or delete-records',
+      ),
   );
 }
 

@@ -1,0 +1,68 @@
+import type { Argv } from 'yargs';
+import { explainingTopic, withConnection } from '../connection.ts';
+import { integer } from '../options.ts';
+import { say, sayJson, table } from '../output.ts';
+import { partitionName } from '../partition-name.ts';
+import { partitionsOf } from '../partitions-of.ts';
+
+interface Common {
+  readonly bootstrap: string;
+  readonly json: boolean;
+}
+
+interface Options extends Common {
+  readonly name: string;
+  readonly partition: number | undefined;
+  readonly unclean: boolean;
+}
+
+/** `odradek topics elect-leaders`. */
+export function electLeadersCommand(topics: Argv<Common>): Argv<Common> {
+  return topics.command(
+    'elect-leaders <name>',
+    'Elect the preferred leaders of a topic, or accept the loss of offline partitions',
+    (command: Argv<Common>) =>
+      command
+        .positional('name', { type: 'string', demandOption: true, describe: 'The topic' })
+        .option('partition', {
+          type: 'string',
+          nargs: 1,
+          coerce: integer('--partition', 0),
+          describe: 'Only this partition',
+        })
+        .option('unclean', {
+          type: 'boolean',
+          default: false,
+          describe:
+            'Let any live replica lead an offline partition; the records that it lacks are lost permanently',
+        })
+        .example('$0 topics elect-leaders flights', 'Move leadership back to the preferred replicas')
+        .example('$0 topics elect-leaders flights --partition 2 --unclean', 'Accept the loss of a partition'),
+    electLeaders,
+  );
+}
+
+function electLeaders({ bootstrap, json, name, partition, unclean }: Options): Promise<void> {
+  return withConnection(bootstrap, ({ admin }) =>
+    explainingTopic(name, async () => {
+      const [topic] = await admin.describeTopics([name]);
+      const results = await admin.electLeaders(partitionsOf(topic, partition), { unclean });
+      const rows = results.map(({ partition, error }) => ({
+        partition,
+        result:
+          error === undefined ? 'elected' : error.code === 'ELECTION_NOT_NEEDED' ? 'not needed' : error.code,
+      }));
+      if (json) sayJson(rows);
+      else
+        say(
+          table(
+            ['partition', 'result'],
+            rows.map((row) => [row.partition, row.result]),
+          ),
+        );
+      const failed = results.find(({ error }) => error && error.code !== 'ELECTION_NOT_NEEDED');
+      if (failed)
+        throw new Error(`no leader was elected for ${partitionName(failed)}: ${failed.error?.message}`);
+    }),
+  );
+}
