@@ -6,11 +6,19 @@ import { KafkaError } from '../protocol/errors.ts';
 import { isDiskFull } from './file-helpers.ts';
 import type { LogEvents } from './log-events.ts';
 
+interface Job {
+  readonly name: string;
+  intervalMs: number;
+  /** Undefined while the job runs. */
+  timer: Timer | undefined;
+  run(): Promise<void>;
+}
+
 export class Housekeeping {
   readonly #timers: Timers;
   readonly #events: LogEvents;
   readonly #onError: (error: unknown) => void;
-  readonly #due = new Set<Timer>();
+  readonly #jobs = new Map<string, Job>();
   #isStopped = false;
 
   constructor(timers: Timers, events: LogEvents, onError: (error: unknown) => void) {
@@ -20,29 +28,44 @@ export class Housekeeping {
   }
 
   /** Runs a job after `intervalMs`, and again so long after each of its ends. */
-  every(intervalMs: number, job: string, run: () => Promise<void>): void {
-    if (this.#isStopped) return;
-    const timer = this.#timers.set(intervalMs, () => {
-      this.#due.delete(timer);
-      const done = () => {
-        this.#events.diskHasRoom(job);
-        this.every(intervalMs, job, run);
-      };
-      run().then(done, (error) => {
-        if (!isDiskFull(error) && !(error instanceof KafkaError)) {
-          this.#onError(error);
-          return;
-        }
-        this.#events.diskFull(job, asError(error).message);
-        this.every(intervalMs, job, run);
-      });
-    });
-    this.#due.add(timer);
+  every(intervalMs: number, name: string, run: () => Promise<void>): void {
+    const job: Job = { name, intervalMs, run, timer: undefined };
+    this.#jobs.set(name, job);
+    this.#schedule(job);
+  }
+
+  /** Changes the interval of a job. If the job is waiting, the new interval counts from now. */
+  changeInterval(name: string, intervalMs: number): void {
+    const job = this.#jobs.get(name);
+    if (!job || job.intervalMs === intervalMs) return;
+    job.intervalMs = intervalMs;
+    if (!job.timer) return;
+    this.#timers.clear(job.timer);
+    this.#schedule(job);
   }
 
   /** Begins no further job. */
   stop(): void {
     this.#isStopped = true;
-    for (const timer of this.#due) this.#timers.clear(timer);
+    for (const { timer } of this.#jobs.values()) if (timer) this.#timers.clear(timer);
+  }
+
+  #schedule(job: Job): void {
+    if (this.#isStopped) return;
+    job.timer = this.#timers.set(job.intervalMs, () => {
+      job.timer = undefined;
+      const done = () => {
+        this.#events.diskHasRoom(job.name);
+        this.#schedule(job);
+      };
+      job.run().then(done, (error) => {
+        if (!isDiskFull(error) && !(error instanceof KafkaError)) {
+          this.#onError(error);
+          return;
+        }
+        this.#events.diskFull(job.name, asError(error).message);
+        this.#schedule(job);
+      });
+    });
   }
 }

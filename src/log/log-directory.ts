@@ -77,6 +77,9 @@ const SCRUB_PAUSE_SHARE = 0.01;
 /** It deletes nothing: a topic may keep its records forever, and the metadata that say so may come late. */
 const CONFIG_UNKNOWN: LogConfig = { ...DEFAULT_LOG_CONFIG, retentionMs: -1, retentionBytes: -1 };
 
+/** The limits of compaction that can change while the node runs. */
+export type CleanerTuning = Partial<Pick<LogLimits, 'compactionIntervalMs' | 'compactionBytesPerSecondMax'>>;
+
 export class LogDirectory {
   /**
    * True if no acknowledged write can have been lost since the controller was last told, not even one without
@@ -108,6 +111,7 @@ export class LogDirectory {
    */
   readonly #changes = new Map<string, Promise<unknown>>();
   #isClosing = false;
+  #cleanerTuning: CleanerTuning = {};
 
   /** Recovers every log found in the folder. */
   static async open(o: LogDirectoryOptions): Promise<LogDirectory> {
@@ -168,7 +172,8 @@ export class LogDirectory {
     };
     this.#cleaner = new Cleaner({
       ...{ disk, timers, random, logger, events, startCompactionThread: o.startCompactionThread },
-      bytesPerSecondMax: limits.compactionBytesPerSecondMax,
+      bytesPerSecondMax: () =>
+        this.#cleanerTuning.compactionBytesPerSecondMax ?? limits.compactionBytesPerSecondMax,
       logs: () => this.#logs.values(),
       isStopping: () => this.#isClosing,
       hasRoom: (bytes) => this.#context.freeSpace.hasRoomFor(bytes),
@@ -295,6 +300,15 @@ export class LogDirectory {
       }
       if (refusal !== undefined) throw refusal;
     });
+  }
+
+  /** Overrides limits of compaction. Those that are left out go back to what the directory was opened with. */
+  tuneCleaner(tuning: CleanerTuning): void {
+    this.#cleanerTuning = tuning;
+    this.#housekeeping.changeInterval(
+      'compaction',
+      tuning.compactionIntervalMs ?? this.#limits.compactionIntervalMs,
+    );
   }
 
   /** Compacts the logs that are due. It also runs by itself every `compactionIntervalMs`. */

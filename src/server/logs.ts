@@ -1,4 +1,6 @@
-import { LogDirectory } from '../log/log-directory.ts';
+import { type CleanerTuning, LogDirectory } from '../log/log-directory.ts';
+import { brokerConfigIn, CLEANER_BACKOFF, CLEANER_RATE } from '../metadata/broker-configs.ts';
+import type { MetadataImage } from '../metadata/image.ts';
 import { boundedDisk } from '../platform/bounded-disk.ts';
 import type { Platform } from '../platform/ports.ts';
 import { timedDisk } from '../platform/timed-disk.ts';
@@ -38,4 +40,22 @@ export function openLogs({ dataDir, limits }: NodeConfig, platform: Platform): P
       ...(openFilesMax && { openFilesMax: Math.min(LOG_FILES_MAX, openFilesMax / 2) }),
     },
   });
+}
+
+/** Kafka accepts any backoff. A shorter one would keep the node's thread busy, and a longer one overflows a timer. */
+const CLEANER_BACKOFF_MS = { min: 100, max: 2 ** 31 - 1 };
+/** A shutdown and the deletion of a topic wait for the cleaner's current pause, which grows as its rate falls. */
+const CLEANER_BYTES_PER_SECOND_MIN = 2 ** 20;
+
+/** The settings of compaction that were altered for this broker, or for all brokers, while the cluster runs. */
+export function cleanerTuningIn(image: MetadataImage, brokerId: number): CleanerTuning {
+  const backoff = brokerConfigIn(image, brokerId, CLEANER_BACKOFF);
+  const rate = brokerConfigIn(image, brokerId, CLEANER_RATE);
+  const { min, max } = CLEANER_BACKOFF_MS;
+  return {
+    ...(backoff !== undefined && { compactionIntervalMs: Math.min(Math.max(Number(backoff), min), max) }),
+    ...(rate !== undefined && {
+      compactionBytesPerSecondMax: Math.max(Number(rate), CLEANER_BYTES_PER_SECOND_MIN),
+    }),
+  };
 }

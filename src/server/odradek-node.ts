@@ -45,7 +45,7 @@ import { quorumResponse } from './describe-quorum.ts';
 import { type Health, healthRoutes } from './health.ts';
 import { type Identity, loadIdentity, makeDataFolder, saveIdentity } from './identity.ts';
 import { addressesIn, Listeners } from './listeners.ts';
-import { openLogs } from './logs.ts';
+import { cleanerTuningIn, openLogs } from './logs.ts';
 import { MetadataStore } from './metadata-store.ts';
 import { metricsRoutes, SERVER_METRICS, sampleGroupLag } from './metrics.ts';
 import { accessRules, loginRules, nodeLogin } from './node-login.ts';
@@ -183,6 +183,8 @@ export class OdradekNode {
       void this.replicas.applyAssignments(assignmentDelta(before, after, config.nodeId));
       this.#onBrokerEpoch();
       this.#catchUp.onApplied(after);
+      if (before.brokerConfigs !== after.brokerConfigs)
+        logs.tuneCleaner(cleanerTuningIn(after, config.nodeId));
       if (before.brokers === after.brokers) return;
       this.#listeners.compare(before, after);
       void this.#voterAddresses.update();

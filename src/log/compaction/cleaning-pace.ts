@@ -12,7 +12,7 @@ const CALM_FACTOR = 8;
 
 export interface PaceOptions {
   readonly timers: Timers;
-  readonly bytesPerSecondMax: number;
+  readonly bytesPerSecondMax: () => number;
   readonly logs: () => Iterable<PartitionLog>;
 }
 
@@ -40,7 +40,7 @@ export class CleaningPace {
   after(bytes: number): Promise<void> {
     const { timers, bytesPerSecondMax } = this.#options;
     this.#doneBytes += bytes;
-    const delayMs = (bytes / bytesPerSecondMax) * 1000 * (this.#isBehind() ? 1 : CALM_FACTOR);
+    const delayMs = (bytes / bytesPerSecondMax()) * 1000 * (this.#isBehind() ? 1 : CALM_FACTOR);
     return new Promise((resolve) => timers.set(delayMs, resolve));
   }
 
