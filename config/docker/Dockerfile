@@ -9,6 +9,9 @@
 #
 # Clients are told the advertised addresses. Published under other ports, the node needs ODRADEK_ADVERTISED_PORT and
 # ODRADEK_KAFKA_ADVERTISED_PORT, too. compose.yaml has three nodes, with a listener for clients from outside.
+#
+# The image has the client libraries of all sinks: "docker run ... odradek sink postgres ...". Such a container runs no node, so
+# give it --no-healthcheck. Nodes that share the host's network each need their own ODRADEK_HEALTH_PORT.
 ARG NODE_IMAGE=node:22-bookworm-slim
 
 FROM ${NODE_IMAGE} AS build
@@ -17,7 +20,12 @@ COPY package.json package-lock.json ./
 RUN npm ci --ignore-scripts --no-audit --no-fund --loglevel=error
 COPY esbuild.config.mjs esbuild.console.mjs esbuild.shared.mjs ./
 COPY src ./src
-RUN node esbuild.config.mjs && node esbuild.console.mjs && npm prune --omit=dev --no-audit --no-fund
+# The sinks' client libraries are optional peers, which pruning removes. As dependencies they stay, in their locked versions.
+RUN node esbuild.config.mjs && node esbuild.console.mjs \
+ && node -e "const p = require('./package.json'); \
+      for (const name of Object.keys(p.peerDependencies)) { p.dependencies[name] = p.devDependencies[name]; delete p.devDependencies[name]; } \
+      fs.writeFileSync('package.json', JSON.stringify({ ...p, peerDependencies: {}, peerDependenciesMeta: {} }));" \
+ && npm prune --omit=dev --ignore-scripts --no-audit --no-fund
 
 FROM ${NODE_IMAGE}
 WORKDIR /opt/odradek
@@ -32,13 +40,15 @@ ENV NODE_ENV=production \
     ODRADEK_DATA_DIR=/var/lib/odradek \
     ODRADEK_HOST=0.0.0.0 \
     ODRADEK_PORT=7001 \
+    ODRADEK_HEALTH_PORT=7080 \
     ODRADEK_KAFKA_PORT=9091
 # By number, so that Kubernetes can tell that it is not root. It is "node" of the base image.
 USER 1000:1000
 VOLUME /var/lib/odradek
 EXPOSE 7001 9091
+# The health port serves plain HTTP, so the check also works with TLS and with required client certificates.
 HEALTHCHECK --interval=5s --timeout=3s --start-period=60s --retries=6 \
-  CMD ["node", "-e", "fetch(`http://127.0.0.1:${process.env.ODRADEK_PORT}/healthz`).then(({ ok }) => process.exit(ok ? 0 : 1), () => process.exit(1))"]
+  CMD ["node", "-e", "fetch(`http://127.0.0.1:${process.env.ODRADEK_HEALTH_PORT}/healthz`).then(({ ok }) => process.exit(ok ? 0 : 1), () => process.exit(1))"]
 # Node.js is process 1, and stops gracefully on SIGTERM: no shell and no init in between.
 ENTRYPOINT ["node", "/opt/odradek/bin/odradek"]
 CMD ["start"]

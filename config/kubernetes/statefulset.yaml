@@ -48,6 +48,8 @@ spec:
           ports:
             - { name: ws, containerPort: 7001 }
             - { name: kafka, containerPort: 9091 }
+            # The image's ODRADEK_HEALTH_PORT: plain HTTP, so the probes also work with TLS and required client certificates.
+            - { name: health, containerPort: 7080 }
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
@@ -57,22 +59,24 @@ spec:
               valueFrom: { fieldRef: { fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']" } }
             - name: ODRADEK_ADVERTISED_HOST
               value: $(POD_NAME).odradek-nodes.$(POD_NAMESPACE).svc
+            # The advertised names, so that a certificate needs only one name per node.
             - name: ODRADEK_VOTERS
-              value: 0@odradek-0.odradek-nodes:7001,1@odradek-1.odradek-nodes:7001,2@odradek-2.odradek-nodes:7001
+              value: 0@odradek-0.odradek-nodes.$(POD_NAMESPACE).svc:7001,1@odradek-1.odradek-nodes.$(POD_NAMESPACE).svc:7001,2@odradek-2.odradek-nodes.$(POD_NAMESPACE).svc:7001
             - name: ODRADEK_TOPIC_DEFAULTS_MIN_INSYNC_REPLICAS
               value: "2"
           volumeMounts:
             - { name: data, mountPath: /var/lib/odradek }
-          # An update goes on to the next pod once this one's replicas are in sync again. A lost disk is refetched first.
+          # An update goes on to the next pod once this one's replicas are in sync again. After the loss of its disk, that
+          # includes its vote in the metadata quorum.
           startupProbe:
-            httpGet: { path: /insyncz, port: ws }
+            httpGet: { path: /insyncz, port: health }
             periodSeconds: 2
             failureThreshold: 43200
           readinessProbe:
-            httpGet: { path: /readyz, port: ws }
+            httpGet: { path: /readyz, port: health }
             periodSeconds: 2
           livenessProbe:
-            httpGet: { path: /healthz, port: ws }
+            httpGet: { path: /healthz, port: health }
             periodSeconds: 10
             failureThreshold: 6
           resources:

@@ -381,6 +381,11 @@ export const configSchema = z
     advertisedPort: advertisedPort
       .optional()
       .describe('The port under which they do, as behind a proxy; `port` unless set.'),
+    healthPort: port
+      .optional()
+      .describe(
+        'A further port on `host` that serves only `/healthz`, `/readyz` and `/insyncz`, always over plain HTTP, for probes.',
+      ),
     allowedOrigins: z
       .array(origin)
       .max(1000)

@@ -96,6 +96,8 @@ export class OdradekNode {
   readonly #hangingTransactions: HangingTransactions;
   readonly #server: RpcServer;
   readonly #listeners: Listeners;
+  /** The routes of `healthPort`. */
+  readonly #probes = new HttpRouter();
 
   /**
    * Recovers the logs of the data folder. The node does not serve before `start`. The platform's logger must
@@ -176,6 +178,7 @@ export class OdradekNode {
       awaitsVote: this.raft.awaitsVote ? voteReturns : undefined,
       image: this.store.image,
     });
+    this.#probes.add(...healthRoutes(health));
     this.http.add(...healthRoutes(health), ...metricsRoutes(platform.meter, this.httpAccess));
     this.#listeners = new Listeners(this.#server, config, platform);
     this.store.subscribe((before, after) => {
@@ -232,6 +235,16 @@ export class OdradekNode {
       onHttp: (request) => this.http.answer(request),
       pagesAt: () => addressesIn(this.store.image),
     });
+    const { host, healthPort: port } = this.config;
+    // An orchestrator's probes have no client certificate, and should not have to change when TLS is turned on.
+    if (port !== undefined)
+      await this.listenForHttp({
+        name: 'health',
+        host,
+        port,
+        isPlain: true,
+        onHttp: (request) => this.#probes.answer(request),
+      });
     return { joined: this.#join() };
   }
 

@@ -77,7 +77,10 @@ export interface RpcListenOptions extends Pick<ListenOptions, 'host' | 'port' | 
   readonly network?: Acceptor;
 }
 
-export type HttpListenOptions = Required<Pick<ListenOptions, 'name' | 'host' | 'port' | 'onHttp'>>;
+export type HttpListenOptions = Required<Pick<ListenOptions, 'name' | 'host' | 'port' | 'onHttp'>> & {
+  /** Serves without TLS, whatever the nodes' settings are. */
+  readonly isPlain?: boolean;
+};
 
 /** The things that the connections of one listener have in common. */
 interface Accepting {
@@ -199,10 +202,12 @@ export class RpcServer {
   }
 
   /** Starts accepting plain HTTP alone, under the same connection limits and with the nodes' TLS settings. */
-  async listenForHttp({ name, host, port, onHttp }: HttpListenOptions): Promise<Listener> {
+  async listenForHttp({ name, host, port, onHttp, isPlain }: HttpListenOptions): Promise<Listener> {
     const gate = this.#gateOf(new RpcEvents(this.#options.meter ?? silentMeter, name), true);
     const listener = await this.#options.network.listen({
       ...gated(gate, onHttp),
+      // TLS settings go by the listener's name, and no configured listener can have this one.
+      ...(isPlain && { name: 'plain-http' }),
       host,
       port,
       messageBytesMax: 1,

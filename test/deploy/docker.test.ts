@@ -1,6 +1,8 @@
-import { readFileSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { copyFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { parse } from 'yaml';
 import { z } from 'zod';
 import { resolveConfig } from '../../src/server/config-sources.ts';
@@ -46,7 +48,12 @@ test('the image needs only what tells one node from another', () => {
 const Compose = z.object({
   services: z.record(
     z.string(),
-    z.object({ environment: z.record(z.string(), z.string()), ports: z.array(z.string()) }),
+    z.object({
+      environment: z.record(z.string(), z.string()),
+      ports: z.array(z.string()),
+      build: z.unknown().optional(),
+      restart: z.string().optional(),
+    }),
   ),
 });
 
@@ -63,6 +70,29 @@ test('the nodes of compose.yaml find each other, and clients from outside find t
     for (const each of ports) published.add(each.replace(/:\d+$/, ''));
   }
   expect(published.size).toBe(Object.values(services).flatMap(({ ports }) => ports).length);
+});
+
+test('compose.yaml builds the image once, and restarts nodes that exit', () => {
+  const services = Object.values(
+    Compose.parse(parse(readConfigFile('docker/compose.yaml'), { merge: true })).services,
+  );
+  expect(services.filter(({ build }) => build !== undefined)).toHaveLength(1);
+  for (const { restart } of services) expect(restart).toBe('unless-stopped');
+});
+
+test("the sinks' libraries are dependencies by the time the image is pruned", () => {
+  const dir = mkdtempSync(join(tmpdir(), 'odradek-image-'));
+  onTestFinished(() => rmSync(dir, { recursive: true }));
+  copyFileSync(join(root, 'package.json'), join(dir, 'package.json'));
+  const [, script = ''] =
+    /node -e "(.*?)" +&& npm prune/.exec(readConfigFile(FILE).replaceAll('\\\n', '')) ?? [];
+  execFileSync(process.execPath, ['-e', script], { cwd: dir });
+  const namesIn = (from: string, field: string): string[] =>
+    Object.keys(JSON.parse(readFileSync(join(from, 'package.json'), 'utf8'))[field]);
+  expect(namesIn(dir, 'dependencies')).toEqual([
+    ...namesIn(root, 'dependencies'),
+    ...namesIn(root, 'peerDependencies'),
+  ]);
 });
 
 test('the image runs as nobody in particular, with Node.js as process 1', () => {

@@ -89,13 +89,14 @@ function configOf(index: number) {
 
 test('every pod gets a valid configuration, in which it is a voter by its own name', () => {
   for (let index = 0; index < spec.replicas; index++) {
-    const { nodeId, advertisedHost, voters, port, dataDir, kafka, topicDefaults } = configOf(index);
+    const { nodeId, advertisedHost, voters, port, healthPort, dataDir, kafka, topicDefaults } =
+      configOf(index);
     expect(nodeId).toBe(index);
     expect(advertisedHost).toBe(`odradek-${index}.${spec.serviceName}.logs.svc`);
     expect(voters).toHaveLength(spec.replicas);
-    expect(voters[index]).toEqual({ id: index, host: `odradek-${index}.${spec.serviceName}`, port });
+    expect(voters[index]).toEqual({ id: index, host: advertisedHost, port });
     expect(topicDefaults).toMatchObject({ replicationFactor: 3, minInsyncReplicas: 2 });
-    expect(container.ports.map(({ containerPort }) => containerPort)).toEqual([port, kafka.port]);
+    expect(container.ports.map(({ containerPort }) => containerPort)).toEqual([port, kafka.port, healthPort]);
     expect(container.volumeMounts.map(({ mountPath }) => mountPath)).toContain(dataDir);
   }
 });
@@ -106,7 +107,6 @@ test('a node has time to move its leaders', () => {
 });
 
 test('what refers to something refers to what is there', () => {
-  const names = container.ports.map(({ name }) => name);
   const services = ofKind('Service', Service);
   expect(spec.selector.matchLabels).toEqual(spec.template.metadata.labels);
   for (const service of services) {
@@ -115,7 +115,7 @@ test('what refers to something refers to what is there', () => {
       expect(container.ports).toContainEqual({ name: targetPort, containerPort: port });
   }
   for (const { httpGet } of [container.startupProbe, container.readinessProbe, container.livenessProbe])
-    expect(names).toContain(httpGet.port);
+    expect(container.ports).toContainEqual({ name: httpGet.port, containerPort: configOf(0).healthPort });
   const claims = spec.volumeClaimTemplates.map(({ metadata }) => metadata.name);
   expect(container.volumeMounts.map(({ name }) => name)).toEqual(claims);
   // Nodes find each other before they are ready, and all start together: otherwise the first one waits forever.
