@@ -38,6 +38,10 @@ export class ClientMachine {
     const ports = { dialer: network, clock, timers, random, logger, digests: nodeDigests };
     const client = new OdradekClient(options, ports);
     client.on('truncated', this.#onTruncated);
+    // No fault restores or replaces the cluster. A client that believes so may write its records twice.
+    client.on('clusterReset', ({ reason }) => {
+      this.machine.crashes.push(new Error(`a client takes the cluster for ${reason}`));
+    });
     return client;
   }
 

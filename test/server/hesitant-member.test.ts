@@ -17,7 +17,7 @@ test('who takes too long to give up a partition loses all of them, and is back w
   const member = (name: string, onRevoked?: () => Promise<void>) => {
     const consumer = machine(name)
       .client()
-      .consumer({ group: 'g', rebalanceTimeoutMs: REBALANCE_TIMEOUT_MS });
+      .consumer({ group: 'g', rebalanceTimeoutMs: REBALANCE_TIMEOUT_MS, sessionTimeoutMs: 6_000 });
     const lost: TopicPartition[] = [];
     consumer.subscribe('t', {
       ...(onRevoked && { onRevoked }),

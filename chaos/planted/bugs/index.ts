@@ -1,4 +1,5 @@
 import type { PlantedBug } from '../planted-bug.ts';
+import { CLIENT_BUGS } from './clients.ts';
 import { COMPACTION_BUGS } from './compaction.ts';
 import { CONTENDED_BUGS } from './contended.ts';
 import { GROUP_BUGS } from './groups.ts';
@@ -21,4 +22,5 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...COMPACTION_BUGS,
   ...TRANSACTION_BUGS,
   ...LOGIN_BUGS,
+  ...CLIENT_BUGS,
 ];
