@@ -1,13 +1,17 @@
+import type { MetadataImage } from '../metadata/image.ts';
 import type { Clock, HttpAnswer, HttpRequest } from '../platform/ports.ts';
 import type { Operation, Resource } from '../protocol/access.ts';
 import { ANONYMOUS, type Principal } from '../security/principal.ts';
 import { BEARER, bearerMessage } from '../security/token-client.ts';
+import type { Action } from './audit.ts';
 import type { RequestContext } from './caller.ts';
 import type { BrokerContext } from './context.ts';
+import { TooManyFailuresError } from './login-limiter.ts';
 
 type Sent = Pick<HttpRequest, 'remote' | 'isEncrypted' | 'headers'>;
 
-/** A name and a password are checked once in this time, since the check is slow on purpose. */
+const API = 'HTTP';
+/** A connection's name and password are checked once in this time, since the check is slow on purpose. */
 const KNOWN_FOR_MS = 60_000;
 const KNOWN_MAX = 1_000;
 
@@ -17,11 +21,14 @@ const LOG_IN: HttpAnswer = {
 };
 
 interface Known {
+  readonly authorization: string;
+  /** The passwords that it was checked against. */
+  readonly credentials: MetadataImage['scramCredentials'];
   readonly principal: Principal;
   readonly untilMs: number;
 }
 
-type Context = Pick<BrokerContext, 'access' | 'logins' | 'image'>;
+type Context = Pick<BrokerContext, 'access' | 'audit' | 'logins' | 'image'>;
 
 /**
  * Knows who asks over HTTP: users prove who they are with each request, by name and password (RFC 7617) or by a token
@@ -30,44 +37,77 @@ type Context = Pick<BrokerContext, 'access' | 'logins' | 'image'>;
 export class HttpAccess {
   readonly #context: Context;
   readonly #clock: Clock;
-  /** By address and by what was sent as proof. */
+  /** By connection. Were it by address, others there could test guesses against it without any failure counted. */
   readonly #known = new Map<string, Known>();
-  /** The passwords that `#known` is true of. */
-  #credentials: ReturnType<Context['image']>['scramCredentials'];
 
   constructor(context: Context, clock: Clock) {
     this.#context = context;
     this.#clock = clock;
-    this.#credentials = context.image().scramCredentials;
   }
 
   /** Returns the answer to a caller who has to log in first, or has no right to that; undefined for all others. */
-  async refusal(
+  refusal(
     request: Sent,
     operation: Operation,
-    resource: Resource,
-    name: string,
+    resourceType: Resource,
+    resource: string,
   ): Promise<HttpAnswer | undefined> {
-    const from = senderOf(request);
-    const { authorization } = request.headers;
-    if (authorization !== undefined && !(await this.#logIn(from, authorization))) return LOG_IN;
-    if (this.#context.access.may(from, operation, resource, name)) return undefined;
-    if (from.caller.principal === ANONYMOUS) return LOG_IN;
-    return { status: 403, body: `the caller has no right to ${operation} ${resource} ${name}\n` };
+    return this.#refusal(senderOf(request), request, { operation, resourceType, resource });
   }
 
-  async #logIn(from: RequestContext, authorization: string): Promise<boolean> {
+  /**
+   * Carries out a request that changes something, if its caller may, and adds the change to the audit trail.
+   * `reword` gives a refusal the form of the route's own errors.
+   */
+  async change(
+    request: Sent & Pick<HttpRequest, 'method' | 'url'>,
+    action: Action,
+    carryOut: () => Promise<HttpAnswer>,
+    reword: (refusal: HttpAnswer) => HttpAnswer,
+  ): Promise<HttpAnswer> {
+    const from = senderOf(request);
+    const refusal = await this.#refusal(from, request, action);
+    if (refusal) return reword(refusal);
+    const answer = await carryOut();
+    const { status, body } = answer;
+    // After an error of the server, such as a timeout, the change may still have been made.
+    if (status < 300 || status >= 500) {
+      const detail = { method: request.method, path: request.url, status, response: body };
+      this.#context.audit.changed(API, from, {
+        ...action,
+        detail,
+        outcome: status < 300 ? 'done' : 'unknown',
+      });
+    }
+    return answer;
+  }
+
+  async #refusal(from: RequestContext, { headers }: Sent, action: Action): Promise<HttpAnswer | undefined> {
+    const { access, audit } = this.#context;
+    const { operation, resourceType, resource } = action;
+    const failure =
+      headers.authorization === undefined ? undefined : await this.#logIn(from, headers.authorization);
+    if (!failure && access.may(from, operation, resourceType, resource)) return undefined;
+    audit.denied(API, from, [action]);
+    if (failure) return { ...failure, headers: { ...failure.headers, connection: 'close' } };
+    if (from.caller.principal === ANONYMOUS) return LOG_IN;
+    return { status: 403, body: `the caller has no right to ${operation} ${resourceType} ${resource}\n` };
+  }
+
+  /** Returns the response to a failure. */
+  async #logIn(from: RequestContext, authorization: string): Promise<HttpAnswer | undefined> {
     const { caller } = from;
     const { logins, image } = this.#context;
     const { scramCredentials } = image();
-    if (scramCredentials !== this.#credentials) this.#known.clear();
-    this.#credentials = scramCredentials;
-    const key = `${caller.remote.replace(/:\d+$/, '')} ${authorization}`;
     const nowMs = this.#clock.monotonicMs();
-    const known = this.#known.get(key);
-    if (known && nowMs < known.untilMs) {
+    const known = this.#known.get(caller.remote);
+    if (
+      known?.authorization === authorization &&
+      known.credentials === scramCredentials &&
+      nowMs < known.untilMs
+    ) {
       caller.identify(known.principal);
-      return true;
+      return undefined;
     }
     let lifetimeMs: number;
     try {
@@ -75,13 +115,19 @@ export class HttpAccess {
       logins.begin(from, isToken ? BEARER : 'PLAIN');
       const message = isToken ? bearerMessage(authorization) : plainMessage(authorization);
       lifetimeMs = (await logins.next(from, message)).sessionLifetimeMs || KNOWN_FOR_MS;
-    } catch {
-      return false; // it is logged where it failed
+    } catch (error) {
+      if (!(error instanceof TooManyFailuresError)) return LOG_IN;
+      return { status: 429, body: `${error.message}\n`, headers: { 'retry-after': '1' } };
     }
     if (this.#known.size >= KNOWN_MAX) this.#known.clear();
     const untilMs = nowMs + Math.min(lifetimeMs, KNOWN_FOR_MS);
-    this.#known.set(key, { principal: caller.principal, untilMs });
-    return true;
+    this.#known.set(caller.remote, {
+      authorization,
+      credentials: scramCredentials,
+      principal: caller.principal,
+      untilMs,
+    });
+    return undefined;
   }
 }
 

@@ -1,22 +1,23 @@
 import type { MetadataImage } from '../metadata/image.ts';
 import { credentialKey } from '../metadata/sections/scram-credentials.ts';
+import { boundedLogger } from '../platform/bounded-logger.ts';
 import { nodeDigests } from '../platform/digests.ts';
 import type { Clock, HashName, Logger, Meter, Random, Timers } from '../platform/ports.ts';
 import { silentMeter } from '../platform/silent-meter.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import {
-  bytesOf,
-  SCRAM_ITERATIONS,
   SCRAM_MECHANISMS,
   type ScramCredential,
   type ScramMechanism,
   scramCredential,
 } from '../protocol/scram.ts';
+import { FakeCredentials } from '../security/fake-credentials.ts';
 import {
   type AsyncExchange,
   type Crypto,
   type Exchange,
   LoginError,
+  type Pbkdf2,
   type Proved,
   plainExchange,
   scramExchange,
@@ -25,6 +26,7 @@ import { CLUSTER_SECRET, NODE, type Principal, principalText, USER } from '../se
 import { BEARER } from '../security/token-client.ts';
 import { bearerExchange, type TokenCheck } from '../security/tokens.ts';
 import type { RequestContext } from './caller.ts';
+import { LoginLimiter, TooManyFailuresError } from './login-limiter.ts';
 import { BROKER_METRICS } from './metrics.ts';
 
 export interface LoginsOptions {
@@ -34,6 +36,9 @@ export interface LoginsOptions {
   readonly connectionsMaxReauthMs: number;
   /** Checks tokens; undefined if nobody logs in by these. */
   readonly tokens?: TokenCheck | undefined;
+  readonly limits?: typeof DEFAULT_LIMITS;
+  /** Hashes the passwords of PLAIN and HTTP; on this thread by default. */
+  readonly pbkdf2?: Pbkdf2 | undefined;
   readonly random: Random;
   readonly clock: Clock;
   readonly timers: Timers;
@@ -60,6 +65,7 @@ export interface LoginStep {
   readonly sessionLifetimeMs: number;
 }
 
+const DEFAULT_LIMITS = { loginFailureRatePerAddressMax: 10, bytesBeforeLoginMax: 2 ** 20 };
 const SALT_BYTES = 16;
 /** A failed login is answered this late, which slows down whoever tries passwords. */
 const FAILURE_DELAY_MS = 500;
@@ -77,23 +83,29 @@ export class Logins {
   /** Callers whose login failed. They have no other try. */
   readonly #refused = new WeakSet<Caller>();
   readonly #ofNodes: readonly ScramCredential[];
-  /** Makes the salts of users who do not exist, the same each time, as though they did. */
-  readonly #saltKey: Uint8Array;
+  /** Callers with a message that is being checked. */
+  readonly #checking = new WeakSet<Caller>();
+  readonly #fakes: FakeCredentials;
+  readonly #limiter: LoginLimiter;
+  readonly #logger: Logger;
 
   constructor(options: LoginsOptions) {
-    const { clusterSecrets, random } = options;
+    const { clusterSecrets, random, clock, limits = DEFAULT_LIMITS } = options;
     this.#options = options;
     this.#crypto = { digests: nodeDigests, random };
     const salt = random.bytes(SALT_BYTES);
     this.#ofNodes = clusterSecrets.map((secret) => scramCredential(nodeDigests, 'sha256', secret, salt));
-    const [secret] = clusterSecrets;
-    this.#saltKey = secret === undefined ? salt : bytesOf(secret);
+    this.#fakes = new FakeCredentials(nodeDigests, random.bytes(SALT_BYTES));
+    this.#limiter = new LoginLimiter(clock, limits.loginFailureRatePerAddressMax);
+    this.#logger = boundedLogger(options.logger, clock);
   }
 
   /** Begins a login. @throws KafkaError UNSUPPORTED_SASL_MECHANISM, ILLEGAL_SASL_STATE */
   begin({ caller }: RequestContext, mechanism: string): void {
     if (this.#refused.has(caller))
       throw new KafkaError('ILLEGAL_SASL_STATE', 'a login has failed on this connection');
+    if (this.#checking.has(caller))
+      throw new KafkaError('ILLEGAL_SASL_STATE', 'an authentication is in progress on this connection');
     const exchange = this.#exchangeFor(caller, mechanism);
     if (!exchange) throw new KafkaError('UNSUPPORTED_SASL_MECHANISM');
     void exchange.next();
@@ -120,23 +132,44 @@ export class Logins {
     // Nobody takes two steps at once.
     this.#attempts.delete(caller);
     if (!attempt) throw new KafkaError('ILLEGAL_SASL_STATE', 'name a mechanism first (SaslHandshake)');
+    this.#checking.add(caller);
     try {
-      const step = await attempt.exchange.next(message);
+      const step = await this.#check(caller, attempt, message);
       if (step.done) return this.#accept(from, attempt.mechanism, step.value);
       this.#attempts.set(caller, attempt);
       return { answer: step.value, sessionLifetimeMs: 0 };
     } catch (error) {
       await this.#failed(from, attempt.mechanism, error);
       throw error;
+    } finally {
+      this.#checking.delete(caller);
     }
+  }
+
+  #check(
+    caller: Caller,
+    { mechanism, exchange }: Attempt,
+    message: Uint8Array,
+  ): Promise<IteratorResult<Uint8Array, Proved>> {
+    const { bytesBeforeLoginMax } = this.#options.limits ?? DEFAULT_LIMITS;
+    // Nodes are counted apart, so that a client with a wrong password on their machine does not lock them out.
+    const kind = mechanism === CLUSTER_SECRET ? NODE : USER;
+    return this.#limiter.check(`${kind} ${caller.remote.replace(/:\d+$/, '')}`, () => {
+      if (message.length > bytesBeforeLoginMax)
+        throw new LoginError(
+          '',
+          `the message exceeds limits.bytesBeforeLoginMax (${bytesBeforeLoginMax} bytes)`,
+        );
+      return exchange.next(message);
+    });
   }
 
   /** Closes the connection of a caller who had to log in again and did not, as Kafka does with its next request. */
   closeIfEnded({ caller, clientId }: RequestContext): boolean {
     const session = this.#sessions.get(caller);
-    const { clock, logger, meter = silentMeter } = this.#options;
+    const { clock, meter = silentMeter } = this.#options;
     if (session === undefined || clock.monotonicMs() < session.endsAtMs) return false;
-    logger.info({ ...session.principal, clientId, remote: caller.remote }, 'A login has ended');
+    this.#logger.info({ ...session.principal, clientId, remote: caller.remote }, 'A login has ended');
     meter.counter(BROKER_METRICS.endedLogins).add();
     caller.close('the login has ended');
     return true;
@@ -167,51 +200,42 @@ export class Logins {
     if (mechanism === CLUSTER_SECRET && first)
       return scramExchange('sha256', () => [first, ...others], this.#crypto);
     if (mechanism === BEARER && tokens) return bearerExchange(tokens);
-    if (mechanism === 'PLAIN') return this.#plain();
-    const { number, hash } = SCRAM_MECHANISMS[mechanism as ScramMechanism];
-    const find = (user: string) => this.#find(user, number) ?? this.#madeUp(user, hash);
-    return scramExchange(hash, (user) => [find(user)], this.#crypto);
-  }
-
-  /** A password that was set for either mechanism of SCRAM will do. */
-  *#plain(): Exchange {
-    const message = yield new Uint8Array(0);
-    const mechanisms = [SCRAM_MECHANISMS['SCRAM-SHA-512'], SCRAM_MECHANISMS['SCRAM-SHA-256']];
-    let failure: unknown;
-    for (const { number, hash } of mechanisms) {
-      const find = (user: string) => this.#find(user, number) ?? this.#madeUp(user, hash);
-      const exchange = plainExchange(hash, find, this.#crypto);
-      exchange.next();
-      try {
-        const { value } = exchange.next(message);
-        return value as Proved;
-      } catch (error) {
-        failure = error;
-      }
+    if (mechanism === 'PLAIN') {
+      const findAll = (user: string) => SCRAM_NAMES.map((name) => this.#credentialOf(user, name));
+      return plainExchange(findAll, nodeDigests, this.#options.pbkdf2 ?? nodeDigests.pbkdf2);
     }
-    throw failure;
+    const name = mechanism as ScramMechanism;
+    return scramExchange(
+      SCRAM_MECHANISMS[name].hash,
+      (user) => [this.#credentialOf(user, name)],
+      this.#crypto,
+    );
   }
 
-  #find(user: string, mechanism: number): ScramCredential | undefined {
-    return this.#options.image().scramCredentials.get(credentialKey({ user, mechanism }));
-  }
-
-  /** A credential that no password fits, so that a login as nobody takes the usual course. */
-  #madeUp(user: string, hash: HashName): ScramCredential {
-    const salt = nodeDigests.hmac(hash, this.#saltKey, bytesOf(user)).slice(0, SALT_BYTES);
-    const nothing = this.#options.random.bytes(nodeDigests.hash(hash, salt).length);
-    return { salt, iterations: SCRAM_ITERATIONS.min, storedKey: nothing, serverKey: nothing };
+  #credentialOf(user: string, mechanism: ScramMechanism): ScramCredential & { readonly hash: HashName } {
+    const image = this.#options.image();
+    const { number, hash } = SCRAM_MECHANISMS[mechanism];
+    // Also made for a user who exists, so that both take the same time.
+    const fake = this.#fakes.of(image, user, mechanism);
+    return { ...(image.scramCredentials.get(credentialKey({ user, mechanism: number })) ?? fake), hash };
   }
 
   async #failed({ caller, clientId }: RequestContext, mechanism: string, error: unknown): Promise<void> {
-    const { logger, timers } = this.#options;
+    const { timers, meter = silentMeter } = this.#options;
     this.#refused.add(caller);
+    const isUnchecked = error instanceof TooManyFailuresError;
+    meter
+      .counter(BROKER_METRICS.failedLogins, isUnchecked ? 'loginFailureRatePerAddressMax' : 'credentials')
+      .add();
     const user = error instanceof LoginError ? error.user : undefined;
     const { message: reason } = error as Error;
-    logger.warn({ user, mechanism, clientId, remote: caller.remote, reason }, 'A login failed');
+    const fields = { user, mechanism, clientId, remote: caller.remote, reason };
+    this.#logger.warn(fields, isUnchecked ? 'A login was rejected unchecked' : 'A login failed');
     await new Promise<void>((resolve) => timers.set(FAILURE_DELAY_MS, resolve));
+    // Clients give up after an error response, but retry after a disconnect, and these credentials may be right.
+    if (isUnchecked) caller.close(reason);
     // The answer leaves first.
-    timers.soon(() => caller.close('the login failed'));
+    else timers.soon(() => caller.close('the login failed'));
   }
 }
 

@@ -1,5 +1,6 @@
-import { createHash, createHmac, pbkdf2Sync } from 'node:crypto';
-import type { Digests } from './ports.ts';
+import { createHash, createHmac, pbkdf2, pbkdf2Sync } from 'node:crypto';
+import { promisify } from 'node:util';
+import type { Digests, Platform } from './ports.ts';
 
 const HASH_BYTES = { sha256: 32, sha512: 64 };
 
@@ -8,4 +9,13 @@ export const nodeDigests: Digests = {
   hmac: (hash, key, data) => createHmac(hash, key).update(data).digest(),
   pbkdf2: (hash, password, salt, iterations) =>
     pbkdf2Sync(password, salt, iterations, HASH_BYTES[hash], hash),
+};
+
+let lastHash: Promise<unknown> = Promise.resolve();
+
+/** Hashes one password at a time, since the disk needs the other threads of libuv's pool. */
+export const backgroundPbkdf2: NonNullable<Platform['pbkdf2']> = (hash, password, salt, iterations) => {
+  const hashed = lastHash.then(() => promisify(pbkdf2)(password, salt, iterations, HASH_BYTES[hash], hash));
+  lastHash = hashed.catch(() => {});
+  return hashed;
 };

@@ -5,6 +5,7 @@
  */
 import { nodeClock } from './clock.ts';
 import { nodeCrash } from './crash.ts';
+import { backgroundPbkdf2 } from './digests.ts';
 import { nodeDisk } from './disk.ts';
 import { openFilesMax } from './open-files.ts';
 import type { Acceptor, Logger, Network, Platform } from './ports.ts';
@@ -27,6 +28,7 @@ export function nodePlatform({
     clock: nodeClock,
     timers: nodeTimers,
     random: nodeRandom,
+    pbkdf2: backgroundPbkdf2,
     network,
     ...(kafkaNetwork && { kafkaNetwork }),
     disk: nodeDisk,

@@ -63,6 +63,8 @@ export interface ConnectionTls {
 /** A limit on the size of the messages that a connection receives. */
 export interface MessageLimit {
   readonly bytesMax: number;
+  /** A larger message may be read and discarded, in order to respond to it. Otherwise it ends the connection. */
+  readonly mayDrain: boolean;
   /** Called for a message that announces a larger size. Returns the reason to give to its sender. */
   onExceeded(): string;
 }
@@ -100,6 +102,8 @@ export interface ConnectionHandlers {
   /** The dialed connection stands. Not called on the accepting side, where it stands from the start. */
   onOpen?(): void;
   onMessage(parts: Uint8Array[]): void;
+  /** A request exceeded the `MessageLimit`. `parts` hold it without its records, so that it can be rejected. */
+  onOversized?(parts: Uint8Array[], reason: string): void;
   /** `bufferedBytes` fell back to (almost) nothing after it had been above it. */
   onDrain?(): void;
   onClose(reason: CloseReason): void;

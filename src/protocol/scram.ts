@@ -62,9 +62,14 @@ export function isEqual(left: Uint8Array, right: Uint8Array): boolean {
   return difference === 0;
 }
 
+/** More than any message has, extensions included. */
+const ATTRIBUTES_MAX = 64;
+
 /** The attributes of a message, such as `r=nonce,s=salt,i=4096`. A value may have any `=`, but no comma. */
 export function attributesOf(message: string): Readonly<Record<string, string>> {
-  return Object.fromEntries(message.split(',').map((each) => [each.slice(0, 1), each.slice(2)]));
+  return Object.fromEntries(
+    message.split(',', ATTRIBUTES_MAX).map((each) => [each.slice(0, 1), each.slice(2)]),
+  );
 }
 
 export const escapedName = (name: string): string => name.replaceAll('=', '=3D').replaceAll(',', '=2C');
@@ -73,7 +78,8 @@ export const unescapedName = (name: string): string => name.replaceAll('=2C', ',
 export const bytesOf = (message: string): Uint8Array => utf8.encode(message);
 export const textOf = (message: Uint8Array): string => text.decode(message);
 
-export const toBase64 = (bytes: Uint8Array): string => btoa(String.fromCharCode(...bytes));
+export const toBase64 = (bytes: Uint8Array): string =>
+  btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(''));
 
 /** @throws Error if this is no base64 */
 export const fromBase64 = (encoded: string): Uint8Array =>

@@ -11,17 +11,22 @@ import {
   fromBase64,
   isEqual,
   type ScramCredential,
-  scramCredential,
+  scramKeys,
   textOf,
   toBase64,
   unescapedName,
   xor,
 } from '../protocol/scram.ts';
 
-/** Finds what is kept of a user's password; a made-up credential that nothing fits if there is no such user. */
-export type FindCredential = (user: string) => ScramCredential;
-/** The same where one of several passwords will do. They have the salt and the iterations in common. */
+/**
+ * Finds what is kept of a user's passwords, which have the salt and the iterations in common. If there is no such
+ * user, it returns a fake credential that nothing fits.
+ */
 export type FindCredentials = (user: string) => readonly [ScramCredential, ...ScramCredential[]];
+/** The same for credentials of several hash functions. */
+type FindHashedCredentials = (user: string) => readonly (ScramCredential & { readonly hash: HashName })[];
+
+export type Pbkdf2 = (...args: Parameters<Digests['pbkdf2']>) => Uint8Array | Promise<Uint8Array>;
 
 export interface Crypto {
   readonly digests: Digests;
@@ -91,15 +96,20 @@ function proofIn(encoded: string, user: string): Uint8Array {
   }
 }
 
-/** PLAIN (RFC 4616): the client sends the password itself. */
-export function* plainExchange(hash: HashName, find: FindCredential, { digests }: Crypto): Exchange {
-  const [authorized = '', user = '', password = '', ...rest] = textOf(yield new Uint8Array(0)).split('\0');
-  if (rest.length > 0 || password === '') throw new LoginError(user);
+/** PLAIN (RFC 4616): the client sends the password itself. It may fit any of the user's credentials. */
+export async function* plainExchange(
+  find: FindHashedCredentials,
+  digests: Digests,
+  pbkdf2: Pbkdf2,
+): AsyncExchange {
+  const [authorized = '', user = '', password = '', rest] = textOf(yield new Uint8Array(0)).split('\0', 4);
+  if (rest !== undefined || password === '') throw new LoginError(user);
   checkActsForItself(user, authorized);
-  const { salt, iterations, storedKey } = find(user);
-  const given = scramCredential(digests, hash, password, salt, iterations);
-  if (!isEqual(given.storedKey, storedKey)) throw new LoginError(user);
-  return { user, answer: new Uint8Array(0) };
+  for (const { hash, salt, iterations, storedKey } of find(user)) {
+    const given = scramKeys(digests, hash, await pbkdf2(hash, bytesOf(password), salt, iterations));
+    if (isEqual(given.storedKey, storedKey)) return { user, answer: new Uint8Array(0) };
+  }
+  throw new LoginError(user);
 }
 
 export function checkActsForItself(user: string, authorized: string): void {

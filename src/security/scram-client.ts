@@ -24,14 +24,16 @@ const NONCE_BYTES = 18;
 const GS2_HEADER = 'n,,';
 /** More than any server asks for; a fake one could keep a client busy for long. */
 const ITERATIONS_MAX = 10 * SCRAM_ITERATIONS.max;
+/** Each node has its own salt for the cluster secret. */
+const SALTS_KEPT = 64;
 
 /** Logs in by SCRAM-SHA-256, as often as there are connections. */
 export class ScramClient {
   readonly #login: Login;
   readonly #digests: Digests;
   readonly #random: Random;
-  /** The last salted password, since making it takes milliseconds. */
-  #salted: { readonly by: string; readonly credential: ReturnType<typeof scramCredential> } | undefined;
+  /** The last salted passwords, since making one takes milliseconds. */
+  readonly #salted = new Map<string, ReturnType<typeof scramCredential>>();
 
   constructor(login: Login, digests: Digests, random: Random) {
     this.#login = login;
@@ -65,11 +67,17 @@ export class ScramClient {
     if (!(iterations >= 1 && iterations <= ITERATIONS_MAX))
       throw new ProtocolError(`the server asks for ${iterations} iterations`);
     const by = `${salt} ${iterations}`;
-    if (this.#salted?.by !== by) {
-      const { password } = this.#login;
-      const credential = scramCredential(this.#digests, HASH, password, fromBase64(salt), iterations);
-      this.#salted = { by, credential };
-    }
-    return this.#salted.credential;
+    const known = this.#salted.get(by);
+    if (known) return known;
+    if (this.#salted.size >= SALTS_KEPT) this.#salted.clear();
+    const credential = scramCredential(
+      this.#digests,
+      HASH,
+      this.#login.password,
+      fromBase64(salt),
+      iterations,
+    );
+    this.#salted.set(by, credential);
+    return credential;
   }
 }

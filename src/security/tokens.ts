@@ -1,6 +1,7 @@
 /** Logins by token (OAUTHBEARER, RFC 7628): an issuer whom this cluster trusts has signed who the caller is. */
 
 import type { JWTPayload, JWTVerifyGetKey } from 'jose';
+import { truncated } from '../platform/bounded-logger.ts';
 import type { Clock } from '../platform/ports.ts';
 import { textOf } from '../protocol/scram.ts';
 import { type AsyncExchange, checkActsForItself, LoginError } from './mechanisms.ts';
@@ -24,9 +25,11 @@ export interface TokenCheck {
 
 /** How far the clocks of the issuer and of this node may be apart, as in Kafka. */
 const CLOCK_SKEW_SECONDS = 30;
+/** More than any client sends, extensions included. */
+const PAIRS_MAX = 64;
 
 export async function* bearerExchange(check: TokenCheck): AsyncExchange {
-  const [header = '', ...pairs] = textOf(yield new Uint8Array(0)).split(SEPARATOR);
+  const [header = '', ...pairs] = textOf(yield new Uint8Array(0)).split(SEPARATOR, PAIRS_MAX);
   const token = pairs.map((pair) => /^auth=Bearer +(\S+)$/i.exec(pair)?.[1]).find(Boolean);
   if (token === undefined) throw new LoginError('', 'this is no message with a token');
   const { user, untilMs } = await proved(token, check);
@@ -67,7 +70,7 @@ function nameIn(payload: JWTPayload, claim: string): string {
   return name;
 }
 
-const reasonOf = (error: unknown) => `the token is not valid here: ${(error as Error).message}`;
+const reasonOf = (error: unknown) => `the token is not valid here: ${truncated((error as Error).message)}`;
 
 /** The name in a token that proves nothing. */
 function claimed(name: () => string): string {

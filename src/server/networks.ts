@@ -1,3 +1,5 @@
+import { boundedLogger } from '../platform/bounded-logger.ts';
+import { nodeClock } from '../platform/clock.ts';
 import type { Acceptor, Logger, Meter, Network } from '../platform/ports.ts';
 import { nodeTimers } from '../platform/timers.ts';
 import { BufferBudget } from '../transport/buffer-budget.ts';
@@ -29,7 +31,7 @@ export function createNetworks(
     listeners.map(({ name, tls }) => [name, tls && { ...tls, identity: identities.of(tls) }]),
   );
   const tlsOf = (listener = NODE_LISTENER) => acceptances.get(listener);
-  const shared = { ...options, idleTimeoutMs, budget, tlsOf };
+  const shared = { ...options, logger: boundedLogger(logger, nodeClock), idleTimeoutMs, budget, tlsOf };
   return {
     network: new WsNetwork({
       ...shared,

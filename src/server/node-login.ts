@@ -63,11 +63,14 @@ export function accessRules(config: NodeConfig): AccessControlOptions {
 }
 
 /** The part of a node's config by which it checks logins. */
-export function loginRules({ security }: NodeConfig, { clock }: Pick<Platform, 'clock' | 'pbkdf2'>) {
+export function loginRules(
+  { security, limits }: NodeConfig,
+  { clock, pbkdf2 }: Pick<Platform, 'clock' | 'pbkdf2'>,
+) {
   const { clusterSecret, acceptedClusterSecrets, connectionsMaxReauthMs, oauthBearer } = security;
   const { jwksEndpointUrl, ...rules } = oauthBearer;
   const tokens: TokenCheck | undefined =
     jwksEndpointUrl === undefined ? undefined : { rules, keys: issuerKeys(jwksEndpointUrl), clock };
   const clusterSecrets = clusterSecret === undefined ? [] : [clusterSecret, ...acceptedClusterSecrets];
-  return { clusterSecrets, connectionsMaxReauthMs, tokens };
+  return { clusterSecrets, connectionsMaxReauthMs, tokens, limits, pbkdf2 };
 }

@@ -1,5 +1,6 @@
 import { asError } from '../platform/as-error.ts';
 import { nodeClock } from '../platform/clock.ts';
+import { backgroundPbkdf2 } from '../platform/digests.ts';
 import type {
   Acceptor,
   Connection,
@@ -130,6 +131,7 @@ export class Life {
     return {
       clock: nodeClock,
       random: nodeRandom,
+      pbkdf2: backgroundPbkdf2,
       timers,
       disk: this.#disk,
       logger: this.#logger,
@@ -168,6 +170,7 @@ export class Life {
     return {
       onOpen: () => this.#enter(() => handlers.onOpen?.()),
       onMessage: (parts) => this.#enter(() => handlers.onMessage(parts)),
+      onOversized: (parts, reason) => this.#enter(() => handlers.onOversized?.(parts, reason)),
       onDrain: () => this.#enter(() => handlers.onDrain?.()),
       onClose: (reason) => this.#enter(() => handlers.onClose(reason)),
     };

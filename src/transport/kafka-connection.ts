@@ -94,6 +94,9 @@ export class KafkaConnection implements Connection {
   limitMessages(limit: MessageLimit): void {
     this.#limit = limit;
     this.#frames.frameBytesMax = limit.bytesMax;
+    this.#frames.onOutline = limit.mayDrain
+      ? (request) => this.#handlers?.onOversized?.([request], limit.onExceeded())
+      : undefined;
   }
 
   close(reason = 'closed by this side'): void {

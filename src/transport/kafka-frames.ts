@@ -1,5 +1,7 @@
 /** Cuts a byte stream into Kafka's frames: a 4-byte big-endian size, then so many bytes. Pure: no sockets. */
 
+import { isProduce, ProduceOutline } from './kafka-produce-outline.ts';
+
 const SIZE_BYTES = 4;
 /** No request is smaller: it begins with its API key, version and correlation id. */
 const FRAME_BYTES_MIN = 8;
@@ -24,6 +26,9 @@ export class OversizedFrameError extends FrameError {
 export class FrameReader {
   /** Applies to the frames whose sizes have not been read yet. */
   frameBytesMax: number;
+  /** If set, a larger Produce request is no error: its records are dropped, and the rest is handed to this. */
+  onOutline: ((request: Uint8Array) => void) | undefined;
+  #outline: ProduceOutline | undefined;
   /** Received, but not looked at yet. */
   #chunks: Uint8Array[] = [];
   #size = new Uint8Array(SIZE_BYTES);
@@ -39,19 +44,25 @@ export class FrameReader {
 
   /** Bytes received and not handed out. */
   get heldBytes(): number {
-    return this.#chunks.reduce((sum, chunk) => sum + chunk.length, this.#frameFilled);
+    return this.#chunks.reduce(
+      (sum, chunk) => sum + chunk.length,
+      this.#outline?.keptBytes ?? this.#frameFilled,
+    );
   }
 
   push(chunk: Uint8Array): void {
     if (chunk.length > 0) this.#chunks.push(chunk);
   }
 
-  /** Returns the next frame without its size; undefined until all of it is there. @throws FrameError */
+  /** Returns the next frame without its size; undefined until all of it is there. @throws FrameError, ProtocolError */
   next(): Uint8Array | undefined {
     for (let chunk = this.#chunks[0]; chunk !== undefined; chunk = this.#chunks[0]) {
       const rest = this.#frameBytes < 0 ? this.#readSize(chunk) : chunk;
-      const frame = this.#frameBytes < 0 ? undefined : this.#readFrame(rest);
-      if (frame !== undefined) return frame;
+      if (this.#outline) this.#readOutline(this.#outline, rest);
+      else if (this.#frameBytes >= 0) {
+        const frame = this.#readFrame(rest);
+        if (frame !== undefined) return frame;
+      }
     }
     return undefined;
   }
@@ -64,10 +75,23 @@ export class FrameReader {
     const rest = this.#advance(chunk, taken);
     if (this.#sizeFilled < SIZE_BYTES) return rest;
     const size = new DataView(this.#size.buffer).getInt32(0);
-    if (size < FRAME_BYTES_MIN || size > this.frameBytesMax) throw this.#badSize(size, rest);
+    if (size > this.frameBytesMax && this.onOutline && isProduce(rest)) this.#outline = new ProduceOutline();
+    else if (size < FRAME_BYTES_MIN || size > this.frameBytesMax) throw this.#badSize(size, rest);
     this.#sizeFilled = 0;
     this.#frameBytes = size;
     return rest;
+  }
+
+  #readOutline(outline: ProduceOutline, chunk: Uint8Array): void {
+    const taken = Math.min(this.#frameBytes - this.#frameFilled, chunk.length);
+    outline.push(chunk.subarray(0, taken));
+    this.#advance(chunk, taken);
+    this.#frameFilled += taken;
+    if (this.#frameFilled < this.#frameBytes) return;
+    this.#outline = undefined;
+    this.#frameFilled = 0;
+    this.#frameBytes = -1;
+    this.onOutline?.(outline.finish());
   }
 
   #readFrame(chunk: Uint8Array): Uint8Array | undefined {

@@ -100,6 +100,7 @@ class KafkaListener implements Listener {
   #untracking(connection: KafkaConnection, handlers: ConnectionHandlers): ConnectionHandlers {
     return {
       onMessage: (parts) => handlers.onMessage(parts),
+      onOversized: (parts, reason) => handlers.onOversized?.(parts, reason),
       onDrain: () => handlers.onDrain?.(),
       onClose: (reason) => {
         this.#connections.delete(connection);

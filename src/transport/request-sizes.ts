@@ -52,6 +52,7 @@ export class RequestSizes {
     const limit = this.#bytesLeft < limits.requestBytesMax ? 'bytesBeforeLoginMax' : 'requestBytesMax';
     connection.limitMessages?.({
       bytesMax: Math.min(this.#bytesLeft, limits.requestBytesMax),
+      mayDrain: !this.awaitsAuthentication,
       onExceeded: () => this.#exceeded(limit),
     });
   }

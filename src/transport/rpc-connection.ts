@@ -77,6 +77,8 @@ interface Waiting {
   readonly bytes: number;
   /** The time of arrival on the meter's clock. */
   readonly receivedAt: number;
+  /** The error to respond with, instead of calling the handler. */
+  readonly rejection: KafkaError | undefined;
 }
 
 /** The answer to a request, or `nothing` if none is sent (`acks=0`), or `close` if it ends the connection. */
@@ -138,6 +140,7 @@ export class RpcConnection implements Caller {
     this.#catalogueVersion = options.catalogueVersion;
     this.handlers = {
       onMessage: (parts) => (this.#successor ? this.#successor.onMessage(parts) : this.#receive(parts)),
+      onOversized: (parts, reason) => this.#receive(parts, new KafkaError('MESSAGE_TOO_LARGE', reason)),
       onDrain: () => (this.#successor ? this.#successor.onDrain?.() : this.#pump()),
       onClose: (reason) => {
         this.timedOut = reason.code === 'timeout';
@@ -233,7 +236,7 @@ export class RpcConnection implements Caller {
     return false;
   }
 
-  #receive(parts: Uint8Array[]): void {
+  #receive(parts: Uint8Array[], rejection?: KafkaError): void {
     try {
       const bytes = parts.reduce((sum, part) => sum + part.length, 0);
       const { events, wire, sizes } = this.#options;
@@ -241,7 +244,7 @@ export class RpcConnection implements Caller {
       if (!sizes.admit(bytes)) return;
       const request = wire.open(parts);
       if (!this.#admit(request)) return;
-      this.#waiting.push({ request, bytes, receivedAt: events.meter.now() });
+      this.#waiting.push({ request, bytes, receivedAt: events.meter.now(), rejection });
     } catch (error) {
       this.#reject(error as Error);
       return;
@@ -269,7 +272,8 @@ export class RpcConnection implements Caller {
     return this.#inFlightRequests === 0 || (!this.#isExclusive && request.mayOverlap());
   }
 
-  #start({ request, bytes, receivedAt }: Waiting): void {
+  #start(waiting: Waiting): void {
+    const { request, bytes } = waiting;
     this.#inFlightRequests += 1;
     this.#inFlightBytes += bytes;
     this.#isExclusive = !request.mayOverlap();
@@ -281,7 +285,7 @@ export class RpcConnection implements Caller {
       onSent: undefined,
     };
     if (this.#options.wire.isOrdered) this.#unsent.push(started);
-    void this.#serve(request, receivedAt, started).then((outcome) => {
+    void this.#serve(waiting, started).then((outcome) => {
       this.#inFlightRequests -= 1;
       this.#inFlightBytes -= bytes;
       if (this.#options.wire.isOrdered) this.#finishInOrder(started, outcome);
@@ -333,7 +337,7 @@ export class RpcConnection implements Caller {
   }
 
   /** Calls the handler before it returns, so that requests start in order. Never rejects. */
-  async #serve(request: WireRequest, receivedAt: number, started: Started): Promise<Outcome> {
+  async #serve({ request, receivedAt, rejection }: Waiting, started: Started): Promise<Outcome> {
     const { events, routes } = this.#options;
     const { meter } = events;
     const startedAt = meter.now();
@@ -344,6 +348,7 @@ export class RpcConnection implements Caller {
       started.events = seen;
       seen.requests.add();
       seen.queueSeconds.observe(startedAt - receivedAt);
+      if (rejection) throw rejection;
       const { clientId, apiVersion } = request;
       const reserveAnswer = (bytesMax: number) => this.#reserve(started, bytesMax);
       const afterSent = (fn: () => void) => {

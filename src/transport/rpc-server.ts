@@ -1,3 +1,4 @@
+import { boundedLogger } from '../platform/bounded-logger.ts';
 import { LineLimit } from '../platform/line-limit.ts';
 import type {
   Acceptor,
@@ -140,6 +141,7 @@ export class RpcServer {
   readonly #listeners: Listener[] = [];
   readonly #names = new Set<string>();
   readonly #turns: Turns;
+  readonly #callerLogger: Logger;
   readonly #limiter = new ConnectionLimiter();
   readonly #refusalLines = new LineLimit();
   #nextConnectionId = 1;
@@ -147,6 +149,7 @@ export class RpcServer {
   constructor(options: RpcServerOptions) {
     this.#options = options;
     this.#limits = { ...LIMITS, ...options.limits };
+    this.#callerLogger = boundedLogger(options.logger, options.clock);
     this.#turns = new Turns(options.timers);
     const { catalogueVersion = CATALOGUE_VERSION } = options;
     this.#catalogueVersion = catalogueVersion;
@@ -258,7 +261,7 @@ export class RpcServer {
       },
       limits: this.#limits,
       events,
-      logger: this.#options.logger,
+      logger: this.#callerLogger,
       turns: this.#turns,
       takeOver: (original) => {
         const ofClient = { ...accepting, name: original.listener, peers: undefined };

@@ -27,6 +27,7 @@ import type {
 import type { BufferBudget } from './buffer-budget.ts';
 import { preflightAnswer, readableBy } from './cors.ts';
 import { BODY_TIMEOUT_MS, readBody } from './http-body.ts';
+import { HttpPipelines } from './http-pipeline.ts';
 import { mayConnect, type OriginPolicy, OWN_PAGES_ONLY } from './origin-policy.ts';
 import { limitSockets, type Sockets } from './sockets.ts';
 import { behindTls, type TlsAcceptance, tlsOf } from './tls.ts';
@@ -113,9 +114,10 @@ class WsListener implements Listener {
       requestTimeout: UPGRADE_TIMEOUT_MS + BODY_TIMEOUT_MS,
       connectionsCheckingInterval: UPGRADE_CHECK_INTERVAL_MS,
     };
-    this.#http = createServer(timeouts, (request, response) => {
-      void this.#answerHttp(request, response);
-    });
+    const pipelines = new HttpPipelines();
+    this.#http = createServer(timeouts, (request, response) =>
+      pipelines.add(request.socket, () => this.#answerHttp(request, response)),
+    );
     this.#webSockets = new WebSocketServer({
       ...webSocketOptions(options.messageBytesMax),
       WebSocket: LimitedWebSocket,
@@ -217,13 +219,17 @@ class WsListener implements Listener {
     if (code === 'timeout') this.#logger.info({ remote, reason: message }, 'A connection timed out');
   }
 
-  async #answerHttp(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  /** Resolves to whether the connection stays open. */
+  async #answerHttp(request: IncomingMessage, response: ServerResponse): Promise<boolean> {
     try {
-      respond(response, await this.#httpAnswer(request));
+      const answer = await this.#httpAnswer(request);
+      respond(response, answer);
+      return answer.headers?.connection !== 'close';
     } catch (err) {
       const { method, url } = request;
       this.#logger.error({ method, url, err }, 'An HTTP request could not be answered');
       respond(response, { status: 500, body: 'the log of the node says more\n' });
+      return true;
     }
   }
 

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { nodeDigests } from '../../src/platform/digests.ts';
+import { backgroundPbkdf2, nodeDigests } from '../../src/platform/digests.ts';
 import { nodeRandom } from '../../src/platform/random.ts';
 import { javascriptDigests } from '../../src/platform/sha256.ts';
 import { bytesOf, fromBase64, scramCredential, textOf } from '../../src/protocol/scram.ts';
@@ -83,14 +83,21 @@ describe('SCRAM', () => {
   });
 });
 
-test('PLAIN takes the password itself, and nobody acts for another', () => {
+test('PLAIN takes the password itself, and nobody acts for another', async () => {
   const credential = scramCredential(nodeDigests, 'sha512', 'secret', nodeRandom.bytes(16));
   const logInWith = (message: string) => {
-    const exchange = plainExchange('sha512', () => credential, crypto);
-    exchange.next();
+    const exchange = plainExchange(() => [{ ...credential, hash: 'sha512' }], nodeDigests, backgroundPbkdf2);
+    void exchange.next();
     return exchange.next(bytesOf(message));
   };
-  expect(logInWith('\0alice\0secret').value).toMatchObject({ user: 'alice' });
-  for (const message of ['\0alice\0wrong', 'bob\0alice\0secret', '\0alice\0', 'alice', ''])
-    expect(() => logInWith(message)).toThrow(expect.objectContaining({ code: 'SASL_AUTHENTICATION_FAILED' }));
+  expect((await logInWith('\0alice\0secret')).value).toMatchObject({ user: 'alice' });
+  for (const message of [
+    '\0alice\0wrong',
+    'bob\0alice\0secret',
+    '\0alice\0secret\0',
+    '\0alice\0',
+    'alice',
+    '',
+  ])
+    await expect(logInWith(message)).rejects.toMatchObject({ code: 'SASL_AUTHENTICATION_FAILED' });
 });

@@ -1,0 +1,114 @@
+/**
+ * SCRAM reveals a user's salt and iteration count before the client has proved anything. So that this does not show
+ * which users exist, an unknown user gets a fake credential that looks like the real ones and never changes.
+ */
+
+import type { MetadataImage } from '../metadata/image.ts';
+import type { Digests } from '../platform/ports.ts';
+import {
+  bytesOf,
+  SCRAM_ITERATIONS,
+  SCRAM_MECHANISMS,
+  type ScramCredential,
+  type ScramMechanism,
+  textOf,
+} from '../protocol/scram.ts';
+
+/** What a caller can see of a credential, apart from the random value of its salt. */
+interface Shape {
+  /** A number of random bytes, or the text that Kafka's Java tools generate: a 130-bit number in base 36. */
+  readonly salt: number | 'base36';
+  readonly iterations: number;
+}
+
+interface CountedShape extends Shape {
+  readonly users: number;
+}
+
+/** That of `odradek users set`. */
+const DEFAULT_SHAPE: Shape = { salt: 16, iterations: SCRAM_ITERATIONS.min };
+/** Each shape costs a hash at every login, so only the most common ones are imitated. */
+const SHAPES_MAX = 16;
+const BLOCK_BYTES = 64;
+
+export class FakeCredentials {
+  readonly #digests: Digests;
+  readonly #ownKey: Uint8Array;
+  #credentials: MetadataImage['scramCredentials'] | undefined;
+  readonly #shapes = new Map<ScramMechanism, readonly CountedShape[]>();
+
+  /** `ownKey` is random. It is used until a broker has registered. */
+  constructor(digests: Digests, ownKey: Uint8Array) {
+    this.#digests = digests;
+    this.#ownKey = ownKey;
+  }
+
+  /** Returns a credential that no password fits. */
+  of(image: MetadataImage, user: string, mechanism: ScramMechanism): ScramCredential {
+    const { hmac } = this.#digests;
+    const seed = hmac('sha256', this.#keyIn(image), bytesOf(`${mechanism} ${user}`));
+    const derive = (purpose: string) => Buffer.from(hmac('sha512', seed, bytesOf(purpose)));
+    const shape = chosen(this.#shapesIn(image, mechanism), derive);
+    // No proof has a hash of this length.
+    const noKey = new Uint8Array(0);
+    return { salt: saltOf(shape, derive), iterations: shape.iterations, storedKey: noKey, serverKey: noKey };
+  }
+
+  /**
+   * The directory id of the first broker is random, the same on every node, and outlasts restarts. Clients can read
+   * it only with the permission that also lists the users. A key that came from a password or from the cluster
+   * secret would let anybody test guesses offline.
+   */
+  #keyIn({ brokers }: MetadataImage): Uint8Array {
+    const first = brokers.get(Math.min(...Array.from(brokers.values(), ({ id }) => id)));
+    return first ? bytesOf(first.directoryId) : this.#ownKey;
+  }
+
+  #shapesIn({ scramCredentials }: MetadataImage, mechanism: ScramMechanism): readonly CountedShape[] {
+    if (scramCredentials !== this.#credentials) this.#shapes.clear();
+    this.#credentials = scramCredentials;
+    const known = this.#shapes.get(mechanism);
+    if (known) return known;
+    const counted = new Map<string, CountedShape>();
+    for (const { mechanism: number, salt, iterations } of scramCredentials.values()) {
+      if (number !== SCRAM_MECHANISMS[mechanism].number) continue;
+      const shape: Shape = {
+        salt: /^[0-9a-z]{20,26}$/.test(textOf(salt)) ? 'base36' : salt.length,
+        iterations,
+      };
+      const users = (counted.get(nameOf(shape))?.users ?? 0) + 1;
+      counted.set(nameOf(shape), { ...shape, users });
+    }
+    const shapes = [...counted.values()]
+      .sort((left, right) => right.users - left.users || (nameOf(left) < nameOf(right) ? -1 : 1))
+      .slice(0, SHAPES_MAX);
+    this.#shapes.set(mechanism, shapes);
+    return shapes;
+  }
+}
+
+/** The same bytes for the same purpose and user. */
+type Derive = (purpose: string) => Buffer;
+
+const nameOf = ({ salt, iterations }: Shape): string => `${salt} ${iterations}`;
+
+/**
+ * Chooses each shape as often as real users have it, by weighted rendezvous hashing: adding or removing a user
+ * changes the choice for few names.
+ */
+function chosen(shapes: readonly CountedShape[], derive: Derive): Shape {
+  let best = { shape: DEFAULT_SHAPE, score: Number.POSITIVE_INFINITY };
+  for (const shape of shapes) {
+    const uniform = (derive(nameOf(shape)).readUInt32BE(0) + 1) / 2 ** 32;
+    const score = -Math.log(uniform) / shape.users;
+    if (score < best.score) best = { shape, score };
+  }
+  return best.shape;
+}
+
+function saltOf({ salt }: Shape, derive: Derive): Uint8Array {
+  if (salt === 'base36')
+    return bytesOf(BigInt.asUintN(130, BigInt(`0x${derive('salt').toString('hex')}`)).toString(36));
+  const blocks = Array.from({ length: Math.ceil(salt / BLOCK_BYTES) }, (_, index) => derive(`salt ${index}`));
+  return Buffer.concat(blocks, salt);
+}
