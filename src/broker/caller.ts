@@ -11,6 +11,11 @@ export interface RequestContext {
   reserveAnswer(bytesMax: number): number;
   /** Calls `fn` once the answer has left, if it ever does. */
   afterSent?(fn: () => void): void;
+  /**
+   * Charges topics that a handler creates on the side to the caller's mutation quota, given their partition counts
+   * (-1 for the default). Returns how many of the first may be created. Left out where no quota applies.
+   */
+  admitTopics?(partitionCounts: readonly number[]): number;
   readonly caller: {
     /** Ids rise in the order in which connections were made. */
     readonly connectionId: number;

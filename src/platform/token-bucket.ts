@@ -1,5 +1,5 @@
 /** The bucket holds as much as flows in within this time, so a quiet client may go beyond its rate for a moment. */
-const BURST_MS = 1000;
+export const BURST_MS = 1000;
 
 /**
  * Limits the rate of something: tokens flow in at the rate, and each use takes some out. A use may take more than there

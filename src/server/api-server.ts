@@ -4,6 +4,7 @@ import type { BrokerContext } from '../broker/context.ts';
 import { FEATURES } from '../broker/features.ts';
 import { authenticated, guarded } from '../broker/guard.ts';
 import { brokerRoutes } from '../broker/handlers.ts';
+import { boundedLogger } from '../platform/bounded-logger.ts';
 import type { Platform } from '../platform/ports.ts';
 import type { Api } from '../protocol/api.ts';
 import type { RaftNode } from '../raft/raft-node.ts';
@@ -28,8 +29,15 @@ export function apiServer(context: BrokerContext, { config, platform, raft, peer
   const { network, clock, timers, logger, meter } = platform;
   const { image } = context;
   const { nodeId, limits, catalogueVersion } = config;
-  const passingOn = new PassingOn(peers, logger);
-  const throttle = new ClientThrottle({ clock, timers, logger, meter, image });
+  const passingOn = new PassingOn(peers, boundedLogger(logger, clock));
+  const throttle = new ClientThrottle({
+    clock,
+    timers,
+    logger,
+    meter,
+    image,
+    defaultPartitions: config.topicDefaults.partitions,
+  });
   const raftRoute = (api: Api<unknown, unknown>) => {
     const handler = authenticated(
       api,

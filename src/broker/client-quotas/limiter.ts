@@ -5,7 +5,9 @@
 
 import { type ClientQuotaKey, quotaScopes } from '../../metadata/client-quotas.ts';
 import type { MetadataImage } from '../../metadata/image.ts';
+import { nodeDigests } from '../../platform/digests.ts';
 import { TokenBucket } from '../../platform/token-bucket.ts';
+import { bytesOf, toBase64 } from '../../protocol/scram.ts';
 
 type Quotas = MetadataImage['clientQuotas'];
 
@@ -29,6 +31,20 @@ interface Limit {
 interface Bucket {
   readonly tokens: TokenBucket;
   throttledAtMs: number;
+  /** The time at which its debt is paid, or of its last use. */
+  paidAtMs: number;
+}
+
+export interface Client {
+  readonly user: string;
+  readonly clientId: string;
+}
+
+/** Returns the time until the bucket is out of debt. */
+function take(bucket: Bucket, amount: number, quota: number, nowMs: number): number {
+  const waitMs = bucket.tokens.take(amount, quota, nowMs);
+  bucket.paidAtMs = nowMs + waitMs;
+  return waitMs;
 }
 
 /** Returns whether the client was not throttled by this quota for a while. */
@@ -43,10 +59,18 @@ const CLIENTS_MAX = 10_000;
 /** After so long without a throttle, the next one is news. Buckets that were not used for so long are full again. */
 const QUIET_MS = 60_000;
 
+/** A client chooses its id, so longer names are not kept in memory. */
+const NAME_LENGTH_MAX = 500;
+
+const shortened = (name: string): string =>
+  name.length <= NAME_LENGTH_MAX ? name : toBase64(nodeDigests.hash('sha256', bytesOf(name)));
+
 export class ClientQuotaLimiter {
   #quotas: Quotas | undefined;
   /** By user and client id, as long as the quotas stay as they are. */
   readonly #clients = new Map<string, readonly Limit[]>();
+  /** Lookups whose names were too long to be kept. Each may have added a bucket all the same. */
+  #uncached = 0;
   /** By key and by those who share the quota. They outlive changes of quotas. */
   readonly #buckets = new Map<string, Bucket>();
 
@@ -54,9 +78,9 @@ export class ClientQuotaLimiter {
   charge(quotas: Quotas, user: string, clientId: string, usage: Usage, nowMs: number): Throttle | undefined {
     let longest: Throttle | undefined;
     for (const { key, quota, bucket } of this.#limitsOf(quotas, user, clientId, nowMs)) {
-      const used = usage[key] ?? 0;
-      if (used === 0) continue;
-      const waitMs = bucket.tokens.take(used, quota, nowMs);
+      const used = usage[key];
+      if (used === undefined) continue;
+      const waitMs = take(bucket, used, quota, nowMs);
       if (waitMs === 0) continue;
       const isFirst = noteThrottle(bucket, nowMs);
       if (waitMs > (longest?.waitMs ?? 0)) longest = { key, quota, waitMs, isFirst };
@@ -70,7 +94,7 @@ export class ClientQuotaLimiter {
    */
   admit(
     quotas: Quotas,
-    { user, clientId }: { readonly user: string; readonly clientId: string },
+    { user, clientId }: Client,
     key: ClientQuotaKey,
     amount: number,
     nowMs: number,
@@ -78,10 +102,21 @@ export class ClientQuotaLimiter {
     const limit = this.#limitsOf(quotas, user, clientId, nowMs).find((each) => each.key === key);
     if (limit === undefined || amount === 0) return undefined;
     const { quota, bucket } = limit;
-    const waitMs = bucket.tokens.take(0, quota, nowMs);
+    const waitMs = take(bucket, 0, quota, nowMs);
     if (waitMs > 0) return { key, quota, waitMs, isFirst: noteThrottle(bucket, nowMs) };
-    bucket.tokens.take(amount, quota, nowMs);
+    take(bucket, amount, quota, nowMs);
     return undefined;
+  }
+
+  /** Returns a client's quota and the time until its debt is paid; undefined if it has no such quota. */
+  balance(
+    quotas: Quotas,
+    { user, clientId }: Client,
+    key: ClientQuotaKey,
+    nowMs: number,
+  ): { readonly quota: number; readonly debtMs: number } | undefined {
+    const limit = this.#limitsOf(quotas, user, clientId, nowMs).find((each) => each.key === key);
+    return limit && { quota: limit.quota, debtMs: take(limit.bucket, 0, limit.quota, nowMs) };
   }
 
   #limitsOf(quotas: Quotas, user: string, clientId: string, nowMs: number): readonly Limit[] {
@@ -92,9 +127,10 @@ export class ClientQuotaLimiter {
     const id = JSON.stringify([user, clientId]);
     const known = this.#clients.get(id);
     if (known) return known;
-    if (this.#clients.size >= CLIENTS_MAX) this.#forget(nowMs);
+    if (this.#clients.size + this.#uncached >= CLIENTS_MAX) this.#forget(nowMs);
     const limits = this.#find(quotas, user, clientId);
-    this.#clients.set(id, limits);
+    if (id.length <= NAME_LENGTH_MAX) this.#clients.set(id, limits);
+    else this.#uncached++;
     return limits;
   }
 
@@ -103,7 +139,8 @@ export class ClientQuotaLimiter {
     for (const { entityKey, sharedBy } of quotaScopes(user, clientId)) {
       for (const [name, quota] of quotas.get(entityKey)?.values ?? []) {
         const key = name as ClientQuotaKey;
-        if (!found.has(key)) found.set(key, { key, quota, bucket: this.#bucket(`${key} ${sharedBy}`) });
+        if (!found.has(key))
+          found.set(key, { key, quota, bucket: this.#bucket(`${key} ${shortened(sharedBy)}`) });
       }
     }
     return [...found.values()];
@@ -112,14 +149,14 @@ export class ClientQuotaLimiter {
   #bucket(id: string): Bucket {
     const known = this.#buckets.get(id);
     if (known) return known;
-    const created = { tokens: new TokenBucket(), throttledAtMs: Number.NEGATIVE_INFINITY };
+    const created = { tokens: new TokenBucket(), throttledAtMs: Number.NEGATIVE_INFINITY, paidAtMs: 0 };
     this.#buckets.set(id, created);
     return created;
   }
 
   #forget(nowMs: number): void {
     this.#clients.clear();
-    for (const [id, { tokens }] of this.#buckets)
-      if (nowMs - tokens.usedAtMs > QUIET_MS) this.#buckets.delete(id);
+    this.#uncached = 0;
+    for (const [id, { paidAtMs }] of this.#buckets) if (nowMs - paidAtMs > QUIET_MS) this.#buckets.delete(id);
   }
 }

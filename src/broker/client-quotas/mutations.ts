@@ -10,7 +10,7 @@ interface Mutating {
   /** Kafka's clients that speak an older version do not know the error of a spent quota. */
   readonly refusedSince: number;
   /** The partitions that a request creates or deletes. */
-  readonly count: (request: never, image: MetadataImage) => number;
+  readonly count: (request: never, image: MetadataImage, defaultPartitions: number) => number;
 }
 
 const MUTATING: ReadonlyMap<number, Mutating> = new Map<number, Mutating>([
@@ -24,14 +24,24 @@ export function mutationsOf(
   api: AnyApi,
   request: unknown,
   image: MetadataImage,
+  defaultPartitions: number,
 ): { readonly count: number; readonly refusedSince: number } | undefined {
   const mutating = MUTATING.get(api.key);
-  return mutating && { ...mutating, count: mutating.count(request as never, image) };
+  return mutating && { ...mutating, count: mutating.count(request as never, image, defaultPartitions) };
 }
 
-function created({ topics, validateOnly }: CreateTopicsRequest): number {
+function created(
+  { topics, validateOnly }: CreateTopicsRequest,
+  _: MetadataImage,
+  defaultPartitions: number,
+): number {
   if (validateOnly) return 0;
-  return sum(topics.map(({ numPartitions, assignments }) => Math.max(1, numPartitions, assignments.length)));
+  return sum(
+    topics.map(
+      ({ numPartitions, assignments }) =>
+        assignments.length || (numPartitions > 0 ? numPartitions : defaultPartitions),
+    ),
+  );
 }
 
 function deleted({ topics, topicNames = [] }: DeleteTopicsRequest, image: MetadataImage): number {

@@ -1,26 +1,34 @@
 /**
  * Makes clients keep to their quotas. An answer leaves at once and says how long the client has to wait; until then, the
- * next request of its connection is not taken up (KIP-219). So a client that does not wait gains nothing, and no other
- * client notices.
+ * next request of its connection is not taken up (KIP-219). The debt belongs to the client, not to the connection:
+ * while it lasts, no records are fetched or appended. So a client gains nothing by not waiting or by reconnecting.
  */
 
+import type { ClientQuotaKey } from '../../metadata/client-quotas.ts';
 import type { MetadataImage } from '../../metadata/image.ts';
 import { Pause } from '../../platform/pause.ts';
 import type { Clock, Logger, Meter, Timers } from '../../platform/ports.ts';
 import { silentMeter } from '../../platform/silent-meter.ts';
+import { BURST_MS } from '../../platform/token-bucket.ts';
 import type { AnyApi } from '../../protocol/api.ts';
-import { KafkaError } from '../../protocol/errors.ts';
-import { Fetch, type FetchResponse } from '../../protocol/messages/fetch.ts';
+import { type ErrorName, KafkaError } from '../../protocol/errors.ts';
+import { Fetch, type FetchRequest, type FetchResponse } from '../../protocol/messages/fetch.ts';
 import { Produce, type ProduceRequest } from '../../protocol/messages/produce.ts';
 import { refusalTo } from '../../protocol/refusal.ts';
 import { isPeer, type RequestContext } from '../caller.ts';
 import type { BrokerRoute } from '../handlers.ts';
+import { loggable } from '../loggable.ts';
 import { BROKER_METRICS } from '../metrics.ts';
-import { ClientQuotaLimiter, type Throttle, type Usage } from './limiter.ts';
+import { type Client, ClientQuotaLimiter, type Throttle, type Usage } from './limiter.ts';
 import { mutationsOf } from './mutations.ts';
 
 /** A longer debt is paid in several waits, because clients take a node that says nothing for so long for dead. */
 const WAIT_MS_MAX = 10_000;
+/** A produce request is held in memory for this long at most. */
+const HOLD_MS_MAX = 60_000;
+/** A throttled consumer resumes up to this many steps late. The quota keeps flowing in meanwhile. */
+const STAGGER_STEPS = 10;
+const STAGGER_MS = 10;
 
 export interface ThrottleOptions {
   readonly clock: Clock;
@@ -28,6 +36,14 @@ export interface ThrottleOptions {
   readonly logger: Logger;
   readonly meter?: Meter | undefined;
   readonly image: () => MetadataImage;
+  /** The partitions of a topic whose creator does not say. */
+  readonly defaultPartitions: number;
+}
+
+interface ProduceTurn {
+  /** Resolves when the request may be carried out; undefined if it may now. */
+  readonly over: Promise<void> | undefined;
+  readonly throttleTimeMs: number;
 }
 
 type Caller = RequestContext['caller'];
@@ -38,6 +54,8 @@ export class ClientThrottle {
   readonly #limiter = new ClientQuotaLimiter();
   /** The connections whose next requests wait. */
   readonly #paused = new WeakMap<Caller, Pause>();
+  /** The number of fetches in a row that returned no records. */
+  readonly #emptyFetches = new WeakMap<Caller, number>();
 
   constructor(options: ThrottleOptions) {
     this.#options = options;
@@ -48,10 +66,11 @@ export class ClientThrottle {
   limited({ api, handler }: BrokerRoute): BrokerRoute {
     return {
       api,
-      handler: (request, from) =>
-        this.#options.image().clientQuotas.size === 0 || isPeer(from)
-          ? handler(request, from)
-          : this.#serve(api, handler, request, from),
+      handler: (request, from) => {
+        // Requests that still wait for a quota that has been removed must not be overtaken.
+        const isLimited = this.#options.image().clientQuotas.size > 0 || this.#pauseOf(api, from.caller);
+        return isLimited && !isPeer(from) ? this.#serve(api, handler, request, from) : handler(request, from);
+      },
     };
   }
 
@@ -61,58 +80,127 @@ export class ClientThrottle {
     request: unknown,
     from: RequestContext,
   ): Promise<unknown> {
-    const { clock } = this.#options;
+    const { clock, image, defaultPartitions } = this.#options;
     // Of the requests that wait here, each may use up what the next one would need.
     for (let pause = this.#pauseOf(api, from.caller); pause; pause = this.#pauseOf(api, from.caller))
       await pause;
-    const mutations = mutationsOf(api, request, this.#options.image());
+    const mutations = mutationsOf(api, request, image(), defaultPartitions);
     const isRefused = mutations && !isOlder(from, mutations.refusedSince);
     if (isRefused) {
-      const refusal = this.#refuse(api, request, from, mutations.count);
-      if (refusal !== undefined) return refusal;
+      const throttle = this.#admitMutations(from, mutations.count);
+      if (throttle) return rejection(api, request, 'THROTTLING_QUOTA_EXCEEDED', throttle);
     }
-    // Produce requests overlap, so what they bring is charged at their start.
-    const producedMs = api.key === Produce.key ? this.#charge(from, written(request as ProduceRequest)) : 0;
+    let producedMs = 0;
+    if (api.key === Produce.key) {
+      const turn = this.#turnOf(request as ProduceRequest, from);
+      // A producer that reads no responses learns of an error only by losing its connection.
+      if ('key' in turn && (request as ProduceRequest).acks === 0) return from.caller.close(usedUp(turn));
+      if ('key' in turn) return rejection(api, request, 'REQUEST_TIMED_OUT', turn);
+      if (turn.over) await turn.over;
+      // Its client has given up on the request, and may have sent it again.
+      if (turn.over && from.caller.closed && (request as ProduceRequest).acks !== 0) return undefined;
+      producedMs = turn.throttleTimeMs;
+    }
     const startMs = clock.monotonicMs();
-    const answering = handler(request, from);
+    const answering =
+      api.key === Fetch.key
+        ? this.#fetch(handler, request as FetchRequest, from)
+        : handler(request, { ...from, admitTopics: (counts) => this.#admitTopics(from, counts) });
     // A node has one thread. This is how long the request had it to itself, without the waiting that follows.
     const busyMs = clock.monotonicMs() - startMs;
     const answer = await answering;
-    const fetched = api.key === Fetch.key && answer !== undefined ? read(answer as FetchResponse) : {};
+    const fetchedMs = api.key === Fetch.key && answer ? this.#chargeFetch(from, answer as FetchResponse) : 0;
     // 100 percent are a whole second of each second.
     const mutated = mutations && !isRefused ? { controller_mutation_rate: mutations.count } : {};
-    const answeredMs = this.#charge(from, { request_percentage: busyMs / 10, ...fetched, ...mutated });
-    const throttleTimeMs = Math.max(producedMs, answeredMs);
+    const answeredMs = this.#charge(from, { request_percentage: busyMs / 10, ...mutated });
+    const throttleTimeMs = Math.max(producedMs, fetchedMs, answeredMs);
     return answer === undefined || throttleTimeMs === 0 ? answer : { ...(answer as object), throttleTimeMs };
   }
 
-  /** Charges a client for what it used. Returns how long its connection is paused for that. */
-  #charge(from: RequestContext, usage: Usage): number {
-    const { clock, image } = this.#options;
-    const { clientId, caller } = from;
-    const { name: user } = caller.principal;
-    const nowMs = clock.monotonicMs();
-    const throttle = this.#limiter.charge(image().clientQuotas, user, clientId ?? '', usage, nowMs);
-    if (!throttle) return 0;
-    const throttleTimeMs = Math.ceil(Math.min(throttle.waitMs, WAIT_MS_MAX));
-    this.#pause(caller, throttleTimeMs);
-    this.#report(throttle, throttleTimeMs, from);
-    return throttleTimeMs;
+  /**
+   * Charges a produce request on arrival, and holds it until the debt of the earlier ones is paid, whichever connection
+   * brought them. Returns a throttle instead if that would take longer than the request may.
+   */
+  #turnOf(request: ProduceRequest, from: RequestContext): ProduceTurn | Throttle {
+    const key = 'producer_byte_rate';
+    const { quota = 0, debtMs = 0 } = this.#balance(from, key) ?? {};
+    const holdMs = Math.ceil(debtMs);
+    const holdMsMax = request.acks === 0 ? HOLD_MS_MAX : Math.min(request.timeoutMs, HOLD_MS_MAX);
+    if (holdMs > Math.max(holdMsMax, WAIT_MS_MAX))
+      return { key, quota, waitMs: this.#charge(from, { [key]: 0 }), isFirst: false };
+    const over =
+      holdMs > 0 ? new Promise<void>((resolve) => this.#options.timers.set(holdMs, resolve)) : undefined;
+    // The next request of the connection must not overtake this one.
+    if (over) this.#pause(from.caller, holdMs + 1);
+    const throttleTimeMs = this.#charge(from, written(request));
+    if (!over) return { over, throttleTimeMs };
+    const leftMs = (this.#balance(from, key)?.debtMs ?? 0) - holdMs;
+    return { over, throttleTimeMs: Math.ceil(Math.min(Math.max(0, leftMs), WAIT_MS_MAX)) };
   }
 
-  /** Refuses to create or delete partitions for a client that has not made up for earlier ones yet (KIP-599). */
-  #refuse(api: AnyApi, request: unknown, from: RequestContext, count: number): unknown {
+  /** Fetches no records for a client in debt, and otherwise at most the quota's window, or one batch. */
+  #fetch(handler: BrokerRoute['handler'], request: FetchRequest, from: RequestContext): unknown {
+    // This is asked again whenever a waiting fetch reads, since other connections may share the quota.
+    const reserveAnswer = (bytesMax: number): number => {
+      const balance = this.#balance(from, 'consumer_byte_rate');
+      if (!balance) return from.reserveAnswer(bytesMax);
+      const windowBytes = Math.ceil((balance.quota * BURST_MS) / 1000);
+      return from.reserveAnswer(balance.debtMs > 0 ? 0 : Math.min(bytesMax, windowBytes));
+    };
+    // A fetch that asks for no bytes at all would get its first batch whatever is reserved.
+    return handler({ ...request, maxBytes: Math.max(1, request.maxBytes) }, { ...from, reserveAnswer });
+  }
+
+  /** Of the connections that share a quota, those that have gone without records longest resume first. */
+  #chargeFetch(from: RequestContext, response: FetchResponse): number {
+    const bytes = bytesIn(response);
+    const misses = bytes > 0 ? 0 : (this.#emptyFetches.get(from.caller) ?? 0) + 1;
+    this.#emptyFetches.set(from.caller, misses);
+    return this.#charge(
+      from,
+      { consumer_byte_rate: bytes },
+      Math.max(0, STAGGER_STEPS - misses) * STAGGER_MS,
+    );
+  }
+
+  #admitTopics(from: RequestContext, partitionCounts: readonly number[]): number {
+    const { defaultPartitions } = this.#options;
+    const refusedAt = partitionCounts.findIndex((count) =>
+      this.#admitMutations(from, count > 0 ? count : defaultPartitions),
+    );
+    return refusedAt < 0 ? partitionCounts.length : refusedAt;
+  }
+
+  /** Returns a throttle for a client that has not made up for the partitions it created or deleted (KIP-599). */
+  #admitMutations(from: RequestContext, count: number): Throttle | undefined {
     const { clock, image } = this.#options;
-    const client = { user: from.caller.principal.name, clientId: from.clientId ?? '' };
-    const nowMs = clock.monotonicMs();
     const key = 'controller_mutation_rate';
-    const throttle = this.#limiter.admit(image().clientQuotas, client, key, count, nowMs);
-    if (!throttle) return undefined;
-    const throttleTimeMs = Math.ceil(throttle.waitMs);
+    const throttle = this.#limiter.admit(
+      image().clientQuotas,
+      clientOf(from),
+      key,
+      count,
+      clock.monotonicMs(),
+    );
+    if (throttle) this.#report(throttle, Math.ceil(throttle.waitMs), from);
+    return throttle;
+  }
+
+  #balance(from: RequestContext, key: ClientQuotaKey): ReturnType<ClientQuotaLimiter['balance']> {
+    const { clock, image } = this.#options;
+    return this.#limiter.balance(image().clientQuotas, clientOf(from), key, clock.monotonicMs());
+  }
+
+  /** Charges a client for what it used. Returns how long its connection is paused for that, `extraMs` included. */
+  #charge(from: RequestContext, usage: Usage, extraMs = 0): number {
+    const { clock, image } = this.#options;
+    const { user, clientId } = clientOf(from);
+    const throttle = this.#limiter.charge(image().clientQuotas, user, clientId, usage, clock.monotonicMs());
+    if (!throttle) return 0;
+    const throttleTimeMs = Math.ceil(Math.min(throttle.waitMs + extraMs, WAIT_MS_MAX));
+    this.#pause(from.caller, throttleTimeMs);
     this.#report(throttle, throttleTimeMs, from);
-    const message = `the quota ${key}=${throttle.quota} is used up for the next ${throttleTimeMs} ms`;
-    const refusal = refusalTo(api, request, new KafkaError('THROTTLING_QUOTA_EXCEEDED', message));
-    return { ...(refusal as object), throttleTimeMs };
+    return throttleTimeMs;
   }
 
   #report({ key, quota, isFirst }: Throttle, throttleTimeMs: number, from: RequestContext): void {
@@ -121,7 +209,7 @@ export class ClientThrottle {
     const { clientId, caller } = from;
     const client = { user: caller.principal.name, clientId, remote: caller.remote };
     const fields = { ...client, [key]: quota, throttleTimeMs };
-    this.#options.logger.info(fields, 'A client is beyond its quota and waits');
+    this.#options.logger.info(loggable(fields), 'A client is beyond its quota and waits');
   }
 
   /**
@@ -144,6 +232,19 @@ export class ClientThrottle {
   }
 }
 
+const clientOf = ({ caller, clientId }: RequestContext): Client => ({
+  user: caller.principal.name,
+  clientId: clientId ?? '',
+});
+
+const usedUp = ({ key, quota, waitMs }: Throttle): string =>
+  `the quota ${key}=${quota} is used up for the next ${Math.ceil(waitMs)} ms`;
+
+function rejection(api: AnyApi, request: unknown, error: ErrorName, throttle: Throttle): unknown {
+  const refusal = refusalTo(api, request, new KafkaError(error, usedUp(throttle)));
+  return { ...(refusal as object), throttleTimeMs: Math.ceil(throttle.waitMs) };
+}
+
 /** True for one of Kafka's clients that speaks an older version of an API. */
 function isOlder({ caller, apiVersion }: RequestContext, version: number): boolean {
   return caller.encoding === 'kafka' && apiVersion < version;
@@ -154,9 +255,8 @@ function written({ topicData }: ProduceRequest): Usage {
   return { producer_byte_rate: lengthOf(runs) };
 }
 
-function read({ responses }: FetchResponse): Usage {
-  const runs = responses.flatMap(({ partitions }) => partitions.flatMap(({ records }) => records));
-  return { consumer_byte_rate: lengthOf(runs) };
+function bytesIn({ responses }: FetchResponse): number {
+  return lengthOf(responses.flatMap(({ partitions }) => partitions.flatMap(({ records }) => records)));
 }
 
 const lengthOf = (runs: readonly Uint8Array[]): number => runs.reduce((sum, { length }) => sum + length, 0);
