@@ -136,7 +136,7 @@ export interface HttpAnswer {
 }
 
 /** A socket that a listener has just accepted, before TLS, HTTP or any message. */
-export interface AcceptedSocket {
+interface AcceptedSocket {
   /** The same as in the connection or the HTTP requests that follow. */
   readonly remote: string;
   destroy(): void;

@@ -47,7 +47,7 @@ export class FakeCredentials {
   of(image: MetadataImage, user: string, mechanism: ScramMechanism): ScramCredential {
     const { hmac } = this.#digests;
     const seed = hmac('sha256', this.#keyIn(image), bytesOf(`${mechanism} ${user}`));
-    const derive = (purpose: string) => Buffer.from(hmac('sha512', seed, bytesOf(purpose)));
+    const derive = (purpose: string) => hmac('sha512', seed, bytesOf(purpose));
     const shape = chosen(this.#shapesIn(image, mechanism), derive);
     // No proof has a hash of this length.
     const noKey = new Uint8Array(0);
@@ -88,7 +88,13 @@ export class FakeCredentials {
 }
 
 /** The same bytes for the same purpose and user. */
-type Derive = (purpose: string) => Buffer;
+type Derive = (purpose: string) => Uint8Array;
+
+const numberOf = (bytes: Uint8Array, bits: number): bigint =>
+  BigInt.asUintN(
+    bits,
+    bytes.reduce((value, byte) => (value << 8n) | BigInt(byte), 0n),
+  );
 
 const nameOf = ({ salt, iterations }: Shape): string => `${salt} ${iterations}`;
 
@@ -99,7 +105,7 @@ const nameOf = ({ salt, iterations }: Shape): string => `${salt} ${iterations}`;
 function chosen(shapes: readonly CountedShape[], derive: Derive): Shape {
   let best = { shape: DEFAULT_SHAPE, score: Number.POSITIVE_INFINITY };
   for (const shape of shapes) {
-    const uniform = (derive(nameOf(shape)).readUInt32BE(0) + 1) / 2 ** 32;
+    const uniform = (Number(numberOf(derive(nameOf(shape)), 32)) + 1) / 2 ** 32;
     const score = -Math.log(uniform) / shape.users;
     if (score < best.score) best = { shape, score };
   }
@@ -107,8 +113,7 @@ function chosen(shapes: readonly CountedShape[], derive: Derive): Shape {
 }
 
 function saltOf({ salt }: Shape, derive: Derive): Uint8Array {
-  if (salt === 'base36')
-    return bytesOf(BigInt.asUintN(130, BigInt(`0x${derive('salt').toString('hex')}`)).toString(36));
+  if (salt === 'base36') return bytesOf(numberOf(derive('salt'), 130).toString(36));
   const blocks = Array.from({ length: Math.ceil(salt / BLOCK_BYTES) }, (_, index) => derive(`salt ${index}`));
-  return Buffer.concat(blocks, salt);
+  return Uint8Array.from(blocks.flatMap((block) => [...block]).slice(0, salt));
 }

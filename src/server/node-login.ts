@@ -70,7 +70,7 @@ export function loginRules(
   const { clusterSecret, acceptedClusterSecrets, connectionsMaxReauthMs, oauthBearer } = security;
   const { jwksEndpointUrl, ...rules } = oauthBearer;
   const tokens: TokenCheck | undefined =
-    jwksEndpointUrl === undefined ? undefined : { rules, keys: issuerKeys(jwksEndpointUrl), clock };
+    jwksEndpointUrl === undefined ? undefined : { rules, keys: issuerKeys(jwksEndpointUrl, clock), clock };
   const clusterSecrets = clusterSecret === undefined ? [] : [clusterSecret, ...acceptedClusterSecrets];
   return { clusterSecrets, connectionsMaxReauthMs, tokens, limits, pbkdf2 };
 }

@@ -170,7 +170,9 @@ test('an issuer that fails is asked once in ten seconds', async () => {
     vi.useRealTimers();
     issuer.close();
   });
-  const keys = issuerKeys(`http://127.0.0.1:${(issuer.address() as AddressInfo).port}/keys`);
+  const keys = issuerKeys(`http://127.0.0.1:${(issuer.address() as AddressInfo).port}/keys`, {
+    monotonicMs: () => Date.now(),
+  });
   for (const expected of [1, 2]) {
     for (let count = 0; count < 5; count++)
       await expect(keys({ alg: 'ES256', kid: 'a' }, { payload: '', signature: '' })).rejects.toThrow(

@@ -83,7 +83,7 @@ test('a new key of the issuer is fetched when a token names it, and unknown ones
   vi.useFakeTimers({ toFake: ['Date'] });
   try {
     const own = await Issuer.start();
-    const keys = issuerKeys(own.url);
+    const keys = issuerKeys(own.url, { monotonicMs: () => Date.now() });
     const find = (kid: string) => keys({ alg: 'ES256', kid }, { payload: '', signature: '' });
     await find('first');
     await own.changeKey('second');
