@@ -1,5 +1,8 @@
 /** Prints text, JSON and aligned tables to the standard output. */
 
+import { printable, printableJson, printableLines } from '../platform/printable.ts';
+import { aroundColours } from './style.ts';
+
 let readerGone: () => void = () => process.exit(process.exitCode ?? 0);
 
 /** Sets what happens when the reader of the output is gone (`| head`). By default the process ends. */
@@ -18,12 +21,23 @@ export function watchOutput(): void {
   });
 }
 
+/**
+ * Prints lines for people. No control character gets through but line feeds, tabs and our own colours. A name that
+ * others choose also needs `printable`, or a line feed in it could forge a line; `table` does that for its cells.
+ */
 export function say(text: string): void {
-  process.stdout.write(`${text}\n`);
+  process.stdout.write(`${forTerminal(text)}\n`);
+}
+
+export const forTerminal = (text: string): string => aroundColours(text, printableLines);
+
+/** Prints one line on the standard error. */
+export function note(text: string): void {
+  process.stderr.write(`odradek: ${printable(text)}\n`);
 }
 
 export function sayJson(value: unknown): void {
-  say(JSON.stringify(value));
+  process.stdout.write(`${printableJson(JSON.stringify(value))}\n`);
 }
 
 const NUMBER = /^(-?\d+(\.\d+)?|-)$/;
@@ -51,5 +65,5 @@ export function table(titles: readonly string[], rows: readonly (readonly Cell[]
 }
 
 function cellText(cell: Cell): string {
-  return cell === null || cell === undefined || cell === '' ? '-' : String(cell);
+  return cell === null || cell === undefined || cell === '' ? '-' : printable(String(cell));
 }

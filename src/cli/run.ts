@@ -1,6 +1,7 @@
 import type { Argv } from 'yargs';
 import { asError } from '../platform/as-error.ts';
 import { nearest } from '../platform/nearest.ts';
+import { printable, printableLines } from '../platform/printable.ts';
 import { watchOutput } from './output.ts';
 
 /** The command line, or the configuration that it names, is wrong: exit status 2. */
@@ -74,14 +75,19 @@ function plainer(message: string, options: readonly string[]): string {
 
 /**
  * Runs a command and sets the exit status: 0 (done), 1 (failed, with the reason on standard error) or 2
- * (wrong usage).
+ * (wrong usage). An error may quote a name from the cluster, so it is escaped to one line, unless it is about the
+ * user's own input.
  */
-export async function run(name: string, command: () => Promise<unknown>): Promise<void> {
+export async function run(
+  name: string,
+  command: () => Promise<unknown>,
+  escapeError = printable,
+): Promise<void> {
   watchOutput();
   try {
     await command();
   } catch (error) {
-    const text = asError(error).message;
+    const text = (error instanceof UsageError ? printableLines : escapeError)(asError(error).message);
     process.stderr.write(`${name}: ${text}\n`);
     if (error instanceof UsageError)
       process.stderr.write(`${error.advice ?? `Run "${name} --help" for what it takes.`}\n`);

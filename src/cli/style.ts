@@ -12,6 +12,18 @@ export const red = paint(31);
 export const green = paint(32);
 export const yellow = paint(33);
 
+// biome-ignore lint/suspicious/noControlCharactersInRegex: it matches the sequences that `paint` writes
+const COLOUR = /(\x1b\[(?:0|1|31|32|33)m)/;
+
+/** Changes a text, but not the colours in it. */
+export function aroundColours(text: string, change: (plain: string) => string): string {
+  if (!isColourful()) return change(text);
+  return text
+    .split(COLOUR)
+    .map((part, at) => (at % 2 === 0 ? change(part) : part))
+    .join('');
+}
+
 function isColourful(): boolean {
   return process.stdout.isTTY === true && !process.env.NO_COLOR && process.env.TERM !== 'dumb';
 }

@@ -3,9 +3,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Argv } from 'yargs';
 import { asError } from '../platform/as-error.ts';
+import { printable } from '../platform/printable.ts';
 import { interruption } from './interrupt.ts';
 import { integer } from './options.ts';
-import { say, sayJson } from './output.ts';
+import { forTerminal, say, sayJson } from './output.ts';
 import { red } from './style.ts';
 
 export interface WatchOptions {
@@ -67,12 +68,12 @@ export async function show(options: WatchOptions, look: () => Promise<View>): Pr
     const view = await look().catch(
       (error: unknown): View => ({
         json: { error: asError(error).message },
-        text: red(asError(error).message),
+        text: red(printable(asError(error).message)),
       }),
     );
     if (signal.aborted) return;
     if (options.json) sayJson(view.json);
-    else if (inPlace) process.stdout.write(screenful(view.text));
+    else if (inPlace) process.stdout.write(screenful(forTerminal(view.text)));
     else say(`${new Date().toISOString()}\n${view.text}\n`);
     await sleep(intervalMs, undefined, { signal }).catch(() => {});
   }

@@ -1,5 +1,6 @@
 import { hangingCall, isAnyUnderWay, untilAnswered } from './disk-calls.ts';
 import { DiskError, type Logger, type Platform } from './ports.ts';
+import { printableStack } from './printable.ts';
 
 /** A shell reports this plus the signal's number for a process that a signal ended. */
 const SIGNALLED = 128;
@@ -34,7 +35,9 @@ export function crashOnUncaught(): void {
   // The process must not end because the reader of its standard error went away.
   process.stderr.on('error', () => {});
   process.on('uncaughtException', (error) => {
-    process.stderr.write(`odradek: nobody caught this: ${error instanceof Error ? error.stack : error}\n`);
+    process.stderr.write(
+      `odradek: nobody caught this: ${printableStack(String(error instanceof Error ? error.stack : error))}\n`,
+    );
     endAtOnce(CRASH_EXIT_CODE);
   });
 }

@@ -1,4 +1,5 @@
 import { constants, fstatSync, openSync, writeSync } from 'node:fs';
+import { printableJson } from './printable.ts';
 
 const STANDARD_OUTPUT = 1;
 /** The most bytes of lines that wait for a slow or stopped reader. Further lines are lost. */
@@ -29,7 +30,7 @@ export class LogOutput {
   }
 
   write(line: string): void {
-    const bytes = Buffer.from((this.#isTorn ? '\n' : '') + this.#format(line));
+    const bytes = Buffer.from((this.#isTorn ? '\n' : '') + this.#format(printableJson(line)));
     if (this.#waiting.length + bytes.length > WAITING_BYTES_MAX) {
       this.#lost++;
       this.#reason = 'nobody read them';

@@ -1,6 +1,7 @@
 import { type DestinationStream, type Level, pino } from 'pino';
 import { LogOutput } from './log-output.ts';
 import type { Logger } from './ports.ts';
+import { printable, printableStack } from './printable.ts';
 
 export interface LoggerOptions {
   readonly level: Level | 'silent';
@@ -28,8 +29,16 @@ function errorText(error: unknown): unknown {
 }
 
 /** A stream for `createLogger` that writes lines for people to the standard output instead of JSON. */
-export async function prettyStream(): Promise<DestinationStream> {
+export async function prettyStream(fd?: number): Promise<DestinationStream> {
   // Loaded only if it is asked for, since a node must be up fast.
   const { prettyFactory } = await import('pino-pretty');
-  return new LogOutput(prettyFactory({ singleLine: true, errorLikeObjectKeys: ['err'] }));
+  const pretty = prettyFactory({ singleLine: true, errorLikeObjectKeys: ['err'] });
+  // pino-pretty prints some fields as they are, and any field may quote a client.
+  return new LogOutput((line) => pretty(JSON.parse(line, escapedField)), fd);
+}
+
+function escapedField(key: string, value: unknown): unknown {
+  if (typeof value === 'string') return key === 'stack' ? printableStack(value) : printable(value);
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) return value;
+  return Object.fromEntries(Object.entries(value).map(([name, each]) => [printable(name), each]));
 }

@@ -1,5 +1,6 @@
 import type { Argv } from 'yargs';
 import type { AclEntry, AclOperation } from '../../client/node.ts';
+import { printable } from '../../platform/printable.ts';
 import { CLUSTER_NAME, OPERATION } from '../../protocol/access.ts';
 import { withConnection } from '../connection.ts';
 import { oneText } from '../options.ts';
@@ -110,7 +111,10 @@ function add(permission: AclEntry['permission'], options: EntryOptions): Promise
     }));
     await admin.createAcls(entries);
     if (json) sayJson(entries);
-    else say(`${permission === 'allow' ? 'allowed' : 'denied'} ${principal}: ${operations.join(', ')}`);
+    else
+      say(
+        `${permission === 'allow' ? 'allowed' : 'denied'} ${printable(principal)}: ${operations.join(', ')}`,
+      );
   });
 }
 

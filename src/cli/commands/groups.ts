@@ -1,5 +1,6 @@
 import type { Argv } from 'yargs';
 import type { Admin, GroupDescription, TopicPartition } from '../../client/node.ts';
+import { printable } from '../../platform/printable.ts';
 import { explainingTopic, withConnection } from '../connection.ts';
 import { type OffsetMove, planMoves, type ResetTarget } from '../groups/plan-moves.ts';
 import { type PartitionProgress, progressOf, totalLag } from '../groups/progress.ts';
@@ -174,7 +175,7 @@ function asText(group: GroupDescription, partitions: readonly PartitionProgress[
   const count = group.members.length;
   const lag = totalLag(partitions);
   const text = [
-    `group ${group.groupId}  ${group.state}  ${count} member${count === 1 ? '' : 's'}  lag ${lag}`,
+    `group ${printable(group.groupId)}  ${group.state}  ${count} member${count === 1 ? '' : 's'}  lag ${lag}`,
   ];
   if (count > 0) {
     const rows = group.members.map(({ memberId, clientId, clientHost, memberEpoch, assignment }) => [
@@ -210,7 +211,7 @@ function remove({ bootstrap, json, group }: GroupOptions): Promise<void> {
   return withConnection(bootstrap, async ({ admin }) => {
     await explainingGroup(group, () => admin.deleteGroups([group]));
     if (json) sayJson({ groupId: group, deleted: true });
-    else say(`Deleted group ${group}.`);
+    else say(`Deleted group ${printable(group)}.`);
   });
 }
 

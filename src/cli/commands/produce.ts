@@ -5,7 +5,7 @@ import type { Acks } from '../../client/node.ts';
 import { explainingTopic, withConnection } from '../connection.ts';
 import { interruption } from '../interrupt.ts';
 import { integer, oneText } from '../options.ts';
-import { sayJson } from '../output.ts';
+import { note, sayJson } from '../output.ts';
 import { InputFile } from '../produce/input-file.ts';
 import { type PiecesOptions, piecesOf } from '../produce/input-pieces.ts';
 import { ENCODINGS, lineParser, type ParserOptions } from '../produce/line-parser.ts';
@@ -177,7 +177,7 @@ async function produce(options: ProduceOptions): Promise<void> {
       stopProgress();
       // The summary is printed after a failure too, since it tells what was acknowledged before.
       sayJson(sender.summary);
-      if (watch.warning) process.stderr.write(`odradek: ${watch.warning}\n`);
+      if (watch.warning) note(watch.warning);
       process.stdin.destroy();
     }
   });

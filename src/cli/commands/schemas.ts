@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
 import type { Argv } from 'yargs';
+import { printable } from '../../platform/printable.ts';
 import type { SchemaType } from '../../registry/formats/format.ts';
 import type { SchemaRegistry, SchemaText } from '../../schema/registry-client.ts';
 import { lineDiff } from '../line-diff.ts';
@@ -158,14 +159,17 @@ async function register(options: WithFile): Promise<void> {
   const { subject, json } = options;
   const id = await (await registryOf(options)).register(subject, schemaIn(options));
   if (json) sayJson({ subject, id });
-  else say(`${subject} has it under the id ${id}.`);
+  else say(`${printable(subject)} has it under the id ${id}.`);
 }
 
 async function check(options: WithFile): Promise<void> {
   const { subject, json } = options;
   const obstacles = await (await registryOf(options)).check(subject, schemaIn(options));
   if (json) sayJson({ subject, compatible: obstacles.length === 0, obstacles });
-  else say(obstacles.length === 0 ? `${subject} would take it.` : obstacles.join('\n'));
+  else
+    say(
+      obstacles.length === 0 ? `${printable(subject)} would take it.` : obstacles.map(printable).join('\n'),
+    );
   if (obstacles.length > 0) process.exitCode = 1;
 }
 
@@ -188,7 +192,7 @@ async function compatibility(
   if (level !== undefined) await registry.setCompatibility(level, subject);
   const holds = await registry.compatibility(subject);
   if (json) sayJson({ subject: subject ?? null, compatibility: holds });
-  else say(holds);
+  else say(printable(String(holds)));
 }
 
 async function remove(
@@ -202,7 +206,7 @@ async function remove(
   if (json) sayJson({ subject, versions, permanent });
   else
     say(
-      `${permanent ? 'Deleted' : 'Hid'} version${versions.length === 1 ? '' : 's'} ${versions.join(', ')} of ${subject}.`,
+      `${permanent ? 'Deleted' : 'Hid'} version${versions.length === 1 ? '' : 's'} ${versions.join(', ')} of ${printable(subject)}.`,
     );
 }
 

@@ -1,6 +1,7 @@
 import type { Argv } from 'yargs';
 import type { Odradek } from '../../client/node.ts';
 import { createLogger } from '../../platform/logger.ts';
+import { printableLines } from '../../platform/printable.ts';
 import { collectMoreOften } from '../../platform/v8-flags.ts';
 import type { SinkConfig } from '../../sinks/index.ts';
 import { kinds } from '../../sinks/kinds.ts';
@@ -80,6 +81,6 @@ async function print(client: Odradek, settings: SinkConfig): Promise<void> {
   const stopped = interruption();
   for await (const text of preview(client, settings)) {
     if (stopped.aborted) return;
-    process.stdout.write(text);
+    process.stdout.write(process.stdout.isTTY ? printableLines(text) : text);
   }
 }

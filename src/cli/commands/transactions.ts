@@ -1,5 +1,6 @@
 import type { Argv } from 'yargs';
 import type { Admin, TransactionDescription } from '../../client/node.ts';
+import { printable } from '../../platform/printable.ts';
 import { withConnection } from '../connection.ts';
 import { say, sayJson, table } from '../output.ts';
 
@@ -78,7 +79,7 @@ function abort({ bootstrap, json, id }: TransactionOptions): Promise<void> {
       throw new Error(`"${id}" has no open transaction to abort; the state of its last one is ${state}`);
     await admin.abortTransaction(id);
     if (json) sayJson({ aborted: id });
-    else say(`aborted the transaction of ${id}; its producer is fenced`);
+    else say(`aborted the transaction of ${printable(id)}; its producer is fenced`);
   });
 }
 
@@ -97,7 +98,7 @@ async function find(admin: Admin, id: string): Promise<TransactionDescription> {
 function asText(described: TransactionDescription): string {
   const { transactionalId, state, producerId, producerEpoch, timeoutMs, startedMs, partitions } = described;
   const started = startedMs === undefined ? '' : `  began ${new Date(startedMs).toISOString()}`;
-  const head = `${transactionalId}  ${state}${started}  timeout ${timeoutMs} ms`;
+  const head = `${printable(transactionalId)}  ${state}${started}  timeout ${timeoutMs} ms`;
   const producer = `producer ${producerId}, epoch ${producerEpoch}`;
   if (partitions.length === 0) return [head, producer].join('\n');
   const rows = partitions.map(({ topic, partition }) => [topic, partition]);

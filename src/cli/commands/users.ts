@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { createInterface } from 'node:readline';
 import type { Argv } from 'yargs';
+import { printable } from '../../platform/printable.ts';
 import { withConnection } from '../connection.ts';
 import { say, sayJson, table } from '../output.ts';
 import { UsageError } from '../run.ts';
@@ -67,7 +68,12 @@ async function set(options: UserOptions & { readonly passwordStdin: boolean }): 
     await admin.setPassword(name, password);
     const madeUp = passwordStdin ? {} : { password };
     if (json) sayJson({ user: name, ...madeUp });
-    else say(passwordStdin ? `set the password of ${name}` : `the password of ${name}: ${password}`);
+    else
+      say(
+        passwordStdin
+          ? `set the password of ${printable(name)}`
+          : `the password of ${printable(name)}: ${password}`,
+      );
   });
 }
 
@@ -75,7 +81,7 @@ function remove({ bootstrap, json, name }: UserOptions): Promise<void> {
   return withConnection(bootstrap, async ({ admin }) => {
     await admin.deleteUser(name);
     if (json) sayJson({ removed: name });
-    else say(`removed ${name}`);
+    else say(`removed ${printable(name)}`);
   });
 }
 

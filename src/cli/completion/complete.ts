@@ -1,4 +1,5 @@
 import yargs from 'yargs';
+import { printable } from '../../platform/printable.ts';
 import { odradekCommandLine } from '../command-line.ts';
 import { DEFAULT_BOOTSTRAP } from '../options.ts';
 import { say } from '../output.ts';
@@ -43,7 +44,8 @@ async function completionsOf(args: string[]): Promise<string[]> {
     }
     const bootstrap = String(typed.bootstrap ?? DEFAULT_BOOTSTRAP);
     found = namesOf(kind, bootstrap).then((all) =>
-      all.filter((name) => name.startsWith(current)).map(escaped),
+      // A shell would show a name with control characters as it is, and an escaped one names nothing.
+      all.filter((name) => name.startsWith(current) && printable(name) === name).map(escaped),
     );
     done([]);
   };

@@ -1,4 +1,5 @@
 import { once } from 'node:events';
+import { printableJson } from '../../platform/printable.ts';
 
 const CHUNK_CHARS = 64 * 1024;
 
@@ -12,7 +13,7 @@ export class JsonLines {
   }
 
   async flush(): Promise<void> {
-    const chunk = this.#chunk;
+    const chunk = printableJson(this.#chunk);
     this.#chunk = '';
     if (chunk !== '' && !process.stdout.write(chunk)) await once(process.stdout, 'drain');
   }

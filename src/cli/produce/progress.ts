@@ -1,4 +1,5 @@
 import type { ClientEvents, Producer } from '../../client/node.ts';
+import { note } from '../output.ts';
 import type { ProduceSummary } from './produce-lines.ts';
 
 const INTERVAL_MS = 200;
@@ -37,6 +38,7 @@ export function showWaits(producer: Pick<Producer, 'on'>): void {
     const reason = waits[0]?.error.message;
     waits = [];
     const line = `${records} records have waited for ${seconds} s and are still tried: ${reason}`;
-    process.stderr.write(`${process.stderr.isTTY ? CLEAR_LINE : ''}odradek: ${line}\n`);
+    if (process.stderr.isTTY) process.stderr.write(CLEAR_LINE);
+    note(line);
   };
 }
