@@ -112,12 +112,19 @@ export class SchemaRegistry {
     { references = [] }: SchemaText,
     form?: 'serialized',
   ): Promise<{ name: string; schema: string }[]> {
+    // Each name is fetched once: references that form diamonds have exponentially many paths.
+    const visited = new Set<string>();
     const found: { name: string; schema: string }[] = [];
-    for (const { name, subject, version } of references) {
-      const schema = await this.version(subject, version, form);
-      for (const each of [...(await this.referenced(schema, form)), { name, schema: schema.schema }])
-        if (!found.some((known) => known.name === each.name)) found.push(each);
-    }
+    const visit = async (each: readonly SchemaReference[]): Promise<void> => {
+      for (const { name, subject, version } of each) {
+        if (visited.has(name)) continue;
+        visited.add(name);
+        const { schema, references: nested = [] } = await this.version(subject, version, form);
+        await visit(nested);
+        found.push({ name, schema });
+      }
+    };
+    await visit(references);
     return found;
   }
 

@@ -91,16 +91,20 @@ export function schemaSerde<T>(language: Language<T>, options: SchemaOptions): S
     const tag = tagOf(named, language.place?.(schema) ?? NOTHING);
     return { tag, write: language.writer(schema) };
   });
-  const readers = new Cache(async (id: SchemaId) => {
-    const written = await whole(await registry.schema(id, form));
-    const wanted = own && (await whole(own));
-    try {
-      return language.reader(written, wanted);
-    } catch (error) {
-      // The schemas do not fit, however often they are loaded. A consumer may skip such a record.
-      throw Object.assign(asError(error), { retriable: false });
-    }
-  });
+  const readers = new Cache(
+    async (id: SchemaId) => {
+      const written = await whole(await registry.schema(id, form));
+      const size = written.referenced.reduce((sum, { schema }) => sum + schema.length, written.text.length);
+      const wanted = own && (await whole(own));
+      try {
+        return { read: language.reader(written, wanted), size };
+      } catch (error) {
+        // The schemas do not fit, however often they are loaded. A consumer may skip such a record.
+        throw Object.assign(asError(error), { retriable: false });
+      }
+    },
+    ({ size }) => size,
+  );
   const intoBuffer = () => {
     let output = new Output();
     let written: Uint8Array | undefined;
@@ -139,7 +143,7 @@ export function schemaSerde<T>(language: Language<T>, options: SchemaOptions): S
       const tag = tagIn(bytes, headers, isKey);
       if (!tag) throw new TypeError(NO_TAG);
       const place = new Input(tag, idBytes(tag));
-      return readers.get(idIn(tag))(tag === bytes ? place : new Input(bytes, 0), place);
+      return readers.get(idIn(tag)).read(tag === bytes ? place : new Input(bytes, 0), place);
     },
   };
 }
@@ -147,16 +151,26 @@ export function schemaSerde<T>(language: Language<T>, options: SchemaOptions): S
 const NOTHING = new Uint8Array(0);
 const BUFFER_BYTES_KEPT_MAX = 4 * 1024 * 1024;
 
-/** Loads each value once. A load that failed is tried again by the next who needs it. */
+/** In characters of schema text. Whoever produces a record chooses the schema that its readers load. */
+const CACHE_SIZE_MAX = 32_000_000;
+const ENTRY_SIZE_MIN = 2_000;
+
+/**
+ * Loads each value once. A load that failed is tried again by the next who needs it. When the cache is full, it drops
+ * the oldest values, which are loaded again on demand.
+ */
 export class Cache<K, V> {
   readonly #load: (key: K) => Promise<V>;
+  readonly #sizeOf: (value: V) => number;
   readonly #values = new Map<K, V>();
+  #size = 0;
   readonly #loading = new Map<K, Promise<void>>();
   /** Most values in a row need the same, which takes longer to find in a map. */
   #latest: { readonly key: K; readonly value: V } | undefined;
 
-  constructor(load: (key: K) => Promise<V>) {
+  constructor(load: (key: K) => Promise<V>, sizeOf: (value: V) => number = () => 0) {
     this.#load = load;
+    this.#sizeOf = (value) => Math.max(ENTRY_SIZE_MIN, sizeOf(value));
   }
 
   /** Undefined when the value is there. */
@@ -165,11 +179,21 @@ export class Cache<K, V> {
     let loading = this.#loading.get(key);
     if (!loading) {
       loading = this.#load(key)
-        .then((value) => void this.#values.set(key, value))
+        .then((value) => this.#add(key, value))
         .finally(() => this.#loading.delete(key));
       this.#loading.set(key, loading);
     }
     return loading;
+  }
+
+  #add(key: K, value: V): void {
+    this.#size += this.#sizeOf(value);
+    for (const [oldKey, old] of this.#values) {
+      if (this.#size <= CACHE_SIZE_MAX) break;
+      this.#values.delete(oldKey);
+      this.#size -= this.#sizeOf(old);
+    }
+    this.#values.set(key, value);
   }
 
   get(key: K): V {

@@ -12,11 +12,14 @@ export class DeclaredColumns {
   readonly #ofSchema: Cache<SchemaId, Columns>;
 
   constructor(registry: SchemaRegistry) {
-    this.#ofSchema = new Cache(async (id) => {
-      const { schema, schemaType = 'AVRO' } = await registry.schema(id);
-      if (schemaType === 'PROTOBUF') return new Map();
-      return schemaType === 'AVRO' ? inAvro(JSON.parse(schema)) : inJsonSchema(JSON.parse(schema));
-    });
+    this.#ofSchema = new Cache(
+      async (id) => {
+        const { schema, schemaType = 'AVRO' } = await registry.schema(id);
+        if (schemaType === 'PROTOBUF') return new Map();
+        return schemaType === 'AVRO' ? inAvro(JSON.parse(schema)) : inJsonSchema(JSON.parse(schema));
+      },
+      (columns) => JSON.stringify([...columns]).length,
+    );
   }
 
   /** Those of every schema that is met for the first time. */
