@@ -127,12 +127,14 @@ async function createMissing(
   from: RequestContext,
 ): Promise<void> {
   const image = context.image();
-  const names = topics
+  const wanted = topics
     .map(({ name }) => name ?? '')
     .filter((name) => !topicNameProblem(name) && !image.topicByName(name) && mayCreate(name));
+  const distinct = [...new Set(wanted)];
+  const names = distinct.slice(0, from.admitTopics?.(distinct.map(() => -1)));
   if (names.length === 0) return;
   const request = {
-    topics: [...new Set(names)].map((name) => ({
+    topics: names.map((name) => ({
       name,
       numPartitions: -1,
       replicationFactor: -1,

@@ -68,8 +68,10 @@ async function createTopics(
       { operation: 'create', resourceType: 'topic', resource: denied.name },
     ]);
   if (denied) return [`no right to create ${denied.name}`];
+  const admitted = topics.slice(0, from.admitTopics?.(topics.map(({ partitions }) => partitions)));
+  if (admitted.length === 0 && topics.length > 0) return ['the quota controller_mutation_rate is used up'];
   const request = {
-    topics: topics.map(({ name, partitions, replicationFactor, topicConfigs }) => ({
+    topics: admitted.map(({ name, partitions, replicationFactor, topicConfigs }) => ({
       name,
       numPartitions: partitions,
       replicationFactor: replicationFactor || -1,

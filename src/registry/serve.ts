@@ -34,10 +34,16 @@ export interface RegistryHost {
   readonly httpAccess: {
     refusal(
       request: HttpRequest,
-      operation: 'read' | 'write',
+      operation: 'read',
       resource: 'topic',
       name: string,
     ): Promise<HttpAnswer | undefined>;
+    change(
+      request: HttpRequest,
+      action: typeof WRITE,
+      carryOut: () => Promise<HttpAnswer>,
+      reword: (refusal: HttpAnswer) => HttpAnswer,
+    ): Promise<HttpAnswer>;
   };
   readonly platform: Pick<Platform, 'network' | 'clock' | 'timers' | 'random' | 'logger'>;
   readonly store: { subscribe(listener: (before: Topics, after: Topics) => void): void };
@@ -45,11 +51,15 @@ export interface RegistryHost {
 
 const CLIENT_ID = 'schema-registry';
 const TOPIC = '_schemas';
+const WRITE = { operation: 'write', resourceType: 'topic', resource: TOPIC } as const;
 /** Refuses as the registry does. */
 const refused = (errorCode: number, message: string, headers = {}): HttpAnswer => ({
   ...{ status: Number(String(errorCode).slice(0, 3)), contentType: 'application/json', headers },
   body: JSON.stringify({ error_code: errorCode, message }),
 });
+
+const reworded = ({ status, body, headers }: HttpAnswer): HttpAnswer =>
+  refused(status * 100 + 1, String(body).trim(), headers);
 
 /** Returns the port of its own; undefined if it has none. Everything ends with the platform of the node. */
 export async function serveRegistry(node: RegistryHost): Promise<number | undefined> {
@@ -67,10 +77,10 @@ export async function serveRegistry(node: RegistryHost): Promise<number | undefi
   };
   const answer = async (sent: HttpRequest): Promise<HttpAnswer> => {
     const request = { ...sent, url: withoutLastSlash(sent.url) };
-    const operation = isRead(request) ? 'read' : 'write';
-    const refusal = await node.httpAccess.refusal(request, operation, 'topic', TOPIC);
-    if (refusal) return refused(refusal.status * 100 + 1, String(refusal.body).trim(), refusal.headers);
-    return (await registry()).answer(request);
+    const carryOut = async () => (await registry()).answer(request);
+    if (!isRead(request)) return node.httpAccess.change(request, WRITE, carryOut, reworded);
+    const refusal = await node.httpAccess.refusal(request, 'read', 'topic', TOPIC);
+    return refusal ? reworded(refusal) : carryOut();
   };
   node.http.mount('registry', answer);
   node.store.subscribe((_, topics) => {
