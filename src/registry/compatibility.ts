@@ -1,5 +1,6 @@
 /** The compatibility levels: who must be able to read what, when a subject gets a new version. */
 
+import { OBSTACLES_MAX } from './formats/effort.ts';
 import type { SchemaType } from './formats/format.ts';
 import { formatOf } from './formats/index.ts';
 
@@ -32,22 +33,28 @@ export function obstaclesTo(next: ParsedSchema, earlier: readonly EarlierSchema[
   const compared = level.endsWith('_TRANSITIVE') ? earlier : earlier.slice(-1);
   const [direction] = level.split('_');
   if (direction === 'NONE') return [];
-  return compared.toReversed().flatMap((old) => {
-    if (old.type !== next.type)
-      return [`version ${old.version} is written in ${old.type}, and the new schema in ${next.type}`];
-    const format = formatOf(next.type);
-    const backward =
-      direction === 'FORWARD'
-        ? []
-        : format
-            .obstacles(next.parsed, old.parsed)
-            .map((why) => `the new schema cannot read data of version ${old.version}: ${why}`);
-    const forward =
-      direction === 'BACKWARD'
-        ? []
-        : format
-            .obstacles(old.parsed, next.parsed)
-            .map((why) => `version ${old.version} cannot read data of the new schema: ${why}`);
-    return [...backward, ...forward];
-  });
+  const obstacles: string[] = [];
+  for (const old of compared.toReversed())
+    if (obstacles.length < OBSTACLES_MAX) obstacles.push(...between(next, old, direction));
+  return obstacles;
+}
+
+function between(next: ParsedSchema, old: EarlierSchema, direction: string | undefined): string[] {
+  if (old.type !== next.type)
+    return [`version ${old.version} is written in ${old.type}, and the new schema in ${next.type}`];
+  const format = formatOf(next.type);
+  const { parsed } = old;
+  const backward =
+    direction === 'FORWARD'
+      ? []
+      : format
+          .obstacles(next.parsed, parsed)
+          .map((why) => `the new schema cannot read data of version ${old.version}: ${why}`);
+  const forward =
+    direction === 'BACKWARD'
+      ? []
+      : format
+          .obstacles(parsed, next.parsed)
+          .map((why) => `version ${old.version} cannot read data of the new schema: ${why}`);
+  return [...backward, ...forward];
 }

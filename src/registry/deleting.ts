@@ -3,7 +3,7 @@
 import { refusals } from './errors.ts';
 import { type Change, lastIdRecord, schemaRecord, schemaTombstone, subjectDeletion } from './records.ts';
 import type { Decision } from './registering.ts';
-import { contextOf } from './schema.ts';
+import { contextOf, type RegisteredSchema } from './schema.ts';
 import type { RegistryState } from './state.ts';
 
 export function deleteVersion(
@@ -18,7 +18,7 @@ export function deleteVersion(
     throw state.versions(subject).length === 0
       ? refusals.subjectNotFound(subject)
       : refusals.versionNotFound(version);
-  checkReferrers(state, subject, version);
+  checkReferrers(state, subject, [found]);
   if (!isPermanent) {
     if (found.isDeleted) throw refusals.versionSoftDeleted(subject, version);
     return { answer: version, change: schemaRecord({ ...found, isDeleted: true }) };
@@ -35,7 +35,7 @@ export function deleteSubject(state: RegistryState, subject: string): Decision<n
   if (!last) throw refusals.subjectNotFound(subject);
   const visible = versions.filter(({ isDeleted }) => !isDeleted);
   if (visible.length === 0) throw refusals.subjectSoftDeleted(subject);
-  for (const { version } of visible) checkReferrers(state, subject, version);
+  checkReferrers(state, subject, visible);
   return { answer: visible.map(({ version }) => version), change: subjectDeletion(subject, last.version) };
 }
 
@@ -45,7 +45,7 @@ export function versionsToForget(state: RegistryState, subject: string): number[
   const versions = state.versions(subject);
   if (versions.length === 0) throw refusals.subjectNotFound(subject);
   if (versions.some(({ isDeleted }) => !isDeleted)) throw refusals.subjectNotSoftDeleted(subject);
-  for (const { version } of versions) checkReferrers(state, subject, version);
+  checkReferrers(state, subject, versions);
   return versions.map(({ version }) => version);
 }
 
@@ -57,9 +57,10 @@ export function idToKeep(state: RegistryState, subject: string, version: number)
   return isLast ? lastIdRecord(state.lastIds()) : undefined;
 }
 
-function checkReferrers(state: RegistryState, subject: string, version: number): void {
-  if (state.referrers(subject, version).some(({ isDeleted }) => !isDeleted))
-    throw refusals.referenced(subject, version);
+function checkReferrers(state: RegistryState, subject: string, versions: readonly RegisteredSchema[]): void {
+  const referenced = state.referencedVersions(subject);
+  const needed = versions.find(({ version }) => referenced.has(version));
+  if (needed) throw refusals.referenced(subject, needed.version);
 }
 
 function checkMode(state: RegistryState, subject: string): void {

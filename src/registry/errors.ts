@@ -13,6 +13,9 @@ export class RegistryError extends Error {
   }
 }
 
+/** Confluent's code for a schema that its topic cannot hold. */
+export const TOO_LARGE = 42209;
+
 export const refusals = {
   subjectNotFound: (subject: string) => new RegistryError(40401, `Subject '${subject}' not found.`),
   versionNotFound: (version: string | number) => new RegistryError(40402, `Version ${version} not found.`),
@@ -54,6 +57,11 @@ export const refusals = {
     new RegistryError(42203, `Invalid compatibility level. Valid values are ${levels.join(', ')}`),
   invalidMode: (modes: readonly string[]) =>
     new RegistryError(42204, `Invalid mode. Valid values are ${modes.join(', ')}`),
+  tooLarge: (reason: string) =>
+    new RegistryError(
+      TOO_LARGE,
+      `Too large for one record of the topic _schemas (max.message.bytes): ${reason}`,
+    ),
   notPermitted: (message: string) => new RegistryError(42205, message),
   referenced: (subject: string, version: number) =>
     new RegistryError(42206, `One or more references exist to the schema of '${subject}' version ${version}`),

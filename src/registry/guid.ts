@@ -6,23 +6,26 @@
 import { md5Of } from '../platform/digest.ts';
 import { writeInt32 } from '../protocol/bytes.ts';
 import { guidFromBytes } from '../protocol/uuid.ts';
+import { spend } from './formats/effort.ts';
 import type { Schema } from './schema.ts';
 
 /** Stands before metadata and rules, and for a rule that is turned off. */
 const MARK = '\x01';
 
 export function guidOf({ text, references, metadata, ruleSet }: Omit<Schema, 'type'>): string {
-  const parts: (string | Uint8Array)[] = [text];
+  let parts: (string | Uint8Array)[] = [text];
   for (const { name, subject, version } of references) parts.push(name, subject, int32(version));
   if (metadata != null) {
     const { tags, properties, sensitive } = Object(metadata);
-    parts.push(MARK, ...ofMap(tags), ...ofMap(properties), ...texts(sensitive));
+    parts = parts.concat(MARK, ofMap(tags), ofMap(properties), texts(sensitive));
   }
   if (ruleSet != null) {
     const { migrationRules, domainRules, encodingRules, enableAt } = Object(ruleSet);
     const rules = [migrationRules, domainRules, encodingRules].flat();
-    parts.push(MARK, ...rules.flatMap(ofRule), ...texts(enableAt));
+    spend(100 * rules.length);
+    parts = parts.concat(MARK, rules.flatMap(ofRule), texts(enableAt));
   }
+  spend(10 * parts.length);
   return guidFromBytes(md5Of(parts));
 }
 
@@ -41,7 +44,7 @@ const texts = (part: unknown): string[] =>
     .sort();
 
 const ofMap = (map: unknown): string[] =>
-  Object.entries(Object(map))
+  Object.entries(typeof map === 'object' && !Array.isArray(map) ? (map ?? {}) : {})
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .flatMap(([key, value]) => [key, ...texts(value)]);
 

@@ -1,14 +1,18 @@
 import type { ParsedSchema } from './compatibility.ts';
 import { refusals } from './errors.ts';
-import { InvalidSchema, type ReferencedText } from './formats/format.ts';
+import { spend, spendOnText } from './formats/effort.ts';
+import type { ReferencedText } from './formats/format.ts';
 import { formatOf } from './formats/index.ts';
 import { contextOf, inContext, type RegisteredSchema, type Schema, type SchemaReference } from './schema.ts';
 import type { RegistryState } from './state.ts';
 
 /** A schema may build on others, those on further ones, and so on; beyond this many it is refused. */
-const REFERENCED_MAX = 1_000;
+export const REFERENCED_MAX = 1_000;
 
-/** Reads a schema with all that it refers to. @throws RegistryError if it is none, or a reference leads nowhere */
+/** The work of parsing a schema, however short it is. */
+const SCHEMA_WORK = 100;
+
+/** Reads a schema with all that it refers to. @throws InvalidSchema, or RegistryError if a reference leads nowhere */
 export function parse(
   state: RegistryState,
   subject: string,
@@ -16,12 +20,8 @@ export function parse(
   origin: 'new' | 'stored' = 'new',
 ): ParsedSchema {
   const referenced = referencedTexts(state, contextOf(subject), schema.references);
-  try {
-    return { type: schema.type, parsed: formatOf(schema.type).parse(schema.text, referenced, origin) };
-  } catch (error) {
-    if (error instanceof InvalidSchema) throw refusals.invalidSchema(error.message);
-    throw error;
-  }
+  spend(SCHEMA_WORK * (1 + referenced.length));
+  return { type: schema.type, parsed: formatOf(schema.type).parse(schema.text, referenced, origin) };
 }
 
 /** The query asks for the binary form that Protobuf has. */
@@ -43,26 +43,28 @@ function referencedTexts(
   state: RegistryState,
   context: string,
   references: readonly SchemaReference[],
-  found = new Map<string, ReferencedText>(),
-  path: readonly string[] = [],
 ): ReferencedText[] {
-  for (const { name, subject, version } of references) {
-    if (found.has(name)) continue;
-    if (path.includes(name))
+  const found = new Map<string, ReferencedText>();
+  const path = new Set<string>();
+  const visit = ({ name, subject, version }: SchemaReference): void => {
+    spend(1);
+    if (found.has(spendOnText(name))) return;
+    if (path.has(name))
       throw refusals.invalidSchema(`it refers to itself by way of ${[...path, name].join(', ')}`);
-    if (found.size >= REFERENCED_MAX)
+    if (found.size + path.size >= REFERENCED_MAX)
       throw refusals.invalidSchema(`it has more than ${REFERENCED_MAX} references`);
-    const qualified = inContext(context, subject);
-    const target =
-      version === -1
-        ? state.versions(qualified).findLast(({ isDeleted }) => !isDeleted)
-        : state.version(qualified, version);
+    const versions = state.versions(inContext(context, spendOnText(subject)));
+    spend(versions.length / 16);
+    const target = versions.findLast((each) => (version === -1 ? !each.isDeleted : each.version === version));
     if (!target)
       throw refusals.invalidSchema(
         `the reference ${name} leads to version ${version} of ${subject}, which is not there`,
       );
-    referencedTexts(state, context, target.references, found, [...path, name]);
+    path.add(name);
+    target.references.forEach(visit);
+    path.delete(name);
     found.set(name, { name, schema: target.text });
-  }
+  };
+  references.forEach(visit);
   return [...found.values()];
 }

@@ -9,8 +9,8 @@ import {
   type ParsedSchema,
 } from './compatibility.ts';
 import { refusals } from './errors.ts';
-import type { SchemaType } from './formats/format.ts';
 import { formatOf } from './formats/index.ts';
+import { checkLength } from './formats/json.ts';
 import { guidOf } from './guid.ts';
 import { parse } from './reading-schemas.ts';
 import { type Change, schemaRecord } from './records.ts';
@@ -55,7 +55,7 @@ export function register(
   if (known && (sent.id ?? known.id) === known.id && (sent.version ?? known.version) === known.version)
     return { answer: known };
   if (sent.id === undefined) {
-    const obstacles = obstaclesTo(parsed, earlierThan(state, versions, parsed.type), levelOf(state, subject));
+    const obstacles = obstaclesTo(parsed, earlierThan(state, versions), levelOf(state, subject));
     if (obstacles.length > 0) throw refusals.incompatible(subject, obstacles);
   }
   const context = contextOf(subject);
@@ -93,7 +93,7 @@ export function compatibilityWith(
   how: HowToRegister,
 ): string[] {
   const { parsed } = read(state, subject, sent, how);
-  return obstaclesTo(parsed, earlierThan(state, versions, parsed.type), levelOf(state, subject));
+  return obstaclesTo(parsed, earlierThan(state, versions), levelOf(state, subject));
 }
 
 function levelOf(state: RegistryState, subject: string): Level {
@@ -111,6 +111,8 @@ function read(
   const format = formatOf(type);
   const isNormalized = normalize || state.config(subject).normalize === true;
   const plain = isNormalized ? format.normalized(parsed.parsed) : format.canonical(parsed.parsed);
+  // A longer text could be stored, but never parsed again.
+  checkLength(plain);
   const extras = { ...(metadata == null ? {} : { metadata }), ...(ruleSet == null ? {} : { ruleSet }) };
   return { schema: { type, text: plain, references, ...extras }, parsed };
 }
@@ -119,18 +121,15 @@ function read(
 const idOf = (state: RegistryState, context: string, wanted: SchemaIdentity): number | undefined =>
   state.withGuid(wanted.guid).find((each) => isSame(each, wanted) && contextOf(each.subject) === context)?.id;
 
-/** Versions in another language than the new one are not read: they go together in no case. */
-function earlierThan(
-  state: RegistryState,
-  versions: readonly RegisteredSchema[],
-  type: SchemaType,
-): EarlierSchema[] {
+/** A version is parsed only when it is compared: most levels look at the latest one alone. */
+function earlierThan(state: RegistryState, versions: readonly RegisteredSchema[]): EarlierSchema[] {
   return versions
     .filter(({ isDeleted }) => !isDeleted)
     .map((each) => ({
-      ...(each.type === type
-        ? parse(state, each.subject, each, 'stored')
-        : { type: each.type, parsed: undefined }),
+      type: each.type,
       version: each.version,
+      get parsed() {
+        return parse(state, each.subject, each, 'stored').parsed;
+      },
     }));
 }

@@ -10,26 +10,37 @@
  */
 
 import type { OdradekClient } from '../client/index.ts';
-import type { HttpAnswer, HttpRequest, Logger } from '../platform/ports.ts';
+import { LineLimit } from '../platform/line-limit.ts';
+import type { HttpAnswer, HttpRequest, Platform } from '../platform/ports.ts';
+import { silentMeter } from '../platform/silent-meter.ts';
 import { HttpRouter } from '../transport/http-router.ts';
-import { RegistryError } from './errors.ts';
+import { REGISTRY_METRICS } from '../transport/registry-metrics.ts';
+import { RegistryError, refusals, TOO_LARGE } from './errors.ts';
+import { abridged, type SchemaLimits, TooExpensive } from './formats/effort.ts';
+import { InvalidSchema } from './formats/format.ts';
 import { RawText, type RegistryRoute, registryRoutes } from './routes.ts';
 import { DEFAULT_CONTEXT } from './schema.ts';
 import { SchemasTopic } from './schemas-topic.ts';
 
 const CONTENT_TYPE = 'application/vnd.schemaregistry.v1+json';
 const BODY_BYTES_MAX = 4 * 2 ** 20;
-/** The routes exist once for each context that is asked for, up to this number. */
-const CONTEXTS_MAX = 1_000;
+/** A message quotes the input, and lists obstacles. */
+const MESSAGE_LENGTH_MAX = 20_000;
+
+type Ports = Pick<Platform, 'clock' | 'logger' | 'meter'>;
 
 export class Registry {
   readonly #topic: SchemasTopic;
   readonly #admin: ReturnType<OdradekClient['admin']>;
-  readonly #routers = new Map<string, HttpRouter>();
+  readonly #ports: Ports;
+  readonly #defaultRouter: HttpRouter;
+  readonly #lines = new LineLimit();
 
-  constructor(client: OdradekClient, logger: Logger) {
-    this.#topic = new SchemasTopic(client, logger);
+  constructor(client: OdradekClient, ports: Ports, limits: SchemaLimits) {
+    this.#topic = new SchemasTopic(client, ports.logger, limits);
     this.#admin = client.admin();
+    this.#ports = ports;
+    this.#defaultRouter = this.#routerFor(DEFAULT_CONTEXT);
   }
 
   /** Reads what there is, so that the first request need not wait for it. */
@@ -41,15 +52,25 @@ export class Registry {
   async answer(request: HttpRequest): Promise<HttpAnswer> {
     const [, name, rest] = /^\/contexts\/([\w.:%~-]+)(\/.*)$/.exec(request.url) ?? [];
     const context = name === undefined ? DEFAULT_CONTEXT : contextNamed(name);
-    const answer = await this.#router(context).answer({ ...request, url: rest ?? request.url });
-    const isOurs = answer.contentType !== undefined;
-    return isOurs ? answer : refusal(answer.status, `HTTP ${answer.status} ${String(answer.body).trim()}`);
+    // Callers choose the names of contexts, so their routers are not cached.
+    const router = context === DEFAULT_CONTEXT ? this.#defaultRouter : this.#routerFor(context);
+    try {
+      const answer = await router.answer({ ...request, url: rest ?? request.url });
+      if (answer.contentType !== undefined) return answer;
+      throw new RegistryError(answer.status, `HTTP ${answer.status} ${String(answer.body).trim()}`);
+    } catch (error) {
+      const isAboutSchema = error instanceof InvalidSchema || error instanceof TooExpensive;
+      const rejection = isAboutSchema ? refusals.invalidSchema(error.message) : error;
+      if (!(rejection instanceof RegistryError)) throw error;
+      const { errorCode, status, message } = rejection;
+      if (error instanceof TooExpensive) this.#report('work', request, message);
+      else if (status === 413 || errorCode === TOO_LARGE) this.#report('size', request, message);
+      else if (status === 400 || status === 422) this.#report('invalid', request, message);
+      return refusal(errorCode, abridged(message, MESSAGE_LENGTH_MAX), status);
+    }
   }
 
-  #router(context: string): HttpRouter {
-    const known = this.#routers.get(context);
-    if (known) return known;
-    if (this.#routers.size >= CONTEXTS_MAX) this.#routers.clear();
+  #routerFor(context: string): HttpRouter {
     const router = new HttpRouter();
     const clusterId = async () => (await this.#admin.describeCluster()).clusterId;
     for (const route of registryRoutes(this.#topic, context, clusterId)) {
@@ -57,8 +78,18 @@ export class Registry {
       const limit = hasBody ? { bodyBytesMax: BODY_BYTES_MAX } : {};
       router.add({ ...route, ...limit, answer: (call) => toldAs(route, call) });
     }
-    this.#routers.set(context, router);
     return router;
+  }
+
+  #report(reason: 'invalid' | 'size' | 'work', { method, url, remote }: HttpRequest, message: string): void {
+    const { clock, logger, meter = silentMeter } = this.#ports;
+    meter.counter(REGISTRY_METRICS.rejections, reason).add();
+    const suppressed = this.#lines.admit(reason, clock.monotonicMs());
+    if (suppressed === undefined) return;
+    logger.info(
+      { reason, method, url: abridged(url, 200), remote, error: abridged(message, 400), suppressed },
+      'The schema registry rejected a request',
+    );
   }
 }
 
@@ -66,17 +97,12 @@ async function toldAs(
   route: RegistryRoute,
   call: Parameters<RegistryRoute['answer']>[0],
 ): Promise<HttpAnswer> {
-  try {
-    const value = await route.answer(call);
-    const body = value instanceof RawText ? value.text : JSON.stringify(value);
-    return { status: 200, contentType: CONTENT_TYPE, body };
-  } catch (error) {
-    if (error instanceof RegistryError) return refusal(error.errorCode, error.message, error.status);
-    throw error;
-  }
+  const value = await route.answer(call);
+  const body = value instanceof RawText ? value.text : JSON.stringify(value);
+  return { status: 200, contentType: CONTENT_TYPE, body };
 }
 
-const refusal = (errorCode: number, message: string, status = errorCode): HttpAnswer => ({
+const refusal = (errorCode: number, message: string, status: number): HttpAnswer => ({
   ...{ status, contentType: CONTENT_TYPE },
   body: JSON.stringify({ error_code: errorCode, message }),
 });

@@ -4,6 +4,7 @@ import type { HttpCall, HttpRoute } from '../transport/http-router.ts';
 import { registrationTold, schemaTold, versionTold } from './answers.ts';
 import { deleteSubject, deleteVersion, idToKeep, versionsToForget } from './deleting.ts';
 import { refusals } from './errors.ts';
+import { spend, spendOnText } from './formats/effort.ts';
 import { loadFormat } from './formats/index.ts';
 import { inForm, isSerialized } from './reading-schemas.ts';
 import { compatibilityWith, lookUp, register, type SentSchema } from './registering.ts';
@@ -36,20 +37,11 @@ export function registryRoutes(
   clusterId: () => Promise<string>,
 ): RegistryRoute[] {
   const subjectOf = ({ params }: HttpCall) => inContext(context, params.subject ?? '');
-  /** Answers from memory. What is not there is looked for once more in all that was written by now. */
-  const read = async <T>(find: (state: RegistryState) => T): Promise<T> => {
-    try {
-      return find(topic.state);
-    } catch {
-      await topic.refresh();
-      return find(topic.state);
-    }
-  };
   const get = (path: string, find: (state: RegistryState, call: HttpCall) => unknown): RegistryRoute => ({
     ...{ method: 'GET', path },
     answer: async (call) => {
       if (isSerialized(call.query)) await loadFormat('PROTOBUF');
-      return read((state) => find(state, call));
+      return topic.read((state) => find(state, call));
     },
   });
   const oneVersion = (state: RegistryState, call: HttpCall) =>
@@ -68,7 +60,10 @@ export function registryRoutes(
     ),
     {
       ...{ method: 'PUT', path: `/config${path}` },
-      answer: (call) => topic.change(() => setConfig(about(call), jsonOf(call.body))),
+      answer: (call) => {
+        const decision = setConfig(about(call), jsonOf(call.body));
+        return topic.change(() => decision);
+      },
     },
     {
       ...{ method: 'DELETE', path: `/config${path}` },
@@ -78,7 +73,7 @@ export function registryRoutes(
     {
       ...{ method: 'PUT', path: `/mode${path}` },
       answer: (call) => {
-        const mode = String(jsonOf(call.body).mode);
+        const { mode } = jsonOf(call.body);
         return topic.change((state) => setMode(state, about(call), mode, flag(call.query, 'force')));
       },
     },
@@ -111,7 +106,12 @@ export function registryRoutes(
         const visible = visibleVersions(state, subject, flag(query, 'deleted'));
         return flag(query, 'latestOnly') ? visible.slice(-1) : visible;
       });
-      return page(versions, query).map((each) => versionTold(each, call));
+      return page(versions, query).map((each) => {
+        const told = versionTold(each, call);
+        // The response of this route alone can be larger than a record of the topic.
+        spendOnText(JSON.stringify(told));
+        return told;
+      });
     }),
     get('/schemas/ids/:id', (state, call) => {
       const [found] = withId(state, call);
@@ -148,8 +148,9 @@ export function registryRoutes(
       const subject = subjectOf(call);
       const [keys, values] = [call.query.getAll('key'), call.query.getAll('value')];
       const found = visibleVersions(state, subject, flag(call.query, 'deleted')).findLast(({ metadata }) => {
-        const { properties = {} } = (metadata ?? {}) as { properties?: Record<string, string> };
-        return keys.every((key, at) => properties[key] === values[at]);
+        const { properties } = (metadata ?? {}) as { properties?: Record<string, string> | null };
+        spend(keys.length / 4);
+        return keys.every((key, at) => properties?.[key] === values[at]);
       });
       if (!found) throw refusals.schemaNotFound();
       return versionTold(found, call);
@@ -171,7 +172,7 @@ export function registryRoutes(
       answer: async (call) => {
         const sent = await schemaIn(call);
         const options = { ...how(call), withDeleted: flag(call.query, 'deleted') };
-        return read((state) => versionTold(lookUp(state, subjectOf(call), sent, options), call));
+        return topic.read((state) => versionTold(lookUp(state, subjectOf(call), sent, options), call));
       },
     },
     {
@@ -208,7 +209,7 @@ export function registryRoutes(
       answer: async (call) => {
         const sent = await schemaIn(call);
         const [subject, asked] = [subjectOf(call), versionOf(call.params.version ?? '')];
-        return read((state) => {
+        return topic.read((state) => {
           const isLatestOfNone = asked === undefined && visibleVersions(state, subject, false).length === 0;
           const versions = isLatestOfNone
             ? []
@@ -222,7 +223,7 @@ export function registryRoutes(
       answer: async (call) => {
         const sent = await schemaIn(call);
         const subject = subjectOf(call);
-        return read((state) =>
+        return topic.read((state) =>
           verdict(compatibilityWith(state, subject, sent, state.versions(subject), how(call)), call.query),
         );
       },

@@ -5,9 +5,13 @@
  */
 
 import { ClientError, type Consumer, type OdradekClient, type Producer, string } from '../client/index.ts';
+import { TOO_LARGE } from '../client/producer/sender-types.ts';
 import { asError } from '../platform/as-error.ts';
 import type { Logger } from '../platform/ports.ts';
-import { RegistryError } from './errors.ts';
+import { KafkaError } from '../protocol/errors.ts';
+import { BatchLimitError } from '../protocol/record-decoder.ts';
+import { RegistryError, refusals } from './errors.ts';
+import { type SchemaLimits, withLimits } from './formats/effort.ts';
 import { readRecord } from './records.ts';
 import type { Decision } from './registering.ts';
 import { RegistryState } from './state.ts';
@@ -30,6 +34,7 @@ const UNAVAILABLE = 50002;
 export class SchemasTopic {
   readonly #client: OdradekClient;
   readonly #logger: Logger;
+  readonly #limits: SchemaLimits;
   readonly #producer: Producer<string, string>;
   readonly #admin: ReturnType<OdradekClient['admin']>;
   #state = new RegistryState();
@@ -41,7 +46,8 @@ export class SchemasTopic {
   /** The last change of this node: one at a time, since only one could succeed. */
   #lastChange: Promise<unknown> = Promise.resolve();
 
-  constructor(client: OdradekClient, logger: Logger) {
+  constructor(client: OdradekClient, logger: Logger, limits: SchemaLimits) {
+    this.#limits = limits;
     this.#client = client;
     this.#logger = logger;
     this.#producer = client.producer({ key: string, value: string, deliveryTimeoutMs: TIMEOUT_MS });
@@ -51,6 +57,19 @@ export class SchemasTopic {
   /** The state as far as this node has read. */
   get state(): RegistryState {
     return this.#state;
+  }
+
+  /** Looks in memory. What is not there is looked for once more in all that was written by now. */
+  async read<T>(find: (state: RegistryState) => T): Promise<T> {
+    const [state, nextOffset] = [this.#state, this.#nextOffset];
+    try {
+      return withLimits(this.#limits, () => find(state));
+    } catch (error) {
+      if (!(error instanceof RegistryError)) throw error;
+      await this.refresh();
+      if (this.#state === state && this.#nextOffset === nextOffset) throw error;
+      return withLimits(this.#limits, () => find(this.#state));
+    }
   }
 
   /** Resolves once all that was written before the call is in `state`. @throws RegistryError when that is not to be had */
@@ -81,7 +100,7 @@ export class SchemasTopic {
   async #change<T>(decide: (state: RegistryState) => Decision<T>): Promise<T> {
     for (;;) {
       await this.refresh();
-      const { answer, change } = decide(this.#state);
+      const { answer, change } = withLimits(this.#limits, () => decide(this.#state));
       if (!change) return answer;
       if (!this.#reading) {
         await this.#create();
@@ -93,6 +112,7 @@ export class SchemasTopic {
         await this.#untilRead(offset + 1);
         return answer;
       } catch (error) {
+        if (isTooLarge(error)) throw refusals.tooLarge(error.message);
         if (!isOutrun(error)) throw unavailable(error);
         this.#logger.debug({ topic: TOPIC, expectedEndOffset }, 'Somebody else wrote first, deciding anew');
       }
@@ -137,17 +157,35 @@ export class SchemasTopic {
   async #read(consumer: Consumer<string, string>): Promise<void> {
     try {
       while (this.#reading === consumer) {
-        for (const { key, value, offset } of await consumer.poll(POLL_MS)) {
-          const record = readRecord(key, value);
-          if (record) this.#state.apply(record);
-          else this.#logger.warn({ topic: TOPIC, offset }, 'Skipped a record that is none of a registry');
-        }
+        await this.#poll(consumer);
         this.#nextOffset = await consumer.position(PARTITION);
         for (const { offset, resolve } of this.#waiters) if (offset <= this.#nextOffset) resolve();
         this.#waiters = this.#waiters.filter(({ offset }) => offset > this.#nextOffset);
       }
     } catch (error) {
       if (this.#reading === consumer) this.#startOver(asError(error).message);
+    }
+  }
+
+  /** Skips what no registry has written, so that it cannot keep this one from reading on. */
+  async #poll(consumer: Consumer<string, string>): Promise<void> {
+    try {
+      const skipped: number[] = [];
+      for (const { key, value, offset } of await consumer.poll(POLL_MS)) {
+        const record = readRecord(key, value);
+        if (record) this.#state.apply(record);
+        else skipped.push(offset);
+      }
+      if (skipped.length > 0)
+        this.#logger.warn(
+          { topic: TOPIC, offset: skipped[0], count: skipped.length },
+          'Skipped a record that is none of a registry',
+        );
+    } catch (error) {
+      const limit = [error, asError(error).cause].find((each) => each instanceof BatchLimitError);
+      if (!limit) throw error;
+      this.#logger.warn({ topic: TOPIC, offset: limit.baseOffset, reason: limit.message }, 'Skipped a batch');
+      consumer.seek({ ...PARTITION, offset: limit.lastOffset + 1 });
     }
   }
 
@@ -168,6 +206,9 @@ export class SchemasTopic {
 }
 
 const isOutrun = (error: unknown) => error instanceof ClientError && error.code === 'END_OFFSET_CHANGED';
+
+const isTooLarge = (error: unknown): error is ClientError =>
+  error instanceof ClientError && error.cause instanceof KafkaError && TOO_LARGE.has(error.cause.code);
 
 function unavailable(error: unknown): RegistryError {
   if (error instanceof RegistryError) return error;

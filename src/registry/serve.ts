@@ -24,7 +24,12 @@ export interface RegistryHost {
       readonly clusterSecret?: string | undefined;
       readonly tls: { readonly certFile?: string | undefined; readonly nodeSubject?: string | undefined };
     };
-    readonly registry: { readonly host?: string | undefined; readonly port?: number | undefined };
+    readonly registry: {
+      readonly host?: string | undefined;
+      readonly port?: number | undefined;
+      readonly workMax: number;
+    };
+    readonly limits: { readonly regexSizeMax: number };
   };
   /** Where the node serves clients. */
   readonly port: number;
@@ -45,7 +50,7 @@ export interface RegistryHost {
       reword: (refusal: HttpAnswer) => HttpAnswer,
     ): Promise<HttpAnswer>;
   };
-  readonly platform: Pick<Platform, 'network' | 'clock' | 'timers' | 'random' | 'logger'>;
+  readonly platform: Pick<Platform, 'network' | 'clock' | 'timers' | 'random' | 'logger' | 'meter'>;
   readonly store: { subscribe(listener: (before: Topics, after: Topics) => void): void };
 }
 
@@ -105,7 +110,10 @@ async function create({ config, port, platform }: RegistryHost): Promise<Registr
       ? {}
       : { sasl: { username: CLIENT_ID, password, mechanism: CLUSTER_SECRET } as const };
   const client = new OdradekClient({ bootstrap: url, clientId: CLIENT_ID, ...sasl }, { dialer, ...ports });
-  return new Registry(client, platform.logger);
+  return new Registry(client, platform, {
+    workMax: config.registry.workMax,
+    regexSizeMax: config.limits.regexSizeMax,
+  });
 }
 
 /** Java's client ends some paths with a slash, which makes no difference to Confluent's registry. */

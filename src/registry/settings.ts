@@ -9,11 +9,12 @@ import type { RegistryState, SubjectConfig } from './state.ts';
 const MODES: readonly string[] = ['READWRITE', 'READONLY', 'READONLY_OVERRIDE', 'IMPORT', 'FORWARD'];
 
 /** `compatibility` in what is set is `compatibilityLevel` in what is told. */
-type SentConfig = Omit<SubjectConfig, 'compatibilityLevel'> & { readonly compatibility?: string | undefined };
+type SentConfig = Readonly<Record<string, unknown>>;
 
 export function setConfig(subject: string | null, sent: SentConfig): Decision<SentConfig> {
   const { compatibility, ...others } = sent;
-  const level = compatibility?.toUpperCase();
+  if (typeof (compatibility ?? '') !== 'string') throw refusals.invalidLevel(LEVELS);
+  const level = typeof compatibility === 'string' ? compatibility.toUpperCase() : undefined;
   if (level !== undefined && !isLevel(level)) throw refusals.invalidLevel(LEVELS);
   const config = { ...(level === undefined ? {} : { compatibilityLevel: level }), ...others };
   return {
@@ -41,10 +42,10 @@ export function deleteConfig(state: RegistryState, subject: string | null): Deci
 export function setMode(
   state: RegistryState,
   subject: string | null,
-  sent: string,
+  sent: unknown,
   isForced: boolean,
 ): Decision<{ mode: string }> {
-  const mode = sent.toUpperCase();
+  const mode = typeof sent === 'string' ? sent.toUpperCase() : '';
   if (!MODES.includes(mode)) throw refusals.invalidMode(MODES);
   const isTaken = subject === null ? state.subjects().length > 0 : state.versions(subject).length > 0;
   if (mode === 'IMPORT' && isTaken && !isForced)

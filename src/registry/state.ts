@@ -91,6 +91,18 @@ export class RegistryState {
     return [...this.#subjects.values()].flatMap((versions) => versions.filter(refers));
   }
 
+  /** The versions of a subject that a schema refers to, unless that schema is deleted. */
+  referencedVersions(subject: string): Set<number> {
+    const referenced = new Set<number>();
+    for (const versions of this.#subjects.values()) {
+      for (const { references, isDeleted } of versions) {
+        if (isDeleted) continue;
+        for (const each of references) if (each.subject === subject) referenced.add(each.version);
+      }
+    }
+    return referenced;
+  }
+
   /** Returns the config that was set for exactly this subject or context; `null` names the one for all. */
   configSetFor(subject: string | null): SubjectConfig | undefined {
     return this.#configs.get(subject ?? '');
@@ -142,8 +154,7 @@ export class RegistryState {
 }
 
 function lastIdsIn(value: unknown): Record<string, number> {
-  const { lastIds = {} } = (value ?? {}) as { lastIds?: Record<string, number> };
-  return lastIds;
+  return (value as { lastIds?: Record<string, number> | null } | null)?.lastIds ?? {};
 }
 
 function set<T>(map: Map<string, T>, key: string, value: T | null | undefined): void {

@@ -403,6 +403,11 @@ export const configSchema = z
             'For the clients of a schema registry; unset, they find it at `/registry` of `port` alone.',
           ),
         host: host.optional().describe('The address to listen on for them; `host` unless set.'),
+        workMax: count(1000, 1_000_000_000)
+          .default(5_000_000)
+          .describe(
+            'The work that one request may cause, in units of about one parsed character of an Avro schema. Referenced schemas and the versions that it is compared with count too.',
+          ),
       })
       .prefault({})
       .describe('The schema registry.'),

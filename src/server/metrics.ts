@@ -13,6 +13,7 @@ import { REPLICATION_METRICS } from '../replication/metrics.ts';
 import type { ReplicaManager } from '../replication/replica-manager.ts';
 import type { HttpCall, HttpRoute } from '../transport/http-router.ts';
 import { TRANSPORT_METRICS } from '../transport/metrics.ts';
+import { REGISTRY_METRICS } from '../transport/registry-metrics.ts';
 
 export const SERVER_METRICS = {
   ready: {
@@ -52,6 +53,7 @@ export function metricCatalogue(): Metric[] {
     TRANSACTION_METRICS,
     TRANSPORT_METRICS,
     BROKER_METRICS,
+    REGISTRY_METRICS,
     RAFT_METRICS,
     LOG_METRICS,
     PROCESS_METRICS,

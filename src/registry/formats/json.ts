@@ -2,6 +2,7 @@
  * JSON as it was written: numbers keep their digits (`1.0`, or a long above 2^53), and members keep their order even
  * where a name looks like a number. Two schemas are the same if their texts are.
  */
+import { spend, spendOnText } from './effort.ts';
 import { InvalidSchema } from './format.ts';
 
 export type Json = null | boolean | string | JsonNumber | readonly Json[] | JsonObject;
@@ -20,6 +21,7 @@ const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*|true|false|null|[[\]{}:,]
 /** @throws InvalidSchema */
 export function readJson(text: string): Json {
   checkLength(text);
+  spend(text.length);
   try {
     JSON.parse(text);
   } catch (error) {
@@ -69,17 +71,20 @@ export function checkLength(text: string): void {
 }
 
 export function writeJson(json: Json): string {
-  if (isObject(json)) return `{${[...json].map(([name, value]) => member(name, value)).join()}}`;
-  if (isArray(json)) return `[${json.map(writeJson).join()}]`;
+  if (isObject(json)) return spendOnText(`{${[...json].map(([name, value]) => member(name, value)).join()}}`);
+  if (isArray(json)) return spendOnText(`[${json.map(writeJson).join()}]`);
   return isNumber(json) ? json.digits : JSON.stringify(json);
 }
 
 /** The same text for values that differ only in the order of members. */
 export function sortedJson(json: Json): string {
-  if (isArray(json)) return `[${json.map(sortedJson).join()}]`;
-  if (!isObject(json)) return writeJson(json);
+  spend(1);
+  if (isArray(json)) return spendOnText(`[${json.map(sortedJson).join()}]`);
+  if (!isObject(json)) return spendOnText(writeJson(json));
   const members = [...json].sort(([a], [b]) => (a < b ? -1 : 1));
-  return `{${members.map(([name, value]) => `${JSON.stringify(name)}:${sortedJson(value)}`).join()}}`;
+  return spendOnText(
+    `{${members.map(([name, value]) => `${JSON.stringify(name)}:${sortedJson(value)}`).join()}}`,
+  );
 }
 
 /** The beginning of a text, for messages. */

@@ -1,8 +1,11 @@
 /** Full names of Avro types: the namespace, a dot, and the short name (Avro 1.12, "Names"). */
+import { spendOnName } from '../effort.ts';
 
 export function qualified(name: string, namespace: string): string {
   // A name with a dot is a full one. Without a namespace there is no dot.
-  return name.includes('.') || namespace === '' ? name.replace(/^\./, '') : `${namespace}.${name}`;
+  return name.includes('.') || namespace === ''
+    ? name.replace(/^\./, '')
+    : spendOnName(`${namespace}.${name}`);
 }
 
 export const namespaceOf = (name: string): string => name.slice(0, Math.max(0, name.lastIndexOf('.')));

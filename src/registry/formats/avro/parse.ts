@@ -1,4 +1,5 @@
 /** Reads the types of an Avro schema, and refuses what breaks the rules (Avro 1.12, "Schema Declaration"). */
+import { spend, spendOnText } from '../effort.ts';
 import { InvalidSchema, type ReferencedText } from '../format.ts';
 import { excerpt, isArray, isNumber, isObject, type Json, type JsonObject, readJson } from '../json.ts';
 import { namespaceOf, qualified, shortName } from './names.ts';
@@ -188,6 +189,7 @@ class TypeReader {
 
   /** True if the JSON is a value of the type, as defaults write it. For a union any of its types will do. */
   #accepts(type: AvroType, json: Json): boolean {
+    spend(type.type === 'record' ? 1 + type.fields.length : 1);
     switch (type.type) {
       case 'null':
         return json === null;
@@ -208,6 +210,7 @@ class TypeReader {
       case 'array':
         return isArray(json) && json.every((each) => this.#accepts(type.items, each));
       case 'map':
+        if (isObject(json)) spend(json.size);
         return isObject(json) && [...json.values()].every((each) => this.#accepts(type.values, each));
       case 'union':
         return type.branches.some((branch) => this.#accepts(branch, json));
@@ -215,7 +218,7 @@ class TypeReader {
         // A record within itself would have no end.
         if (!isObject(json) || this.#open.has(type)) return false;
         return type.fields.every((field) => {
-          const value = json.get(field.name);
+          const value = json.get(spendOnText(field.name));
           return value === undefined ? field.default !== undefined : this.#accepts(field.type, value);
         });
       }
@@ -224,7 +227,7 @@ class TypeReader {
 }
 
 function isInteger(json: Json, bits: number): boolean {
-  if (!isNumber(json) || !/^-?\d+$/.test(json.digits)) return false;
+  if (!isNumber(json) || !/^-?\d{1,20}$/.test(json.digits)) return false;
   const value = BigInt(json.digits);
   return BigInt.asIntN(bits, value) === value;
 }

@@ -3,7 +3,7 @@
  * those of Apache Avro's SchemaCompatibility, which Confluent's registry asks: names count without their namespace, and
  * logical types not at all.
  */
-import { Effort, enumerate } from '../effort.ts';
+import { distinctObstacles, Effort, enumerate, spend, spendOnText } from '../effort.ts';
 import { shortName } from './names.ts';
 import {
   type AvroSchema,
@@ -43,14 +43,16 @@ class Comparison {
   }
 
   compare(reader: AvroType, writer: AvroType, path: string): readonly string[] {
+    spend(1);
     const compared = this.#compared.get(reader) ?? new Map<AvroType, readonly string[]>();
     this.#compared.set(reader, compared);
     const before = compared.get(writer);
+    spend(before?.length ?? 0);
     if (before) return before;
     compared.set(writer, []);
     const obstacles = this.#effort.step(() => this.#types(reader, writer, path));
     // A type that is used in many places has its obstacles once.
-    const distinct = [...new Set(obstacles)];
+    const distinct = distinctObstacles(obstacles);
     compared.set(writer, distinct);
     return distinct;
   }
@@ -75,7 +77,11 @@ class Comparison {
   }
 
   #named(reader: NamedType, writer: NamedType, path: string): readonly string[] {
-    if (shortName(reader.name) !== shortName(writer.name) && !reader.aliases.includes(writer.name)) {
+    spend(reader.aliases.length * (1 + writer.name.length / 32));
+    if (
+      shortName(spendOnText(reader.name)) !== shortName(spendOnText(writer.name)) &&
+      !reader.aliases.includes(writer.name)
+    ) {
       return [
         `${path}: ${describe(writer)} cannot be read as ${describe(reader)}, which has no such name or alias`,
       ];
@@ -87,11 +93,13 @@ class Comparison {
   }
 
   #records(reader: RecordType, writer: RecordType, path: string): readonly string[] {
+    spend(2 * writer.fields.length);
     const byName = new Map(writer.fields.map((field) => [field.name, field]));
     return reader.fields.flatMap((field) => {
       const here = `${path}.${field.name}`;
       // The writer's fields that this one may stand for.
-      const names = new Set([field.name, ...field.aliases]);
+      spend(8 + 2 * field.aliases.length);
+      const names = new Set([field.name, ...field.aliases].map(spendOnText));
       const [written, ...others] = [...names].flatMap((name) => byName.get(name) ?? []);
       if (!written) return field.default === undefined ? [`${here}: not written, and it has no default`] : [];
       if (others.length === 0) return this.compare(field.type, written.type, here);
@@ -103,8 +111,9 @@ class Comparison {
 }
 
 function missingSymbols(reader: EnumType, writer: EnumType, path: string): readonly string[] {
+  spend(reader.symbols.length + writer.symbols.length);
   const known = new Set(reader.symbols);
-  const missing = writer.symbols.filter((symbol) => !known.has(symbol));
+  const missing = writer.symbols.filter((symbol) => !known.has(spendOnText(symbol)));
   if (missing.length === 0 || reader.default !== undefined) return [];
   return [`${path}: the reader knows no ${enumerate(missing)}, and the enum has no default`];
 }

@@ -2,17 +2,22 @@
  * The texts of an Avro schema, attribute by attribute as Apache Avro writes them for Confluent's registry: a schema
  * that came from there is found again by its text.
  */
+import { spendOnName, spendOnText } from '../effort.ts';
 import type { Json } from '../json.ts';
 import { writeJson } from '../json.ts';
 import { namespaceOf, shortName } from './names.ts';
 import type { AvroSchema, AvroType, Field, NamedType } from './types.ts';
 
-export const canonicalAvro = ({ type, references }: AvroSchema): string =>
-  writeType(type, (name) => references.includes(name));
+export const canonicalAvro = ({ type, references }: AvroSchema): string => writeType(type, among(references));
 
 /** Attributes without a meaning of their own in a fixed order, aliases too, and no empty documentation. */
 export const normalizedAvro = ({ type, references }: AvroSchema): string =>
-  writeType(type, (name) => references.includes(name), true);
+  writeType(type, among(references), true);
+
+function among(names: readonly string[]): (name: string) => boolean {
+  const set = new Set(names);
+  return (name) => set.has(name);
+}
 
 /** The text of a type alone, with all others by their names. */
 export const writeDefinition = (type: NamedType): string => writeType(type, (name) => name !== type.name);
@@ -24,7 +29,8 @@ function writeType(type: AvroType, isKnown: (name: string) => boolean, normalize
   const written = new Set<string>();
 
   const write = (type: AvroType, namespace: string): string => {
-    if (type.type === 'union') return `[${type.branches.map((branch) => write(branch, namespace)).join()}]`;
+    if (type.type === 'union')
+      return spendOnText(`[${type.branches.map((branch) => write(branch, namespace)).join()}]`);
     if ('name' in type) return named(type, namespace);
     const extra = extras(type);
     if (type.type === 'array')
@@ -91,7 +97,7 @@ const rank = (name: string): number => (['logicalType', 'precision', 'scale'].in
 
 /** A short name means the type in the namespace around it, unless it is also the word for a kind of type. */
 function relativeName(name: string, namespace: string): string {
-  const short = shortName(name);
+  const short = shortName(spendOnName(name));
   return namespaceOf(name) === namespace && !TYPE_WORDS.has(short) ? short : name;
 }
 
@@ -103,4 +109,6 @@ const quote = (text: string): string => JSON.stringify(text);
 const list = (texts: readonly string[]): string | undefined =>
   texts.length === 0 ? undefined : `[${texts.map(quote).join()}]`;
 const object = (members: Members): string =>
-  `{${members.flatMap(([name, text]) => (text === undefined ? [] : `${quote(name)}:${text}`)).join()}}`;
+  spendOnText(
+    `{${members.flatMap(([name, text]) => (text === undefined ? [] : `${quote(name)}:${text}`)).join()}}`,
+  );

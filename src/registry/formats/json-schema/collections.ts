@@ -2,6 +2,7 @@
  * Arrays and objects: what a reader says of an item or property that the writer did not mention depends on what else the
  * writer allowed. An open content model allows all, a closed one nothing, and a partially open one what fits a schema.
  */
+import { enumerate, spend, spendOnText } from '../effort.ts';
 import { at, type Compare, compareLimits, type Obstacle } from './obstacles.ts';
 import type { ArrayShape, ObjectShape, Rest, Shape } from './shapes.ts';
 
@@ -12,6 +13,7 @@ export function compareArrays(reader: ArrayShape, writer: ArrayShape, compare: C
   if (reader.every && writer.every) obstacles.push(...at('[]', compare(reader.every, writer.every)));
   else if (reader.every)
     obstacles.push({ path: '[]', why: 'the writer allows any item, the reader does not' });
+  spend(2 * (reader.first.length + writer.first.length));
   for (let index = 0; index < Math.max(reader.first.length, writer.first.length); index++) {
     const [to, from] = [reader.first[index], writer.first[index]];
     obstacles.push(
@@ -40,9 +42,10 @@ export function compareObjects(
   if (names * (reader.patterns.length + writer.patterns.length) > MAX_MATCHES) {
     return [{ path: '', why: 'too many properties and patterns to be compared' }];
   }
+  spend(2 * names);
   const obstacles = [...compareLimits(reader.limits, writer.limits)];
   for (const name of new Set([...writer.properties.keys(), ...reader.properties.keys()])) {
-    const [to, from] = [reader.properties.get(name), writer.properties.get(name)];
+    const [to, from] = [reader.properties.get(spendOnText(name)), writer.properties.get(name)];
     const found =
       to && from
         ? compare(to, from)
@@ -79,13 +82,15 @@ function compareDependencies(
 ): readonly Obstacle[] {
   const obstacles: Obstacle[] = [];
   for (const [name, required] of reader.dependentNames) {
-    const before = writer.dependentNames.get(name);
-    const more = [...required].filter((each) => !before?.has(each));
+    spend(4 + required.size);
+    const before = writer.dependentNames.get(spendOnText(name));
+    const more = [...required].filter((each) => !before?.has(spendOnText(each)));
     if (!before || more.length > 0)
-      obstacles.push({ path: `.${name}`, why: `the reader asks for ${more.join(', ')} beside it` });
+      obstacles.push({ path: `.${name}`, why: `the reader asks for ${enumerate(more)} beside it` });
   }
   for (const [name, schema] of reader.dependentSchemas) {
-    const before = writer.dependentSchemas.get(name);
+    spend(2);
+    const before = writer.dependentSchemas.get(spendOnText(name));
     if (before) obstacles.push(...at(`.${name}`, compare(schema, before)));
     else
       obstacles.push({

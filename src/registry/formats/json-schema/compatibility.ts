@@ -3,7 +3,7 @@
  * They look at each keyword alone, and keep to the safe side: where an object may have any further property, it may have
  * had one by the name of a new property.
  */
-import { Effort, enumerate } from '../effort.ts';
+import { Effort, enumerate, spend, spendOnText } from '../effort.ts';
 import { compareArrays, compareObjects } from './collections.ts';
 import { type Compare, compareLimits, type Obstacle } from './obstacles.ts';
 import type { CombinedShape, NumberShape, Shape, StringShape } from './shapes.ts';
@@ -63,6 +63,7 @@ class Pass {
   }
 
   readonly compare: Compare = (reader, writer) => {
+    spend(2);
     const [to, from] = [resolved(reader), resolved(writer)];
     // Only what holds other schemas can be recursive, or take long.
     if (!HOLDERS.has(to.kind) && !HOLDERS.has(from.kind))
@@ -114,7 +115,8 @@ class Pass {
       return refusesMore ? [{ path: '', why: 'the reader refuses more by "not" than the writer' }] : [];
     }
     if ((reader.kind === 'enum' || reader.kind === 'const') && reader.kind === writer.kind) {
-      const missing = [...writer.values].filter((value) => !reader.values.has(value));
+      spend(writer.values.size);
+      const missing = [...writer.values].filter((value) => !reader.values.has(spendOnText(value)));
       return missing.length === 0
         ? []
         : [{ path: '', why: `the reader does not allow ${enumerate(missing)}` }];
@@ -144,10 +146,13 @@ class Pass {
         why: `the writer has ${from.length} alternatives, the reader ${to.length}`,
       });
     }
+    spend(from.length + to.length);
     const readable = from.map((part) => to.map((other) => this.compare(other, part).length === 0));
     const unmatched = unmatchedRows(readable, to.length);
     if (from.length - unmatched.length < Math.min(from.length, to.length)) {
-      obstacles.push(...unmatched.flatMap((row) => this.#unmatched(from[row] as Shape, to)));
+      obstacles.push(
+        ...unmatched.slice(0, MAX_OBSTACLES).flatMap((row) => this.#unmatched(from[row] as Shape, to)),
+      );
     }
     return obstacles;
   }
@@ -168,14 +173,16 @@ class Pass {
  */
 function unmatchedRows(fits: readonly (readonly boolean[])[], columns: number): number[] {
   const rowOf = new Array<number | undefined>(columns).fill(undefined);
-  const place = (row: number, tried: Set<number>): boolean =>
-    rowOf.some((current, column) => {
+  const place = (row: number, tried: Set<number>): boolean => {
+    spend(columns / 8);
+    return rowOf.some((current, column) => {
       if (!fits[row]?.[column] || tried.has(column)) return false;
       tried.add(column);
       if (current !== undefined && !place(current, tried)) return false;
       rowOf[column] = row;
       return true;
     });
+  };
   return fits.flatMap((_, row) => (place(row, new Set()) ? [] : [row]));
 }
 
@@ -186,6 +193,7 @@ function resolved(shape: Shape): Shape {
   let found: Shape = shape;
   while (found.kind === 'reference' && found.target.shape) {
     if (seen.has(found)) return ANYTHING;
+    spend(1);
     seen.add(found);
     found = found.target.shape;
   }
@@ -196,7 +204,7 @@ const ANYTHING: Shape = { kind: 'anything', hasDefault: false, isConnectBytes: f
 
 function compareStrings(reader: StringShape, writer: StringShape): readonly Obstacle[] {
   const limits = compareLimits(reader.limits, writer.limits);
-  if (reader.pattern === undefined || reader.pattern === writer.pattern) return limits;
+  if (reader.pattern === undefined || spendOnText(reader.pattern) === writer.pattern) return limits;
   return [
     ...limits,
     {

@@ -1,3 +1,4 @@
+import { spend } from '../effort.ts';
 import type { Shape } from './shapes.ts';
 
 /** Why a reader cannot read all that was written, and the path to the value, from the shapes that were compared. */
@@ -8,8 +9,10 @@ export interface Obstacle {
 export type Compare = (reader: Shape, writer: Shape) => readonly Obstacle[];
 
 /** Leads from the value around to the one that was compared. */
-export const at = (path: string, obstacles: readonly Obstacle[]): readonly Obstacle[] =>
-  obstacles.map((obstacle) => ({ ...obstacle, path: path + obstacle.path }));
+export function at(path: string, obstacles: readonly Obstacle[]): readonly Obstacle[] {
+  spend(2 * obstacles.length);
+  return obstacles.map((obstacle) => ({ ...obstacle, path: path + obstacle.path }));
+}
 
 /** A reader may not be stricter than the writer was. */
 export function compareLimits(

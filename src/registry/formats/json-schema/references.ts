@@ -2,6 +2,7 @@
  * Finds what a `$ref` refers to: by address, anchor or JSON pointer, within the schema and those that were sent along.
  * Nothing is ever fetched.
  */
+import { spend, spendOnName } from '../effort.ts';
 import type { ReferencedText } from '../format.ts';
 import { isArray, isObject, type Json, type JsonObject, readJson } from '../json.ts';
 
@@ -55,7 +56,7 @@ export class References {
     const base = address?.split('#')[0] ?? outer;
     for (const keyword of ['$anchor', '$dynamicAnchor']) {
       const anchor = json.get(keyword);
-      if (typeof anchor === 'string') this.#targets.set(`${base}#${anchor}`, json);
+      if (typeof anchor === 'string') this.#targets.set(spendOnName(`${base}#${anchor}`), json);
     }
     this.#bases.set(json, base);
     for (const value of json.values()) this.#index(value, base, idKeyword);
@@ -64,6 +65,7 @@ export class References {
 }
 
 function resolve(reference: string, base: string): string | undefined {
+  spend(10 + (reference.length + base.length) / 2);
   return URL.canParse(reference, base) ? new URL(reference, base).href.replace(/#$/, '') : undefined;
 }
 

@@ -2,7 +2,9 @@
  * A JSON schema by the kinds of values that it describes. Keywords for several kinds, or beside `allOf` and the like, make
  * several shapes that must all fit.
  */
-import { RE2JS } from 're2js';
+
+import { compilePattern, expandedSize, PatternError, REGEX_SIZE_MAX } from '../../../platform/patterns.ts';
+import { regexSizeMax, spend, TooExpensive } from '../effort.ts';
 import { InvalidSchema } from '../format.ts';
 import { isArray, isNumber, isObject, type Json, type JsonObject, sortedJson, writeJson } from '../json.ts';
 import type { References } from './references.ts';
@@ -76,6 +78,9 @@ const KEYWORDS = {
   number: 'minimum maximum exclusiveMinimum exclusiveMaximum multipleOf'.split(' '),
   string: 'minLength maxLength pattern'.split(' '),
 };
+/** A shape takes this many units of work, however short its text is. */
+const SHAPE_WORK = 10;
+
 type Family = keyof typeof KEYWORDS;
 const FAMILIES = Object.keys(KEYWORDS) as Family[];
 
@@ -87,6 +92,7 @@ export function readShape(root: Json, references: References, isModern: boolean,
   const shape = (json: Json): Shape => {
     const known = shapes.get(json);
     if (known) return known;
+    spend(SHAPE_WORK);
     const read = isObject(json) ? fromObject(json) : plain({ kind: json === false ? 'nothing' : 'anything' });
     shapes.set(json, read);
     return read;
@@ -141,7 +147,7 @@ export function readShape(root: Json, references: References, isModern: boolean,
 
   const typed = (json: JsonObject): Kind[] => {
     const type = json.get('type');
-    const types = (isArray(type) ? type : [type]).filter((each) => typeof each === 'string');
+    const types = (isArray(type) ? [...new Set(type)] : [type]).filter((each) => typeof each === 'string');
     const kinds = types.map((each) => ofType(json, each));
     const declared: Kind[] = isArray(type)
       ? [{ kind: 'combined', by: 'anyOf', parts: kinds.map(plain) }]
@@ -208,7 +214,7 @@ export function readShape(root: Json, references: References, isModern: boolean,
       limits: limitsOf(json, ['minProperties', 'maxProperties']),
       properties: shapesOf(members(json, 'properties')),
       patterns: [...members(json, 'patternProperties')].map(([pattern, each]) => ({
-        matches: matcher(pattern),
+        matches: matcher(pattern, stored),
         shape: shape(each),
       })),
       required: names(required),
@@ -243,14 +249,30 @@ export function readShape(root: Json, references: References, isModern: boolean,
   return whole;
 }
 
-/** Patterns come from outside, so they are matched in linear time. One that RE2 does not know matches nothing. */
-function matcher(pattern: string): (name: string) => boolean {
-  try {
-    const compiled = RE2JS.compile(pattern);
-    return (name) => compiled.matcher(name).find();
-  } catch {
-    return () => false;
-  }
+/**
+ * Compiles a pattern when it is first needed. One that RE2 does not know matches nothing. A new schema is rejected at
+ * once if a pattern is too large, or no later version could be compared with it.
+ */
+function matcher(pattern: string, stored: boolean): (name: string) => boolean {
+  const sizeMax = regexSizeMax() ?? REGEX_SIZE_MAX;
+  const size = pattern.length > sizeMax ? pattern.length : expandedSize(pattern);
+  let compiled: ((name: string) => boolean) | undefined;
+  const matches = (name: string): boolean => {
+    try {
+      if (!compiled && size <= sizeMax) spend(500 + 20 * size);
+      compiled ??= compilePattern(pattern, { match: 'part', sizeMax });
+      // In the worst case, each character adds a state to the automaton.
+      spend(name.length * (1 + size / 8));
+      return compiled(name);
+    } catch (cause) {
+      if (!(cause instanceof PatternError)) throw cause;
+      if (cause.reason === 'cost') throw new TooExpensive(`patternProperties: ${cause.message}`, { cause });
+      compiled = () => false;
+      return false;
+    }
+  };
+  if (!stored && size > sizeMax) matches('');
+  return matches;
 }
 
 /** Numbers that are equal for equal JSON. Each value is written once, however deep it is. */

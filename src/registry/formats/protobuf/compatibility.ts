@@ -2,7 +2,7 @@
  * Whether messages written with one .proto file can be read with another, by the rules that Confluent documents for its
  * registry. Fields are known by their numbers, so that names may change; values must keep their encoding on the wire.
  */
-import { Effort, enumerate } from '../effort.ts';
+import { distinctObstacles, Effort, enumerate, spend, spendOnName } from '../effort.ts';
 import { byOneof, type Field, type Message, nested, type ProtoFile } from './syntax.ts';
 import { findType, join, mapOf, SCALARS, type Type, type Types } from './types.ts';
 
@@ -23,7 +23,7 @@ const ENCODINGS: Readonly<Record<string, string>> = {
 };
 
 export function protobufObstacles(reader: Side, writer: Side): readonly string[] {
-  return Effort.limit((effort) => [...new Set(new Comparison(reader, writer, effort).files())]);
+  return Effort.limit((effort) => distinctObstacles(new Comparison(reader, writer, effort).files()));
 }
 
 class Comparison {
@@ -56,6 +56,7 @@ class Comparison {
     writerScope: string,
     path: string,
   ): readonly string[] {
+    spend(readers.length + writers.length);
     const byName = new Map(readers.map((message) => [message.name, message]));
     return writers.flatMap((writer) => {
       const here = join(path, writer.name);
@@ -83,6 +84,7 @@ class Comparison {
     if (seen.has(writer)) return [];
     seen.add(writer);
     return this.#effort.step(() => {
+      spend(4 * (reader.fields.length + writer.fields.length));
       const [readers, writers] = [reader, writer].map(
         ({ fields }) => new Map(fields.map((each) => [each.number, each])),
       );
@@ -98,8 +100,10 @@ class Comparison {
         if (field.label !== 'required' || writers?.has(field.number)) continue;
         obstacles.push(`${path}.${field.name}: required by the reader, missing for the writer`);
       }
-      obstacles.push(...this.#messages(nested(reader), nested(writer), readerScope, writerScope, path));
-      return obstacles;
+      return distinctObstacles([
+        ...obstacles,
+        ...this.#messages(nested(reader), nested(writer), readerScope, writerScope, path),
+      ]);
     });
   }
 
@@ -126,7 +130,7 @@ class Comparison {
     writerScope: string,
     path: string,
   ): readonly string[] {
-    const [toMap, fromMap] = [mapOf(reader), mapOf(writer)];
+    const [toMap, fromMap] = [mapOf(spendOnName(reader)), mapOf(spendOnName(writer))];
     if (toMap && fromMap) {
       return [
         ...this.#types(toMap[0], fromMap[0], readerScope, writerScope, path),

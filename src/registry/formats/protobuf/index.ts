@@ -1,5 +1,7 @@
 /** Protobuf schemas (proto2, proto3 and editions), as Confluent's registry stores and judges them. */
-import type { SchemaFormat } from '../format.ts';
+import { asError } from '../../../platform/as-error.ts';
+import { spend, TooExpensive } from '../effort.ts';
+import { InvalidSchema, type SchemaFormat } from '../format.ts';
 import { checkLength } from '../json.ts';
 import { protobufObstacles } from './compatibility.ts';
 import { normalizeProto } from './normalize.ts';
@@ -28,13 +30,30 @@ export const protobuf: SchemaFormat<ProtobufSchema> = {
   },
   canonical: ({ file }) => writeProto(file),
   normalized: ({ file, types }) => writeProto(normalizeProto(file, types)),
-  serialized: ({ file, types }) => writeDescriptor(file, types),
+  serialized: ({ file, types }) => converted(() => writeDescriptor(file, types)),
   obstacles: protobufObstacles,
 };
 
+/** Parsing a character takes this many units of work, because protobufjs reads the text as well. */
+const CHARACTER_WORK = 2;
+
 function read(text: string): ProtoFile {
   checkLength(text);
+  spend(CHARACTER_WORK * text.length);
   // No .proto file does without punctuation, but base64 does.
-  const isBinary = /^[A-Za-z0-9+/\s]+=*\s*$/.test(text);
-  return readProto(isBinary ? writeProto(readDescriptor(text)) : text);
+  if (!/^[A-Za-z0-9+/\s]+(?:=+\s*)?$/.test(text)) return readProto(text);
+  const source = converted(() => writeProto(readDescriptor(text)));
+  checkLength(source);
+  spend(CHARACTER_WORK * Math.max(0, source.length - text.length));
+  return readProto(source);
+}
+
+/** Every member of a descriptor is optional, and options can hold any text, so either conversion can fail. */
+function converted(convert: () => string): string {
+  try {
+    return convert();
+  } catch (cause) {
+    if (cause instanceof InvalidSchema || cause instanceof TooExpensive) throw cause;
+    throw new InvalidSchema(`not a valid FileDescriptorProto: ${asError(cause).message}`, { cause });
+  }
 }

@@ -31,7 +31,8 @@ export function readMeta(value: object, type: string): Option {
   const lines = textformat
     .toText(Meta, Meta.fromObject(value as Record<string, unknown>))
     .trim()
-    .split(/\s*\n\s*/);
+    .split('\n')
+    .map((line) => line.trim());
   return { name: `(confluent.${NAMES[type as keyof typeof NAMES]})`, value: `{ ${lines.join(' ')} }` };
 }
 

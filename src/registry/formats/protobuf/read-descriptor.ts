@@ -1,4 +1,5 @@
 import descriptor from 'protobufjs/ext/descriptor.js';
+import { spend, spendOnName } from '../effort.ts';
 import {
   decodeDescriptor,
   type EnumDescriptor,
@@ -27,12 +28,13 @@ export function readDescriptor(base64: string): ProtoFile {
   const file = decodeDescriptor(base64);
   const edition = file.edition?.replace('EDITION_', '');
   const syntax: Syntax = edition ? `edition ${edition}` : file.syntax === 'proto3' ? 'proto3' : 'proto2';
+  const [publics, weaks] = [new Set(file.publicDependency), new Set(file.weakDependency)];
   return {
     syntax,
     package: file.package ?? '',
     imports: (file.dependency ?? []).map((path, at) => ({
       path,
-      kind: file.publicDependency?.includes(at) ? 'public' : file.weakDependency?.includes(at) ? 'weak' : '',
+      kind: publics.has(at) ? 'public' : weaks.has(at) ? 'weak' : '',
     })),
     options: options(file.options, 'FileOptions'),
     messages: (file.messageType ?? []).map((each) => message(each, syntax)),
@@ -45,6 +47,8 @@ export function readDescriptor(base64: string): ProtoFile {
 function message(type: MessageDescriptor, syntax: Syntax): Message {
   const isMap = ({ options }: MessageDescriptor): boolean => options?.mapEntry === true;
   const { nestedType = [], oneofDecl = [] } = type;
+  // Several fields can name one group, which is then read once for each of them.
+  spend(20 + JSON.stringify({ ...type, nestedType: nestedType.map(({ name }) => name) }).length / 4);
   const byName = new Map(nestedType.map((each) => [each.name, each]));
   const groups = new Set(
     (type.field ?? []).flatMap((each) => (each.type === 'TYPE_GROUP' ? shortName(each) : [])),
@@ -56,7 +60,7 @@ function message(type: MessageDescriptor, syntax: Syntax): Message {
     const [key, value] = inner && isMap(inner) ? (inner.field ?? []) : [];
     return {
       ...read,
-      ...(key && value && { label: '', type: `map<${typeName(key)}, ${typeName(value)}>` }),
+      ...(key && value && { label: '', type: spendOnName(`map<${typeName(key)}, ${typeName(value)}>`) }),
       ...(inner && each.type === 'TYPE_GROUP' && { type: inner.name, group: message(inner, syntax) }),
       ...(isReal && { label: '', oneof: oneofDecl[each.oneofIndex ?? 0]?.name }),
     };
@@ -137,6 +141,7 @@ const enumeration = (type: EnumDescriptor): Enum => ({
 
 function extensions(fields: readonly FieldDescriptor[] = [], syntax: Syntax): readonly Extension[] {
   const extended = [...new Set(fields.map(({ extendee = '' }) => extendee))];
+  spend((extended.length * fields.length) / 8);
   return extended.map((of) => ({
     of,
     fields: fields.filter(({ extendee }) => extendee === of).map((each) => field(each, syntax)),

@@ -1,5 +1,7 @@
 /** Reads the text of a .proto file. protobufjs judges whether it is valid; this keeps what protobufjs drops, such as the order. */
+
 import protobuf from 'protobufjs';
+import { spend, spendOnName, spendOnText } from '../effort.ts';
 import { InvalidSchema } from '../format.ts';
 import type {
   Enum,
@@ -14,8 +16,9 @@ import type {
   Service,
 } from './syntax.ts';
 
+/** A comment or string without its end still matches, or the search would start again at each later opening. */
 const TOKEN =
-  /\/\/[^\n]*|\/\*[\s\S]*?\*\/|("[^"\\]*(?:\\.[^"\\]*)*"|'[^'\\]*(?:\\.[^'\\]*)*'|\.?\d(?:[eE][+-]|[\w.])*|[\w.]+|\S)/g;
+  /\/\/[^\n]*|\/\*[\s\S]*?(?:\*\/|$)|("[^"\\]*(?:\\.[^"\\]*)*"?|'[^'\\]*(?:\\.[^'\\]*)*'?|\.?\d(?:[eE][+-]|[\w.])*|[\w.]+|\S)/g;
 
 /** Messages in messages, and braces in options. */
 const MAX_DEPTH = 100;
@@ -32,6 +35,12 @@ interface Statement {
 /** @throws InvalidSchema */
 export function readProto(text: string): ProtoFile {
   const statements = readStatements(text);
+  spendOnFullNames(
+    statements,
+    bodies(statements, 'package')
+      .flatMap(({ head }) => head)
+      .join(''),
+  );
   try {
     protobuf.parse(text, new protobuf.Root(), { keepCase: true });
   } catch (error) {
@@ -70,6 +79,7 @@ function readStatements(text: string): readonly Statement[] {
       const head: string[] = [];
       // Braces within the value of an option belong to it.
       let open = 0;
+      let deepest = 0;
       while (next < tokens.length) {
         const token = tokens[next] as string;
         const isValue = open > 0 || head[0] === 'option';
@@ -77,6 +87,7 @@ function readStatements(text: string): readonly Statement[] {
         if (token === '[' || token === '{') open++;
         if (token === ']' || token === '}') open--;
         if (open > MAX_DEPTH) throw new InvalidSchema(`nested deeper than ${MAX_DEPTH} levels`);
+        deepest = Math.max(deepest, open);
         head.push(token);
         next++;
       }
@@ -87,13 +98,42 @@ function readStatements(text: string): readonly Statement[] {
         if (head[0] !== 'enum' && countFields(body) > MAX_FIELDS) {
           throw new InvalidSchema(`${head[1]} has more than ${MAX_FIELDS} fields`);
         }
+        if (head[0] !== 'enum') spend(countFields(body) ** 2 / 5);
         next++;
       } else if (tokens[next] === ';') next++;
+      if (head[0] === 'package' && head.join('').split('.').length > MAX_DEPTH)
+        throw new InvalidSchema(`the package has more than ${MAX_DEPTH} parts`);
+      if (head[0] === 'option' || head.includes('[')) spendOnOptions(head, deepest);
       if (head.length > 0) statements.push({ head, body });
     }
+    spendOnMembers(statements);
     return statements;
   };
   return block(0);
+}
+
+/** protobufjs indexes what is declared by its full name. */
+function spendOnFullNames(statements: readonly Statement[], scope: string): void {
+  for (const { head, body } of statements) {
+    spendOnName(scope);
+    if (body) spendOnFullNames(body, `${scope}.${head.join('')}`);
+  }
+}
+
+/** protobufjs copies a repeated option for each of its values, and keeps the whole path of each value. */
+function spendOnOptions(tokens: readonly string[], depth: number): void {
+  const longestName = tokens.reduce(
+    (most, token) => (/^["']/.test(token) ? most : Math.max(most, token.length)),
+    0,
+  );
+  spend(tokens.length ** 2 / 200 + (tokens.length * longestName * depth) / 32);
+}
+
+/** protobufjs compares each option of a block with the others, and each member with everything that is reserved. */
+function spendOnMembers(statements: readonly Statement[]): void {
+  const options = bodies(statements, 'option').length;
+  const reserved = bodies(statements, 'reserved').reduce((sum, { head }) => sum + head.length, 0);
+  spend(options ** 2 / 10 + (countFields(statements) * reserved) / 25);
 }
 
 const countFields = (statements: readonly Statement[]): number =>
@@ -214,7 +254,7 @@ function valueText(tokens: readonly string[]): string {
       : token;
     const last = texts.at(-1);
     if (text.startsWith('"') && last?.startsWith('"'))
-      texts[texts.length - 1] = last.slice(0, -1) + text.slice(1);
+      texts[texts.length - 1] = spendOnText(last.slice(0, -1) + text.slice(1));
     else texts.push(text);
   }
   return texts

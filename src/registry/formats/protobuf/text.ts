@@ -1,4 +1,5 @@
 /** Writes a .proto file: the parts in the order and layout of Confluent's registry, without comments. */
+import { spend, spendOnText } from '../effort.ts';
 import {
   byOneof,
   type Enum,
@@ -34,6 +35,7 @@ export function writeProto(file: ProtoFile): string {
     file.services.flatMap(service),
   ];
   const lines = [...head, ...parts.filter(({ length }) => length > 0).flatMap((part) => ['', ...part])];
+  for (const line of lines) spendOnText(line);
   return lines
     .map(
       (line) => `${line}
@@ -95,8 +97,9 @@ function optionList(options: readonly Option[]): string {
 
 function block(head: string, parts: readonly (readonly string[])[]): readonly string[] {
   const lines = paragraphs(
-    parts.map((part) => part.flatMap((text) => text.split('\n')).map((line) => `  ${line}`)),
+    parts.map((part) => part.flatMap((text) => spendOnText(text).split('\n')).map((line) => `  ${line}`)),
   );
+  spend(2 * lines.length);
   return lines.length === 0 ? [`${head} {}`] : [`${head} {`, ...lines, '}'];
 }
 

@@ -1,4 +1,5 @@
 /** The types that a .proto file can name: its own, those of its references, and those that come with Protobuf. */
+import { spend, spendOnName } from '../effort.ts';
 import { InvalidSchema } from '../format.ts';
 import { type Enum, type Message, nested, type ProtoFile } from './syntax.ts';
 
@@ -27,6 +28,7 @@ const BUILT_IN_ENUMS = /\.(NullValue|Syntax|Edition|DayOfWeek|Month|CalendarPeri
 
 export function typesOf(file: ProtoFile, references: readonly ProtoFile[]): Types {
   const types = new Map<string, Type>();
+  const imported = new Set(references);
   const add = (
     scope: string,
     file: ProtoFile,
@@ -38,7 +40,7 @@ export function typesOf(file: ProtoFile, references: readonly ProtoFile[]): Type
       const local = file.package === '' ? fullName : fullName.slice(file.package.length + 1);
       return { fullName, name: local, message, isEnum: message === undefined, isImported };
     };
-    const isImported = references.includes(file);
+    const isImported = imported.has(file);
     for (const { name } of enums) types.set(join(scope, name), type(name, undefined, isImported));
     for (const message of messages) {
       types.set(join(scope, message.name), type(message.name, message, isImported));
@@ -53,7 +55,8 @@ export function typesOf(file: ProtoFile, references: readonly ProtoFile[]): Type
 export function findType(types: Types, name: string, scope: string): Type | undefined {
   if (name.startsWith('.')) return types.get(name.slice(1)) ?? builtIn(name.slice(1));
   for (let around = scope; around !== ''; around = around.slice(0, Math.max(0, around.lastIndexOf('.')))) {
-    const found = types.get(`${around}.${name}`);
+    spend(2);
+    const found = types.get(join(around, name));
     if (found) return found;
   }
   return types.get(name) ?? builtIn(name);
@@ -65,7 +68,8 @@ function builtIn(fullName: string): Type | undefined {
   return { fullName, name: fullName, message: undefined, isEnum, isImported: true };
 }
 
-export const join = (scope: string, name: string): string => (scope === '' ? name : `${scope}.${name}`);
+export const join = (scope: string, name: string): string =>
+  scope === '' ? name : spendOnName(`${scope}.${name}`);
 
 /** The types of the key and the value. */
 export function mapOf(type: string): readonly [key: string, value: string] | undefined {
