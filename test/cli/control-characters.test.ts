@@ -6,6 +6,8 @@ import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import yargs from 'yargs';
 import { odradekCommandLine } from '../../src/cli/command-line.ts';
 import { completeWords } from '../../src/cli/completion/complete.ts';
+import type { BytesRecord } from '../../src/cli/consume/consume-records.ts';
+import { parseFormat } from '../../src/cli/consume/record-format.ts';
 import { run } from '../../src/cli/run.ts';
 import { LogOutput } from '../../src/platform/log-output.ts';
 import { createLogger, prettyStream } from '../../src/platform/logger.ts';
@@ -91,6 +93,24 @@ test('completion leaves out such names', async () => {
   const words = ['odradek', '--bootstrap', cluster.bootstrap, 'groups', 'describe', 'a'];
   expect(await printed(() => completeWords(['--get-yargs-completions', ...words]))).toBe('a-plain\n');
 });
+
+test.each(['value', '%k %v %h\\n', 'json'])(
+  'records in the format %s are escaped for a terminal',
+  (format) => {
+    const bytes = Buffer.from(HOSTILE.replace('\n', ''));
+    const content = { key: bytes, value: bytes, headers: [{ key: String(bytes), value: bytes }] };
+    const record: BytesRecord = {
+      topic: 't',
+      partition: 0,
+      offset: 0,
+      timestamp: 0,
+      leaderEpoch: 0,
+      ...content,
+    };
+    expectHarmless(String(parseFormat(format, true)([record])));
+    if (format !== 'json') expect(parseFormat(format, false)([record]).includes(bytes)).toBe(true);
+  },
+);
 
 test.each(['JSON', 'pretty'])('the %s log escapes fields and errors', async (kind) => {
   const dir = mkdtempSync(join(tmpdir(), 'odradek-log-'));

@@ -20,6 +20,7 @@ import {
 } from '../consume/start-position.ts';
 import { interruption } from '../interrupt.ts';
 import { integer, oneText, optional } from '../options.ts';
+import { note } from '../output.ts';
 import { partitionsOf } from '../partitions-of.ts';
 import { UsageError } from '../run.ts';
 import { schemaReader } from '../schema-values.ts';
@@ -293,10 +294,6 @@ function onUnreadable(error: DeserializationError, isSkipped: boolean): void {
   if (!isSkipped)
     throw new Error(`${error.message}; --skip-unreadable goes on behind it`, { cause: error.cause });
   note(`skipped: ${error.message}`);
-}
-
-function note(text: string): void {
-  process.stderr.write(`odradek: ${text}\n`);
 }
 
 /**

@@ -31,10 +31,13 @@ const KNOWN =
   'and value, %% a percent sign';
 
 /**
- * Prints records by a format string; nothing is added between them.
+ * Prints records by a format string; nothing is added between them. What comes from a record passes through `shown`.
  * @throws UsageError naming what is unknown
  */
-export function formatString(format: string): (records: readonly BytesRecord[]) => Buffer {
+export function formatString(
+  format: string,
+  shown: (bytes: Uint8Array) => Uint8Array,
+): (records: readonly BytesRecord[]) => Buffer {
   const pieces = Array.from(format.matchAll(/%(.?)|[^%]+/gsu), ([piece, token]): Piece => {
     if (token === undefined) return unescaped(piece, '--format');
     const known = TOKENS.get(token);
@@ -45,8 +48,9 @@ export function formatString(format: string): (records: readonly BytesRecord[]) 
     Buffer.concat(
       records.flatMap((record) =>
         pieces.map((piece) => {
-          const part = typeof piece === 'function' ? piece(record) : piece;
-          return typeof part === 'string' ? Buffer.from(part) : part;
+          if (typeof piece !== 'function') return piece;
+          const part = piece(record);
+          return shown(typeof part === 'string' ? Buffer.from(part) : part);
         }),
       ),
     );

@@ -1,3 +1,4 @@
+import { printableJson, printableLines } from '../../platform/printable.ts';
 import { recordContent } from '../record-json.ts';
 import { UsageError } from '../run.ts';
 import type { BytesRecord } from './consume-records.ts';
@@ -8,24 +9,33 @@ export type RecordFormatter = (records: readonly BytesRecord[]) => Buffer;
 
 const NEWLINE = Buffer.from('\n');
 
-/** `value`, `json`, or a format string. @throws UsageError */
-export function parseFormat(format: string): RecordFormatter {
-  if (format === 'value') return valueRows;
+/**
+ * `value`, `json`, or a format string. For a terminal, control characters in records are escaped; a pipe or a file gets
+ * the exact bytes. @throws UsageError
+ */
+export function parseFormat(format: string, isTerminal = process.stdout.isTTY === true): RecordFormatter {
+  const shown = isTerminal ? printableBytes : (bytes: Uint8Array) => bytes;
+  if (format === 'value') return (records) => valueRows(records, shown);
   if (format === 'json') return jsonRows;
-  if (format.includes('%')) return formatString(format);
+  if (format.includes('%')) return formatString(format, shown);
   throw new UsageError(
     `--format is value, json or a format string with tokens, such as '%k %v\\n', not "${format}"`,
   );
 }
 
-/** The values as they are, each with a line end; a tombstone is an empty line. */
-function valueRows(records: readonly BytesRecord[]): Buffer {
-  return Buffer.concat(records.flatMap(({ value }) => (value === null ? [NEWLINE] : [value, NEWLINE])));
+const printableBytes = (bytes: Uint8Array): Uint8Array =>
+  Buffer.from(printableLines(Buffer.from(bytes).toString()));
+
+/** The values, each with a line end; a tombstone is an empty line. */
+function valueRows(records: readonly BytesRecord[], shown: (bytes: Uint8Array) => Uint8Array): Buffer {
+  return Buffer.concat(
+    records.flatMap(({ value }) => (value === null ? [NEWLINE] : [shown(value), NEWLINE])),
+  );
 }
 
 /** One JSON object per line with all that a record has, in the form that `produce --input json` reads. */
 function jsonRows(records: readonly BytesRecord[]): Buffer {
-  return Buffer.from(records.map((record) => `${jsonRow(record)}\n`).join(''));
+  return Buffer.from(printableJson(records.map((record) => `${jsonRow(record)}\n`).join('')));
 }
 
 function jsonRow(record: BytesRecord): string {
