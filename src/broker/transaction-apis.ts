@@ -13,6 +13,7 @@ import { ListTransactions } from '../protocol/messages/list-transactions.ts';
 import { TxnOffsetCommit } from '../protocol/messages/txn-offset-commit.ts';
 import { ownerOf } from './group-clients.ts';
 import { serves } from './serves.ts';
+import { expectOffsets, stopExpectingOffsets } from './stalled-producers.ts';
 import { isAtLeast, knownTo } from './versions.ts';
 
 /** From this version on, brokers ask about many transactions at once. Older ones are for producers. */
@@ -47,17 +48,20 @@ export const addPartitionsToTxn = serves(AddPartitionsToTxn, async ({ transactio
   };
 });
 
-export const addOffsetsToTxn = serves(AddOffsetsToTxn, async ({ transactions }, request, from) => {
-  const answer = await transactions.addOffsets(request);
+export const addOffsetsToTxn = serves(AddOffsetsToTxn, async (context, request, from) => {
+  const answer = await context.transactions.addOffsets(request);
+  if (answer.errorCode === ERROR_CODE.NONE) expectOffsets(context, request.transactionalId, from);
   return { ...answer, errorCode: knownTo(from, FENCED_SINCE, answer.errorCode) };
 });
 
-export const txnOffsetCommit = serves(TxnOffsetCommit, (context, request, from) =>
-  context.transactions.commitOffsets(request, isAtLeast(from, JOINS_SINCE), ownerOf(context, from)),
-);
+export const txnOffsetCommit = serves(TxnOffsetCommit, (context, request, from) => {
+  stopExpectingOffsets(context, request.transactionalId);
+  return context.transactions.commitOffsets(request, isAtLeast(from, JOINS_SINCE), ownerOf(context, from));
+});
 
-export const endTxn = serves(EndTxn, async ({ transactions }, request, from) => {
-  const answer = await transactions.end(request, isAtLeast(from, RAISES_EPOCH_SINCE));
+export const endTxn = serves(EndTxn, async (context, request, from) => {
+  stopExpectingOffsets(context, request.transactionalId);
+  const answer = await context.transactions.end(request, isAtLeast(from, RAISES_EPOCH_SINCE));
   return { ...answer, errorCode: knownTo(from, FENCED_SINCE, answer.errorCode) };
 });
 

@@ -1,14 +1,11 @@
 """A transactional producer: BOOTSTRAP TRANSACTIONAL_ID. It takes the commands of ../TransactionalProducer.java."""
 import sys
+import time
 
 from confluent_kafka import Consumer, Producer, TopicPartition
 
 bootstrap, transactional_id = sys.argv[1:]
-# librdkafka looks for a lost group coordinator again when one of its connections opens or closes. Idle ones do so after this time.
-IDLE_MS = 2000
-producer = Producer(
-    {"bootstrap.servers": bootstrap, "transactional.id": transactional_id, "connections.max.idle.ms": IDLE_MS}
-)
+producer = Producer({"bootstrap.servers": bootstrap, "transactional.id": transactional_id})
 
 
 def send(topic, partition, value):
@@ -23,6 +20,12 @@ def offset(group, topic, partition, position):
     consumer.close()
 
 
+def brokers(count):
+    """Refreshes the metadata until it lists so many brokers."""
+    while len(producer.list_topics(timeout=10).brokers) != int(count):
+        time.sleep(0.1)
+
+
 ACTIONS = {
     "init": producer.init_transactions,
     "begin": producer.begin_transaction,
@@ -30,6 +33,7 @@ ACTIONS = {
     "abort": producer.abort_transaction,
     "send": send,
     "offset": offset,
+    "brokers": brokers,
 }
 
 for line in sys.stdin:
