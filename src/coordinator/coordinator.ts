@@ -46,6 +46,7 @@ import { GROUP_LIMITS, type GroupLimits } from './limits.ts';
 import { COORDINATOR_METRICS } from './metrics.ts';
 import { expiredOffsets, fetchOffsets, nextGroups } from './offsets.ts';
 import type { GroupCoordinatorOptions } from './options.ts';
+import { SteppedJobs } from './stepped-jobs.ts';
 import { sampleGroups } from './usage.ts';
 import { groupIsFull } from './validate.ts';
 import { WaitingRequests } from './waiting-requests.ts';
@@ -66,6 +67,7 @@ export class GroupCoordinator {
   readonly #rebalances: Counter;
   readonly #evictions: Counter;
   readonly #rejections: LimitRejections;
+  readonly #listings: SteppedJobs;
   readonly #waiting = new WaitingRequests();
   /** Set while this node is the active controller; new for each term, so that nothing leaks between terms. */
   #active: GroupLog | undefined;
@@ -85,6 +87,7 @@ export class GroupCoordinator {
     const meter = options.meter ?? silentMeter;
     this.#rebalances = meter.counter(COORDINATOR_METRICS.rebalances);
     this.#evictions = meter.counter(COORDINATOR_METRICS.evictions);
+    this.#listings = new SteppedJobs(options.timers);
     this.#rejections = new LimitRejections(options);
     meter.onScrape((sample) => {
       if (this.#active) sampleGroups(this.#active.image(), this.#limits, sample);
@@ -255,7 +258,7 @@ export class GroupCoordinator {
 
   readonly listGroups: Handles<typeof ListGroups> = (request) =>
     this.#decide(ListGroups, request, async (active) =>
-      listGroups(await active.read(), request, this.#phaseOf),
+      this.#listings.run(listGroups(await active.read(), request, this.#phaseOf)),
     );
 
   /** Describes groups whose partitions the coordinator assigns, and others if that is asked for. */

@@ -17,6 +17,7 @@ import { ProtocolError } from '../protocol/protocol-error.ts';
 import { ZERO_UUID } from '../protocol/uuid.ts';
 import type { Phase } from './classic/classic-group.ts';
 import { metadataOf } from './classic/member.ts';
+import { type Steps, visitInSteps } from './stepped-jobs.ts';
 import type { PhaseOf } from './subscriptions.ts';
 
 type DescribedGroup = ConsumerGroupDescribeResponse['groups'][number];
@@ -40,22 +41,22 @@ export function stateOf(group: GroupImage, phaseOf: PhaseOf = () => undefined): 
   return 'Stable';
 }
 
-export function listGroups(
+export function* listGroups(
   image: MetadataImage,
   request: ListGroupsRequest,
   phaseOf: PhaseOf,
-): ListGroupsResponse {
+): Steps<ListGroupsResponse> {
   const states = new Set(request.statesFilter.map((state) => state.toLowerCase()));
   const types = new Set(request.typesFilter.map((type) => type.toLowerCase()));
-  const groups = [...image.groups.values()]
-    .sort((a, b) => (a.id < b.id ? -1 : 1))
-    .map((group) => ({
-      groupId: group.id,
-      groupState: stateOf(group, phaseOf),
-      ...kindOf(group),
-    }))
-    .filter(({ groupState }) => states.size === 0 || states.has(groupState.toLowerCase()))
-    .filter(({ groupType }) => types.size === 0 || types.has(groupType));
+  const groups: ListGroupsResponse['groups'] = [];
+  yield* visitInSteps(image.groups.values(), (group) => {
+    const groupState = stateOf(group, phaseOf);
+    const { protocolType, groupType } = kindOf(group);
+    if (states.size > 0 && !states.has(groupState.toLowerCase())) return;
+    if (types.size === 0 || types.has(groupType))
+      groups.push({ groupId: group.id, groupState, protocolType, groupType });
+  });
+  groups.sort((a, b) => (a.groupId < b.groupId ? -1 : 1));
   return { throttleTimeMs: 0, errorCode: ERROR_CODE.NONE, groups };
 }
 

@@ -28,7 +28,7 @@ export const COORDINATOR_METRICS = {
     name: 'odradek_group_members',
     type: 'gauge',
     labels: ['group'],
-    help: 'Members of each group; on the active controller',
+    help: 'Members of each group, with at most 10,000 empty groups; on the active controller',
   },
   rebalances: {
     name: 'odradek_group_rebalances_total',

@@ -1,6 +1,6 @@
 /** Samples the gauges of groups and transactional ids, and how close they are to their limits. */
 
-import type { MetadataImage } from '../metadata/image.ts';
+import type { GroupImage, MetadataImage } from '../metadata/image.ts';
 import type { Shares } from '../metadata/shares.ts';
 import type { Metric, Sample } from '../platform/ports.ts';
 import type { GroupLimits } from './limits.ts';
@@ -10,14 +10,21 @@ import { TRANSACTION_METRICS } from './transactions/metrics.ts';
 
 const { limitUsage } = COORDINATOR_METRICS;
 
-export function sampleGroups(
-  { groups, groupShares }: MetadataImage,
-  limits: GroupLimits,
-  sample: Sample,
-): void {
+/** Each series costs every scrape some microseconds, and the monitoring system much more. */
+const EMPTY_GROUPS_SAMPLED_MAX = 10_000;
+
+/** The groups that get series of their own: all with members, and a bounded number of the others. */
+export function* sampledGroups({ groups }: MetadataImage): Generator<GroupImage> {
+  let emptyCount = 0;
+  for (const group of groups.values())
+    if (group.members.size > 0 || emptyCount++ < EMPTY_GROUPS_SAMPLED_MAX) yield group;
+}
+
+export function sampleGroups(image: MetadataImage, limits: GroupLimits, sample: Sample): void {
+  const { groups, groupShares } = image;
   sample(COORDINATOR_METRICS.groups, groups.size);
   let mostMembers = 0;
-  for (const { id, members } of groups.values()) {
+  for (const { id, members } of sampledGroups(image)) {
     sample(COORDINATOR_METRICS.members, members.size, id);
     mostMembers = Math.max(mostMembers, members.size);
   }

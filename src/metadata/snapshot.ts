@@ -19,20 +19,23 @@ const NOTHING = new Uint8Array(0);
 const [LEVEL, ...OTHER_SECTIONS] = SECTIONS;
 
 /**
- * Encodes the snapshot in parts, to be written one after the other; some are empty. Each part is made when it
- * is asked for, so that the caller can do other work in between. With a million committed offsets, making all
- * of them at once would take seconds.
+ * Encodes the snapshot in parts, to be written one after the other; some are empty. Each request for a
+ * part encodes one chunk at most, so that the caller can do other work in between. With a million committed
+ * offsets, encoding all of them at once would take seconds.
  */
 export function* encodeSnapshot(image: MetadataImage): Generator<Uint8Array> {
   const level = [...LEVEL.recordsOf(image)];
   let recordCount = level.length;
+  // The header comes first and counts the records, so the parts behind it are held back.
+  const body: Uint8Array[] = [];
   for (const chunk of chunksFor(image)) {
     recordCount += chunk.length;
+    body.push(...framed(chunk, image.catalogueLevel));
     yield NOTHING;
   }
   const header: MetadataRecord = { type: 'SnapshotHeader', version: SNAPSHOT_VERSION, recordCount };
   yield* framed([header, ...level], image.catalogueLevel);
-  for (const chunk of chunksFor(image)) yield* framed(chunk, image.catalogueLevel);
+  yield* body;
 }
 
 function* chunksFor(image: MetadataImage): Generator<MetadataRecord[]> {

@@ -28,7 +28,7 @@ const SPECIFIC: { readonly [name in ErrorName]?: string } = {
     'Try again: damage on the way heals. Where the same offset stays damaged, seek past it, and check the disk of the leader.',
   UNKNOWN_TOPIC_OR_PARTITION: 'Check the name and the number of the partition, or create the topic.',
   MESSAGE_TOO_LARGE: 'Send smaller records, or raise max.message.bytes of the topic.',
-  OFFSET_METADATA_TOO_LARGE: 'Commit with a shorter metadata string.',
+  OFFSET_METADATA_TOO_LARGE: 'Commit with a shorter metadata string, or raise limits.offsetMetadataBytesMax.',
   NETWORK_EXCEPTION:
     'Check that the broker is up and reachable; what was asked may or may not have been done.',
   INVALID_TOPIC_EXCEPTION: 'Use letters, digits, dots, dashes and underscores, at most 249.',
@@ -37,7 +37,7 @@ const SPECIFIC: { readonly [name in ErrorName]?: string } = {
   NOT_ENOUGH_REPLICAS_AFTER_APPEND:
     'Bring replicas back into sync; the record is in the log, but not yet safe.',
   INCONSISTENT_GROUP_PROTOCOL: 'Let all members of the group use the same protocol and a common assignor.',
-  INVALID_GROUP_ID: 'Give the group a name that is not empty.',
+  INVALID_GROUP_ID: 'Give the group a name that is not empty and within limits.groupIdBytesMax.',
   TOPIC_AUTHORIZATION_FAILED: AUTHORIZE,
   GROUP_AUTHORIZATION_FAILED: AUTHORIZE,
   CLUSTER_AUTHORIZATION_FAILED: AUTHORIZE,
@@ -63,7 +63,9 @@ const SPECIFIC: { readonly [name in ErrorName]?: string } = {
   NON_EMPTY_GROUP: 'Stop the members of the group first.',
   GROUP_ID_NOT_FOUND: 'Check the name of the group; groups without members and offsets are forgotten.',
   UNSUPPORTED_COMPRESSION_TYPE: 'Use gzip, snappy, lz4 or zstd, and check that its codec can be loaded here.',
-  GROUP_MAX_SIZE_REACHED: 'Stop members, or raise group.consumer.max.size.',
+  GROUP_MAX_SIZE_REACHED: 'Stop members, or raise limits.groupMembersMax.',
+  POLICY_VIOLATION:
+    "See the message or the broker's log. If a new group or transactional id is rejected, delete unused groups or raise limits.groupsMax, limits.transactionalIdsMax or their limits per principal. If a listing of transactions is, filter it or raise limits.transactionsListedMax.",
   FENCED_INSTANCE_ID: ONE_MEMBER,
   UNRELEASED_INSTANCE_ID: ONE_MEMBER,
   GROUP_SUBSCRIBED_TO_TOPIC: 'Unsubscribe the group from the topic first.',

@@ -332,7 +332,11 @@ export class RaftDriver {
 
   /** Takes a snapshot once enough entries were applied, but only if this node's disk holds all of them. */
   #maybeSnapshot(): void {
-    const { snapshotEntries, snapshotBytes, core, stateMachine, platform } = this.#options;
+    const { core, stateMachine, platform } = this.#options;
+    // A snapshot costs time in proportion to its size, so a large one is taken less often.
+    const factor = Math.max(1, core.state.snapshot.sizeBytes / this.#options.snapshotBytes);
+    const snapshotEntries = factor * this.#options.snapshotEntries;
+    const snapshotBytes = factor * this.#options.snapshotBytes;
     const { entries, bytes } = this.#sinceSnapshot;
     const isDue = this.#isSnapshotLost || entries >= snapshotEntries || bytes >= snapshotBytes;
     if (this.#isSavingSnapshot || !isDue) return;

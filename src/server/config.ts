@@ -194,7 +194,9 @@ const limits = z.strictObject({
     .describe('How often the leader of the quorum is heard. At most a third of `limits.electionTimeoutMs`.'),
   raftSnapshotEntries: count(10, 10_000_000)
     .default(20_000)
-    .describe('A snapshot of the metadata replaces the log behind it after so many entries.'),
+    .describe(
+      'A snapshot of the metadata replaces the log behind it after so many entries; after proportionally more if the last one exceeds 16 MiB.',
+    ),
   wipedVoterTimeoutMs: ms(1000, 24 * 3600 * 1000)
     .default(10_000)
     .describe(
@@ -283,6 +285,11 @@ const limits = z.strictObject({
   transactionalIdLengthMax: count(1, 32_767)
     .default(TRANSACTION_LIMITS.transactionalIdLengthMax)
     .describe('The length of a transactional id.'),
+  transactionsListedMax: count(1, 10_000_000)
+    .default(TRANSACTION_LIMITS.transactionsListedMax)
+    .describe(
+      'Transactional ids in one listing. If more match its filters, it is rejected with POLICY_VIOLATION.',
+    ),
   transactionalIdExpirationMs: ms(60_000, 400 * 24 * 3600 * 1000)
     .default(7 * 24 * 3600 * 1000)
     .describe('A transactional id that nobody has used for this time is forgotten.'),

@@ -3,6 +3,7 @@ import { BROKER_METRICS } from '../broker/metrics.ts';
 import { CONTROLLER_METRICS } from '../controller/metrics.ts';
 import { COORDINATOR_METRICS } from '../coordinator/metrics.ts';
 import { TRANSACTION_METRICS } from '../coordinator/transactions/metrics.ts';
+import { sampledGroups } from '../coordinator/usage.ts';
 import { LOG_METRICS } from '../log/metrics.ts';
 import type { MetadataImage } from '../metadata/image.ts';
 import { PROCESS_METRICS } from '../platform/metrics.ts';
@@ -38,7 +39,7 @@ export const SERVER_METRICS = {
     name: 'odradek_group_lag_records',
     type: 'gauge',
     labels: ['group', 'topic', 'partition'],
-    help: 'Records between the committed offset of a group and the high watermark; told by the leader of each partition',
+    help: 'Records between the committed offset of a group and the high watermark; told by the leader of each partition, for at most 10,000 groups without members',
     worry: 'it keeps growing',
   },
 } satisfies Record<string, Metric>;
@@ -67,7 +68,7 @@ export function metricCatalogue(): Metric[] {
  * reported exactly once.
  */
 export function sampleGroupLag(image: MetadataImage, replicas: ReplicaManager, sample: Sample): void {
-  for (const group of image.groups.values()) {
+  for (const group of sampledGroups(image)) {
     for (const [topicId, offsets] of group.offsets) {
       for (const [partition, { offset }] of offsets) {
         const replica = replicas.partition(topicId, partition);

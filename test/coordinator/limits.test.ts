@@ -1,5 +1,5 @@
 /** The limits on groups and transactional ids: who is rejected or evicted, and how an operator learns of it. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { GroupCoordinator } from '../../src/coordinator/coordinator.ts';
 import type { GroupLimits } from '../../src/coordinator/limits.ts';
 import { TransactionCoordinator } from '../../src/coordinator/transactions/coordinator.ts';
@@ -117,7 +117,7 @@ function coordinators(limits: Partial<GroupLimits & TransactionLimits>, level = 
   const ids = () => [...log.committed.transactions.keys()].sort();
   const warnings = () => logger.lines.filter(({ level }) => level === 'warn').map(({ fields }) => fields);
   const metrics = async () => (await meter.scrape()).body.split('\n');
-  return { time, log, groups, failOver, init, begin, join, create, ids, warnings, metrics };
+  return { time, log, groups, transactions, failOver, init, begin, join, create, ids, warnings, metrics };
 }
 
 describe('groups', () => {
@@ -172,6 +172,27 @@ describe('groups', () => {
     expect(errorName((await join('full', null)).errorCode)).toBe('GROUP_MAX_SIZE_REACHED');
     expect(warnings()).toMatchObject([{ limit: 'limits.groupMembersMax', groupId: 'full' }]);
   });
+});
+
+test('a deleted topic takes its committed and pending offsets from the groups, and leaves no trace', async () => {
+  const { create, log, groups } = coordinators({});
+  for (const groupId of ['committed', 'deleted']) await create.OffsetCommit(groupId, null);
+  await create.TxnOffsetCommit('pending', null);
+  await groups.deleteGroups({ groupsNames: ['deleted'] });
+  expect(log.committed.groupIdsByTopic.toJS()).toEqual({ [TOPIC]: { committed: true, pending: true } });
+  await log.propose([{ type: 'RemoveTopic', topicId: TOPIC }]);
+  expect(JSON.stringify([log.committed.groups, log.committed.groupIdsByTopic])).not.toContain(TOPIC);
+});
+
+test('metrics have series for every group with members, but not for every empty one', async () => {
+  const { create, log, metrics } = coordinators({});
+  await log.propose(
+    Array.from({ length: 11_000 }, (_, n) => ({ type: 'CreateGroup', groupId: `${n}`, owner: null })),
+  );
+  await create.ConsumerGroupHeartbeat('active', null);
+  const series = (await metrics()).filter((line) => line.startsWith('odradek_group_members'));
+  expect(series).toHaveLength(10_001);
+  expect(series).toContain('odradek_group_members{group="active"} 1');
 });
 
 describe('transactional ids', () => {
@@ -237,6 +258,21 @@ describe('transactional ids', () => {
     groupIds: [],
     transactionVersion: 0,
     marker: null,
+  });
+
+  test('many are listed in steps, up to a limit', async () => {
+    const { log, time, transactions, warnings } = coordinators({ transactionsListedMax: 10 });
+    await log.propose(Array.from({ length: MANY }, (_, n) => idle(n)));
+    const soon = vi.spyOn(time, 'soon');
+    const list = async (transactionalIdPattern: string | null) => {
+      const filters = { stateFilters: [], producerIdFilters: [], durationFilter: -1, transactionalIdPattern };
+      const [response] = await Promise.all([transactions.list(filters), time.pass(1)]);
+      return [errorName(response.errorCode), response.transactionStates.length];
+    };
+    expect(await list(null)).toEqual(['POLICY_VIOLATION', 0]);
+    expect(warnings()).toMatchObject([{ limit: 'limits.transactionsListedMax' }]);
+    expect(await list('idle .')).toEqual(['NONE', 10]);
+    expect(soon.mock.calls.length).toBeGreaterThan(3);
   });
 
   test('many are scanned in steps, which find the oldest and the expired ones', async () => {

@@ -24,6 +24,7 @@ import type { GroupCoordinator } from '../coordinator.ts';
 import type { Decision } from '../decision.ts';
 import { GroupLog, type MetadataLog } from '../group-log.ts';
 import { LimitError, LimitRejections } from '../limit-errors.ts';
+import { SteppedJobs } from '../stepped-jobs.ts';
 import { sampleTransactions } from '../usage.ts';
 import { describeTransaction, listTransactions } from './describe.ts';
 import { abortByForce, complete, endTransaction, overdue } from './ending.ts';
@@ -78,6 +79,7 @@ export class TransactionCoordinator {
   readonly #ended: Readonly<Record<Outcome, Counter>>;
   readonly #evicted: Counter;
   readonly #rejections: LimitRejections;
+  readonly #listings: SteppedJobs;
   #term: Term | undefined;
   #timer: Timer | undefined;
 
@@ -88,6 +90,7 @@ export class TransactionCoordinator {
     const counter = (outcome: Outcome) => meter.counter(TRANSACTION_METRICS.ended, outcome);
     this.#ended = { committed: counter('committed'), aborted: counter('aborted'), forced: counter('forced') };
     this.#evicted = meter.counter(TRANSACTION_METRICS.evicted);
+    this.#listings = new SteppedJobs(options.timers);
     this.#rejections = new LimitRejections(options);
     meter.onScrape((sample) => {
       if (this.#term) sampleTransactions(this.#term.log.image(), this.#limits, sample);
@@ -226,7 +229,9 @@ export class TransactionCoordinator {
 
   readonly list: Handles<typeof ListTransactions> = (request) =>
     this.#handle(ListTransactions, request, async ({ log }) =>
-      listTransactions(await log.read(), request, this.#options.clock.wallMs(), this.#limits.regexSizeMax),
+      this.#listings.run(
+        listTransactions(await log.read(), request, this.#options.clock.wallMs(), this.#limits),
+      ),
     );
 
   readonly describe: Handles<typeof DescribeTransactions> = (request) =>

@@ -3,7 +3,7 @@
 import type { MetadataImage } from '../../metadata/image.ts';
 import { OFFSETS_TOPIC_NAME } from '../../metadata/offsets-topic.ts';
 import { offsetsPartitionOf } from '../../metadata/sections/groups.ts';
-import type { TransactionImage } from '../../metadata/sections/transactions.ts';
+import { isOpen, type TransactionImage } from '../../metadata/sections/transactions.ts';
 import { compilePattern, PatternError } from '../../platform/patterns.ts';
 import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
 import type { DescribeTransactionsResponse } from '../../protocol/messages/describe-transactions.ts';
@@ -11,6 +11,9 @@ import type {
   ListTransactionsRequest,
   ListTransactionsResponse,
 } from '../../protocol/messages/list-transactions.ts';
+import { LimitError } from '../limit-errors.ts';
+import { type Steps, visitInSteps } from '../stepped-jobs.ts';
+import type { TransactionLimits } from './limits.ts';
 
 type Described = DescribeTransactionsResponse['transactionStates'][number];
 
@@ -18,25 +21,34 @@ const STATES: ReadonlySet<string> = new Set<TransactionImage['state']>([
   ...(['Empty', 'Ongoing', 'PrepareCommit', 'PrepareAbort', 'CompleteCommit', 'CompleteAbort'] as const),
 ]);
 
-/** Throws a `KafkaError` when the pattern is no valid one. */
-export function listTransactions(
+/** Throws a `KafkaError` when the pattern is no valid one, or too many transactional ids match. */
+export function* listTransactions(
   image: MetadataImage,
   { stateFilters, producerIdFilters, durationFilter, transactionalIdPattern }: ListTransactionsRequest,
   wallMs: number,
-  regexSizeMax?: number,
-): ListTransactionsResponse {
+  { regexSizeMax, transactionsListedMax }: TransactionLimits,
+): Steps<ListTransactionsResponse> {
   const [states, producerIds] = [new Set(stateFilters), new Set(producerIdFilters)];
-  let found = [...image.transactions.values()].filter(
-    ({ producerId, state, startedMs }) =>
-      (states.size === 0 || states.has(state)) &&
-      (producerIds.size === 0 || producerIds.has(producerId)) &&
-      (durationFilter < 0 || (startedMs >= 0 && wallMs - startedMs > durationFilter)),
-  );
+  const isOnlyOpen = states.size > 0 && [...states].every((state) => isOpen({ state }));
+  const transactionStates: ListTransactionsResponse['transactionStates'] = [];
   try {
-    if (transactionalIdPattern) {
-      const isMatch = compilePattern(transactionalIdPattern, { match: 'whole', sizeMax: regexSizeMax });
-      found = found.filter(({ transactionalId }) => isMatch(transactionalId));
-    }
+    const isMatch = transactionalIdPattern
+      ? compilePattern(transactionalIdPattern, { match: 'whole', sizeMax: regexSizeMax })
+      : () => true;
+    const candidates = isOnlyOpen ? image.openTransactions : image.transactions;
+    yield* visitInSteps(candidates.values(), ({ transactionalId, producerId, state, startedMs }) => {
+      const isListed =
+        (states.size === 0 || states.has(state)) &&
+        (producerIds.size === 0 || producerIds.has(producerId)) &&
+        (durationFilter < 0 || (startedMs >= 0 && wallMs - startedMs > durationFilter)) &&
+        isMatch(transactionalId);
+      if (!isListed) return;
+      if (transactionStates.length >= transactionsListedMax) {
+        const problem = `more than ${transactionsListedMax} transactional ids match: filter by state or pattern`;
+        throw new LimitError('POLICY_VIOLATION', 'transactionsListedMax', problem);
+      }
+      transactionStates.push({ transactionalId, producerId, transactionState: state });
+    });
   } catch (cause) {
     if (!(cause instanceof PatternError)) throw cause;
     throw new KafkaError('INVALID_REGULAR_EXPRESSION', cause.message, { cause });
@@ -45,13 +57,7 @@ export function listTransactions(
     throttleTimeMs: 0,
     errorCode: ERROR_CODE.NONE,
     unknownStateFilters: [...states].filter((state) => !STATES.has(state)),
-    transactionStates: found
-      .sort((a, b) => (a.transactionalId < b.transactionalId ? -1 : 1))
-      .map(({ transactionalId, producerId, state: transactionState }) => ({
-        transactionalId,
-        producerId,
-        transactionState,
-      })),
+    transactionStates: transactionStates.sort((a, b) => (a.transactionalId < b.transactionalId ? -1 : 1)),
   };
 }
 

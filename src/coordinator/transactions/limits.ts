@@ -19,6 +19,8 @@ export interface TransactionLimits {
   /** The transactional ids that one principal has created. */
   readonly transactionalIdsPerPrincipalMax: number;
   readonly transactionalIdLengthMax: number;
+  /** The transactional ids in one response to ListTransactions, which is encoded in one piece. */
+  readonly transactionsListedMax: number;
 }
 
 export const TRANSACTION_LIMITS: TransactionLimits = {
@@ -32,4 +34,5 @@ export const TRANSACTION_LIMITS: TransactionLimits = {
   transactionalIdsMax: 1_000_000,
   transactionalIdsPerPrincipalMax: 500_000,
   transactionalIdLengthMax: 1_024,
+  transactionsListedMax: 100_000,
 };

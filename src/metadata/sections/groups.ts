@@ -174,6 +174,8 @@ type Offsets = GroupImage['offsets'];
 export interface GroupsState {
   /** By group id. */
   readonly groups: Groups;
+  /** By topic id, the groups with committed or pending offsets of it. Deleting a topic visits only these. */
+  readonly groupIdsByTopic: PersistentMap<string, PersistentMap<string, true>>;
   /** Counts the groups that have an owner. */
   readonly groupShares: Shares;
   /** The log end offset of each partition of `__consumer_offsets`; empty until the cluster's level has it. */
@@ -181,7 +183,12 @@ export interface GroupsState {
 }
 
 export const groups = section({
-  empty: { groups: persistentMap(), groupShares: NO_SHARES, offsetsLogEnds: [] } as GroupsState,
+  empty: {
+    groups: persistentMap(),
+    groupIdsByTopic: persistentMap(),
+    groupShares: NO_SHARES,
+    offsetsLogEnds: [],
+  } as GroupsState,
   records,
   otherRecords: {
     RemoveTopic: topics.records.RemoveTopic,
@@ -223,7 +230,7 @@ export const groups = section({
       const pending = group?.pendingOffsets.get(transactionalId);
       if (!group || !pending) return {};
       const pendingOffsets = group.pendingOffsets.delete(transactionalId);
-      const ended = { ...state, groups: state.groups.set(groupId, { ...group, pendingOffsets }) };
+      const ended = { ...state, ...replaceGroup(state, group, { ...group, pendingOffsets }) };
       return isCommitted ? commitOffsets(ended, { groupId, commits: commitsOf(pending) }, entry) : ended;
     },
     LoggedGroupOffsets: changeGroup(({ offsets }, { commits }) => ({
@@ -242,28 +249,27 @@ export const groups = section({
       const left = offsets.get(topicId)?.delete(partition);
       return { offsets: left?.size ? offsets.set(topicId, left) : offsets.delete(topicId) };
     }),
-    RemoveGroup({ groups, groupShares }, { groupId }) {
-      const owner = groups.get(groupId)?.owner ?? null;
-      return {
-        groups: groups.delete(groupId),
-        groupShares: owner === null ? groupShares : addShare(groupShares, owner, -1),
-      };
+    RemoveGroup(state, { groupId }) {
+      const group = state.groups.get(groupId);
+      if (!group) return {};
+      const groupShares =
+        group.owner === null ? state.groupShares : addShare(state.groupShares, group.owner, -1);
+      return { ...replaceGroup(state, group, undefined), groupShares };
     },
     /**
      * Removes the offsets committed for a deleted topic: a later topic of the same name is another one, which
      * begins at offset 0.
      */
-    RemoveTopic: ({ groups }, { topicId }) => ({
+    RemoveTopic: ({ groups, groupIdsByTopic }, { topicId }) => ({
       groups: groups.withMutations((next) => {
-        for (const group of groups.values()) {
-          const isPending =
-            group.pendingOffsets.size > 0 &&
-            group.pendingOffsets.find((offsets) => offsets.has(topicId)) !== undefined;
-          if (!isPending && !group.offsets.has(topicId)) continue;
+        for (const groupId of groupIdsByTopic.get(topicId)?.keys() ?? []) {
+          const group = groups.get(groupId);
+          if (!group) continue;
           const pendingOffsets = group.pendingOffsets.map((offsets) => offsets.delete(topicId));
-          next.set(group.id, { ...group, offsets: group.offsets.delete(topicId), pendingOffsets });
+          next.set(groupId, { ...group, offsets: group.offsets.delete(topicId), pendingOffsets });
         }
       }),
+      groupIdsByTopic: groupIdsByTopic.delete(topicId),
     }),
   },
 
@@ -289,11 +295,43 @@ export const groups = section({
 /** Applies a record to its group. The first record that names a group creates it, even a mere offset. */
 function changeGroup<Record extends { readonly groupId: string }>(
   change: (group: GroupImage, record: Record) => Partial<GroupImage>,
-): (state: GroupsState, record: Record) => { groups: Groups } {
-  return ({ groups }, record) => {
-    const group = groups.get(record.groupId) ?? emptyGroup(record.groupId);
-    return { groups: groups.set(group.id, { ...group, ...change(group, record) }) };
+): (state: GroupsState, record: Record) => IndexedGroups {
+  return (state, record) => {
+    const group = state.groups.get(record.groupId) ?? emptyGroup(record.groupId);
+    return replaceGroup(state, group, { ...group, ...change(group, record) });
   };
+}
+
+type IndexedGroups = Pick<GroupsState, 'groups' | 'groupIdsByTopic'>;
+
+/** Sets or removes a group, and keeps the index by topic in step. */
+function replaceGroup(
+  state: IndexedGroups,
+  before: GroupImage,
+  after: GroupImage | undefined,
+): IndexedGroups {
+  const { id } = before;
+  const groups = after ? state.groups.set(id, after) : state.groups.delete(id);
+  let { groupIdsByTopic } = state;
+  // No record both adds and removes topics, so an equal number of them means the same ones.
+  if (after?.offsets.size === before.offsets.size && after.pendingOffsets === before.pendingOffsets)
+    return { groups, groupIdsByTopic };
+  const [had, has] = [topicIdsOf(before), topicIdsOf(after)];
+  for (const topicId of new Set([...had, ...has])) {
+    if (had.has(topicId) === has.has(topicId)) continue;
+    const known = groupIdsByTopic.get(topicId) ?? persistentMap<string, true>();
+    const groupIds = has.has(topicId) ? known.set(id, true) : known.delete(id);
+    groupIdsByTopic =
+      groupIds.size > 0 ? groupIdsByTopic.set(topicId, groupIds) : groupIdsByTopic.delete(topicId);
+  }
+  return { groups, groupIdsByTopic };
+}
+
+function topicIdsOf(group: GroupImage | undefined): ReadonlySet<string> {
+  const topicIds = new Set(group?.offsets.keys());
+  for (const offsets of group?.pendingOffsets.values() ?? [])
+    for (const topicId of offsets.keys()) topicIds.add(topicId);
+  return topicIds;
 }
 
 function emptyGroup(id: string): GroupImage {
@@ -319,21 +357,22 @@ export function offsetsPartitionOf(groupId: string): number {
 }
 
 function commitOffsets(
-  { groups, groupShares, offsetsLogEnds }: GroupsState,
+  state: GroupsState,
   { groupId, commits }: { readonly groupId: string; readonly commits: readonly Commit[] },
   entry: Entry,
 ): GroupsState {
+  const { groups, groupShares, offsetsLogEnds } = state;
   const group = groups.get(groupId) ?? emptyGroup(groupId);
   if (offsetsLogEnds.length === 0) {
     const offsets = withCommits(group.offsets, commits, () => -1);
-    return { groups: groups.set(groupId, { ...group, offsets }), groupShares, offsetsLogEnds };
+    return { ...replaceGroup(state, group, { ...group, offsets }), groupShares, offsetsLogEnds };
   }
   const partition = offsetsPartitionOf(groupId);
   const logEnds = entry.own(offsetsLogEnds);
   let logEnd = logEnds[partition] ?? 0;
   const offsets = withCommits(group.offsets, commits, () => logEnd++);
   logEnds[partition] = logEnd;
-  return { groups: groups.set(groupId, { ...group, offsets }), groupShares, offsetsLogEnds: logEnds };
+  return { ...replaceGroup(state, group, { ...group, offsets }), groupShares, offsetsLogEnds: logEnds };
 }
 
 /** Drops the pending offsets of partitions whose offsets are committed outside of transactions, as these are newer. */

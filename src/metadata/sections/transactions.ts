@@ -79,7 +79,7 @@ export interface TransactionsState {
   readonly openTransactionShares: Shares;
 }
 
-export const isOpen = ({ state }: TransactionImage): boolean =>
+export const isOpen = ({ state }: { readonly state: string }): boolean =>
   state === 'Ongoing' || state === 'PrepareCommit' || state === 'PrepareAbort';
 
 /** The number of ids that this one counts as. */

@@ -2,6 +2,9 @@ import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { array, int16, int32, string, struct } from '../schema.ts';
 
+/** The highest value of `limits.groupsMax`. */
+const GROUPS_MAX = 10_000_000;
+
 /** All groups of the cluster. */
 export const ListGroups = api({
   key: 16,
@@ -24,6 +27,7 @@ export const ListGroups = api({
         groupState: string().since(4),
         groupType: string().since(5),
       }),
+      GROUPS_MAX,
     ),
   }),
   refusal: (_, { code }) => ({ throttleTimeMs: 0, errorCode: code, groups: [] }),

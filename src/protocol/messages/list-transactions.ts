@@ -2,6 +2,9 @@ import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { array, int16, int32, int64, string, struct } from '../schema.ts';
 
+/** The highest value of `limits.transactionsListedMax`. */
+const LISTED_MAX = 10_000_000;
+
 /** Lists transactional ids with their producers and states (KIP-664). Empty filters let all of them through. */
 export const ListTransactions = api({
   key: 66,
@@ -24,6 +27,7 @@ export const ListTransactions = api({
     unknownStateFilters: array(string()),
     transactionStates: array(
       struct({ transactionalId: string(), producerId: int64(), transactionState: string() }),
+      LISTED_MAX,
     ),
   }),
   refusal: (_, { code }) => ({

@@ -235,7 +235,8 @@ it('a transaction is overdue after its timeout, and a transactional id without u
 it('administrators find transactions by state, producer, duration and pattern', () => {
   const all = { stateFilters: [], producerIdFilters: [], durationFilter: -1, transactionalIdPattern: null };
   const listed = (filter: Partial<Parameters<typeof listTransactions>[1]>) =>
-    listTransactions(image, { ...all, ...filter }, nowMs).transactionStates.length;
+    listTransactions(image, { ...all, ...filter }, nowMs, TRANSACTION_LIMITS).next().value?.transactionStates
+      .length;
   const producer = started();
   add(producer, [1, 2]);
   nowMs += 10;
