@@ -27,3 +27,8 @@ groups:
         for: 10m
         annotations:
           summary: '{{ $labels.instance }} has less than 15 % of its disk left: below limits.diskFreeBytesMin, it refuses records'
+      - alert: OdradekCoordinatorLimitNear
+        expr: max by (limit) (odradek_coordinator_limit_usage_ratio) > 0.8
+        for: 10m
+        annotations:
+          summary: 'More than 80 % of limits.{{ $labels.limit }} is in use: at the limit, new groups or members are rejected, or idle transactional ids are evicted'
