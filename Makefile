@@ -1,7 +1,7 @@
 # Every habit of the project. `make help` lists them.
 .DEFAULT_GOAL := help
 SHELL := /bin/bash
-.PHONY: help chaos model demo live shop bench-background bench-browser bench-compaction bench-console bench-groups bench-logins bench-members bench-partitions bench-registry bench-sinks bench-transactions compat cluster test test-all layer check build clean format sim table planted figures failover compare profile docs bench
+.PHONY: help chaos model demo live shop bench-background bench-browser bench-compaction bench-console bench-groups bench-limits bench-logins bench-validation fuzz bench-members bench-partitions bench-registry bench-sinks bench-transactions compat cluster test test-all layer check build clean format sim table planted figures failover compare profile docs bench
 
 FLIGHTS ?= 300000
 
@@ -78,6 +78,9 @@ model: build ## Commands that fast-check draws, on real processes; a failure is 
 	@MODEL_RUNS=$(or $(RUNS),50) MODEL_SEED=$(SEED) MODEL_MINUTES=$(MINUTES) MODEL_PATH='$(RUN_PATH)' MODEL_REPLAY='$(REPLAY)' \
 		npx --no-install vitest run test/chaos/real-model.long.test.ts
 
+fuzz: build ## Expensive requests to every API and to the registry; their cost must stay linear (MINUTES=5, SEED=1)
+	@FUZZ_MINUTES=$(MINUTES) SEED=$(or $(SEED),1) npx --no-install vitest run test/fuzz/
+
 chaos: build ## Torture a cluster of real processes with faults of every kind, and judge what clients saw (MINUTES=5, SEED=1, ONLY=name)
 	@$(call bundle,chaos/real/chaos)
 	@node --enable-source-maps dist/chaos/real/chaos.js --minutes $(MINUTES) --seed $(or $(SEED),1) $(if $(ONLY),--only '$(ONLY)') $(CHAOS_FLAGS)
@@ -121,6 +124,14 @@ bench-console: build ## What the console in Chromium carries and costs: first pa
 bench-groups: build ## What the group coordinator carries: offsets committed, and members that beat (half a minute; GROUPS=1000)
 	@$(call bundle,test/bench/groups)
 	@node dist/test/bench/groups.js $(GROUPS)
+
+bench-limits: build ## What a coordinator at its default limits of groups and transactional ids costs (a few minutes)
+	@$(call bundle,test/bench/coordinator-limits)
+	@node --expose-gc --max-old-space-size=1024 dist/test/bench/coordinator-limits.js
+
+bench-validation: build ## CPU time per GB to validate produced records, for each codec (a minute)
+	@$(call bundle,test/bench/validation)
+	@node dist/test/bench/validation.js
 
 bench-logins: build ## How long a thousand clients take to log in by SCRAM, each on a connection of its own (a quarter of a minute)
 	@$(call bundle,test/bench/logins)
