@@ -7,6 +7,7 @@ import { ERROR_CODE, type ErrorName } from '../protocol/errors.ts';
 import { CreateTopics } from '../protocol/messages/create-topics.ts';
 import { Metadata, type MetadataRequest, type MetadataResponse } from '../protocol/messages/metadata.ts';
 import { ZERO_UUID } from '../protocol/uuid.ts';
+import type { Action } from './audit.ts';
 import { authorizedOperations } from './authorized-operations.ts';
 import type { RequestContext } from './caller.ts';
 import { type ClusterView, describePartition, viewOf } from './cluster-view.ts';
@@ -50,6 +51,12 @@ export const metadata = serves(Metadata, async (context, request, from) => {
           ),
       )
     : allTopics(image).map((topic) => describeTopic(view, topic, unreachable));
+  const denied = topics.filter(({ errorCode }) => errorCode === ERROR_CODE.TOPIC_AUTHORIZATION_FAILED);
+  context.audit.denied(
+    Metadata.name,
+    from,
+    denied.map(({ name }) => creationOf(name ?? '')),
+  );
   return {
     throttleTimeMs: 0,
     brokers,
@@ -150,7 +157,9 @@ async function createMissing(
       errorCode === ERROR_CODE.NONE || errorCode === ERROR_CODE.TOPIC_ALREADY_EXISTS;
     const refused = created.topics.filter((topic) => !isThere(topic));
     context.refusals.inAnswer(CreateTopics.name, request, { topics: refused }, from);
-    for (const { name } of created.topics.filter(isThere)) {
+    for (const { name, errorCode } of created.topics.filter(isThere)) {
+      if (errorCode === ERROR_CODE.NONE)
+        context.audit.changed(Metadata.name, from, { ...creationOf(name), outcome: 'done' });
       if (await isApplied(context, name))
         context.logger.info({ topic: name, ...fromOf(from) }, 'Created a topic because it was asked for');
     }
@@ -161,6 +170,8 @@ async function createMissing(
     );
   }
 }
+
+const creationOf = (resource: string): Action => ({ operation: 'create', resourceType: 'topic', resource });
 
 const fromOf = ({ clientId, caller }: RequestContext) => ({ clientId, remote: caller.remote });
 

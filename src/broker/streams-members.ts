@@ -85,6 +85,13 @@ async function createTopics(
     const created = await askController(context, CreateTopics, request, CREATE_TIMEOUT_MS);
     const isThere = ({ errorCode }: { readonly errorCode: number }) =>
       errorCode === ERROR_CODE.NONE || errorCode === ERROR_CODE.TOPIC_ALREADY_EXISTS;
+    for (const { name: resource } of created.topics.filter(({ errorCode }) => errorCode === ERROR_CODE.NONE))
+      context.audit.changed(StreamsGroupHeartbeat.name, from, {
+        operation: 'create',
+        resourceType: 'topic',
+        resource,
+        outcome: 'done',
+      });
     const refused = created.topics.filter((topic) => !isThere(topic));
     context.refusals.inAnswer(CreateTopics.name, request, { topics: refused }, from);
     return refused.map(({ name, errorMessage }) => `${name}: ${errorMessage}`);
