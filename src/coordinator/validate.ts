@@ -60,7 +60,7 @@ export function admitGroup(
 export const groupIsFull = ({ groupMembersMax }: GroupLimits): LimitError =>
   new LimitError('GROUP_MAX_SIZE_REACHED', 'groupMembersMax', `a group may have ${groupMembersMax} members`);
 
-export function checkSessionTimeout(sessionTimeoutMs: number, limits: GroupLimits): void {
+function checkSessionTimeout(sessionTimeoutMs: number, limits: GroupLimits): void {
   const { groupMinSessionTimeoutMs: min, groupMaxSessionTimeoutMs: max } = limits;
   if (sessionTimeoutMs >= min && sessionTimeoutMs <= max) return;
   const limit = sessionTimeoutMs < min ? 'groupMinSessionTimeoutMs' : 'groupMaxSessionTimeoutMs';

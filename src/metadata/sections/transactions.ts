@@ -22,7 +22,7 @@ const STATES = [
   'CompleteCommit',
   'CompleteAbort',
 ] as const;
-export type TransactionState = (typeof STATES)[number];
+type TransactionState = (typeof STATES)[number];
 
 /** A longer id counts as several, so that the limits on their number also bound their memory. */
 const CHARACTERS_PER_WEIGHT = 128;

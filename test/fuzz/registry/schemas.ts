@@ -16,7 +16,7 @@ const long = (n: number): string => 'x'.repeat(10 * n);
 const nest = (depth: number, open: string, inner: string, close: string): string =>
   open.repeat(depth) + inner + close.repeat(depth);
 
-export const record = (name: string, fields: unknown[]) => ({ type: 'record', name, fields });
+const record = (name: string, fields: unknown[]) => ({ type: 'record', name, fields });
 const fields = (n: number, type: (i: number) => unknown, prefix = 'f') =>
   times(n, (i) => ({ name: `${prefix}${i}`, type: type(i) }));
 const scalar = (v: number) => (v === 0 ? 'string' : 'boolean');
