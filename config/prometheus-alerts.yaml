@@ -1,4 +1,4 @@
-# The five alerts to set first, for Prometheus: name this file under rule_files. docs/operations.md has what to do about each.
+# The alerts to set first, for Prometheus: name this file under rule_files. docs/operations.md has what to do about each.
 groups:
   - name: odradek
     rules:
