@@ -21,6 +21,8 @@ const COMMIT_INTERVAL_MS = 1_000;
 const PREFETCH_BYTES_MAX = 4_194_304;
 /** Beyond the time in which a store may be away, a member that does not poll counts as stuck. */
 const SPARE_MS = 60_000;
+/** A sink runs no handler that could block it, so the partitions of a frozen one can move soon. */
+const SESSION_TIMEOUT_MS = 6_000;
 
 type BytesConsumer = Consumer<Uint8Array, Uint8Array>;
 
@@ -63,6 +65,7 @@ export class Sink {
       // A group that comes back after its records have expired goes on with the first that are left, whatever `from` says.
       autoOffsetReset: 'earliest',
       autoCommit: false,
+      sessionTimeoutMs: SESSION_TIMEOUT_MS,
       isolationLevel: 'read_committed',
       pollRecordsMax: batchRecords,
       prefetchBytesMax: PREFETCH_BYTES_MAX,

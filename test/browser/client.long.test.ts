@@ -101,6 +101,7 @@ describe.skipIf(!chromium)('the client in a browser (needs chromium)', () => {
         const { string } = globalThis.odradek;
         const member = globalThis.client.consumer({
           ...{ group: topic, key: string, value: string, autoOffsetReset: 'earliest' as const },
+          sessionTimeoutMs: 6_000,
         });
         member.subscribe(topic);
         globalThis.member = member;

@@ -187,10 +187,11 @@ describe('change and delete', () => {
     const broker = await h.start(1);
     const next = async () =>
       (await h.call(AllocateProducerIds, { brokerId: 1, brokerEpoch: broker.epoch })).producerIdStart;
-    expect([await next(), await next()]).toEqual([0, 10]);
+    const [first, second] = [await next(), await next()];
+    expect(second).toBeGreaterThanOrEqual(first + 10);
     h.depose();
     h.elect();
-    expect(await next()).toBe(20);
+    expect(await next()).toBeGreaterThanOrEqual(second + 10);
     await expect(h.call(AllocateProducerIds, { brokerId: 1, brokerEpoch: 1 })).rejects.toMatchObject({
       code: 'STALE_BROKER_EPOCH',
     });

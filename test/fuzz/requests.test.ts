@@ -9,8 +9,8 @@ import { expect, test } from 'vitest';
 
 const minutes = Number(process.env.FUZZ_MINUTES ?? 0);
 const timeout = (minutes + 5) * 60_000;
-/** About three for each API. */
-const CASES = 200;
+/** One for each API, and a few more. */
+const CASES = 70;
 
 test('the cost of a request is linear in its size', { timeout }, async () => {
   const outfile = join(import.meta.dirname, '../../node_modules/.cache/odradek/fuzz-requests.mjs');

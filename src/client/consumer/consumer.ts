@@ -126,7 +126,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
    * Joins the group and lets its coordinator assign partitions of these topics. Replaces an earlier
    * subscription. With a RegExp such as `/^orders-/`, those are all topics with a match in their name, also
    * ones that are created later. The coordinator looks for them, in the syntax of RE2, which has no
-   * backreferences and nothing that looks ahead or behind.
+   * backreferences and nothing that looks ahead or behind. A RegExp never matches `__consumer_offsets`.
    */
   subscribe(topics: readonly string[] | string | RegExp, listener: RebalanceListener = {}): void {
     const { group } = this.#settings;
