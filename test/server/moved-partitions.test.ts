@@ -109,7 +109,7 @@ test('a node that was down while a partition moved away deletes its copy once it
 });
 
 test('writes keep their pace while a partition and its leader move', async () => {
-  const { world, client, admin } = await cluster(4, 5);
+  const { world, client, admin } = await cluster(1, 5);
   await world.settle(admin.createTopic({ name: 't', replicationFactor: 3 }));
   const producer = client.producer();
   const latenciesMs: number[] = [];

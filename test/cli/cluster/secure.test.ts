@@ -28,7 +28,7 @@ test.skipIf(!hasOpenssl)('up --secure says how to connect, and nobody else can (
     await admin.admin().createTopic({ name: 'orders' });
     await admin.close();
     const anonymous = connect({});
-    expect(await anonymous.admin().listTopics()).toEqual([]);
+    await expect(anonymous.admin().listTopics()).rejects.toThrow('requires authentication');
     await anonymous.close();
   } finally {
     await runBin('cluster', ['down', ...layout]);
