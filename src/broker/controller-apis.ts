@@ -3,6 +3,7 @@
  * brokers are served by the controller alone.
  */
 
+import { KafkaError } from '../protocol/errors.ts';
 import { AddRaftVoter } from '../protocol/messages/add-raft-voter.ts';
 import { AllocateProducerIds } from '../protocol/messages/allocate-producer-ids.ts';
 import { AlterClientQuotas } from '../protocol/messages/alter-client-quotas.ts';
@@ -17,11 +18,14 @@ import { ElectLeaders } from '../protocol/messages/elect-leaders.ts';
 import { IncrementalAlterConfigs } from '../protocol/messages/incremental-alter-configs.ts';
 import { ListPartitionReassignments } from '../protocol/messages/list-partition-reassignments.ts';
 import { RemoveRaftVoter } from '../protocol/messages/remove-raft-voter.ts';
+import { ARRAY_LENGTH_MAX } from '../protocol/schema.ts';
 import { ZERO_UUID } from '../protocol/uuid.ts';
 import { controllerOnly, passedOn } from './forward.ts';
 
 /** Older versions of Kafka's protocol send names alone. They are treated as topics with an unknown id. */
 export const deleteTopics = passedOn(DeleteTopics, ({ topics, topicNames, timeoutMs }) => {
+  if (topics.length + topicNames.length > ARRAY_LENGTH_MAX)
+    throw new KafkaError('INVALID_REQUEST', `a request can delete at most ${ARRAY_LENGTH_MAX} topics`);
   const named = topicNames.map((name) => ({ name, topicId: ZERO_UUID }));
   return { topics: [...topics, ...named], timeoutMs };
 });

@@ -154,7 +154,7 @@ export type Complete<T> = T extends Uint8Array
 /** Kafka's own limit: the length of a string was two signed bytes. */
 const STRING_BYTES_MAX = 0x7fff;
 const BYTES_MAX = 8 * 1024 * 1024;
-const ARRAY_LENGTH_MAX = 100_000;
+export const ARRAY_LENGTH_MAX = 100_000;
 
 const plain = <T>(shape: Shape): Required<T> => new Schema(shape, PLAIN);
 

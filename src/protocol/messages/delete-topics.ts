@@ -1,6 +1,6 @@
 import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
-import { array, int16, int32, string, struct, uuid } from '../schema.ts';
+import { ARRAY_LENGTH_MAX, array, int16, int32, string, struct, uuid } from '../schema.ts';
 import { ZERO_UUID } from '../uuid.ts';
 
 /** Deletes topics by name or by id. */
@@ -30,6 +30,8 @@ export const DeleteTopics = api({
         errorCode: int16(),
         errorMessage: string().since(5).nullable(),
       }),
+      // It has a result for the items of both lists.
+      2 * ARRAY_LENGTH_MAX,
     ),
   }),
   refusal: ({ topics, topicNames }, { code, message }) => {

@@ -61,6 +61,8 @@ while (!isOver(seed)) {
     const { name, requests } = caseOf(seed, elementsMax);
     console.log(`SEED=${seed}: ${name}`);
     for (const [index, request] of requests.entries()) {
+      // A case can have thousands of requests.
+      if (isOver(seed)) break;
       const { status, text, cost } = await measure(url, request);
       const bytes = request.path.length + (request.body?.length ?? 0);
       const report = (problem: string) =>
