@@ -77,7 +77,7 @@ describe.skipIf(!hasJava)("Apache Kafka's tools for administrators (need java an
     await configs('--alter', ...broker, '--add-config', 'max.connections=400');
     expect(await configs('--describe', ...broker)).toContain('DYNAMIC_BROKER_CONFIG:max.connections=400');
     expect(await configs('--describe', ...broker, '--all')).toContain('default.replication.factor=3');
-    await expect(configs('--alter', ...broker, '--add-config', 'log.cleaner.threads=2')).rejects.toThrow(
+    await expect(configs('--alter', ...broker, '--add-config', 'num.partitions=2')).rejects.toThrow(
       'brokers read theirs at start',
     );
   });
