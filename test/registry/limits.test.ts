@@ -29,6 +29,10 @@ const record = (name: string, types: readonly string[], doc = '') =>
   JSON.stringify({ type: 'record', name, doc, fields: types.map((type, at) => ({ name: `f${at}`, type })) });
 
 const deep = `${'['.repeat(20_000)}${']'.repeat(20_000)}`;
+const EXTENSIONS = Array.from(
+  { length: 7500 },
+  (_, at) => `extend M{optional bool f${at}=${20_000 + at};}`,
+).reduce((text, extension) => text + extension, 'message M{extensions 1 to max;}');
 const VERSIONS = '/subjects/s/versions';
 test.each([
   ['a level that is a number', 'PUT', '/config', { compatibility: 5 }, 42203],
@@ -53,6 +57,13 @@ test.each([
   ],
   ['a body beyond 4 MiB', 'POST', VERSIONS, { schema: 'x'.repeat(5e6) }, 413],
   ['an id beyond 32 bits', 'POST', VERSIONS, { schema: '"int"', id: 2 ** 53 - 1 }, 42201],
+  [
+    '7,500 extensions of one message',
+    'POST',
+    VERSIONS,
+    { schemaType: 'PROTOBUF', schema: EXTENSIONS },
+    42201,
+  ],
   ['a descriptor without names', 'POST', VERSIONS, { schemaType: 'PROTOBUF', schema: 'IgUSA1IBYQ==' }, 42201],
 ])('%s', async (_, method, path, body, errorCode) => {
   const status = Number(String(errorCode).slice(0, 3));

@@ -41,6 +41,7 @@ export function readProto(text: string): ProtoFile {
       .flatMap(({ head }) => head)
       .join(''),
   );
+  spendOnExtensions(statements);
   try {
     protobuf.parse(text, new protobuf.Root(), { keepCase: true });
   } catch (error) {
@@ -118,6 +119,18 @@ function spendOnFullNames(statements: readonly Statement[], scope: string): void
     spendOnName(scope);
     if (body) spendOnFullNames(body, `${scope}.${head.join('')}`);
   }
+}
+
+/**
+ * The fields of all `extend` blocks may join one message, where protobufjs compares each with the others. While
+ * their message is unknown, it tries them again for each message that is declared.
+ */
+function spendOnExtensions(statements: readonly Statement[]): void {
+  const flat = (block: readonly Statement[]): Statement[] =>
+    block.flatMap((statement) => [statement, ...flat(statement.body ?? [])]);
+  const all = flat(statements);
+  const fields = bodies(all, 'extend').reduce((sum, { body }) => sum + (body?.length ?? 0), 0);
+  spend((fields * (fields + bodies(all, 'message').length)) / 2);
 }
 
 /** protobufjs copies a repeated option for each of its values, and keeps the whole path of each value. */
