@@ -21,7 +21,13 @@ function create() {
   return created;
 }
 
-const consumer = create();
+/** This client never looks for another coordinator once the metadata no longer name its own. */
+async function hasLostCoordinator() {
+  const metadata = await consumer.metadata({ topics: [topic] }).catch(() => undefined);
+  return consumer.coordinatorId !== null && metadata?.brokers.has(consumer.coordinatorId) === false;
+}
+
+let consumer = create();
 let stream;
 let isStopping = false;
 /** Reads until the stream fails, as it does when a node dies, and then with another one. */
@@ -34,6 +40,11 @@ async function read() {
     } catch (error) {
       log('stream', error.message, (error.errors ?? []).map(({ message }) => message).join('; '));
       await new Promise((resolve) => setTimeout(resolve, 200));
+      if ((await hasLostCoordinator()) && !isStopping) {
+        log('replaced');
+        consumer.close(true).catch((refusal) => log(refusal.message));
+        consumer = create();
+      }
     }
   }
 }
