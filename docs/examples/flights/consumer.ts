@@ -21,6 +21,9 @@ process.on('SIGINT', () => {});
 
 const client = new Odradek({ bootstrap, clientId: name });
 const consumer = client.consumer({
+  // The demo kills a consumer while the coordinator fails over, which only the session timeout reveals.
+  sessionTimeoutMs: 6_000,
+
   group,
   key: string,
   value: json<Flight>(),
