@@ -1,5 +1,5 @@
 /**
- * Finds the administrative changes that a request made, for the audit trail. It goes by the access rules in the
+ * Finds the administrative changes that a request made, for the audit trail. It follows the access rules in the
  * declaration of the API, so that no handler can forget to report one.
  */
 

@@ -151,7 +151,7 @@ export function schemaSerde<T>(language: Language<T>, options: SchemaOptions): S
 const NOTHING = new Uint8Array(0);
 const BUFFER_BYTES_KEPT_MAX = 4 * 1024 * 1024;
 
-/** In characters of schema text. Whoever produces a record chooses the schema that its readers load. */
+/** In characters of schema text. The producer of a record chooses the schema that its readers load. */
 const CACHE_SIZE_MAX = 32_000_000;
 const ENTRY_SIZE_MIN = 2_000;
 

@@ -65,7 +65,7 @@ export class WsConnection implements Connection, Watched {
     ws.on('ping', received);
     ws.on('pong', received);
     ws.on('error', (error) => {
-      // Whoever set the limit has logged its violation.
+      // The owner of the limit has logged its violation.
       const isReported = ws instanceof LimitedWebSocket && ws.isExceeded;
       this.#cause ??= isReported ? { code: 'closed', message: error.message } : reasonOf(error);
       // What still arrives is discarded, so it must not count as buffered.

@@ -40,7 +40,7 @@ export function partitionsOf(tasks: Readonly<Tasks>, sources: readonly TaskSourc
     for (const partition of partitions) known.add(partition);
     named.set(subtopologyId, known);
   }
-  // A member may name any number of tasks, so this goes by the partitions that exist.
+  // A member may name any number of tasks, so this iterates the partitions that exist.
   for (const { subtopologyId, counts } of sources) {
     const partitions = named.get(subtopologyId);
     if (!partitions) continue;
