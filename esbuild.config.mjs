@@ -43,6 +43,8 @@ const options = {
   bundle: true,
   platform: 'node',
   target: 'node20',
+  // The package's entry for Node.js is a UMD module, whose imports a bundler cannot follow.
+  alias: { 'jsonc-parser': 'jsonc-parser/lib/esm/main.js' },
   plugins: [requiredBuiltins, plainStringWidth],
   metafile: true,
   logLevel: 'warning',

@@ -1,0 +1,159 @@
+/** Exact numbers, and conversions that return undefined instead of rounding. */
+
+/** A JSON number whose text a JavaScript number does not reproduce, such as `1.0` or `9007199254740993`. */
+export class NumberLiteral {
+  readonly text: string;
+
+  constructor(text: string) {
+    this.text = text;
+  }
+
+  toString(): string {
+    return this.text;
+  }
+}
+
+/** Bounds the cost of a short text such as `1e1000000000`. Doubles need 1,074 digits; PostgreSQL declares up to 1,000. */
+export const DIGITS_MAX = 10_000;
+
+const NUMBER = /^(-?)(0|[1-9]\d*)(?:\.(\d+))?(?:[eE]([+-]?\d+))?$/;
+
+/** Whether a text is a number in JSON's syntax (RFC 8259, section 6). `007` and `1,5` are not. */
+export const isNumberText = (text: string): boolean => NUMBER.test(text);
+
+/** The number `unscaled * 10 ** -scale`. The scale is never negative. */
+export class Decimal {
+  readonly unscaled: bigint;
+  readonly scale: number;
+
+  constructor(unscaled: bigint, scale: number) {
+    this.unscaled = unscaled;
+    this.scale = scale;
+  }
+
+  /** Reads a number in JSON's syntax. Returns undefined for other text, and beyond 10,000 digits. */
+  static parse(text: string): Decimal | undefined {
+    const match = text.length <= DIGITS_MAX ? NUMBER.exec(text) : null;
+    if (!match) return undefined;
+    const [, sign, whole, fraction = '', exponent = '0'] = match;
+    const scale = fraction.length - Number(exponent);
+    if (Math.abs(scale) > DIGITS_MAX) return undefined;
+    const unscaled = BigInt(`${sign}${whole}${fraction}`);
+    return scale < 0 ? new Decimal(unscaled * 10n ** BigInt(-scale), 0) : new Decimal(unscaled, scale);
+  }
+
+  /** Reads big-endian two's complement, as Avro, Parquet and Kafka Connect store decimals. */
+  static fromBytes(bytes: Uint8Array, scale: number): Decimal {
+    if (bytes.length > DIGITS_MAX) throw new RangeError(`a decimal is longer than ${DIGITS_MAX} bytes`);
+    let hex = '0x0';
+    for (const byte of bytes) hex += byte.toString(16).padStart(2, '0');
+    return new Decimal(BigInt.asIntN(8 * bytes.length, BigInt(hex)), scale);
+  }
+
+  /** The number of digits of the unscaled value. */
+  get precision(): number {
+    return String(this.unscaled < 0n ? -this.unscaled : this.unscaled).length;
+  }
+
+  /** The same number with another scale, or undefined if digits would be lost. */
+  withScale(scale: number): Decimal | undefined {
+    if (scale === this.scale) return this;
+    const factor = 10n ** BigInt(Math.abs(scale - this.scale));
+    if (scale > this.scale) return new Decimal(this.unscaled * factor, scale);
+    return this.unscaled % factor === 0n ? new Decimal(this.unscaled / factor, scale) : undefined;
+  }
+
+  /** Big-endian two's complement in as few bytes as possible, but at least `lengthMin`. */
+  toBytes(lengthMin = 1): Uint8Array {
+    const magnitude = this.unscaled < 0n ? ~this.unscaled : this.unscaled;
+    const length = Math.max(lengthMin, (magnitude.toString(2).length >> 3) + 1);
+    const hex = BigInt.asUintN(8 * length, this.unscaled)
+      .toString(16)
+      .padStart(2 * length, '0');
+    return Uint8Array.from({ length }, (_, at) => Number.parseInt(hex.slice(2 * at, 2 * at + 2), 16));
+  }
+
+  toString(): string {
+    if (this.scale === 0) return String(this.unscaled);
+    const isNegative = this.unscaled < 0n;
+    const digits = String(isNegative ? -this.unscaled : this.unscaled).padStart(this.scale + 1, '0');
+    return `${isNegative ? '-' : ''}${digits.slice(0, -this.scale)}.${digits.slice(-this.scale)}`;
+  }
+
+  toJSON(): string {
+    return this.toString();
+  }
+}
+
+export type Numeric = number | bigint | NumberLiteral | Decimal;
+
+export const isNumeric = (value: unknown): value is Numeric =>
+  typeof value === 'number' ||
+  typeof value === 'bigint' ||
+  value instanceof NumberLiteral ||
+  value instanceof Decimal;
+
+/** The value of a JSON number: a JavaScript number if that prints as the same text. */
+export function numberOfText(text: string): number | NumberLiteral {
+  const number = Number(text);
+  const isSame = String(number) === text && (Math.abs(number) <= Number.MAX_SAFE_INTEGER || /e/.test(text));
+  return isSame ? number : new NumberLiteral(text);
+}
+
+/** Undefined for NaN and the infinities. */
+export function decimalOf(value: Numeric): Decimal | undefined {
+  if (value instanceof Decimal) return value;
+  return typeof value === 'bigint' ? new Decimal(value, 0) : Decimal.parse(String(value));
+}
+
+/** A number where that is exact, otherwise a bigint. */
+export function compactInteger(value: bigint): number | bigint {
+  const number = Number(value);
+  return Number.isSafeInteger(number) ? number : value;
+}
+
+/** Undefined for a number with a fraction. */
+export function integerOf(value: Numeric): number | bigint | undefined {
+  // Adding zero turns -0 into 0.
+  if (typeof value === 'number' && Number.isSafeInteger(value)) return value + 0;
+  const whole = decimalOf(value)?.withScale(0);
+  return whole && compactInteger(whole.unscaled);
+}
+
+/** The number with the fewest digits that is stored as the same 32-bit float: 0.1 rather than 0.10000000149011612. */
+export function shortestFloat32(value: number): number {
+  const stored = Math.fround(value);
+  if (stored === 0 || !Number.isFinite(stored)) return stored;
+  for (let digits = 1; digits < 9; digits++) {
+    const candidate = Number(stored.toPrecision(digits));
+    if (Math.fround(candidate) === stored) return candidate;
+  }
+  return Number(stored.toPrecision(9));
+}
+
+/** `Number.prototype.toPrecision` accepts no more. */
+const PRECISION_MAX = 100;
+
+/**
+ * The float that holds every digit of a number, or undefined. Few decimals are binary fractions, so a float counts as
+ * exact if it gives the same digits when it is printed with as many: 0.1 is a double, and 9007199254740993 is not.
+ */
+export function floatOf(value: Numeric, bits: 32 | 64): number | undefined {
+  if (typeof value === 'number' && (bits === 64 || !Number.isFinite(value) || value === 0)) return value;
+  const nearest = Number(String(value));
+  const stored = bits === 32 ? Math.fround(nearest) : nearest;
+  const shortest = bits === 32 ? shortestFloat32(stored) : stored;
+  if (shortest === value) return shortest;
+  const exact = decimalOf(value);
+  if (!exact || !Number.isFinite(stored)) return undefined;
+  const equals = (text: string) => Decimal.parse(text)?.withScale(exact.scale)?.unscaled === exact.unscaled;
+  const digits = Math.min(PRECISION_MAX, significantDigits(exact));
+  return equals(String(shortest)) || equals(stored.toPrecision(digits)) ? shortest : undefined;
+}
+
+function significantDigits({ unscaled }: Decimal): number {
+  const digits = String(unscaled < 0n ? -unscaled : unscaled);
+  let count = digits.length;
+  while (count > 1 && digits[count - 1] === '0') count--;
+  return count;
+}

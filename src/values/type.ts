@@ -1,0 +1,114 @@
+/** The logical types of the value model. Records may contain themselves, so a type is a graph. */
+
+import type { TimeUnit } from './times.ts';
+import type { Value } from './value.ts';
+
+export type Type =
+  /** `any` is a value without a declared type. `number` is any JSON number. */
+  | { readonly kind: 'any' | 'null' | 'boolean' | 'number' | 'uuid' | 'date' | 'interval' }
+  /** `format` is JSON Schema's, such as `date-time`. The value remains a string. */
+  | { readonly kind: 'string'; readonly format?: string }
+  | { readonly kind: 'enum'; readonly symbols: readonly string[] }
+  | { readonly kind: 'bytes'; readonly size?: number }
+  | IntegerType
+  | { readonly kind: 'float'; readonly bits: 32 | 64 }
+  | DecimalType
+  | { readonly kind: 'time' | 'timestamp' | 'local-timestamp'; readonly unit: TimeUnit }
+  | { readonly kind: 'array'; readonly items: Type }
+  | { readonly kind: 'map'; readonly values: Type }
+  | RecordType
+  | UnionType;
+
+/** Without `bits`, it has no limits, as in JSON Schema. */
+export interface IntegerType {
+  readonly kind: 'integer';
+  readonly bits?: 8 | 16 | 32 | 64;
+  readonly isUnsigned?: boolean;
+}
+
+/** Without `scale`, each value has its own. */
+export interface DecimalType {
+  readonly kind: 'decimal';
+  readonly precision?: number;
+  readonly scale?: number;
+}
+
+export interface RecordType {
+  readonly kind: 'record';
+  readonly name: string;
+  readonly fields: readonly Field[];
+  /** Absent fields stay absent, as in JSON Schema and Protobuf. Otherwise they get their default, or null. */
+  readonly isSparse?: boolean;
+  /** Values may have fields that are not declared. */
+  readonly isOpen?: boolean;
+}
+
+export interface Field {
+  /** The name in values and in JSON text. */
+  readonly name: string;
+  /** Other names that input may use. In Protobuf, the first is the name in the `.proto` file. */
+  readonly aliases: readonly string[];
+  readonly type: Type;
+  readonly default?: Value;
+}
+
+export interface UnionType {
+  readonly kind: 'union';
+  readonly branches: readonly UnionBranch[];
+}
+
+export interface UnionBranch {
+  /** As in Avro's JSON encoding: `string`, `array`, or the full name of a record. */
+  readonly name: string;
+  readonly type: Type;
+}
+
+export const ANY: Type = { kind: 'any' };
+
+export function nullable(type: Type): Type {
+  if (isNullable(type)) return type;
+  const others = type.kind === 'union' ? type.branches : [{ name: type.kind, type }];
+  return { kind: 'union', branches: [{ name: 'null', type: { kind: 'null' } }, ...others] };
+}
+
+export function isNullable(type: Type): boolean {
+  if (type.kind === 'union') return type.branches.some((branch) => branch.type.kind === 'null');
+  return type.kind === 'null' || type.kind === 'any';
+}
+
+/** The type of an optional value. A union with several branches besides null is returned unchanged. */
+export function withoutNull(type: Type): Type {
+  if (type.kind !== 'union') return type;
+  const [first, second] = type.branches.filter((branch) => branch.type.kind !== 'null');
+  return second ? type : (first?.type ?? { kind: 'null' });
+}
+
+/** A type in words, for messages. */
+export function describeType(type: Type): string {
+  switch (type.kind) {
+    case 'integer':
+      return type.bits ? `${type.isUnsigned ? 'uint' : 'int'}${type.bits}` : 'integer';
+    case 'float':
+      return type.bits === 32 ? 'float' : 'double';
+    case 'decimal':
+      return type.precision ? `decimal(${type.precision},${type.scale ?? 0})` : 'decimal';
+    case 'bytes':
+      return type.size === undefined ? 'bytes' : `fixed(${type.size})`;
+    case 'time':
+    case 'timestamp':
+    case 'local-timestamp':
+      return `${type.kind}-${type.unit}`;
+    case 'record':
+      return `record ${type.name}`.trim();
+    case 'union':
+      return `union of ${listed(type.branches.map(({ name }) => name))}`;
+    default:
+      return type.kind;
+  }
+}
+
+const LISTED_MAX = 10;
+
+/** Names for a message, which stays short however many there are. */
+export const listed = (names: readonly string[]): string =>
+  [...names.slice(0, LISTED_MAX), ...(names.length > LISTED_MAX ? ['...'] : [])].join(', ');
