@@ -1,8 +1,9 @@
 import type { Serde } from '../client/index.ts';
 import { avro } from './avro.ts';
+import { Cache } from './cache.ts';
 import { jsonSchema } from './json-schema.ts';
 import { protobuf } from './protobuf.ts';
-import { Cache, registryOf, type SchemaOptions } from './serde.ts';
+import { registryOf, type SchemaOptions } from './serde.ts';
 import { byTopic } from './subjects.ts';
 import { idIn, NO_TAG, type SchemaId, tagIn } from './wire-format.ts';
 

@@ -16,6 +16,8 @@ export interface SchemaText {
   /** AVRO unless set. */
   readonly schemaType?: SchemaType;
   readonly references?: readonly SchemaReference[];
+  /** In the response to a lookup by id with a subject: the subject that has the schema, with its context. */
+  readonly subject?: string;
 }
 
 export interface SchemaVersion extends SchemaText {
@@ -74,9 +76,14 @@ export class SchemaRegistry {
     this.#headers = { ...HEADERS, ...login, ...headers };
   }
 
-  /** The schema that has this id or guid. */
-  schema(id: number | string, form?: 'serialized'): Promise<SchemaText> {
-    return this.#ask('GET', `/schemas/${typeof id === 'number' ? 'ids' : 'guids'}/${id}${inForm(form)}`);
+  /**
+   * The schema that has this id or guid.
+   * @param subject selects the context: ids are unique only within one
+   */
+  schema(id: number | string, form?: 'serialized', subject?: string): Promise<SchemaText> {
+    if (typeof id !== 'number') return this.#ask('GET', `/schemas/guids/${id}${inForm(form)}`);
+    const hint = subject ? `${form ? '&' : '?'}subject=${encodeURIComponent(subject)}` : '';
+    return this.#ask('GET', `/schemas/ids/${id}${inForm(form)}${hint}`);
   }
 
   subjects(): Promise<string[]> {
@@ -107,24 +114,29 @@ export class SchemaRegistry {
     return id;
   }
 
-  /** The schemas that one refers to, each behind those that it needs itself. */
+  /**
+   * The schemas that one refers to, each behind those that it needs itself.
+   * @param referrer the schema's subject. References that name no context are in its context.
+   */
   async referenced(
     { references = [] }: SchemaText,
     form?: 'serialized',
+    referrer = '',
   ): Promise<{ name: string; schema: string }[]> {
     // Each name is fetched once: references that form diamonds have exponentially many paths.
     const visited = new Set<string>();
     const found: { name: string; schema: string }[] = [];
-    const visit = async (each: readonly SchemaReference[]): Promise<void> => {
+    const visit = async (each: readonly SchemaReference[], from: string): Promise<void> => {
       for (const { name, subject, version } of each) {
         if (visited.has(name)) continue;
         visited.add(name);
-        const { schema, references: nested = [] } = await this.version(subject, version, form);
-        await visit(nested);
+        const qualified = contextPrefix(subject) ? subject : contextPrefix(from) + subject;
+        const { schema, references: nested = [] } = await this.version(qualified, version, form);
+        await visit(nested, qualified);
         found.push({ name, schema });
       }
     };
-    await visit(references);
+    await visit(references, referrer);
     return found;
   }
 
@@ -203,5 +215,8 @@ const basic = (user: string, password: string): string => `Basic ${toBase64(byte
 
 /** Protobuf has a binary form besides its source. */
 const inForm = (form: 'serialized' | undefined) => (form ? `?format=${form}` : '');
+
+/** `:.team:` for the subject `:.team:orders-value`; empty for a subject that names no context. */
+const contextPrefix = (subject: string): string => /^:\.[^:]*:/.exec(subject)?.[0] ?? '';
 
 const path = (subject: string) => `/subjects/${encodeURIComponent(subject)}`;

@@ -4,6 +4,7 @@ import type { Serde } from '../client/index.ts';
 import { reusing } from '../client/serde.ts';
 import { asError } from '../platform/as-error.ts';
 import { Input, Output, type Writer } from './bytes.ts';
+import { Cache } from './cache.ts';
 import { type RegistryOptions, SchemaRegistry, type SchemaText } from './registry-client.ts';
 import { byTopic, type SubjectStrategy } from './subjects.ts';
 import { headerName, idBytes, idIn, NO_TAG, type SchemaId, tagIn, tagOf } from './wire-format.ts';
@@ -29,6 +30,9 @@ export interface WholeSchema {
   readonly text: string;
   readonly referenced: readonly { readonly name: string; readonly schema: string }[];
 }
+
+export const sizeOfSchema = ({ text, referenced }: WholeSchema): number =>
+  referenced.reduce((sum, { schema }) => sum + schema.length, text.length);
 
 /** Reads a value. `place` is where that of the message follows the id of its schema. */
 type Read<T> = (value: Input, place: Input) => T;
@@ -150,58 +154,3 @@ export function schemaSerde<T>(language: Language<T>, options: SchemaOptions): S
 
 const NOTHING = new Uint8Array(0);
 const BUFFER_BYTES_KEPT_MAX = 4 * 1024 * 1024;
-
-/** In characters of schema text. The producer of a record chooses the schema that its readers load. */
-const CACHE_SIZE_MAX = 32_000_000;
-const ENTRY_SIZE_MIN = 2_000;
-
-/**
- * Loads each value once. A load that failed is tried again by the next who needs it. When the cache is full, it drops
- * the oldest values, which are loaded again on demand.
- */
-export class Cache<K, V> {
-  readonly #load: (key: K) => Promise<V>;
-  readonly #sizeOf: (value: V) => number;
-  readonly #values = new Map<K, V>();
-  #size = 0;
-  readonly #loading = new Map<K, Promise<void>>();
-  /** Most values in a row need the same, which takes longer to find in a map. */
-  #latest: { readonly key: K; readonly value: V } | undefined;
-
-  constructor(load: (key: K) => Promise<V>, sizeOf: (value: V) => number = () => 0) {
-    this.#load = load;
-    this.#sizeOf = (value) => Math.max(ENTRY_SIZE_MIN, sizeOf(value));
-  }
-
-  /** Undefined when the value is there. */
-  load(key: K): Promise<void> | undefined {
-    if (this.#latest?.key === key || this.#values.has(key)) return undefined;
-    let loading = this.#loading.get(key);
-    if (!loading) {
-      loading = this.#load(key)
-        .then((value) => this.#add(key, value))
-        .finally(() => this.#loading.delete(key));
-      this.#loading.set(key, loading);
-    }
-    return loading;
-  }
-
-  #add(key: K, value: V): void {
-    this.#size += this.#sizeOf(value);
-    for (const [oldKey, old] of this.#values) {
-      if (this.#size <= CACHE_SIZE_MAX) break;
-      this.#values.delete(oldKey);
-      this.#size -= this.#sizeOf(old);
-    }
-    this.#values.set(key, value);
-  }
-
-  get(key: K): V {
-    if (this.#latest?.key === key) return this.#latest.value;
-    const value = this.#values.get(key);
-    if (value === undefined)
-      throw new Error('the schema is not loaded: call prepare first, as producers and consumers do');
-    this.#latest = { key, value };
-    return value;
-  }
-}

@@ -17,6 +17,13 @@ export const NO_TAG = 'neither a header nor the beginning of the value names a s
 /** A number within its registry, or a guid, which is the same in all of them. */
 export type SchemaId = number | string;
 
+/** Where a key or a value comes from. */
+export interface Origin {
+  readonly topic: string;
+  readonly headers: readonly RecordHeader[];
+  readonly isKey: boolean;
+}
+
 /** @param place follows the id: Protobuf has the place of the message within its schema there */
 export function tagOf(id: SchemaId, place: Uint8Array): Uint8Array {
   const length = typeof id === 'number' ? ID_BYTES : GUID_BYTES;

@@ -1,5 +1,5 @@
+import { Cache } from '../../schema/cache.ts';
 import type { SchemaRegistry } from '../../schema/registry-client.ts';
-import { Cache } from '../../schema/serde.ts';
 import { idIn, type SchemaId, tagIn } from '../../schema/wire-format.ts';
 import type { SinkRecord } from '../store.ts';
 import type { Columns, ColumnType } from './columns.ts';

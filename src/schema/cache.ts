@@ -1,0 +1,88 @@
+/** Bounded caches of what is loaded from a schema registry. */
+
+import type { SchemaId } from './wire-format.ts';
+
+/** In characters of schema text. The producer of a record chooses the schema that its readers load. */
+const CACHE_SIZE_MAX = 32_000_000;
+const ENTRY_SIZE_MIN = 2_000;
+
+/**
+ * Loads each value once. A load that failed is tried again by the next who needs it. When the cache is full, it drops
+ * the oldest values, which are loaded again on demand.
+ */
+export class Cache<K, V> {
+  readonly #load: (key: K) => Promise<V>;
+  readonly #sizeOf: (value: V) => number;
+  readonly #values = new Map<K, V>();
+  #size = 0;
+  readonly #loading = new Map<K, Promise<void>>();
+  /** Most values in a row need the same, which takes longer to find in a map. */
+  #latest: { readonly key: K; readonly value: V } | undefined;
+
+  constructor(load: (key: K) => Promise<V>, sizeOf: (value: V) => number = () => 0) {
+    this.#load = load;
+    this.#sizeOf = (value) => Math.max(ENTRY_SIZE_MIN, sizeOf(value));
+  }
+
+  /** Undefined when the value is there. */
+  load(key: K): Promise<void> | undefined {
+    if (this.#latest?.key === key || this.#values.has(key)) return undefined;
+    let loading = this.#loading.get(key);
+    if (!loading) {
+      loading = this.#load(key)
+        .then((value) => this.#add(key, value))
+        .finally(() => this.#loading.delete(key));
+      this.#loading.set(key, loading);
+    }
+    return loading;
+  }
+
+  #add(key: K, value: V): void {
+    this.#size += this.#sizeOf(value);
+    for (const [oldKey, old] of this.#values) {
+      if (this.#size <= CACHE_SIZE_MAX) break;
+      this.#values.delete(oldKey);
+      this.#size -= this.#sizeOf(old);
+    }
+    this.#values.set(key, value);
+  }
+
+  get(key: K): V {
+    if (this.#latest?.key === key) return this.#latest.value;
+    const value = this.#values.get(key);
+    if (value === undefined)
+      throw new Error('the schema is not loaded: call prepare first, as producers and consumers do');
+    this.#latest = { key, value };
+    return value;
+  }
+}
+
+/** Caches by schema id and subject, because the subject decides in which context an id is looked up. */
+export class SchemaCache<V> {
+  readonly #cache: Cache<string, V>;
+  #id: SchemaId | undefined;
+  #subject = '';
+  #key = '';
+
+  constructor(load: (id: SchemaId, subject: string) => Promise<V>, sizeOf?: (value: V) => number) {
+    this.#cache = new Cache((key) => load(...(JSON.parse(key) as [SchemaId, string])), sizeOf);
+  }
+
+  /** Undefined when the value is there. */
+  load(id: SchemaId, subject: string): Promise<void> | undefined {
+    return this.#cache.load(this.#keyOf(id, subject));
+  }
+
+  get(id: SchemaId, subject: string): V {
+    return this.#cache.get(this.#keyOf(id, subject));
+  }
+
+  #keyOf(id: SchemaId, subject: string): string {
+    if (id !== this.#id || subject !== this.#subject) {
+      this.#id = id;
+      this.#subject = subject;
+      this.#key = JSON.stringify([id, subject]);
+    }
+    return this.#key;
+  }
+}

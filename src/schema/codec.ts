@@ -1,0 +1,28 @@
+/** What each schema language provides for tools: a decoder into the typed value model, and an encoder out of it. */
+
+import type { RecordHeader } from '../protocol/record-batch-builder.ts';
+import type { ConformOptions } from '../values/conform.ts';
+import type { Type } from '../values/type.ts';
+import type { Typed, Value } from '../values/value.ts';
+import type { Input } from './bytes.ts';
+import type { Origin } from './wire-format.ts';
+
+export interface Codec {
+  /**
+   * @param place holds what follows the schema id: Protobuf's message indexes. It is `payload` itself unless the id is in a header.
+   * @throws Error if the bytes are not a value of the schema
+   */
+  decode(payload: Input, place: Input, origin: Origin): Typed;
+  /** @param message the full name of a Protobuf message; the first in the file by default */
+  encoder(message?: string): Encoder;
+}
+
+export interface Encoder {
+  readonly type: Type;
+  /** Follows the schema id. */
+  readonly place: Uint8Array;
+  /** Headers that every record of this schema needs. */
+  headers?(isKey: boolean): readonly RecordHeader[];
+  /** Returns the payload. @throws ValueError unless the schema holds the value exactly */
+  encode(value: Value, options: ConformOptions): Uint8Array;
+}

@@ -1,0 +1,6 @@
+import type { Codec } from '../codec.ts';
+import type { WholeSchema } from '../serde.ts';
+
+export function protobufCodec(_: WholeSchema): Codec {
+  throw new TypeError('this schema language has no typed codec');
+}
