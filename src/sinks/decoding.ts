@@ -1,67 +1,152 @@
-import { bytes, type Deserializer, json, string } from '../client/node.ts';
+/** Decodes the keys and values of records into the typed value model. */
+
+import { bytes, type Deserializer, json, string, text } from '../client/node.ts';
 import { asError } from '../platform/as-error.ts';
+import { ValueError } from '../values/errors.ts';
+import { parseJson } from '../values/json.ts';
+import { ANY, type Type } from '../values/type.ts';
 import type { CommonSettings } from './settings.ts';
-import type { RejectedRecord, SinkRecord } from './store.ts';
+import type { RejectedRecord, SinkRecord, SinkValue } from './store.ts';
 
 type Form = CommonSettings['keys'];
+type Source = SinkRecord['source'];
 
-/** Decodes the records of a partition; those that can't be are rejected. */
+/** Reads the keys or the values of one form. */
+export interface Reader {
+  /** Loads the schema of these bytes. Returns undefined if there is nothing to wait for. */
+  prepareFor?(bytes: Uint8Array, source: Source): Promise<void> | undefined;
+  read(bytes: Uint8Array, source: Source): SinkValue;
+  readonly plain: Deserializer<unknown>;
+}
+
+const STRING: Type = { kind: 'string' };
+const BYTES: Type = { kind: 'bytes' };
+
+export const READERS: Readonly<Record<Exclude<Form, 'schema'>, Reader>> = {
+  text: { read: (given) => ({ value: text(given), type: STRING }), plain: string },
+  bytes: { read: (value) => ({ value, type: BYTES }), plain: bytes },
+  json: {
+    read(given) {
+      const source = text(given);
+      return { value: parseJson(source), type: ANY, json: source };
+    },
+    plain: json(),
+  },
+};
+
+/** Decodes the records of a partition, and rejects those whose value cannot be decoded. */
 export class Decoder {
-  readonly #key: Deserializer<unknown>;
-  readonly #value: Deserializer<unknown>;
+  readonly #keys: Reader;
+  readonly #values: Reader;
 
-  private constructor(key: Deserializer<unknown>, value: Deserializer<unknown>) {
-    this.#key = key;
-    this.#value = value;
+  constructor(keys: Reader, values: Reader) {
+    this.#keys = keys;
+    this.#values = values;
   }
 
   static async create({ keys, values, registry = '' }: CommonSettings): Promise<Decoder> {
-    const [key, value] = await Promise.all([
-      deserializer(keys, registry, true),
-      deserializer(values, registry, false),
-    ]);
-    return new Decoder(key, value);
+    return new Decoder(await readerOf(keys, registry, true), await readerOf(values, registry, false));
   }
 
-  /** @throws SchemaRegistryError where the registry does not answer */
-  async decode(sources: readonly SinkRecord['source'][]): Promise<(SinkRecord | RejectedRecord)[]> {
+  /** @throws SchemaRegistryError if the registry does not respond */
+  async decode(sources: readonly Source[]): Promise<(SinkRecord | RejectedRecord)[]> {
     const decoded: (SinkRecord | RejectedRecord)[] = [];
     for (const source of sources) {
-      try {
-        // Waits only where a schema is met for the first time, first for its language and then for the rest.
-        for (let loading = this.#loading(source); loading; loading = this.#loading(source)) await loading;
-        decoded.push(this.#decoded(source));
-      } catch (error) {
-        if (isUnanswered(error)) throw error;
-        decoded.push({ source, reason: asError(error).message });
-      }
+      // Waits only for a schema that is seen for the first time.
+      const ofKey = source.key && this.#keys.prepareFor?.(source.key, source);
+      const keyFailure = ofKey ? await permanentFailureOf(ofKey) : undefined;
+      const ofValue = source.value && this.#values.prepareFor?.(source.value, source);
+      const failure = ofValue ? await permanentFailureOf(ofValue) : undefined;
+      decoded.push(failure ? { source, reason: failure.message } : this.decodeLoaded(source, keyFailure));
     }
     return decoded;
   }
 
-  #loading({ key, value, topic, headers }: SinkRecord['source']): Promise<void> | undefined {
-    const ofKey = key ? this.#key.prepareFor?.(key, topic, headers) : undefined;
-    return ofKey ?? (value ? this.#value.prepareFor?.(value, topic, headers) : undefined);
-  }
-
-  #decoded(source: SinkRecord['source']): SinkRecord {
-    const { topic, partition, offset, timestamp, headers } = source;
-    const key = source.key && this.#key.deserialize(source.key, topic, headers);
-    const value = source.value && this.#value.deserialize(source.value, topic, headers);
-    return { topic, partition, offset, timestamp, key, value, source };
+  /** Decodes a record whose schemas are loaded. */
+  decodeLoaded(source: Source, keyFailure?: Error): SinkRecord | RejectedRecord {
+    try {
+      const value = source.value && this.#values.read(source.value, source);
+      return new DecodedRecord(source, value, this.#keys, this.#values, keyFailure);
+    } catch (error) {
+      return { source, reason: asError(error).message };
+    }
   }
 }
 
-async function deserializer(form: Form, registry: string, isKey: boolean): Promise<Deserializer<unknown>> {
-  if (form === 'schema') {
-    const { anySchema } = await import('../schema/index.ts');
-    return anySchema({ registry, isKey });
+class DecodedRecord implements SinkRecord {
+  readonly topic: string;
+  readonly partition: number;
+  readonly offset: number;
+  readonly timestamp: number;
+  readonly source: Source;
+  readonly typedValue: SinkValue | null;
+  readonly typedKey: () => SinkValue | null;
+  readonly #keys: Reader;
+  readonly #values: Reader;
+
+  constructor(source: Source, value: SinkValue | null, keys: Reader, values: Reader, keyFailure?: Error) {
+    this.topic = source.topic;
+    this.partition = source.partition;
+    this.offset = source.offset;
+    this.timestamp = source.timestamp;
+    this.source = source;
+    this.typedValue = value;
+    this.typedKey = () => keyOf(source, keys, keyFailure);
+    this.#keys = keys;
+    this.#values = values;
   }
-  return { text: string, json: json(), bytes }[form];
+
+  get key(): unknown {
+    const { key, topic, headers } = this.source;
+    return key && this.#keys.plain.deserialize(key, topic, headers);
+  }
+
+  get value(): unknown {
+    const { value, topic, headers } = this.source;
+    return value && this.#values.plain.deserialize(value, topic, headers);
+  }
 }
 
-/** A schema that the registry does not have will not come; a registry that does not answer will. */
-function isUnanswered(error: unknown): boolean {
-  if (!(error instanceof Error && error.name === 'SchemaRegistryError')) return false;
-  return !('errorCode' in error && String(error.errorCode).startsWith('404'));
+function keyOf(source: Source, keys: Reader, failure: Error | undefined): SinkValue | null {
+  try {
+    if (failure) throw failure;
+    return source.key && keys.read(source.key, source);
+  } catch (cause) {
+    const reason = `the key does not have the form that the setting keys names: ${asError(cause).message}`;
+    throw new ValueError('', reason, { cause });
+  }
+}
+
+async function readerOf(form: Form, registry: string, isKey: boolean): Promise<Reader> {
+  if (form !== 'schema') return READERS[form];
+  const { TypedSchemas } = await import('../schema/typed.ts');
+  const { anySchema } = await import('../schema/index.ts');
+  const schemas = new TypedSchemas(registry);
+  const plain = anySchema({ registry, isKey });
+  const load = async (given: Uint8Array, { topic, headers }: Source): Promise<void> => {
+    await schemas.prepareFor(given, { topic, headers, isKey });
+    await plain.prepareFor?.(given, topic, headers);
+    await plain.prepareFor?.(given, topic, headers);
+  };
+  return {
+    prepareFor: (given, source) =>
+      schemas
+        .prepareFor(given, { topic: source.topic, headers: source.headers, isKey })
+        ?.then(() => load(given, source)),
+    read: (given, { topic, headers }) => schemas.decode(given, { topic, headers, isKey }),
+    plain,
+  };
+}
+
+/** A schema that the registry does not have will not come. @throws SchemaRegistryError for an outage, which will end */
+async function permanentFailureOf(loading: Promise<void>): Promise<Error | undefined> {
+  try {
+    await loading;
+    return undefined;
+  } catch (thrown) {
+    const error = asError(thrown);
+    const isUnknown = 'errorCode' in error && String(error.errorCode).startsWith('404');
+    if (error.name === 'SchemaRegistryError' && !isUnknown) throw error;
+    return error;
+  }
 }

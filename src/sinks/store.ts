@@ -1,6 +1,9 @@
 /** The part that each kind of sink brings: how records get into its store. Everything else is in `sink.ts`. */
 
 import type { ConsumerRecord, TopicPartition } from '../client/node.ts';
+import type { SchemaType } from '../registry/formats/format.ts';
+import type { SchemaId } from '../schema/wire-format.ts';
+import type { Typed } from '../values/value.ts';
 
 /** A partition of a topic that is there now: a later one of the same name has another id. */
 export interface SinkPartition extends TopicPartition {
@@ -14,15 +17,30 @@ export interface SinkPartition extends TopicPartition {
   commit(offset: number, metadata: string): Promise<void>;
 }
 
-/** A record as a store gets it: `key` and `value` are decoded, as the sink's `keys` and `values` say. */
+/** A decoded key or value. Text and bytes have the types `string` and `bytes`, JSON without a schema has `ANY`. */
+export interface SinkValue extends Typed {
+  readonly schemaId?: SchemaId;
+  readonly schemaType?: SchemaType;
+  /** The JSON text that `value` was parsed from, for stores that write it unchanged. */
+  readonly json?: string;
+}
+
+/** A record as a store gets it, decoded as the sink's `keys` and `values` say. */
 export interface SinkRecord {
   readonly topic: string;
   readonly partition: number;
   readonly offset: number;
   /** In milliseconds since the epoch. */
   readonly timestamp: number;
-  readonly key: unknown;
   /** Null is a tombstone. */
+  readonly typedValue: SinkValue | null;
+  /**
+   * Decodes the key. Only a store that writes the key calls this, so an unused key cannot reject its record.
+   * @throws ValueError if the key does not have the form that `keys` names
+   */
+  typedKey(): SinkValue | null;
+  /** The key and the value as plain JavaScript values, decoded on each access. */
+  readonly key: unknown;
   readonly value: unknown;
   /** As it was read. Its bytes last until `write` has settled. */
   readonly source: ConsumerRecord<Uint8Array, Uint8Array>;

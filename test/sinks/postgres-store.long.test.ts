@@ -7,6 +7,7 @@ import { checkedSettings } from '../../src/sinks/settings.ts';
 import type { SinkPartition, SinkRecord, Store } from '../../src/sinks/store.ts';
 import { startCluster } from '../../src/testing/index.ts';
 import { hasPostgres, Postgres } from '../counterparts/postgres.ts';
+import { sinkRecord } from './records.ts';
 
 const partition: SinkPartition = {
   topic: 'orders',
@@ -20,13 +21,7 @@ const partition: SinkPartition = {
 const records = (first: number, ...values: (string | [string, string | null])[]): SinkRecord[] =>
   values.map((given, index) => {
     const [key, value] = typeof given === 'string' ? [null, given] : given;
-    const at = { topic: 'orders', partition: 0, offset: first + index, timestamp: 1_700_000_000_000 };
-    const bytes = {
-      key: key === null ? null : Buffer.from(key),
-      value: value === null ? null : Buffer.from(value),
-    };
-    const source = { ...at, ...bytes, headers: [], leaderEpoch: 0 };
-    return { ...at, key, value: value === null ? null : JSON.parse(value), source };
+    return sinkRecord({ offset: first + index, key, value });
   });
 
 describe.skipIf(!hasPostgres)('a PostgreSQL sink', () => {
