@@ -7,6 +7,8 @@ const INITIAL_BYTES = 1024;
 const LONG_BYTES_MAX = 10;
 /** Views of shorter values are made once: each takes longer than to write such a value. */
 const VIEWS_MAX = 512;
+const FREE_VALUES_MAX = 100_000;
+const VALUES_PER_BYTE_MAX = 8;
 
 /**
  * A buffer that grows with what is written to it. Each method is handed the position to write at, and returns the one behind: engines
@@ -97,6 +99,7 @@ export type Writer<T = unknown> = (value: T, output: Output, at: number) => numb
 export class Input {
   readonly #bytes: Uint8Array;
   #position: number;
+  #values = 0;
 
   constructor(bytes: Uint8Array, position: number) {
     this.#bytes = bytes;
@@ -175,6 +178,34 @@ export class Input {
   text(): string {
     const length = this.length();
     this.#position += length;
-    return readUtf8(this.#bytes, this.#position - length, this.#position);
+    const text = readUtf8(this.#bytes, this.#position - length, this.#position);
+    if (text.includes('\ufffd')) checkUtf8(this.#bytes.subarray(this.#position - length, this.#position));
+    return text;
+  }
+
+  /** Lists and maps are written in blocks, each behind the number of its items; a negative one is followed by its size. */
+  forEachItem(read: () => void): void {
+    for (let count = Number(this.long()); count !== 0; count = Number(this.long())) {
+      if (count < 0) this.long();
+      this.countValues(Math.abs(count));
+      for (let index = Math.abs(count); index > 0; index--) read();
+    }
+  }
+
+  /** Bounds the cost of decoding: nulls and empty records take no bytes, so a few bytes can stand for billions. */
+  countValues(count: number): void {
+    this.#values += count;
+    if (this.#values > FREE_VALUES_MAX + VALUES_PER_BYTE_MAX * this.#bytes.length)
+      throw new RangeError(`${this.#values} values cannot be in ${this.#bytes.length} bytes`);
+  }
+}
+
+const strictDecoder = new TextDecoder('utf-8', { fatal: true });
+
+function checkUtf8(bytes: Uint8Array): void {
+  try {
+    strictDecoder.decode(bytes);
+  } catch (cause) {
+    throw new RangeError('a string is not valid UTF-8', { cause });
   }
 }

@@ -23,6 +23,11 @@ export interface SchemaOptions {
    * as other readers know it. Consumers find both. Confluent's registry has guids since release 8.
    */
   readonly idIn?: 'value' | 'header';
+  /**
+   * Rejects a value with a field that the Avro or Protobuf schema does not have, or with a number that would be rounded.
+   * By default such a field is left out, and a number is stored as the nearest float.
+   */
+  readonly strict?: boolean;
 }
 
 /** A schema with all that it refers to, each behind those that it needs itself. */

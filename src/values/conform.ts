@@ -177,15 +177,11 @@ interface Candidate extends UnionBranch {
   readonly isText: boolean;
 }
 
-/** The ways to read a value of a union, the best first. `{"string":"Ada"}` names its branch, as in Avro's JSON encoding. */
-function candidatesFor(given: Value, { branches }: UnionType, isText: boolean): Candidate[] {
+/** The ways to read a value of a union, the best first. */
+function candidatesFor(given: Value, { branches, isTagged }: UnionType, isText: boolean): Candidate[] {
   const value = given instanceof Branch ? given.value : given;
-  const [name, inner = null] =
-    given instanceof Branch
-      ? [given.name, value]
-      : isFields(value) && value.size === 1
-        ? ([...value][0] ?? [])
-        : [];
+  const [tag] = isTagged && isFields(value) && value.size === 1 ? value : [];
+  const [name, inner = null] = given instanceof Branch ? [given.name, value] : (tag ?? []);
   const named = branches.filter((branch) => branch.name === name);
   const others = branches.filter(({ type }) => type.kind !== 'null');
   if (others.length > 1) others.sort((a, b) => distance(value, a.type) - distance(value, b.type));

@@ -55,6 +55,8 @@ export interface Field {
 export interface UnionType {
   readonly kind: 'union';
   readonly branches: readonly UnionBranch[];
+  /** Input may name its branch as in Avro's JSON encoding: `{"string":"Ada"}`. */
+  readonly isTagged?: boolean;
 }
 
 export interface UnionBranch {
@@ -67,8 +69,9 @@ export const ANY: Type = { kind: 'any' };
 
 export function nullable(type: Type): Type {
   if (isNullable(type)) return type;
-  const others = type.kind === 'union' ? type.branches : [{ name: type.kind, type }];
-  return { kind: 'union', branches: [{ name: 'null', type: { kind: 'null' } }, ...others] };
+  const union: UnionType =
+    type.kind === 'union' ? type : { kind: 'union', branches: [{ name: type.kind, type }] };
+  return { ...union, branches: [{ name: 'null', type: { kind: 'null' } }, ...union.branches] };
 }
 
 export function isNullable(type: Type): boolean {

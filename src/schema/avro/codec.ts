@@ -1,6 +1,47 @@
+/** Avro for tools: a decoder into the value model, and an encoder out of it. */
+
+import { parseAvro } from '../../registry/formats/avro/parse.ts';
+import { conform } from '../../values/conform.ts';
+import type { Typed } from '../../values/value.ts';
+import { type Input, Output } from '../bytes.ts';
 import type { Codec } from '../codec.ts';
 import type { WholeSchema } from '../serde.ts';
+import { decoderOf } from './decoder.ts';
+import { encoderOf } from './encoder.ts';
+import { modelOf } from './model.ts';
+import { isMarkedRaw, rawMarker, withLength, withoutLength } from './raw-bytes.ts';
 
-export function avroCodec(_: WholeSchema): Codec {
-  throw new TypeError('this schema language has no typed codec');
+export function avroCodec({ text, referenced }: WholeSchema): Codec {
+  const avro = parseAvro(text, referenced, 'stored').type;
+  const type = modelOf(avro);
+  const decode = decoderOf(avro);
+  const isBytes = avro.type === 'bytes';
+  return {
+    decode(payload, _, { headers, isKey }) {
+      const input = isBytes ? withLength(payload, isMarkedRaw(headers, isKey)) : payload;
+      const value = decode(input, 0);
+      // Some producers send their whole buffer, which ends in zeros. Anything else was written with another schema.
+      if (input.left > 0 && input.rest().some((byte) => byte !== 0))
+        throw new RangeError(`${input.left} bytes follow the value, so it was written with another schema`);
+      return { value, type };
+    },
+    encoder() {
+      const encode = isBytes ? withoutLength(encoderOf(avro)) : encoderOf(avro);
+      const output = new Output();
+      return {
+        type,
+        place: new Uint8Array(0),
+        headers: (isKey) => (isBytes ? [rawMarker(isKey)] : []),
+        encode: (value, options) => output.upTo(encode(conform(value, type, options), output, 0)).slice(),
+      };
+    },
+  };
+}
+
+/** Reads one value and leaves the input at the next, as the blocks of a container file need. */
+export function avroDecoder(schema: string): (input: Input) => Typed {
+  const avro = parseAvro(schema, [], 'stored').type;
+  const type = modelOf(avro);
+  const decode = decoderOf(avro);
+  return (input) => ({ value: decode(input, 0), type });
 }

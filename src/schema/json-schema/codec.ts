@@ -1,6 +1,42 @@
+/** JSON Schema for tools. Decoded values are not validated, as with Confluent's deserializers by default. */
+
+import { conform } from '../../values/conform.ts';
+import { ValueError } from '../../values/errors.ts';
+import { parseJson, printJson } from '../../values/json.ts';
 import type { Codec } from '../codec.ts';
 import type { WholeSchema } from '../serde.ts';
+import { modelOf } from './model.ts';
+import { validatorOf } from './validator.ts';
 
-export function jsonSchemaCodec(_: WholeSchema): Codec {
-  throw new TypeError('this schema language has no typed codec');
+const decoder = new TextDecoder('utf-8', { fatal: true });
+const encoder = new TextEncoder();
+
+export function jsonSchemaCodec(schema: WholeSchema): Codec {
+  const type = modelOf(schema);
+  return {
+    decode: (payload) => ({ value: parseJson(decoder.decode(payload.rest())), type }),
+    encoder() {
+      const validate = validatorOf(schema, false);
+      return {
+        type,
+        place: new Uint8Array(0),
+        encode(value, options) {
+          const json = printJson(conform(value, type, options), { numbers: 'bare' });
+          const violation = validate(json);
+          if (violation) throw new ValueError(pathOf(violation.location), violation.reason);
+          return encoder.encode(json);
+        },
+      };
+    },
+  };
+}
+
+/** `items[2].price` for `#/items/2/price`. */
+function pathOf(location: string): string {
+  const steps = location.split('/').slice(1);
+  const names = steps.map((step) => decodeURI(step).replaceAll('~1', '/').replaceAll('~0', '~'));
+  return names
+    .map((name) => (/^\d+$/.test(name) ? `[${name}]` : `.${name}`))
+    .join('')
+    .replace(/^\./, '');
 }

@@ -1,0 +1,47 @@
+/** The defaults of Avro's fields, which a schema spells in JSON (Avro 1.12, "Complex Types"). */
+
+import type { AvroType, UnionType } from '../../registry/formats/avro/types.ts';
+import { isArray, isNumber, isObject, type Json } from '../../registry/formats/json.ts';
+import { compactInteger } from '../../values/numbers.ts';
+
+/** The default of a union belongs to the first branch that it matches. */
+export const branchOfDefault = ({ branches }: UnionType, json: Json): AvroType | undefined =>
+  branches.find((branch) => matches(branch, json)) ?? branches[0];
+
+function matches(type: AvroType, json: Json): boolean {
+  if (json === null) return type.type === 'null';
+  if (typeof json === 'boolean') return type.type === 'boolean';
+  if (typeof json === 'string') {
+    if (type.type === 'enum') return type.symbols.includes(json);
+    return type.type === 'fixed' ? json.length === type.size : ['string', 'bytes'].includes(type.type);
+  }
+  if (isNumber(json)) {
+    if (type.type !== 'int' && type.type !== 'long') return type.type === 'float' || type.type === 'double';
+    return (
+      isInteger(json.digits) && (type.type === 'long' || (Number(json.digits) | 0) === Number(json.digits))
+    );
+  }
+  if (!isObject(json)) return type.type === 'array';
+  if (type.type !== 'record') return type.type === 'map';
+  return type.fields.every((field) => json.has(field.name) || field.default !== undefined);
+}
+
+const isInteger = (digits: string): boolean => /^-?\d{1,20}$/.test(digits);
+
+/** A default that is neither a list nor an object, as it is stored. */
+export function scalarDefault(
+  type: AvroType,
+  json: Json,
+): null | boolean | number | bigint | string | Uint8Array {
+  if (isArray(json) || isObject(json)) return null;
+  if (isNumber(json))
+    return type.type === 'long' && isInteger(json.digits)
+      ? compactInteger(BigInt(json.digits))
+      : Number(json.digits);
+  if (typeof json !== 'string') return json;
+  // JSON has no number for NaN and the infinities.
+  if (type.type === 'float' || type.type === 'double') return Number(json);
+  // Each character stands for a byte.
+  const isBytes = type.type === 'bytes' || type.type === 'fixed';
+  return isBytes ? Uint8Array.from(json, (character) => character.charCodeAt(0)) : json;
+}

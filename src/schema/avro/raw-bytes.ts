@@ -1,0 +1,42 @@
+/**
+ * Under the top-level schema `bytes`, Confluent's serializers write the bytes without their length. Earlier releases of
+ * ours wrote the length, so a value that begins with the length of its remainder is ambiguous. It is read as one of those
+ * releases, unless a header marks it as raw.
+ */
+
+import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
+import { Input, Output, type Writer } from '../bytes.ts';
+
+const RAW = Uint8Array.of(0x72, 0x61, 0x77);
+
+const markerName = (isKey: boolean): string => (isKey ? '__key_avro_bytes' : '__value_avro_bytes');
+
+export const rawMarker = (isKey: boolean): RecordHeader => ({ key: markerName(isKey), value: RAW });
+
+export const isMarkedRaw = (headers: readonly RecordHeader[], isKey: boolean): boolean =>
+  headers.some(({ key }) => key === markerName(isKey));
+
+/** Makes a writer of Avro's `bytes` leave out the length. */
+export function withoutLength<T>(write: Writer<T>): Writer<T> {
+  return (value, output, at) => {
+    const framed = new Input(output.upTo(write(value, output, at)), at);
+    return output.raw(at, framed.raw(framed.length()));
+  };
+}
+
+/** Returns the payload as Avro's `bytes`, with a length. */
+export function withLength(payload: Input, isRaw: boolean): Input {
+  const bytes = payload.rest();
+  if (!isRaw && beginsWithLength(bytes)) return payload;
+  const output = new Output();
+  return new Input(output.upTo(output.raw(output.long(0, bytes.length), bytes)), 0);
+}
+
+function beginsWithLength(bytes: Uint8Array): boolean {
+  const input = new Input(bytes, 0);
+  try {
+    return input.long() === input.left;
+  } catch {
+    return false;
+  }
+}
