@@ -21,10 +21,12 @@ export interface Decoded extends Typed {
 }
 
 /** Encodes with one version of a subject. */
-export interface SubjectEncoder {
+export interface SubjectEncoder<Id extends SchemaId = number> {
   readonly type: Type;
-  readonly schemaId: number;
+  readonly schemaId: Id;
   readonly schemaType: SchemaType;
+  /** What `encode` puts before the payload. */
+  readonly tag: Uint8Array;
   /** Add these to every record. */
   readonly headers: readonly RecordHeader[];
   /** Returns the schema id and the payload. @throws ValueError unless the schema holds the value exactly */
@@ -89,23 +91,12 @@ export class TypedSchemas {
   /** Encodes with the latest version of a subject. */
   async encoder(subject: string, { isKey = false, message }: EncoderOptions = {}): Promise<SubjectEncoder> {
     const { id } = await this.#registry.version(subject);
-    const { codec, schemaType } = await this.#load(id, subject);
-    if (codec instanceof Error) throw codec;
-    const encoder = codec.encoder(message);
-    const tag = tagOf(id, encoder.place);
-    return {
-      type: encoder.type,
-      schemaId: id,
-      schemaType,
-      headers: encoder.headers?.(isKey) ?? [],
-      encode(value, options = {}) {
-        const payload = encoder.encode(value, options);
-        const bytes = new Uint8Array(tag.length + payload.length);
-        bytes.set(tag);
-        bytes.set(payload, tag.length);
-        return bytes;
-      },
-    };
+    return encoderOf(id, await this.#load(id, subject), isKey, message);
+  }
+
+  /** Encodes with the schema that a decoded record named. */
+  async encoderById(id: SchemaId, origin: Origin, message?: string): Promise<SubjectEncoder<SchemaId>> {
+    return encoderOf(id, await this.#load(id, this.#subjectOf(origin)), origin.isKey, message);
   }
 
   #subjectOf({ topic, isKey }: Origin): string {
@@ -127,4 +118,29 @@ export class TypedSchemas {
       return { schemaType, size, codec: new TypeError(`schema ${id} cannot be used: ${reason}`, { cause }) };
     }
   }
+}
+
+function encoderOf<Id extends SchemaId>(
+  schemaId: Id,
+  { codec, schemaType }: Loaded,
+  isKey: boolean,
+  message: string | undefined,
+): SubjectEncoder<Id> {
+  if (codec instanceof Error) throw codec;
+  const encoder = codec.encoder(message);
+  const tag = tagOf(schemaId, encoder.place);
+  return {
+    type: encoder.type,
+    schemaId,
+    schemaType,
+    tag,
+    headers: encoder.headers?.(isKey) ?? [],
+    encode(value, options = {}) {
+      const payload = encoder.encode(value, options);
+      const bytes = new Uint8Array(tag.length + payload.length);
+      bytes.set(tag);
+      bytes.set(payload, tag.length);
+      return bytes;
+    },
+  };
 }
