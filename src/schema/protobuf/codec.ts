@@ -1,6 +1,28 @@
+/** Protobuf as typed values, in the form of Protobuf's JSON mapping. Fields without presence keep their zero values. */
+
 import type { Codec } from '../codec.ts';
 import type { WholeSchema } from '../serde.ts';
+import { Decoder } from './decoder.ts';
+import { encodeMessage } from './encoder.ts';
+import { messageIndexes, SchemaFile } from './file.ts';
+import { Layouts } from './layout.ts';
 
-export function protobufCodec(_: WholeSchema): Codec {
-  throw new TypeError('this schema language has no typed codec');
+export function protobufCodec(schema: WholeSchema): Codec {
+  const file = new SchemaFile(schema);
+  const layouts = new Layouts(file.registry);
+  const decoder = new Decoder(layouts);
+  return {
+    decode(payload, place) {
+      const layout = layouts.of(file.messageAt(place));
+      return { value: decoder.message(layout, payload.rest()), type: layout.type };
+    },
+    encoder(name) {
+      const layout = layouts.of(file.message(name));
+      return {
+        type: layout.type,
+        place: messageIndexes(layout.desc),
+        encode: (value, options) => encodeMessage(layouts, layout, value, options),
+      };
+    },
+  };
 }

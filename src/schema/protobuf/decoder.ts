@@ -1,0 +1,175 @@
+/**
+ * Decodes Protobuf into typed values. The library's `fromBinary` is not exact enough for tools: it reads a field of another
+ * wire type as garbage, replaces invalid UTF-8 in proto2, and reorders the integer keys of maps.
+ */
+
+import { BinaryReader, BinaryWriter, WireType } from '@bufbuild/protobuf/wire';
+import { ValueError } from '../../values/errors.ts';
+import { excerpt } from '../../values/json.ts';
+import type { Fields, Scalar, Value } from '../../values/value.ts';
+import {
+  ANY_MESSAGE,
+  isReadAs,
+  type Layout,
+  type Layouts,
+  NESTING_MAX,
+  NULL_VALUE,
+  type Slot,
+  UNKNOWN,
+  within,
+} from './layout.ts';
+
+/** A value, or the encoded parts of a message: one that occurs several times is merged, which equals concatenating them. */
+type Pending = Value | Uint8Array[];
+
+export class Decoder {
+  readonly #layouts: Layouts;
+
+  constructor(layouts: Layouts) {
+    this.#layouts = layouts;
+  }
+
+  /** @throws Error if the bytes are not a message of this type */
+  message(layout: Layout, bytes: Uint8Array, depth = 1): Value {
+    if (depth > NESTING_MAX)
+      throw new ValueError('', `messages are nested deeper than ${NESTING_MAX} levels`);
+    const fields = this.#fields(layout, bytes, depth);
+    const { mapping, desc } = layout;
+    if (!mapping) return desc.typeName === ANY_MESSAGE ? this.#unpacked(fields, depth) : fields;
+    const value = fields.has(UNKNOWN) ? undefined : mapping.toValue(fields);
+    if (value !== undefined) return value;
+    if (!mapping.isJson) return fields;
+    throw new ValueError('', `the ${desc.typeName} ${excerpt(fields)} has no JSON form`);
+  }
+
+  /** An `Any` of a type that the schema does not define remains `{ typeUrl, value }`. */
+  #unpacked(any: Fields, depth: number): Value {
+    const url = any.get('typeUrl') as string;
+    const bytes = any.get('value') as Uint8Array;
+    if (any.has(UNKNOWN)) return any;
+    if (url === '' && bytes.length === 0) return new Map();
+    const layout = this.#layouts.ofUrl(url);
+    if (!layout) return any;
+    const value = this.message(layout, bytes, depth + 1);
+    const unpacked = new Map<string, Value>([['@type', url]]);
+    return layout.type.kind === 'record'
+      ? new Map([...unpacked, ...(value as Fields)])
+      : unpacked.set('value', value);
+  }
+
+  #fields(layout: Layout, bytes: Uint8Array, depth: number): Fields {
+    const reader = new BinaryReader(bytes);
+    const found = new Array<Pending | undefined>(layout.slots.length);
+    const unknown: Uint8Array[] = [];
+    while (reader.pos < reader.len) {
+      const start = reader.pos;
+      const [number, wireType] = reader.tag();
+      const slot = layout.byNumber.get(number);
+      if (slot && isReadAs(slot, wireType)) {
+        try {
+          if (slot.desc.oneof) clearOthers(layout, slot, found);
+          found[slot.index] = this.#occurrence(slot, wireType, reader, bytes, found[slot.index], depth);
+        } catch (error) {
+          throw within(slot.name, error);
+        }
+      } else {
+        reader.skip(wireType, number);
+        unknown.push(bytes.subarray(start, reader.pos));
+      }
+    }
+    const fields = new Map<string, Value>();
+    for (const slot of layout.slots) {
+      const value = this.#completed(slot, found[slot.index], depth);
+      if (value !== undefined) fields.set(slot.name, value);
+    }
+    return unknown.length === 0 ? fields : fields.set(UNKNOWN, concatenated(unknown));
+  }
+
+  #occurrence(
+    slot: Slot,
+    wireType: WireType,
+    reader: BinaryReader,
+    bytes: Uint8Array,
+    before: Pending | undefined,
+    depth: number,
+  ): Pending {
+    if (slot.shape === 'map')
+      return this.#entry(slot, reader.bytes(), (before ?? new Map()) as Map<string, Value>, depth);
+    if (slot.shape === 'single' && !slot.message) return named(slot, slot.scalar.read(reader));
+    const items = (before ?? []) as Value[];
+    if (slot.message) {
+      items.push(wireType === WireType.StartGroup ? groupIn(reader, bytes, slot) : reader.bytes());
+    } else if (wireType === slot.wireType) {
+      items.push(named(slot, slot.scalar.read(reader)));
+    } else {
+      const packed = new BinaryReader(reader.bytes());
+      while (packed.pos < packed.len) items.push(named(slot, slot.scalar.read(packed)));
+    }
+    return items;
+  }
+
+  #completed(slot: Slot, pending: Pending | undefined, depth: number): Value | undefined {
+    const { message, shape } = slot;
+    if (pending === undefined) {
+      if (slot.hasPresence || slot.desc.kind === 'extension') return undefined;
+      return shape === 'list' ? [] : shape === 'map' ? new Map() : named(slot, slot.scalar.zero);
+    }
+    if (!message || shape === 'map') return pending;
+    const parts = pending as Uint8Array[];
+    if (shape === 'single') return this.#child(message, merged(parts), depth, slot.name);
+    return parts.map((part, at) => this.#child(message, part, depth, slot.name, at));
+  }
+
+  #child(layout: Layout, bytes: Uint8Array, depth: number, name: string, at?: number): Value {
+    try {
+      return this.message(layout, bytes, depth + 1);
+    } catch (error) {
+      throw within(at === undefined ? name : `${name}[${at}]`, error);
+    }
+  }
+
+  #entry(slot: Slot, bytes: Uint8Array, entries: Map<string, Value>, depth: number): Fields {
+    const { key: keyCodec = slot.scalar, message, scalar } = slot;
+    const reader = new BinaryReader(bytes);
+    const parts: Uint8Array[] = [];
+    let [key, value] = [keyCodec.zero, scalar.zero];
+    while (reader.pos < reader.len) {
+      const [number, wireType] = reader.tag();
+      if (number === 1 && wireType === keyCodec.wireType) key = keyCodec.read(reader);
+      else if (number === 2 && message && wireType === WireType.LengthDelimited) parts.push(reader.bytes());
+      else if (number === 2 && !message && wireType === scalar.wireType) value = scalar.read(reader);
+      else throw new ValueError('', `field ${number} of a map entry does not match the schema`);
+    }
+    const name = String(key);
+    return entries.set(name, message ? this.#child(message, merged(parts), depth, name) : named(slot, value));
+  }
+}
+
+const merged = (parts: readonly Uint8Array[]): Uint8Array =>
+  parts.length === 1 ? (parts[0] as Uint8Array) : concatenated(parts);
+
+const concatenated = (parts: readonly Uint8Array[]): Uint8Array =>
+  parts.reduce((writer, part) => writer.raw(part), new BinaryWriter()).finish();
+
+/** The last member of a oneof on the wire wins. */
+function clearOthers({ byNumber }: Layout, { desc }: Slot, found: (Pending | undefined)[]): void {
+  for (const other of desc.oneof?.fields ?? [])
+    if (other !== desc) found[(byNumber.get(other.number) as Slot).index] = undefined;
+}
+
+/** A number that its enum does not name remains a number. */
+function named({ symbols }: Slot, value: Scalar): Scalar {
+  if (!symbols) return value;
+  if (value === 0 && symbols.typeName === NULL_VALUE) return null;
+  return symbols.value[value as number]?.name ?? value;
+}
+
+/** The fields of a group, without its end tag. */
+function groupIn(reader: BinaryReader, bytes: Uint8Array, { desc }: Slot): Uint8Array {
+  for (const start = reader.pos; ; ) {
+    const end = reader.pos;
+    const [number, wireType] = reader.tag();
+    if (wireType === WireType.EndGroup && number === desc.number) return bytes.subarray(start, end);
+    reader.skip(wireType, number);
+  }
+}

@@ -1,0 +1,292 @@
+/** Encodes typed values as Protobuf. It accepts Protobuf's JSON mapping, and rejects what that would round or drop. */
+
+import { type DescEnum, type DescOneof, ScalarType } from '@bufbuild/protobuf';
+import { BinaryReader, BinaryWriter, WireType } from '@bufbuild/protobuf/wire';
+import { nearest } from '../../platform/nearest.ts';
+import { type ConformOptions, conform } from '../../values/conform.ts';
+import { conformScalar, Mismatch } from '../../values/conform-scalar.ts';
+import { ValueError } from '../../values/errors.ts';
+import { excerpt, parseJson } from '../../values/json.ts';
+import { isNumberText, isNumeric } from '../../values/numbers.ts';
+import { describeType, listed } from '../../values/type.ts';
+import { bare, type Fields, isFields, isList, type Scalar, type Value } from '../../values/value.ts';
+import {
+  ANY_MESSAGE,
+  isReadAs,
+  type Layout,
+  type Layouts,
+  NESTING_MAX,
+  NULL_VALUE,
+  type Slot,
+  UNKNOWN,
+  within,
+} from './layout.ts';
+import { isZero, SCALARS, type ScalarCodec } from './scalars.ts';
+
+/** @throws ValueError unless the message holds the value exactly */
+export function encodeMessage(
+  layouts: Layouts,
+  layout: Layout,
+  value: Value,
+  options: ConformOptions,
+): Uint8Array {
+  return new Encoding(layouts, options.ignoreUnknownFields ?? false).bytes(
+    layout,
+    value,
+    options.isText ?? false,
+    1,
+  );
+}
+
+/** The value of a field, under the name that the input used for it. */
+interface Given {
+  readonly name: string;
+  readonly value: Value;
+}
+
+class Encoding {
+  readonly #layouts: Layouts;
+  readonly #ignoresUnknown: boolean;
+  readonly #writer = new BinaryWriter();
+
+  constructor(layouts: Layouts, ignoresUnknown: boolean) {
+    this.#layouts = layouts;
+    this.#ignoresUnknown = ignoresUnknown;
+  }
+
+  bytes(layout: Layout, value: Value, isText: boolean, depth: number): Uint8Array {
+    this.#message(layout, value, isText, depth);
+    return this.#writer.finish();
+  }
+
+  #message(layout: Layout, value: Value, isText: boolean, depth: number): void {
+    if (depth > NESTING_MAX)
+      throw new ValueError('', `messages are nested deeper than ${NESTING_MAX} levels`);
+    const { mapping, desc } = layout;
+    let fields = mapping?.toFields(value) ?? bare(value);
+    if (!isFields(fields)) throw misfit(value, `message ${desc.typeName}`);
+    if (desc.typeName === ANY_MESSAGE && fields.has('@type')) fields = this.#packed(fields, depth);
+    const given = this.#bySlot(layout, fields, isText);
+    for (const slot of layout.byNumber.values()) {
+      const field = given[slot.index];
+      if (!field && slot.isRequired) throw new ValueError(slot.name, 'the required field is missing');
+      if (!field) continue;
+      try {
+        this.#field(slot, field.value, isText, depth);
+      } catch (error) {
+        // The fields of a mapped message are not in the input.
+        throw mapping && fields !== value ? error : within(field.name, error);
+      }
+    }
+    const unknown = fields.get(UNKNOWN) ?? null;
+    if (unknown !== null) this.#writer.raw(unknownFields(layout, unknown));
+  }
+
+  #packed(fields: Fields, depth: number): Fields {
+    const url = fields.get('@type') as Value;
+    const layout = typeof url === 'string' ? this.#layouts.ofUrl(url) : undefined;
+    if (!layout) {
+      const remedy =
+        'import its file, or write {"typeUrl":...,"value":...} with the encoded message in base64';
+      throw new ValueError('@type', `the schema does not define ${excerpt(url)}; ${remedy}`);
+    }
+    const rest = new Map(fields);
+    rest.delete('@type');
+    const content = layout.type.kind === 'record' ? rest : rest.get('value');
+    if (content === undefined || (content !== rest && rest.size > 1 && !this.#ignoresUnknown))
+      throw new ValueError(
+        '',
+        `an Any that holds a ${layout.desc.typeName} has the keys "@type" and "value"`,
+      );
+    const bytes = new Encoding(this.#layouts, this.#ignoresUnknown).bytes(layout, content, false, depth + 1);
+    return new Map<string, Value>([
+      ['typeUrl', url],
+      ['value', bytes],
+    ]);
+  }
+
+  #bySlot(layout: Layout, fields: Fields, isText: boolean): readonly (Given | undefined)[] {
+    const given = new Array<Given | undefined>(layout.slots.length);
+    let chosen: Map<DescOneof, string> | undefined;
+    for (const [key, each] of fields) {
+      const field = layout.byName.has(key) ? { name: key, value: each } : this.#other(layout, key, each);
+      if (!field) continue;
+      const { name, value } = field;
+      const slot = layout.byName.get(name) as Slot;
+      if (isAbsent(slot, value, isText) && !layout.mapping?.isJson) continue;
+      if (given[slot.index]) throw new ValueError(name, 'the field is given under two names');
+      given[slot.index] = field;
+      const { oneof } = slot.desc;
+      if (!oneof) continue;
+      const other = chosen?.get(oneof);
+      if (other) throw new ValueError(name, `the oneof ${oneof.name} is already set by "${other}"`);
+      chosen = (chosen ?? new Map()).set(oneof, name);
+    }
+    return given;
+  }
+
+  /** A key that names no field. The shapes of `@bufbuild/protobuf` are accepted: `$typeName`, and `{ case, value }` for a oneof. */
+  #other({ desc, byName }: Layout, key: string, value: Value): Given | undefined {
+    if (key === UNKNOWN || (key === '$typeName' && value === desc.typeName)) return undefined;
+    const oneof = desc.oneofs.find(({ name, localName }) => key === name || key === localName);
+    if (oneof) {
+      if (value === null || (isFields(value) && value.size === 0)) return undefined;
+      const [name, inner] =
+        isFields(value) && value.size === 2 ? [value.get('case'), value.get('value')] : [];
+      if (typeof name === 'string' && inner !== undefined && byName.get(name)?.desc.oneof === oneof)
+        return { name, value: inner };
+      const members = listed(oneof.fields.map(({ jsonName }) => jsonName));
+      throw new ValueError(key, `this is a oneof; set one of its fields instead: ${members}`);
+    }
+    if (this.#ignoresUnknown) return undefined;
+    const similar = nearest(key, byName.keys());
+    const hint = similar ? `; the nearest is "${similar}"` : '';
+    throw new ValueError(key, `message ${desc.typeName} has no such field${hint}`);
+  }
+
+  #field(slot: Slot, given: Value, isText: boolean, depth: number): void {
+    const value = isText ? cellOf(slot, given) : given;
+    if (slot.shape === 'list') this.#list(slot, bare(value), depth);
+    else if (slot.shape === 'map') this.#map(slot, bare(value), depth);
+    else if (slot.message) this.#child(slot.message, slot.desc.number, slot.wireType, value, depth);
+    else {
+      const scalar = scalarOf(slot, value);
+      if (slot.hasPresence || !isZero(scalar))
+        slot.scalar.write(this.#writer.tag(slot.desc.number, slot.wireType), scalar);
+    }
+  }
+
+  #child(layout: Layout, number: number, wireType: WireType, value: Value, depth: number): void {
+    this.#writer.tag(number, wireType);
+    if (wireType === WireType.LengthDelimited) this.#writer.fork();
+    this.#message(layout, value, false, depth + 1);
+    if (wireType === WireType.LengthDelimited) this.#writer.join();
+    else this.#writer.tag(number, WireType.EndGroup);
+  }
+
+  #list(slot: Slot, items: Value, depth: number): void {
+    if (!isList(items)) throw misfit(items, 'array');
+    if (items.length === 0) return;
+    const { desc, message, wireType, isPacked } = slot;
+    const writer = this.#writer;
+    if (isPacked) writer.tag(desc.number, WireType.LengthDelimited).fork();
+    for (const [at, item] of items.entries()) {
+      try {
+        if (message) this.#child(message, desc.number, wireType, item, depth);
+        else slot.scalar.write(isPacked ? writer : writer.tag(desc.number, wireType), scalarOf(slot, item));
+      } catch (error) {
+        throw within(`[${at}]`, error);
+      }
+    }
+    if (isPacked) writer.join();
+  }
+
+  #map(slot: Slot, entries: Value, depth: number): void {
+    if (!isFields(entries)) throw misfit(entries, 'map');
+    const { key: keyCodec = slot.scalar, message, scalar } = slot;
+    const writer = this.#writer;
+    for (const [name, value] of entries) {
+      try {
+        writer.tag(slot.desc.number, WireType.LengthDelimited).fork();
+        keyCodec.write(writer.tag(1, keyCodec.wireType), keyOf(name, keyCodec));
+        if (message) this.#child(message, 2, WireType.LengthDelimited, value, depth);
+        else scalar.write(writer.tag(2, scalar.wireType), scalarOf(slot, value));
+        writer.join();
+      } catch (error) {
+        throw within(name, error);
+      }
+    }
+  }
+}
+
+const misfit = (value: Value, type: string, detail = ''): ValueError =>
+  new ValueError('', `${excerpt(value)} does not fit ${type}${detail && `: ${detail}`}`);
+
+/** Null leaves a field unset, unless null is one of its values. */
+function isAbsent({ shape, message, symbols, scalar }: Slot, value: Value, isText: boolean): boolean {
+  const isSingle = shape === 'single';
+  if (value === null) {
+    const typeName = message?.desc.typeName ?? symbols?.typeName;
+    return isText || !isSingle || (typeName !== 'google.protobuf.Value' && typeName !== NULL_VALUE);
+  }
+  if (!isText || value !== '') return false;
+  // An empty cell is a value only of strings and bytes, and of their wrappers.
+  const { kind } = (message?.slots.length === 1 ? message.type : message ? undefined : scalar.type) ?? {};
+  return !isSingle || (kind !== 'string' && kind !== 'bytes');
+}
+
+/** Reads a cell of a table. Nested values are JSON there. */
+function cellOf({ shape, message, scalar }: Slot, cell: Value): Value {
+  if (typeof cell !== 'string') return cell;
+  const type = message?.type ?? scalar.type;
+  if (shape === 'single' && type.kind === 'boolean') return conform(cell, type, { isText: true });
+  const isNested = shape !== 'single' || ['record', 'map', 'array'].includes(type.kind);
+  if (!isNested && type.kind !== 'any' && !(message && type.kind !== 'string' && cell.startsWith('{')))
+    return cell;
+  try {
+    return parseJson(cell);
+  } catch {
+    if (!isNested) return cell;
+    throw misfit(cell, shape === 'single' ? describeType(type) : shape, 'write it as JSON');
+  }
+}
+
+function scalarOf({ scalar, symbols }: Slot, value: Value): Scalar {
+  return symbols ? numberOf(symbols, bare(value)) : conformed(bare(value), scalar);
+}
+
+/** The JSON mapping also accepts numbers in quotes, and base64 that is URL-safe or has no padding. */
+function conformed(value: Value, { type }: ScalarCodec): Scalar {
+  const standard = type.kind === 'bytes' && typeof value === 'string' ? standardBase64(value) : value;
+  const result = conformScalar(standard, type, type.kind !== 'boolean');
+  if (result instanceof Mismatch) throw misfit(value, describeType(type), result.detail);
+  return result as Scalar;
+}
+
+const standardBase64 = (text: string): string =>
+  text
+    .replaceAll('-', '+')
+    .replaceAll('_', '/')
+    .padEnd(4 * Math.ceil(text.length / 4), '=');
+
+/** Only the canonical spelling is accepted, so that two keys never become one. */
+function keyOf(name: string, { type }: ScalarCodec): Scalar {
+  const key = conformScalar(name, type, true);
+  if (!(key instanceof Mismatch) && String(key) === name) return key as Scalar;
+  throw misfit(
+    name,
+    `a key of type ${describeType(type)}`,
+    key instanceof Mismatch ? key.detail : `write it as ${key}`,
+  );
+}
+
+function numberOf(symbols: DescEnum, value: Value): number {
+  if (value === null && symbols.typeName === NULL_VALUE) return 0;
+  const found = symbols.values.find(({ name }) => name === value);
+  if (found) return found.number;
+  if (isNumeric(value) || (typeof value === 'string' && isNumberText(value))) {
+    const number = conformed(value, SCALARS[ScalarType.INT32]) as number;
+    // Readers of a closed enum, as in proto2, treat any other number as an unknown field.
+    if (symbols.open || symbols.value[number]) return number;
+  }
+  const names = listed(symbols.values.map(({ name }) => name));
+  throw misfit(value, `enum ${symbols.typeName}`, `the symbols are ${names}`);
+}
+
+/** Checks encoded fields before they are appended, because invalid ones would make the whole record unreadable. */
+function unknownFields({ byNumber }: Layout, value: Value): Uint8Array {
+  try {
+    const bytes = conformed(value, SCALARS[ScalarType.BYTES]) as Uint8Array;
+    const reader = new BinaryReader(bytes);
+    while (reader.pos < reader.len) {
+      const [number, wireType] = reader.tag();
+      const slot = byNumber.get(number);
+      if (slot && isReadAs(slot, wireType))
+        throw new ValueError('', `field ${number} is "${slot.name}" in this schema`);
+      reader.skip(wireType, number);
+    }
+    return bytes;
+  } catch (error) {
+    throw within(UNKNOWN, error);
+  }
+}

@@ -1,0 +1,168 @@
+/** What the decoder and the encoder need to know about each message type, computed once from its descriptor. */
+
+import {
+  type DescEnum,
+  type DescExtension,
+  type DescField,
+  type DescMessage,
+  type Registry,
+  ScalarType,
+} from '@bufbuild/protobuf';
+import { WireType } from '@bufbuild/protobuf/wire';
+import { FeatureSet_FieldPresence } from '@bufbuild/protobuf/wkt';
+import { builtInFile, builtInFiles } from '../../registry/formats/protobuf/built-in.ts';
+import { ValueError } from '../../values/errors.ts';
+import { ANY, type Field, nullable, type Type } from '../../values/type.ts';
+import { linked } from './file.ts';
+import { SCALARS, type ScalarCodec } from './scalars.ts';
+import { type Mapping, mappingOf } from './well-known.ts';
+
+/** The key of the encoded fields that the schema does not declare. No field can have this name. */
+export const UNKNOWN = '$unknown';
+export const ANY_MESSAGE = 'google.protobuf.Any';
+export const NULL_VALUE = 'google.protobuf.NullValue';
+/** The limit of Protobuf's own parsers. */
+export const NESTING_MAX = 100;
+
+export interface Layout {
+  readonly desc: DescMessage;
+  readonly type: Type;
+  /** Set if values have another form than an object of fields. */
+  readonly mapping: Mapping | undefined;
+  /** In the order of declaration, then the extensions. */
+  readonly slots: readonly Slot[];
+  /** In ascending order, which is the order on the wire. */
+  readonly byNumber: ReadonlyMap<number, Slot>;
+  /** By JSON name, and by the name in the .proto file. */
+  readonly byName: ReadonlyMap<string, Slot>;
+}
+
+/** A field or an extension. `scalar`, `symbols` and `message` describe the items of a list and the values of a map. */
+export interface Slot {
+  readonly desc: DescField | DescExtension;
+  /** The position among `slots`. */
+  readonly index: number;
+  /** The key in values. */
+  readonly name: string;
+  readonly shape: 'single' | 'list' | 'map';
+  /** Unless the field has presence, a decoder cannot tell its zero value from an absent field. */
+  readonly hasPresence: boolean;
+  readonly isRequired: boolean;
+  readonly isPacked: boolean;
+  /** Of one item, or of one entry of a map. */
+  readonly wireType: WireType;
+  /** An enum is an int32. Unused for messages. */
+  readonly scalar: ScalarCodec;
+  readonly symbols: DescEnum | undefined;
+  readonly message: Layout | undefined;
+  readonly key: ScalarCodec | undefined;
+}
+
+/** A field of another wire type is an unknown field. A list of numbers may be packed or not, whatever the schema says. */
+export const isReadAs = (slot: Slot, wireType: WireType): boolean =>
+  wireType === slot.wireType ||
+  (slot.shape === 'list' && !slot.message && wireType === WireType.LengthDelimited);
+
+/** Prepends a field's name or an item's `[index]` to the path of an error, as it leaves that field or item. */
+export function within(step: string, error: unknown): ValueError {
+  if (!(error instanceof ValueError))
+    return new ValueError(step, error instanceof Error ? error.message : String(error), { cause: error });
+  const separator = error.path === '' || /^\[\d/.test(error.path) ? '' : '.';
+  return new ValueError(`${step}${separator}${error.path}`, error.reason);
+}
+
+let builtIn: Registry | undefined;
+
+export class Layouts {
+  readonly #registry: Registry;
+  readonly #extensions = new Map<DescMessage, DescExtension[]>();
+  readonly #layouts = new Map<DescMessage, Layout>();
+
+  constructor(registry: Registry) {
+    this.#registry = registry;
+    for (const each of registry) {
+      if (each.kind !== 'extension') continue;
+      const others = this.#extensions.get(each.extendee);
+      if (others) others.push(each);
+      else this.#extensions.set(each.extendee, [each]);
+    }
+  }
+
+  /** The message that the type URL of an `Any` names, if the schema or a built-in file defines it. */
+  ofUrl(url: string): Layout | undefined {
+    const name = url.slice(url.lastIndexOf('/') + 1);
+    builtIn ??= linked(builtInFiles().values(), builtInFile);
+    const desc = this.#registry.getMessage(name) ?? builtIn.getMessage(name);
+    return desc && this.of(desc);
+  }
+
+  of(desc: DescMessage): Layout {
+    const known = this.#layouts.get(desc);
+    if (known) return known;
+    const mapping = mappingOf(desc);
+    const fields: Field[] = [];
+    const record: Type = { kind: 'record', name: desc.typeName, fields, isSparse: true };
+    const type = mapping?.type ?? (desc.typeName === ANY_MESSAGE ? ANY : record);
+    const slots: Slot[] = [];
+    const byNumber = new Map<number, Slot>();
+    const byName = new Map<string, Slot>();
+    const layout = { desc, type, mapping, slots, byNumber, byName };
+    // A message can contain itself, so its layout is known before its fields are.
+    this.#layouts.set(desc, layout);
+    for (const field of [...desc.fields, ...(this.#extensions.get(desc) ?? [])]) {
+      const slot = this.#slot(field, slots.length, nameOf(field));
+      slots.push(slot);
+      fields.push({
+        name: slot.name,
+        aliases: field.kind === 'field' ? [field.name] : [],
+        type: typeOf(slot),
+      });
+    }
+    for (const slot of slots.toSorted((a, b) => a.desc.number - b.desc.number))
+      byNumber.set(slot.desc.number, slot);
+    for (const slot of slots) if (slot.desc.kind === 'field') byName.set(slot.desc.localName, slot);
+    for (const slot of slots) if (slot.desc.kind === 'field') byName.set(slot.desc.name, slot);
+    for (const slot of slots) byName.set(slot.name, slot);
+    return layout;
+  }
+
+  #slot(desc: DescField | DescExtension, index: number, name: string): Slot {
+    const { fieldKind } = desc;
+    const shape = fieldKind === 'list' || fieldKind === 'map' ? fieldKind : 'single';
+    const scalar = SCALARS[desc.scalar ?? ScalarType.INT32];
+    const isGroup =
+      (fieldKind === 'message' || fieldKind === 'list') && desc.message && desc.delimitedEncoding;
+    const isDelimited = shape === 'map' || desc.message !== undefined;
+    return {
+      desc,
+      index,
+      name,
+      shape,
+      hasPresence: shape === 'single' && desc.presence !== FeatureSet_FieldPresence.IMPLICIT,
+      isRequired: desc.presence === FeatureSet_FieldPresence.LEGACY_REQUIRED,
+      isPacked: fieldKind === 'list' && desc.packed,
+      wireType: isGroup ? WireType.StartGroup : isDelimited ? WireType.LengthDelimited : scalar.wireType,
+      scalar,
+      symbols: desc.enum,
+      message: desc.message && this.of(desc.message),
+      key: fieldKind === 'map' ? SCALARS[desc.mapKey] : undefined,
+    };
+  }
+}
+
+/** In proto2, `user_id` and `userId` may share a JSON name. Such fields keep the names of the .proto file. */
+function nameOf(field: DescField | DescExtension): string {
+  if (field.kind === 'extension' || field.name === field.jsonName) return field.jsonName;
+  const isShared = field.parent.fields.some((other) => other !== field && other.jsonName === field.jsonName);
+  return isShared ? field.name : field.jsonName;
+}
+
+function typeOf({ shape, hasPresence, isRequired, scalar, symbols, message }: Slot): Type {
+  const item = message?.type ?? (symbols ? enumType(symbols) : scalar.type);
+  if (shape === 'list') return { kind: 'array', items: item };
+  if (shape === 'map') return { kind: 'map', values: item };
+  return hasPresence && !isRequired ? nullable(item) : item;
+}
+
+const enumType = ({ typeName, values }: DescEnum): Type =>
+  typeName === NULL_VALUE ? { kind: 'null' } : { kind: 'enum', symbols: values.map(({ name }) => name) };
