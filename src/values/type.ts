@@ -8,7 +8,8 @@ export type Type =
   | { readonly kind: 'any' | 'null' | 'boolean' | 'number' | 'uuid' | 'date' | 'interval' }
   /** `format` is JSON Schema's, such as `date-time`. The value remains a string. */
   | { readonly kind: 'string'; readonly format?: string }
-  | { readonly kind: 'enum'; readonly symbols: readonly string[] }
+  /** `numbers` are Protobuf's, in the order of the symbols. */
+  | { readonly kind: 'enum'; readonly symbols: readonly string[]; readonly numbers?: readonly number[] }
   | { readonly kind: 'bytes'; readonly size?: number }
   | IntegerType
   | { readonly kind: 'float'; readonly bits: 32 | 64 }
@@ -50,6 +51,8 @@ export interface Field {
   readonly aliases: readonly string[];
   readonly type: Type;
   readonly default?: Value;
+  /** The name of the Protobuf oneof that the field is a member of, in camelCase. */
+  readonly oneof?: string;
 }
 
 export interface UnionType {
