@@ -1,11 +1,11 @@
 import type { Serde } from '../client/index.ts';
 import { avro } from './avro.ts';
-import { Cache } from './cache.ts';
+import { Cache, SchemaCache } from './cache.ts';
 import { jsonSchema } from './json-schema.ts';
 import { protobuf } from './protobuf.ts';
 import { registryOf, type SchemaOptions } from './serde.ts';
-import { byTopic } from './subjects.ts';
-import { idIn, NO_TAG, type SchemaId, tagIn } from './wire-format.ts';
+import { byTopic, subjectHints } from './subjects.ts';
+import { idIn, NO_TAG, tagIn } from './wire-format.ts';
 
 /**
  * Reads values in whichever language their schema is, and writes with the latest schema of the subject: for tools that know
@@ -24,24 +24,31 @@ export function anySchema(options: Omit<SchemaOptions, 'register'>): Serde<unkno
     const { schemaType = 'AVRO' } = await registry.version(subject({ topic, record: '', isKey }));
     return languages[schemaType];
   });
-  const ofId = new Cache(async (id: SchemaId) => {
-    const { schemaType = 'AVRO' } = await registry.schema(id);
+  const hintFor = subjectHints(subject, '', isKey);
+  const ofId = new SchemaCache(async (id, hint) => {
+    const { schemaType = 'AVRO' } = await registry.schema(id, undefined, hint);
     return languages[schemaType];
   });
+  const prepare = (topic: string): Promise<void> | undefined => {
+    const loading = ofTopic.load(topic);
+    return loading ? loading.then(() => prepare(topic)) : ofTopic.get(topic).prepare?.(topic);
+  };
+  const prepareFor: NonNullable<Serde<unknown>['prepareFor']> = (bytes, topic, headers = []) => {
+    const tag = tagIn(bytes, headers, isKey);
+    if (!tag) return undefined;
+    const loading = ofId.load(idIn(tag), hintFor(topic));
+    if (loading) return loading.then(() => prepareFor(bytes, topic, headers));
+    return ofId.get(idIn(tag), hintFor(topic)).prepareFor?.(bytes, topic, headers);
+  };
   return {
-    prepare: (topic) => ofTopic.load(topic) ?? ofTopic.get(topic).prepare?.(topic),
+    prepare,
+    prepareFor,
     serialize: (value, topic) => ofTopic.get(topic).serialize(value, topic),
     headersFor: (topic, headers) => ofTopic.get(topic).headersFor?.(topic, headers) ?? headers,
-    prepareFor(bytes, topic, headers = []) {
-      const tag = tagIn(bytes, headers, isKey);
-      if (!tag) return undefined;
-      const id = idIn(tag);
-      return ofId.load(id) ?? ofId.get(id).prepareFor?.(bytes, topic, headers);
-    },
     deserialize(bytes, topic, headers = []) {
       const tag = tagIn(bytes, headers, isKey);
       if (!tag) throw new TypeError(NO_TAG);
-      return ofId.get(idIn(tag)).deserialize(bytes, topic, headers);
+      return ofId.get(idIn(tag), hintFor(topic)).deserialize(bytes, topic, headers);
     },
   };
 }

@@ -24,9 +24,13 @@ export class Cache<K, V> {
     this.#sizeOf = (value) => Math.max(ENTRY_SIZE_MIN, sizeOf(value));
   }
 
+  has(key: K): boolean {
+    return this.#latest?.key === key || this.#values.has(key);
+  }
+
   /** Undefined when the value is there. */
   load(key: K): Promise<void> | undefined {
-    if (this.#latest?.key === key || this.#values.has(key)) return undefined;
+    if (this.has(key)) return undefined;
     let loading = this.#loading.get(key);
     if (!loading) {
       loading = this.#load(key)

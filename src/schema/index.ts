@@ -1,6 +1,9 @@
 /** `odradek/schema`: serializers whose schemas are in a registry, for producers and consumers in Node.js and in browsers. */
 
+export { Decimal } from '../values/numbers.ts';
+export { Interval, TimeValue } from '../values/times.ts';
 export { anySchema } from './any.ts';
+export { avroBranch } from './avro/branches.ts';
 export type { AvroValue } from './avro/value-type.ts';
 export { type AvroOptions, avro } from './avro.ts';
 export { type JsonSchemaOptions, jsonSchema } from './json-schema.ts';

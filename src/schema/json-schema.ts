@@ -1,6 +1,8 @@
-import { type SchemaDraft, Validator } from '@cfworker/json-schema';
 import type { Serde } from '../client/index.ts';
-import { expandedSize, REGEX_SIZE_MAX } from '../platform/patterns.ts';
+import { excerpt, parseJson, printJson } from '../values/json.ts';
+import { decimalOf, floatOf, type NumberLiteral } from '../values/numbers.ts';
+import { fromPlain, toPlain } from '../values/plain.ts';
+import { validatorOf } from './json-schema/validator.ts';
 import type { SchemaReference } from './registry-client.ts';
 import { parsedSchema, type SchemaOptions, schemaSerde } from './serde.ts';
 
@@ -11,9 +13,13 @@ export interface JsonSchemaOptions extends SchemaOptions {
   readonly references?: readonly SchemaReference[];
 }
 
-const DRAFTS: readonly SchemaDraft[] = ['2020-12', '2019-09', '4'];
+/** Text without a match has only numbers that a double holds. */
+const MAYBE_INEXACT = /[\d.]{16}|\d[eE][+-]?\d{3}/;
 
-/** Keys or values in JSON, each checked against its JSON Schema before it is written. */
+/**
+ * Keys or values in JSON, each checked against its JSON Schema before it is written. An integer whose digits a number
+ * would change is a bigint.
+ */
 export function jsonSchema<T = unknown>({
   schema,
   references = [],
@@ -25,40 +31,36 @@ export function jsonSchema<T = unknown>({
     {
       own: own === undefined ? undefined : { schema: own, schemaType: 'JSON', references },
       record: own === undefined ? '' : ((parsedSchema(own) as { title?: string }).title ?? ''),
-      writer: ({ text, referenced }) => {
-        // The application trusts its own schema. The latest of a subject may be anybody's.
-        const read = (json: string) => JSON.parse(json, own === undefined ? limitPatterns : undefined);
-        const parsed = read(text) as { $schema?: string };
-        const draft =
-          DRAFTS.find((each) => parsed.$schema?.includes(each === '4' ? 'draft-04' : each)) ?? '7';
-        const validator = new Validator(parsed, draft);
-        for (const { name, schema: other } of referenced) validator.addSchema(read(other), name);
-        return (value, output, at) => {
-          const json = JSON.stringify(value);
+      writer: (whole) => {
+        const validate = validatorOf(whole, own !== undefined);
+        return (given, output, at) => {
+          const value = fromPlain(given);
+          if (value === undefined) throw new TypeError(`a ${typeof given} has no JSON form`);
           // The schema judges the value that readers will see: without functions, and with dates as text.
-          const { valid, errors } = validator.validate(JSON.parse(json));
-          const reason = errors.at(-1);
-          if (!valid) throw new TypeError(`${reason?.instanceLocation}: ${reason?.error}`);
+          const json = printJson(value, { numbers: 'bare' });
+          const violation = validate(json);
+          if (violation) throw new TypeError(`${violation.location}: ${violation.reason}`);
           return output.utf8(at, json);
         };
       },
-      reader: () => (value) => JSON.parse(decoder.decode(value.rest())) as T,
+      reader: () => (value) => {
+        const json = decoder.decode(value.rest());
+        if (!MAYBE_INEXACT.test(json)) return JSON.parse(json) as T;
+        return toPlain(parseJson(json), (literal) => numberOf(literal, options)) as T;
+      },
     },
     options,
   );
 }
 
-/** A reviver for `JSON.parse` that rejects regular expressions of excessive size. */
-function limitPatterns(key: string, value: unknown): unknown {
-  const patterns = key === 'patternProperties' ? Object.keys(value ?? {}) : key === 'pattern' ? [value] : [];
-  for (const pattern of patterns) {
-    if (
-      typeof pattern === 'string' &&
-      (pattern.length > REGEX_SIZE_MAX || expandedSize(pattern) > REGEX_SIZE_MAX)
-    )
-      throw new TypeError(
-        `a regular expression in the latest schema of the subject expands to more than ${REGEX_SIZE_MAX} characters; pass the schema as the option "schema" if you trust it`,
-      );
-  }
-  return value;
+function numberOf(literal: NumberLiteral, { logicalTypes, strict }: SchemaOptions): unknown {
+  const nearest = Number(literal.text);
+  if (/^-?\d{16,10000}$/.test(literal.text))
+    return String(nearest) === literal.text ? nearest : BigInt(literal.text);
+  if (floatOf(literal, 64) !== undefined) return nearest;
+  const decimal = logicalTypes ? decimalOf(literal) : undefined;
+  if (decimal || !(strict || logicalTypes)) return decimal ?? nearest;
+  throw new TypeError(
+    `${excerpt(literal)} would be rounded to ${nearest}; logicalTypes reads it as a Decimal`,
+  );
 }

@@ -3,11 +3,12 @@
 import type { Serde } from '../client/index.ts';
 import { reusing } from '../client/serde.ts';
 import { asError } from '../platform/as-error.ts';
+import type { RecordHeader } from '../protocol/record-batch-builder.ts';
 import { Input, Output, type Writer } from './bytes.ts';
-import { Cache } from './cache.ts';
+import { Cache, SchemaCache } from './cache.ts';
 import { type RegistryOptions, SchemaRegistry, type SchemaText } from './registry-client.ts';
-import { byTopic, type SubjectStrategy } from './subjects.ts';
-import { headerName, idBytes, idIn, NO_TAG, type SchemaId, tagIn, tagOf } from './wire-format.ts';
+import { byTopic, type SubjectStrategy, subjectHints } from './subjects.ts';
+import { headerName, idBytes, idIn, NO_TAG, tagIn, tagOf } from './wire-format.ts';
 
 export interface SchemaOptions {
   /** Where the schema registry is: its URL, or what to ask it with. */
@@ -28,6 +29,11 @@ export interface SchemaOptions {
    * By default such a field is left out, and a number is stored as the nearest float.
    */
   readonly strict?: boolean;
+  /**
+   * Avro's logical types are a `Decimal`, `Date`, `TimeValue` or `Interval` rather than the bytes or the number that is stored.
+   * A JSON number with more digits than a double holds is a `Decimal`.
+   */
+  readonly logicalTypes?: boolean;
 }
 
 /** A schema with all that it refers to, each behind those that it needs itself. */
@@ -40,7 +46,7 @@ export const sizeOfSchema = ({ text, referenced }: WholeSchema): number =>
   referenced.reduce((sum, { schema }) => sum + schema.length, text.length);
 
 /** Reads a value. `place` is where that of the message follows the id of its schema. */
-type Read<T> = (value: Input, place: Input) => T;
+type Read<T> = (value: Input, place: Input, headers: readonly RecordHeader[]) => T;
 
 /** Reads a schema that is JSON. A type alone is a text within that: `'"string"'`. @throws TypeError if it is not */
 export function parsedSchema(schema: string): unknown {
@@ -64,6 +70,8 @@ export interface Language<T> {
   writer(schema: WholeSchema): Writer<T>;
   /** Follows the id of the schema: Protobuf has the place of the message in it there. */
   place?(schema: WholeSchema): Uint8Array;
+  /** A header that every record of the schema needs. */
+  marker?(schema: WholeSchema): RecordHeader | undefined;
   /** Reads what was written with one schema as the producer's own has it. */
   reader(schema: WholeSchema, own: WholeSchema | undefined): Read<T>;
 }
@@ -71,6 +79,8 @@ export interface Language<T> {
 interface Ready<T> {
   readonly tag: Uint8Array;
   readonly write: Writer<T>;
+  /** They replace headers of the same name. */
+  readonly headers: readonly RecordHeader[];
 }
 
 export function registryOf(given: SchemaOptions['registry']): SchemaRegistry {
@@ -83,28 +93,33 @@ export function schemaSerde<T>(language: Language<T>, options: SchemaOptions): S
   const registry = registryOf(options.registry);
   const isInHeader = options.idIn === 'header';
   const { own, record, form } = language;
-  const whole = async (schema: SchemaText): Promise<WholeSchema> => ({
+  const whole = async (schema: SchemaText, subject: string): Promise<WholeSchema> => ({
     text: schema.schema,
-    referenced: await registry.referenced(schema, form),
+    referenced: await registry.referenced(schema, form, schema.subject ?? subject),
   });
   const idFor = async (subject: string): Promise<number> => {
     if (!own) return (await registry.version(subject)).id;
     return register ? registry.register(subject, own) : registry.idOf(subject, own);
   };
   const writers = new Cache<string, Ready<T>>(async (topic) => {
-    const id = await idFor(subjectOf({ topic, record, isKey }));
-    const found = await registry.schema(id, form);
-    const schema = await whole(found);
+    const subject = subjectOf({ topic, record, isKey });
+    const id = await idFor(subject);
+    const found = await registry.schema(id, form, subject);
+    const schema = await whole(found, subject);
     const named = isInHeader ? found.guid : id;
     if (named === undefined) throw new TypeError('this registry has no guids: leave out idIn');
     const tag = tagOf(named, language.place?.(schema) ?? NOTHING);
-    return { tag, write: language.writer(schema) };
+    const headers = [
+      isInHeader ? { key: headerName(isKey), value: tag } : [],
+      language.marker?.(schema) ?? [],
+    ];
+    return { tag, write: language.writer(schema), headers: headers.flat() };
   });
-  const readers = new Cache(
-    async (id: SchemaId) => {
-      const written = await whole(await registry.schema(id, form));
-      const size = written.referenced.reduce((sum, { schema }) => sum + schema.length, written.text.length);
-      const wanted = own && (await whole(own));
+  const readers = new SchemaCache(
+    async (id, subject) => {
+      const written = await whole(await registry.schema(id, form, subject), subject);
+      const size = sizeOfSchema(written);
+      const wanted = own && (await whole(own, subject));
       try {
         return { read: language.reader(written, wanted), size };
       } catch (error) {
@@ -114,6 +129,7 @@ export function schemaSerde<T>(language: Language<T>, options: SchemaOptions): S
     },
     ({ size }) => size,
   );
+  const hintFor = subjectHints(subjectOf, record, isKey);
   const intoBuffer = () => {
     let output = new Output();
     let written: Uint8Array | undefined;
@@ -137,22 +153,25 @@ export function schemaSerde<T>(language: Language<T>, options: SchemaOptions): S
     prepare: (topic) => writers.load(topic),
     serialize,
     headersFor(topic, headers) {
-      if (headers.length === 0 && !isInHeader) return headers;
+      const needed = isInHeader || writers.has(topic) ? writers.get(topic).headers : [];
+      if (headers.length === 0) return needed;
       // Headers that were taken over from another record may still name the schema of that one.
       const key = headerName(isKey);
-      const others = headers.filter((each) => each.key !== key);
-      return isInHeader ? [...others, { key, value: writers.get(topic).tag }] : others;
+      const isReplaced = (name: string) => name === key || needed.some((each) => each.key === name);
+      return [...headers.filter((each) => !isReplaced(each.key)), ...needed];
     },
     // A value without a schema is refused when it is read.
-    prepareFor(bytes, _, headers = []) {
+    prepareFor(bytes, topic, headers = []) {
       const tag = tagIn(bytes, headers, isKey);
-      return tag && readers.load(idIn(tag));
+      return tag && readers.load(idIn(tag), hintFor(topic));
     },
-    deserialize(bytes, _, headers = []) {
+    deserialize(bytes, topic, headers = []) {
       const tag = tagIn(bytes, headers, isKey);
       if (!tag) throw new TypeError(NO_TAG);
       const place = new Input(tag, idBytes(tag));
-      return readers.get(idIn(tag)).read(tag === bytes ? place : new Input(bytes, 0), place);
+      return readers
+        .get(idIn(tag), hintFor(topic))
+        .read(tag === bytes ? place : new Input(bytes, 0), place, headers);
     },
   };
 }

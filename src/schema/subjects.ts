@@ -22,3 +22,24 @@ function named(record: string): string {
     'this subject needs the name of a record: the `schema` of Avro, the `title` of JSON Schema, or `message`',
   );
 }
+
+/**
+ * Returns the subject with which a reader looks up the ids of a topic's records. It selects the context. It is empty
+ * where the strategy needs a record's name that the reader does not know.
+ */
+export function subjectHints(
+  strategy: SubjectStrategy,
+  record: string,
+  isKey: boolean,
+): (topic: string) => string {
+  let latest: { readonly topic: string; readonly subject: string } | undefined;
+  return (topic) => {
+    if (latest && latest.topic === topic) return latest.subject;
+    try {
+      latest = { topic, subject: strategy({ topic, record, isKey }) };
+    } catch {
+      latest = { topic, subject: '' };
+    }
+    return latest.subject;
+  };
+}

@@ -6,14 +6,15 @@ import { readerOf } from '../../src/schema/avro/reader.ts';
 import type { AvroValue } from '../../src/schema/avro/value-type.ts';
 import { writerOf } from '../../src/schema/avro/writer.ts';
 import { Input, Output } from '../../src/schema/bytes.ts';
+import { avroBranch, Decimal } from '../../src/schema/index.ts';
 import { randomAvroTwins } from '../registry/formats/random-avro.ts';
 import { draw, randomValue } from './random-values.ts';
 
 const parse = (schema: unknown) => parseAvro(JSON.stringify(schema), []).type;
 
-function written(schema: unknown, value: unknown): Uint8Array {
+function written(schema: unknown, value: unknown, options = {}): Uint8Array {
   const output = new Output();
-  return output.upTo(writerOf(parse(schema))(value, output, 0));
+  return output.upTo(writerOf(parse(schema), options)(value, output, 0));
 }
 
 const read = (bytes: Uint8Array, writer: unknown, reader: unknown = writer): unknown =>
@@ -120,6 +121,84 @@ test('where two types fit, the name of one decides', () => {
   const schema = [of('Opened'), of('Closed')];
   expect(written(schema, { at: 1 })[0]).toBe(0);
   expect(written(schema, { Closed: { at: 1 } })[0]).toBe(2);
+});
+
+const record = (name: string, fields: Record<string, unknown>) => ({
+  type: 'record',
+  name,
+  fields: Object.entries(fields).map(([name, type]) => ({ name, type })),
+});
+
+describe('unions', () => {
+  const EVENTS = [record('Created', { id: 'int' }), record('Refunded', { id: 'int', cents: 'int' })];
+
+  test.each([
+    [EVENTS, { id: 1, cents: 2 }, 1],
+    [EVENTS.toReversed(), { id: 1 }, 1],
+    [[record('A', { x: 'int' }), record('B', { x: 'string' })], { x: 'text' }, 1],
+    [[record('A', { x: 'int' }), { type: 'map', values: 'int' }], { x: 1, y: 2 }, 1],
+    [['float', 'double'], 0.1, 1],
+    [['float', 'double'], 0.5, 0],
+    [['null', 'string'], { string: 'Ada' }, 1],
+    [['string', { type: 'map', values: 'string' }], { string: 'Ada' }, 1],
+  ])('%j writes %j as branch %i', (schema, value, branch) => {
+    expect(written(schema, value)[0]).toBe(2 * branch);
+  });
+
+  test('a field of the wrong type does not make a value fall back to a branch without that field', () => {
+    expect(() => written(EVENTS, { id: 1, cents: '2' })).toThrow('cents is "2", which is no int');
+  });
+
+  test('reading keeps the branch that was written, and so does writing the object again', () => {
+    const id = 2n ** 60n + 1n;
+    expect(read(written(['double', 'long'], id), ['double', 'long'])).toBe(id);
+    expect(read(written(['bytes', 'string'], 'Ada'), ['bytes', 'string'])).toBe('Ada');
+    const twins = [record('a.Event', { at: 'int' }), record('b.Event', { at: 'int' })];
+    const value = read(Uint8Array.of(2, 2), twins) as object;
+    expect([value, avroBranch(value)]).toEqual([{ at: 1 }, 'b.Event']);
+    expect([...written(twins, value)]).toEqual([2, 2]);
+  });
+});
+
+test('an omitted field gets its default, and null stays null', () => {
+  const fields = [
+    { name: 'currency', type: ['string', 'null'], default: 'EUR' },
+    { name: 'constructor', type: 'int', default: 7 },
+  ];
+  const bill = { type: 'record', name: 'Bill', fields };
+  expect(read(written(bill, {}), bill)).toEqual({ currency: 'EUR', constructor: 7 });
+  expect(read(written(['null', bill], { currency: null }), ['null', bill])).toMatchObject({ currency: null });
+});
+
+test('strict rejects what would be dropped or rounded', () => {
+  const schema = record('R', { note: ['null', 'string'], ratio: ['null', 'float'] });
+  expect(read(written(schema, { ntoe: 'x' }), schema)).toEqual({ note: null, ratio: null });
+  expect(() => written(schema, { ntoe: 'x' }, { strict: true })).toThrow(
+    'no field "ntoe"; the nearest is "note"',
+  );
+  expect(() => written(schema, { ratio: 16_777_217 }, { strict: true })).toThrow(
+    /^ratio .* rounded to 16777216/,
+  );
+  expect(written(schema, { ratio: 0.1 }, { strict: true })).toEqual(written(schema, { ratio: 0.1 }));
+});
+
+test('logical types are stored values, or decimals and dates on request', () => {
+  const order = (scale: number, unit: string) =>
+    record('Order', {
+      total: ['null', { type: 'bytes', logicalType: 'decimal', precision: 9, scale }],
+      at: { type: 'long', logicalType: `timestamp-${unit}` },
+    });
+  const schema = order(2, 'millis');
+  const options = { logicalTypes: true };
+  const value = { total: new Decimal(1999n, 2), at: new Date(1_704_067_200_001) };
+  const bytes = written(schema, value, options);
+  expect(read(bytes, schema)).toEqual({ total: Uint8Array.of(0x07, 0xcf), at: 1_704_067_200_001 });
+  expect(written(schema, { total: '19.99', at: '2024-01-01T00:00:00.001Z' }, options)).toEqual(bytes);
+  for (const wanted of [schema, order(4, 'micros')])
+    expect(readerOf(parse(schema), parse(wanted), options)(new Input(bytes, 0))).toEqual(value);
+  expect(() => written(schema, { ...value, total: 19.999 }, options)).toThrow(
+    /^total .*more than 2 decimal places/,
+  );
 });
 
 test.each([

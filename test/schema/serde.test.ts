@@ -2,7 +2,15 @@
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Serde, text } from '../../src/client/index.ts';
-import { anySchema, avro, byRecord, jsonSchema, protobuf, SchemaRegistry } from '../../src/schema/index.ts';
+import {
+  anySchema,
+  avro,
+  byRecord,
+  Decimal,
+  jsonSchema,
+  protobuf,
+  SchemaRegistry,
+} from '../../src/schema/index.ts';
 import { startCluster } from '../../src/testing/index.ts';
 
 let cluster: Awaited<ReturnType<typeof startCluster>>;
@@ -103,6 +111,49 @@ message Order {
   repeated Line lines = 1;
   google.protobuf.Timestamp placed_at = 2;
 }`;
+
+async function roundTrip<T>(serde: Serde<T>, topic: string, value: T, reader: Serde<unknown> = serde) {
+  await serde.prepare?.(topic);
+  const bytes = serde.serialize(value, topic);
+  const headers = serde.headersFor?.(topic, []);
+  await reader.prepareFor?.(bytes, topic, headers);
+  return { payload: Buffer.from(bytes.subarray(5)), value: reader.deserialize(bytes, topic, headers) };
+}
+
+test('JSON keeps every digit of an integer, and NaN does not become null', async () => {
+  const serde = jsonSchema({ registry, schema: { type: 'object' } });
+  const value = { id: 1234567890123456789n, round: 1e16, ratio: 0.1 + 0.2 };
+  const back = await roundTrip(serde, 'digits', value);
+  expect(back.payload.toString()).toContain('"id":1234567890123456789,');
+  expect(back.value).toEqual(value);
+  expect(() => serde.serialize({ ratios: [NaN] }, 'digits')).toThrow('ratios[0]: JSON has no number NaN');
+  const pi = { pi: Decimal.parse('3.14159265358979323846') };
+  const reader = (options: object) => jsonSchema({ registry, ...options });
+  expect((await roundTrip(serde, 'digits', pi, reader({ logicalTypes: true }))).value).toEqual(pi);
+  await expect(roundTrip(serde, 'digits', pi, reader({ strict: true }))).rejects.toThrow('would be rounded');
+});
+
+test('top-level Avro bytes have no length, even those that look as though they had', async () => {
+  const serde = avro<Uint8Array>({ registry, schema: '"bytes"' });
+  const value = Uint8Array.of(6, 1, 2, 3);
+  expect(await roundTrip(serde, 'raw', value)).toEqual({ payload: Buffer.from(value), value });
+  const unmarked = serde.serialize(value, 'raw');
+  expect(serde.deserialize(unmarked, 'raw')).toEqual(Uint8Array.of(1, 2, 3));
+  const raw = avro({ registry, rawBytes: true });
+  await raw.prepareFor?.(unmarked, 'raw');
+  expect(raw.deserialize(unmarked, 'raw')).toEqual(value);
+});
+
+test('a subject in a context has its own schemas and references, whatever the default context has by that id', async () => {
+  const money = { type: 'record', name: 'Money', fields: [{ name: 'cents', type: 'int' }] };
+  await registry.register(':.team:money', { schema: JSON.stringify(money) });
+  const options = { registry, subject: () => ':.team:bills-value' };
+  const schema = { type: 'record', name: 'Bill', fields: [{ name: 'total', type: 'Money' }] };
+  const references = [{ name: 'Money', subject: 'money', version: 1 }];
+  const value = { total: { cents: 5 } };
+  for (const writer of [avro({ ...options, schema, references }), anySchema(options)])
+    expect((await roundTrip(writer, 'bills', value, anySchema(options))).value).toEqual(value);
+});
 
 test('any message of a Protobuf schema can be written, also one within another', async () => {
   const options = { registry, schema: PROTO, subject: byRecord };

@@ -3,6 +3,8 @@
 import type { AvroType, UnionType } from '../../registry/formats/avro/types.ts';
 import { isArray, isNumber, isObject, type Json } from '../../registry/formats/json.ts';
 import { compactInteger } from '../../values/numbers.ts';
+import { rememberBranch } from './branches.ts';
+import { richValue } from './rich-values.ts';
 
 /** The default of a union belongs to the first branch that it matches. */
 export const branchOfDefault = ({ branches }: UnionType, json: Json): AvroType | undefined =>
@@ -44,4 +46,27 @@ export function scalarDefault(
   // Each character stands for a byte.
   const isBytes = type.type === 'bytes' || type.type === 'fixed';
   return isBytes ? Uint8Array.from(json, (character) => character.charCodeAt(0)) : json;
+}
+
+/** A default as programs get it. */
+export function plainDefault(type: AvroType, json: Json, logicalTypes: boolean): unknown {
+  const of = (each: AvroType, item: Json): unknown => plainDefault(each, item, logicalTypes);
+  if (type.type === 'union') {
+    const branch = branchOfDefault(type, json);
+    return branch && rememberBranch(of(branch, json), 'name' in branch ? branch.name : branch.type);
+  }
+  if (isArray(json)) return type.type === 'array' ? json.map((item) => of(type.items, item)) : [];
+  if (!isObject(json)) {
+    const rich = logicalTypes && json !== null ? richValue(type) : undefined;
+    return rich ? rich(scalarDefault(type, json)) : scalarDefault(type, json);
+  }
+  if (type.type === 'map')
+    return Object.fromEntries([...json].map(([key, item]) => [key, of(type.values, item)]));
+  if (type.type !== 'record') return undefined;
+  return Object.fromEntries(
+    type.fields.map(({ name, type: each, default: standard = null }) => [
+      name,
+      of(each, json.has(name) ? (json.get(name) as Json) : standard),
+    ]),
+  );
 }

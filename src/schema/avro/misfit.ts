@@ -5,10 +5,11 @@ export class Misfit extends TypeError {
   readonly #reason: string;
   #path = '';
 
-  constructor(type: AvroType, value: unknown) {
+  /** @param detail the cause or the remedy */
+  constructor(type: AvroType, value: unknown, detail = '') {
     const wanted = type.type === 'union' ? 'value of its union' : 'name' in type ? nameOf(type) : type.type;
     const given = value === undefined ? 'missing' : `${JSON.stringify(value, bigints)?.slice(0, 80)}`;
-    const reason = `is ${given}, which is no ${wanted}`;
+    const reason = `is ${given}, which is no ${wanted}${detail && `: ${detail}`}`;
     super(`the value ${reason}`);
     this.#reason = reason;
   }

@@ -5,17 +5,31 @@
 
 import { avroObstacles } from '../../registry/formats/avro/resolution.ts';
 import type { AvroType, EnumType, RecordType } from '../../registry/formats/avro/types.ts';
-import { isArray, isNumber, isObject, type Json } from '../../registry/formats/json.ts';
-import type { Input, Reader } from '../bytes.ts';
+import type { Json } from '../../registry/formats/json.ts';
+import type { Reader } from '../bytes.ts';
+import { rememberBranch } from './branches.ts';
+import { plainDefault } from './defaults.ts';
+import { branchName } from './model.ts';
 import { recordReader } from './records.ts';
+import { richValue } from './rich-values.ts';
 
-const EMPTY_ITEMS_MAX = 100_000;
-
-/** By the written type, then by the wanted one. */
-type Known = Map<AvroType, Map<AvroType, Reader>>;
+interface Context {
+  /** By the written type, then by the wanted one. */
+  readonly known: Map<AvroType, Map<AvroType, Reader>>;
+  readonly logicalTypes: boolean;
+}
 
 /** @throws TypeError when no value of the one type can be read as the other */
-export function readerOf(written: AvroType, wanted: AvroType, known: Known = new Map()): Reader {
+export function readerOf(
+  written: AvroType,
+  wanted: AvroType,
+  { logicalTypes = false }: { readonly logicalTypes?: boolean } = {},
+): Reader {
+  return resolve(written, wanted, { known: new Map(), logicalTypes });
+}
+
+function resolve(written: AvroType, wanted: AvroType, context: Context): Reader {
+  const { known } = context;
   const ofWritten = known.get(written) ?? new Map<AvroType, Reader>();
   known.set(written, ofWritten);
   const existing = ofWritten.get(wanted);
@@ -23,15 +37,25 @@ export function readerOf(written: AvroType, wanted: AvroType, known: Known = new
   // A type may contain itself, so it is known before it is whole.
   let reader: Reader = () => undefined;
   ofWritten.set(wanted, (input) => reader(input));
-  reader = create(written, wanted, known);
+  reader = create(written, wanted, context);
+  if (context.logicalTypes && written.type !== 'union') reader = enriched(reader, written, wanted);
   ofWritten.set(wanted, reader);
   return reader;
 }
 
-function create(written: AvroType, wanted: AvroType, known: Known): Reader {
+/** A stored number has the writer's unit or scale, whatever the reader declares. */
+function enriched(read: Reader, written: AvroType, wanted: AvroType): Reader {
+  const asWanted = richValue(wanted);
+  if (!asWanted) return read;
+  const asWritten = richValue(written);
+  const readStored = asWritten ? readerOf(written, written) : read;
+  return (input) => (asWritten ?? asWanted)(readStored(input));
+}
+
+function create(written: AvroType, wanted: AvroType, context: Context): Reader {
   if (written.type === 'union') {
     // A branch that cannot be read matters only when a value of it comes.
-    const readers = written.branches.map((branch) => lazily(() => readerOf(branch, wanted, known)));
+    const readers = written.branches.map((branch) => lazily(() => resolve(branch, wanted, context)));
     return (input) => {
       const reader = readers[Number(input.long())];
       if (!reader) throw new RangeError('a value of a branch that its union does not have');
@@ -39,9 +63,14 @@ function create(written: AvroType, wanted: AvroType, known: Known): Reader {
     };
   }
   if (wanted.type === 'union') {
-    const branch = wanted.branches.find((each) => canRead(each, written));
+    // The branch that was written comes before one that it could be promoted to.
+    const same = wanted.branches.filter((each) => branchName(each) === branchName(written));
+    const branch = [...same, ...wanted.branches].find((each) => each === written || canRead(each, written));
     if (!branch) throw unreadable(written, wanted);
-    return readerOf(written, branch, known);
+    const read = resolve(written, branch, context);
+    const objects = wanted.branches.filter(({ type }) => type === 'record' || type === 'map');
+    if (objects.length < 2 || !objects.includes(branch)) return read;
+    return (input) => rememberBranch(read(input), branchName(branch));
   }
   if (wanted.type !== written.type) return promoted(written, wanted);
   switch (written.type) {
@@ -65,43 +94,52 @@ function create(written: AvroType, wanted: AvroType, known: Known): Reader {
     case 'enum':
       return symbolReader(written, wanted as EnumType);
     case 'array': {
-      const read = readerOf(written.items, (wanted as typeof written).items, known);
+      const read = resolve(written.items, (wanted as typeof written).items, context);
       return (input) => {
         const items: unknown[] = [];
-        forEachItem(input, () => items.push(read(input)));
+        input.forEachItem(() => items.push(read(input)));
         return items;
       };
     }
     case 'map': {
-      const read = readerOf(written.values, (wanted as typeof written).values, known);
+      const read = resolve(written.values, (wanted as typeof written).values, context);
       return (input) => {
         const entries: [string, unknown][] = [];
-        forEachItem(input, () => entries.push([input.text(), read(input)]));
+        input.forEachItem(() => entries.push([input.text(), read(input)]));
         return Object.fromEntries(entries);
       };
     }
     case 'record':
-      return resolvedReader(written, wanted as RecordType, known);
+      return resolvedReader(written, wanted as RecordType, context);
   }
 }
 
-function resolvedReader(written: RecordType, wanted: RecordType, known: Known): Reader {
+function resolvedReader(written: RecordType, wanted: RecordType, context: Context): Reader {
   const isOf = (name: string) => (field: RecordType['fields'][number]) =>
     field.name === name || field.aliases.includes(name);
   const steps = written.fields.map(({ name, type }) => {
     const field = wanted.fields.find(isOf(name));
-    return { name: field?.name, read: readerOf(type, field?.type ?? type, known) };
+    return { name: field?.name, read: resolve(type, field?.type ?? type, context) };
   });
   const missing = wanted.fields.filter((field) => !written.fields.some(({ name }) => isOf(name)(field)));
   const withoutValue = missing.find((field) => field.default === undefined);
   if (withoutValue) throw new TypeError(`the field ${withoutValue.name} is not written, and has no default`);
   const defaults = missing.map((field) => ({
     name: field.name,
-    read: () => defaultOf(field.type, field.default as Json),
+    read: () => plainDefault(field.type, field.default as Json, context.logicalTypes),
   }));
   // Fields stand in the order of the wanted type, whatever order they were written in.
   const names = wanted.fields.map(({ name }) => name);
-  return recordReader(names, [...steps, ...defaults]);
+  const read = recordReader(names, [...steps, ...defaults]);
+  if (
+    written.fields.some(({ type }) => type.type !== 'null' && type.type !== 'record' && type.type !== 'fixed')
+  )
+    return read;
+  // Such a record may take no bytes at all.
+  return (input) => {
+    input.countValues(names.length);
+    return read(input);
+  };
 }
 
 function symbolReader(written: EnumType, wanted: EnumType): Reader {
@@ -124,58 +162,6 @@ function promoted(written: AvroType, wanted: AvroType): Reader {
   if (written.type === 'bytes') return (input) => input.text();
   const read = readerOf(written, written);
   return wanted.type === 'long' ? read : (input) => Number(read(input));
-}
-
-/** Lists and maps are written in blocks, each behind the number of its items; a negative one is followed by its size. */
-function forEachItem(input: Input, read: () => void): void {
-  for (;;) {
-    let count = Number(input.long());
-    if (count === 0) return;
-    if (count < 0) {
-      count = -count;
-      input.long();
-    }
-    // All items but null and empty records take a byte at least.
-    if (count > Math.max(input.left, EMPTY_ITEMS_MAX))
-      throw new RangeError(`a list has ${count} items in ${input.left} bytes`);
-    for (let index = 0; index < count; index++) read();
-  }
-}
-
-/** The value that a default in a schema stands for. That of a union is one of its first type. */
-function defaultOf(type: AvroType, json: Json): unknown {
-  if (type.type === 'union') {
-    const branch = type.branches.find((each) => isOfType(each, json)) ?? type.branches[0];
-    return branch && defaultOf(branch, json);
-  }
-  if (isNumber(json)) {
-    const number = Number(json.digits);
-    return type.type === 'long' && !Number.isSafeInteger(number) ? BigInt(json.digits) : number;
-  }
-  if (isArray(json)) return type.type === 'array' ? json.map((item) => defaultOf(type.items, item)) : [];
-  if (isObject(json)) {
-    if (type.type === 'map')
-      return Object.fromEntries([...json].map(([key, item]) => [key, defaultOf(type.values, item)]));
-    if (type.type !== 'record') return undefined;
-    return Object.fromEntries(
-      type.fields.map((field) => [
-        field.name,
-        defaultOf(field.type, json.get(field.name) ?? field.default ?? null),
-      ]),
-    );
-  }
-  // Each character stands for a byte.
-  if (typeof json === 'string' && (type.type === 'bytes' || type.type === 'fixed'))
-    return Uint8Array.from(json, (character) => character.charCodeAt(0));
-  return json;
-}
-
-function isOfType(type: AvroType, json: Json): boolean {
-  if (json === null) return type.type === 'null';
-  if (typeof json === 'boolean') return type.type === 'boolean';
-  if (typeof json === 'string') return ['string', 'bytes', 'fixed', 'enum'].includes(type.type);
-  if (isNumber(json)) return ['int', 'long', 'float', 'double'].includes(type.type);
-  return isArray(json) ? type.type === 'array' : type.type === 'map' || type.type === 'record';
 }
 
 const canRead = (wanted: AvroType, written: AvroType): boolean =>

@@ -3,24 +3,47 @@
  * records: a page with a strict content security policy could not run that.
  */
 
-import type { AvroType } from '../../registry/formats/avro/types.ts';
+import { nearest } from '../../platform/nearest.ts';
+import type { AvroType, Field, RecordType, UnionType } from '../../registry/formats/avro/types.ts';
+import { Mismatch } from '../../values/conform-scalar.ts';
+import { floatOf, shortestFloat32 } from '../../values/numbers.ts';
 import type { Writer } from '../bytes.ts';
+import { plainDefault } from './defaults.ts';
+import { branchesFor, fits, isLong, isObject, unknownFields } from './fitting.ts';
+import { logicalTypeOf } from './logical-types.ts';
 import { Misfit, within } from './misfit.ts';
 import { recordWriter } from './records.ts';
+import { storedValue } from './rich-values.ts';
+
+interface Context {
+  readonly known: Map<AvroType, Writer>;
+  readonly strict: boolean;
+  readonly logicalTypes: boolean;
+}
 
 /** @throws TypeError from the writer, when a value is not of its type */
-export function writerOf(type: AvroType, known = new Map<AvroType, Writer>()): Writer {
+export function writerOf(
+  type: AvroType,
+  { strict = false, logicalTypes = false }: Partial<Omit<Context, 'known'>> = {},
+): Writer {
+  return build(type, { known: new Map(), strict, logicalTypes });
+}
+
+function build(type: AvroType, context: Context): Writer {
+  const { known } = context;
   const existing = known.get(type);
   if (existing) return existing;
   // A type may contain itself, so it is known before it is whole.
   let writer: Writer = (_, __, at) => at;
   known.set(type, (value, output, at) => writer(value, output, at));
-  writer = create(type, known);
+  writer = create(type, context);
+  if (context.strict) writer = strictly(type, writer);
+  if (context.logicalTypes) writer = fromRich(type, writer);
   known.set(type, writer);
   return writer;
 }
 
-function create(type: AvroType, known: Map<AvroType, Writer>): Writer {
+function create(type: AvroType, context: Context): Writer {
   const checked =
     (write: Writer<never>): Writer =>
     (value, output, at) => {
@@ -57,7 +80,7 @@ function create(type: AvroType, known: Map<AvroType, Writer>): Writer {
       return checked((value: string, output, at) => output.long(at, places.get(value) ?? 0));
     }
     case 'array': {
-      const write = writerOf(type.items, known);
+      const write = build(type.items, context);
       return (value, output, at) => {
         if (!Array.isArray(value)) throw new Misfit(type, value);
         let end = value.length > 0 ? output.long(at, value.length) : at;
@@ -71,13 +94,13 @@ function create(type: AvroType, known: Map<AvroType, Writer>): Writer {
       };
     }
     case 'map': {
-      const write = writerOf(type.values, known);
+      const write = build(type.values, context);
       return (value, output, at) => {
         if (!isObject(value)) throw new Misfit(type, value);
         const entries = value instanceof Map ? [...value] : Object.entries(value);
         let end = entries.length > 0 ? output.long(at, entries.length) : at;
         for (const [key, item] of entries) {
-          end = output.text(end, key);
+          end = output.text(end, String(key));
           try {
             end = write(item, output, end);
           } catch (error) {
@@ -88,76 +111,78 @@ function create(type: AvroType, known: Map<AvroType, Writer>): Writer {
       };
     }
     case 'record': {
-      const writers = type.fields.map((field) => writerOf(field.type, known));
+      const writers = type.fields.map((field) => fieldWriter(field, context));
       const write = recordWriter(type.fields, writers);
       return (value, output, at) => {
         if (!isObject(value)) throw new Misfit(type, value);
         return write(value, output, at);
       };
     }
-    case 'union': {
-      const writers = type.branches.map((branch) => writerOf(branch, known));
-      return (value, output, at) => {
-        const [index, chosen] = branchOf(type.branches, value);
-        const write = writers[index];
-        if (!write) throw new Misfit(type, value);
-        return write(chosen, output, output.long(at, index));
-      };
-    }
-  }
-}
-
-/**
- * The branch of a union that a value belongs to: the first that fits. Where several records could be meant, the value
- * stands in an object with the name of its type, as in Avro's JSON.
- */
-function branchOf(branches: readonly AvroType[], value: unknown): readonly [number, unknown] {
-  if (isObject(value)) {
-    const [name, ...others] = Object.keys(value);
-    const named =
-      others.length > 0 ? -1 : branches.findIndex((branch) => 'name' in branch && branch.name === name);
-    if (named >= 0 && name !== undefined) return [named, value[name]];
-  }
-  return [branches.findIndex((branch) => fits(branch, value)), value];
-}
-
-/** Looks at a value itself, and at the names in a record, not at what is in it. An absent value is null. */
-function fits(type: AvroType, value: unknown): boolean {
-  switch (type.type) {
-    case 'null':
-      return value === null || value === undefined;
-    case 'boolean':
-      return typeof value === 'boolean';
-    case 'int':
-      return typeof value === 'number' && (value | 0) === value;
-    case 'long':
-      return isLong(value);
-    case 'float':
-    case 'double':
-      return typeof value === 'number';
-    case 'string':
-      return typeof value === 'string';
-    case 'enum':
-      return typeof value === 'string' && type.symbols.includes(value);
-    case 'bytes':
-      return value instanceof Uint8Array;
-    case 'fixed':
-      return value instanceof Uint8Array && value.length === type.size;
-    case 'array':
-      return Array.isArray(value);
-    case 'map':
-      return isObject(value);
-    case 'record':
-      return (
-        isObject(value) && type.fields.every((field) => field.name in value || fits(field.type, undefined))
-      );
     case 'union':
-      return type.branches.some((branch) => fits(branch, value));
+      return unionWriter(type, context);
   }
 }
 
-const isLong = (value: unknown): value is number | bigint =>
-  typeof value === 'bigint' ? BigInt.asIntN(64, value) === value : Number.isSafeInteger(value);
+function fieldWriter({ name, type, default: standard }: Field, context: Context): Writer {
+  const write = build(type, context);
+  // Every object inherits names such as `constructor`.
+  const inherited = ({} as Record<string, unknown>)[name];
+  if (standard === undefined && inherited === undefined) return write;
+  let writeDefault: Writer | undefined;
+  return (value, output, at) => {
+    if (value !== undefined && value !== inherited) return write(value, output, at);
+    if (standard === undefined) return write(undefined, output, at);
+    writeDefault ??= writerOf(type);
+    return writeDefault(plainDefault(type, standard, false), output, at);
+  };
+}
 
-const isObject = (value: unknown): value is Record<string, unknown> =>
-  typeof value === 'object' && value !== null && !Array.isArray(value) && !ArrayBuffer.isView(value);
+function unionWriter(type: UnionType, context: Context): Writer {
+  const writers = type.branches.map((branch) => build(branch, context));
+  const choose = branchesFor(type, context.logicalTypes);
+  return (value, output, at) => {
+    let failure: unknown;
+    for (const [index, chosen] of choose(value)) {
+      try {
+        return (writers[index] as Writer)(chosen, output, output.long(at, index));
+      } catch (error) {
+        failure ??= error;
+      }
+    }
+    throw failure ?? new Misfit(type, value);
+  };
+}
+
+/** Rejects what the writer would drop or round. */
+function strictly(type: AvroType, write: Writer): Writer {
+  const lossOf = (value: unknown): string | undefined => {
+    if (type.type === 'record') return isObject(value) ? unknownField(type, value) : undefined;
+    if (type.type === 'float' && typeof value === 'number' && floatOf(value, 32) === undefined)
+      return `it would be rounded to ${shortestFloat32(value)}`;
+    const isBroken = type.type === 'string' && typeof value === 'string' && /\p{Surrogate}/u.test(value);
+    return isBroken ? 'UTF-8 cannot encode a lone surrogate' : undefined;
+  };
+  return (value, output, at) => {
+    const loss = lossOf(value);
+    if (loss) throw new Misfit(type, value, loss);
+    return write(value, output, at);
+  };
+}
+
+function unknownField(type: RecordType, value: Record<string, unknown>): string | undefined {
+  const [name] = unknownFields(type, value);
+  if (name === undefined) return undefined;
+  const names = type.fields.map((field) => field.name);
+  const similar = nearest(name, names);
+  return `it has no field ${JSON.stringify(name)}${similar ? `; the nearest is "${similar}"` : ''}`;
+}
+
+function fromRich(type: AvroType, write: Writer): Writer {
+  const logical = logicalTypeOf(type);
+  if (!logical) return write;
+  return (value, output, at) => {
+    const stored = storedValue(logical, value);
+    if (stored instanceof Mismatch) throw new Misfit(type, value, stored.detail);
+    return write(stored, output, at);
+  };
+}

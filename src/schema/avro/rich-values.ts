@@ -1,0 +1,36 @@
+/** The values of logical types for programs that set `logicalTypes`. */
+
+import type { AvroType } from '../../registry/formats/avro/types.ts';
+import { conformScalar, Mismatch } from '../../values/conform-scalar.ts';
+import { TimeValue } from '../../values/times.ts';
+import type { Scalar } from '../../values/value.ts';
+import { type LogicalType, logicalTypeOf, type Stored } from './logical-types.ts';
+
+/** A `Date` wherever it is exact by the type. */
+export function richValue(type: AvroType): ((stored: unknown) => unknown) | undefined {
+  const logical = logicalTypeOf(type);
+  if (!logical) return undefined;
+  const { type: declared } = logical;
+  const isDate = declared.kind === 'date' || (declared.kind === 'timestamp' && declared.unit === 'millis');
+  return (stored) => {
+    const value = logical.fromStored(stored as Stored);
+    const date = isDate ? (value as TimeValue).toDate() : undefined;
+    // Beyond the year 275760 there is no `Date`.
+    return date && !Number.isNaN(date.getTime()) ? date : value;
+  };
+}
+
+/** Bytes are taken as they are stored. A number is a decimal's value, and a time's count. */
+export function storedValue({ type, toStored }: LogicalType, value: unknown): Stored | Mismatch {
+  if (value instanceof Uint8Array) return value;
+  let given = value;
+  if (value instanceof Date) {
+    if (Number.isNaN(value.getTime())) return new Mismatch('the date is invalid');
+    const instant = new TimeValue('timestamp', BigInt(value.getTime()), 'millis');
+    const days = type.kind === 'date' ? instant.inUnit('days') : instant;
+    if (!days) return new Mismatch('a date is midnight in UTC');
+    given = type.kind === 'date' ? new TimeValue('date', days.count, 'days') : instant;
+  }
+  const conformed = conformScalar(given as Scalar, type, false);
+  return conformed instanceof Mismatch ? conformed : toStored(conformed as Scalar);
+}

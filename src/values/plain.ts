@@ -1,0 +1,44 @@
+/** Converts between values and the plain objects of programs that handle JSON. */
+
+import { ValueError } from './errors.ts';
+import { Decimal, NumberLiteral } from './numbers.ts';
+import { DEPTH_MAX, isFields, isList, type Value } from './value.ts';
+
+/**
+ * The value as `JSON.stringify` sees it, except that bigints and decimals keep their digits, a `Map` is an object and a
+ * `Set` is a list. Undefined where JSON leaves the value out.
+ * @throws ValueError for NaN and the infinities, which `JSON.stringify` turns into null
+ */
+export function fromPlain(given: unknown, path = '', depth = 0): Value | undefined {
+  if (typeof given === 'string' || typeof given === 'bigint' || given instanceof Decimal) return given;
+  if (depth > DEPTH_MAX)
+    throw new ValueError('', `the value is circular or nested deeper than ${DEPTH_MAX} levels`);
+  const { toJSON } = (given ?? {}) as { readonly toJSON?: unknown };
+  const value: unknown = typeof toJSON === 'function' ? toJSON.call(given) : unboxed(given);
+  if (typeof value === 'number' && !Number.isFinite(value))
+    throw new ValueError(path, `JSON has no number ${value}`);
+  // Adding zero turns -0 into 0.
+  if (typeof value === 'number') return value + 0;
+  if (value === null || typeof value === 'boolean' || typeof value === 'string') return value;
+  if (typeof value !== 'object') return undefined;
+  if (Array.isArray(value) || value instanceof Set)
+    return Array.from(value, (item, index) => fromPlain(item, `${path}[${index}]`, depth + 1) ?? null);
+  const fields = new Map<string, Value>();
+  for (const [key, each] of value instanceof Map ? value : Object.entries(value)) {
+    const field = fromPlain(each, `${path}${path && '.'}${key}`, depth + 1);
+    if (field !== undefined) fields.set(String(key), field);
+  }
+  return fields;
+}
+
+const unboxed = (value: unknown): unknown =>
+  value instanceof String || value instanceof Number || value instanceof Boolean ? value.valueOf() : value;
+
+/** What `JSON.parse` would return for parsed JSON. `convert` decides on the numbers whose text a double does not reproduce. */
+export function toPlain(value: Value, convert: (literal: NumberLiteral) => unknown): unknown {
+  if (value instanceof NumberLiteral) return convert(value);
+  if (isList(value)) return value.map((item) => toPlain(item, convert));
+  return isFields(value)
+    ? Object.fromEntries([...value].map(([key, each]) => [key, toPlain(each, convert)]))
+    : value;
+}
