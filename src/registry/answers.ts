@@ -24,6 +24,12 @@ export const versionTold = (registered: RegisteredSchema, asked: Asked) => {
   return { subject, version, id, ...schemaTold(registered, asked) };
 };
 
+/** The response to a lookup by id with a subject hint. Clients resolve references in the context of its `subject`. */
+export const hintedSchemaTold = (registered: RegisteredSchema, asked: Asked) => {
+  const { subject, version } = registered;
+  return { ...(knowsGuids(asked) && { subject, version }), ...schemaTold(registered, asked) };
+};
+
 /** The answer to who registers a schema. */
 export const registrationTold = (registered: RegisteredSchema, asked: Asked) =>
   knowsGuids(asked) ? versionTold(registered, asked) : { id: registered.id };

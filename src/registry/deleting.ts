@@ -1,69 +1,88 @@
-/** Decides about deletions: softly first, which hides a version, then for good. Pure. */
+/** Decides about deletions: a soft deletion hides a version, and a permanent one may follow. Pure. */
 
 import { refusals } from './errors.ts';
-import { type Change, lastIdRecord, schemaRecord, schemaTombstone, subjectDeletion } from './records.ts';
+import {
+  type Change,
+  lastIdRecord,
+  schemaRecord,
+  schemaTombstone,
+  settingsRecord,
+  subjectDeletion,
+} from './records.ts';
 import type { Decision } from './registering.ts';
 import { contextOf, type RegisteredSchema } from './schema.ts';
+import { assertWritable } from './settings.ts';
 import type { RegistryState } from './state.ts';
 
+/** @param version undefined for the latest */
 export function deleteVersion(
   state: RegistryState,
   subject: string,
-  version: number,
+  version: number | undefined,
   isPermanent: boolean,
 ): Decision<number> {
-  checkMode(state, subject);
-  const found = state.version(subject, version);
-  if (!found)
-    throw state.versions(subject).length === 0
-      ? refusals.subjectNotFound(subject)
-      : refusals.versionNotFound(version);
-  checkReferrers(state, subject, [found]);
-  if (!isPermanent) {
-    if (found.isDeleted) throw refusals.versionSoftDeleted(subject, version);
-    return { answer: version, change: schemaRecord({ ...found, isDeleted: true }) };
-  }
-  if (!found.isDeleted) throw refusals.versionNotSoftDeleted(subject, version);
-  return { answer: version, change: schemaTombstone(subject, version) };
-}
-
-/** Softly deletes all versions of a subject; answers with their numbers. */
-export function deleteSubject(state: RegistryState, subject: string): Decision<number[]> {
-  checkMode(state, subject);
   const versions = state.versions(subject);
   const last = versions.at(-1);
   if (!last) throw refusals.subjectNotFound(subject);
-  const visible = versions.filter(({ isDeleted }) => !isDeleted);
-  if (visible.length === 0) throw refusals.subjectSoftDeleted(subject);
-  checkReferrers(state, subject, visible);
-  return { answer: visible.map(({ version }) => version), change: subjectDeletion(subject, last.version) };
+  const latest = isPermanent ? last : (state.liveVersions(subject).at(-1) ?? last);
+  const found = version === undefined ? latest : state.version(subject, version);
+  if (!found) throw refusals.versionNotFound(version ?? 'latest');
+  assertWritable(state, subject);
+  checkReferrers(state, subject, [found], isPermanent);
+  if (isPermanent && !found.isDeleted) throw refusals.versionNotSoftDeleted(subject, found.version);
+  if (!isPermanent && found.isDeleted) throw refusals.versionSoftDeleted(subject, found.version);
+  const changes = isPermanent
+    ? erasure(state, subject, [found])
+    : [schemaRecord({ ...found, isDeleted: true })];
+  return { answer: found.version, changes };
 }
 
-/** The versions that a permanent deletion of a subject takes away, one after the other. */
-export function versionsToForget(state: RegistryState, subject: string): number[] {
-  checkMode(state, subject);
-  const versions = state.versions(subject);
-  if (versions.length === 0) throw refusals.subjectNotFound(subject);
-  if (versions.some(({ isDeleted }) => !isDeleted)) throw refusals.subjectNotSoftDeleted(subject);
-  checkReferrers(state, subject, versions);
-  return versions.map(({ version }) => version);
+/** Returns the numbers of the deleted versions. */
+export function deleteSubject(
+  state: RegistryState,
+  subject: string,
+  isPermanent: boolean,
+): Decision<number[]> {
+  assertWritable(state, subject);
+  const [all, live] = [state.versions(subject), state.liveVersions(subject)];
+  const last = all.at(-1);
+  if (!last) throw refusals.subjectNotFound(subject);
+  if (isPermanent && live.length > 0) throw refusals.subjectNotSoftDeleted(subject);
+  if (!isPermanent && live.length === 0) throw refusals.subjectSoftDeleted(subject);
+  const versions = isPermanent ? all : live;
+  checkReferrers(state, subject, versions, isPermanent);
+  const changes = isPermanent ? erasure(state, subject, versions) : [subjectDeletion(subject, last.version)];
+  return { answer: versions.map(({ version }) => version), changes };
 }
 
-/** Returns the record that keeps the highest id, if nobody but this version has it. It is written before that one goes for good. */
-export function idToKeep(state: RegistryState, subject: string, version: number): Change | undefined {
-  const context = contextOf(subject);
-  const id = state.version(subject, version)?.id;
-  const isLast = id === state.lastId(context) && state.withId(context, id).length === 1;
-  return isLast ? lastIdRecord(state.lastIds()) : undefined;
+/**
+ * The records of a permanent deletion. A crash can separate them, so their order matters: the highest id is saved
+ * first, a version goes before the older ones that it may refer to, and the subject exists until its config and mode
+ * are gone, so that the request can be repeated.
+ */
+function erasure(state: RegistryState, subject: string, versions: readonly RegisteredSchema[]): Change[] {
+  const hasLastId = versions.some(({ id }) => id === state.lastId(contextOf(subject)));
+  const tombstones = versions.toReversed().map(({ version }) => schemaTombstone(subject, version));
+  const isWholeSubject = versions.length === state.versions(subject).length;
+  return [
+    ...(hasLastId ? [lastIdRecord(state.lastIds())] : []),
+    ...tombstones.slice(0, -1),
+    ...(isWholeSubject && state.configSetFor(subject) ? [settingsRecord('CONFIG', subject, null)] : []),
+    ...(isWholeSubject && state.modeSetFor(subject) ? [settingsRecord('MODE', subject, null)] : []),
+    ...tombstones.slice(-1),
+  ];
 }
 
-function checkReferrers(state: RegistryState, subject: string, versions: readonly RegisteredSchema[]): void {
-  const referenced = state.referencedVersions(subject);
-  const needed = versions.find(({ version }) => referenced.has(version));
-  if (needed) throw refusals.referenced(subject, needed.version);
-}
-
-function checkMode(state: RegistryState, subject: string): void {
-  if (state.mode(subject).startsWith('READONLY'))
-    throw refusals.notPermitted(`Subject ${subject} is in read-only mode`);
+/** The id of a soft-deleted schema still works, so its references must stay until it is deleted permanently. */
+function checkReferrers(
+  state: RegistryState,
+  subject: string,
+  versions: readonly RegisteredSchema[],
+  isPermanent: boolean,
+): void {
+  const deleted = new Set(versions);
+  const blocking = state
+    .referencesTo(subject)
+    .find(({ from, to }) => deleted.has(to) && !deleted.has(from) && (isPermanent || !from.isDeleted));
+  if (blocking) throw refusals.referenced(blocking.to, blocking.from);
 }

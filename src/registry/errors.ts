@@ -1,3 +1,5 @@
+import type { RegisteredSchema } from './schema.ts';
+
 /** A refusal as Confluent's clients know it: the first three digits of a longer code are the HTTP status. */
 export class RegistryError extends Error {
   override readonly name = 'RegistryError';
@@ -63,6 +65,16 @@ export const refusals = {
       `Too large for one record of the topic _schemas (max.message.bytes): ${reason}`,
     ),
   notPermitted: (message: string) => new RegistryError(42205, message),
-  referenced: (subject: string, version: number) =>
-    new RegistryError(42206, `One or more references exist to the schema of '${subject}' version ${version}`),
+  invalidSubject: (subject: string) =>
+    new RegistryError(
+      42208,
+      `The specified subject '${subject}' is not valid: it names a context, or a reserved one`,
+    ),
+  invalidRuleSet: (message: string) => new RegistryError(42210, `Invalid rule set: ${message}`),
+  invalidConfig: (message: string) => new RegistryError(422, `Invalid config: ${message}`),
+  referenced: (target: RegisteredSchema, referrer: RegisteredSchema) =>
+    new RegistryError(
+      42206,
+      `One or more references exist to the schema of '${target.subject}' version ${target.version}, such as from ${referrer.isDeleted ? 'the soft-deleted ' : ''}'${referrer.subject}' version ${referrer.version}`,
+    ),
 };

@@ -1,9 +1,9 @@
 import type { ParsedSchema } from './compatibility.ts';
 import { refusals } from './errors.ts';
 import { spend, spendOnText } from './formats/effort.ts';
-import type { ReferencedText } from './formats/format.ts';
+import { InvalidSchema, type ReferencedText } from './formats/format.ts';
 import { formatOf } from './formats/index.ts';
-import { contextOf, inContext, type RegisteredSchema, type Schema, type SchemaReference } from './schema.ts';
+import { LATEST, type RegisteredSchema, type Schema, type SchemaReference } from './schema.ts';
 import type { RegistryState } from './state.ts';
 
 /** A schema may build on others, those on further ones, and so on; beyond this many it is refused. */
@@ -19,10 +19,19 @@ export function parse(
   schema: Schema,
   origin: 'new' | 'stored' = 'new',
 ): ParsedSchema {
-  const referenced = referencedTexts(state, contextOf(subject), schema.references);
+  const referenced = referencedTexts(state, subject, schema.references);
+  if (origin === 'new') assertLiveReferences(state, subject, schema.references);
   spend(SCHEMA_WORK * (1 + referenced.length));
   return { type: schema.type, parsed: formatOf(schema.type).parse(schema.text, referenced, origin) };
 }
+
+/** Replaces `LATEST` by the version that it means now: a later version must not change a registered schema. */
+export const pinned = (
+  state: RegistryState,
+  subject: string,
+  references: readonly SchemaReference[],
+): SchemaReference[] =>
+  references.map((each) => ({ ...each, version: state.referenceTarget(subject, each)?.version ?? LATEST }));
 
 /** The query asks for the binary form that Protobuf has. */
 export const isSerialized = (query: URLSearchParams): boolean => query.get('format') === 'serialized';
@@ -38,33 +47,45 @@ export function inForm<T extends RegisteredSchema>(
   return { ...schema, text: formatOf(schema.type).serialized?.(parsed) ?? schema.text };
 }
 
+function assertLiveReferences(
+  state: RegistryState,
+  subject: string,
+  references: readonly SchemaReference[],
+): void {
+  const deleted = references.find((each) => state.referenceTarget(subject, each)?.isDeleted);
+  if (deleted)
+    throw new InvalidSchema(
+      `the reference ${deleted.name} leads to version ${deleted.version} of ${deleted.subject}, which is deleted`,
+    );
+}
+
 /** The texts of all referenced schemas, each behind those that it needs itself. */
 function referencedTexts(
   state: RegistryState,
-  context: string,
+  referrer: string,
   references: readonly SchemaReference[],
 ): ReferencedText[] {
   const found = new Map<string, ReferencedText>();
   const path = new Set<string>();
-  const visit = ({ name, subject, version }: SchemaReference): void => {
+  const visit = (from: string, reference: SchemaReference): void => {
+    const { name, subject, version } = reference;
     spend(1);
     if (found.has(spendOnText(name))) return;
     if (path.has(name))
       throw refusals.invalidSchema(`it refers to itself by way of ${[...path, name].join(', ')}`);
     if (found.size + path.size >= REFERENCED_MAX)
       throw refusals.invalidSchema(`it has more than ${REFERENCED_MAX} references`);
-    const versions = state.versions(inContext(context, spendOnText(subject)));
-    spend(versions.length / 16);
-    const target = versions.findLast((each) => (version === -1 ? !each.isDeleted : each.version === version));
+    spendOnText(subject);
+    const target = state.referenceTarget(from, reference);
     if (!target)
       throw refusals.invalidSchema(
         `the reference ${name} leads to version ${version} of ${subject}, which is not there`,
       );
     path.add(name);
-    target.references.forEach(visit);
+    for (const each of target.references) visit(target.subject, each);
     path.delete(name);
     found.set(name, { name, schema: target.text });
   };
-  references.forEach(visit);
+  for (const each of references) visit(referrer, each);
   return [...found.values()];
 }

@@ -1,33 +1,56 @@
-/** Decides what happens to a schema that somebody registers. Pure. */
+/** Decides what happens to a schema that a client registers, looks up or checks. Pure. */
 
 import {
   DEFAULT_LEVEL,
   type EarlierSchema,
   isLevel,
-  type Level,
   obstaclesTo,
   type ParsedSchema,
 } from './compatibility.ts';
+import type { SubjectConfig } from './config.ts';
 import { refusals } from './errors.ts';
+import { OBSTACLES_MAX } from './formats/effort.ts';
+import { InvalidSchema } from './formats/format.ts';
 import { formatOf } from './formats/index.ts';
 import { checkLength } from './formats/json.ts';
 import { guidOf } from './guid.ts';
-import { parse } from './reading-schemas.ts';
+import { findVersion } from './matching.ts';
+import {
+  type Contract,
+  contractOf,
+  mergeMetadata,
+  mergeRuleSets,
+  propertyOf,
+  reservedFields,
+  VERSION_PROPERTY,
+  withoutVersion,
+} from './metadata.ts';
+import { parse, pinned } from './reading-schemas.ts';
 import { type Change, schemaRecord } from './records.ts';
-import { contextOf, isSame, type RegisteredSchema, type Schema, type SchemaIdentity } from './schema.ts';
+import {
+  contextOf,
+  GLOBAL_CONTEXT,
+  isSame,
+  LATEST,
+  type RegisteredSchema,
+  type Schema,
+  type SchemaIdentity,
+  unqualified,
+} from './schema.ts';
 import type { RegistryState } from './state.ts';
 
-/** A schema as a client sends it. */
-export interface SentSchema extends Schema {
+/** A schema as a client sends it. An empty text stands for the schema of the latest version. */
+export interface SentSchema extends Omit<Schema, keyof Contract>, Contract {
   /** Only in mode IMPORT, where a registry moves in with its ids. */
   readonly id?: number;
+  /** The version that the schema has or gets. With `LATEST`, an older version does not count as the schema's. */
   readonly version?: number;
 }
 
 export interface Decision<T> {
   readonly answer: T;
-  /** The record to write; none if nothing changes. */
-  readonly change?: Change;
+  /** The records to write, in order; none if nothing changes. */
+  readonly changes?: readonly Change[];
 }
 
 export interface HowToRegister {
@@ -42,94 +65,244 @@ export function register(
   sent: SentSchema,
   how: HowToRegister,
 ): Decision<RegisteredSchema> {
+  if (unqualified(subject) === '' || contextOf(subject) === GLOBAL_CONTEXT)
+    throw refusals.invalidSubject(subject);
   const mode = state.mode(subject);
-  if (mode.startsWith('READONLY')) throw refusals.notPermitted(`Subject ${subject} is in read-only mode`);
-  if (sent.id !== undefined && mode !== 'IMPORT')
-    throw refusals.notPermitted(`Subject ${subject} is not in import mode`);
-  if (sent.id === undefined && mode === 'IMPORT')
-    throw refusals.notPermitted(`Subject ${subject} is in import mode, where a schema comes with its id`);
-  const { schema, parsed } = read(state, subject, sent, how);
-  const wanted = { type: schema.type, guid: guidOf(schema) };
-  const versions = state.versions(subject);
-  const known = versions.findLast((each) => !each.isDeleted && isSame(each, wanted));
-  if (known && (sent.id ?? known.id) === known.id && (sent.version ?? known.version) === known.version)
-    return { answer: known };
-  if (sent.id === undefined) {
-    const obstacles = obstaclesTo(parsed, earlierThan(state, versions), levelOf(state, subject));
-    if (obstacles.length > 0) throw refusals.incompatible(subject, obstacles);
-  }
+  const isImport = mode === 'IMPORT' && sent.id !== undefined;
+  const forbidden = modeProblem(subject, mode, sent);
+  const draft = new Draft(state, subject, sent, how, isImport);
+  const live = state.liveVersions(subject);
+  const candidates = (sent.version === LATEST ? live.slice(-1) : live).filter(
+    ({ id, version }) => (sent.id ?? id) === id && [undefined, LATEST, version].includes(sent.version),
+  );
+  const known = forbidden ? draft.lookUp(candidates) : draft.findRegistered(candidates);
+  if (known) return { answer: known };
+  if (forbidden) throw refusals.notPermitted(forbidden);
+  draft.assertValid();
+  const version = versionFor(state, subject, sent, isImport);
+  const obstacles = isImport ? [] : draft.obstacles(live);
+  if (obstacles.length > 0) throw refusals.incompatible(subject, obstacles);
+  const schema = draft.asVersion(version);
+  const identity = { type: schema.type, guid: guidOf(schema) };
   const context = contextOf(subject);
-  const id = sent.id ?? idOf(state, context, wanted) ?? state.lastId(context) + 1;
-  const others = state.withId(context, id);
-  if (others.some((other) => !isSame(other, wanted)))
+  const id = sent.id ?? idOf(state, context, identity) ?? state.lastId(context) + 1;
+  if (state.withId(context, id).some((other) => !isSame(other, identity)))
     throw refusals.notPermitted(`Overwrite new schema with id ${id} is not permitted.`);
-  const version = sent.version ?? (versions.at(-1)?.version ?? 0) + 1;
-  const registered = { ...schema, ...wanted, subject, version, id, isDeleted: false };
-  return { answer: registered, change: schemaRecord(registered) };
+  const registered = { ...schema, ...identity, subject, version, id, isDeleted: false };
+  return { answer: registered, changes: [schemaRecord(registered)] };
 }
 
 /** Finds the version of a subject that has this schema. @throws RegistryError if there is none */
 export function lookUp(
   state: RegistryState,
   subject: string,
-  sent: Schema,
-  { normalize, withDeleted }: HowToRegister & { readonly withDeleted: boolean },
+  sent: SentSchema,
+  { withDeleted, ...how }: HowToRegister & { readonly withDeleted: boolean },
 ): RegisteredSchema {
-  const versions = state.versions(subject).filter(({ isDeleted }) => withDeleted || !isDeleted);
+  const versions = withDeleted ? state.versions(subject) : state.liveVersions(subject);
   if (versions.length === 0) throw refusals.subjectNotFound(subject);
-  const { schema } = read(state, subject, sent, { normalize: normalize ?? false });
-  const wanted = { type: schema.type, guid: guidOf(schema) };
-  const found = versions.findLast((each) => isSame(each, wanted));
-  if (!found) throw refusals.schemaNotFound();
-  return found;
+  const draft = new Draft(state, subject, sent, how);
+  const found = draft.lookUp(versions);
+  if (found) return found;
+  draft.assertValid();
+  throw refusals.schemaNotFound();
 }
 
-/** The reasons why a schema could not follow these versions at the level of the subject. */
+/** The reasons why a schema could not follow these versions under the config of the subject. */
 export function compatibilityWith(
   state: RegistryState,
   subject: string,
-  sent: Schema,
+  sent: SentSchema,
   versions: readonly RegisteredSchema[],
   how: HowToRegister,
 ): string[] {
-  const { parsed } = read(state, subject, sent, how);
-  return obstaclesTo(parsed, earlierThan(state, versions), levelOf(state, subject));
+  const draft = new Draft(state, subject, sent, how);
+  draft.assertValid();
+  return draft.obstacles(versions);
 }
 
-function levelOf(state: RegistryState, subject: string): Level {
-  const level = state.config(subject).compatibilityLevel ?? DEFAULT_LEVEL;
-  return isLevel(level) ? level : DEFAULT_LEVEL;
+function modeProblem(subject: string, mode: string, { id }: SentSchema): string | undefined {
+  if (mode.startsWith('READONLY')) return `Subject ${subject} is in read-only mode`;
+  if (id !== undefined && mode !== 'IMPORT') return `Subject ${subject} is not in import mode`;
+  if (id === undefined && mode === 'IMPORT')
+    return `Subject ${subject} is in import mode, where a new schema requires an id`;
+  return undefined;
 }
 
-function read(
-  state: RegistryState,
-  subject: string,
-  { type, text, references, metadata, ruleSet }: Schema,
-  { normalize }: HowToRegister,
-): { readonly schema: Schema; readonly parsed: ParsedSchema } {
-  const parsed = parse(state, subject, { type, text, references });
-  const format = formatOf(type);
-  const isNormalized = normalize || state.config(subject).normalize === true;
-  const plain = isNormalized ? format.normalized(parsed.parsed) : format.canonical(parsed.parsed);
-  // A longer text could be stored, but never parsed again.
-  checkLength(plain);
-  const extras = { ...(metadata == null ? {} : { metadata }), ...(ruleSet == null ? {} : { ruleSet }) };
-  return { schema: { type, text: plain, references, ...extras }, parsed };
+/** A version is never overwritten, not even a soft-deleted one: records still carry its id. */
+function versionFor(state: RegistryState, subject: string, sent: SentSchema, isImport: boolean): number {
+  const next = (state.versions(subject).at(-1)?.version ?? 0) + 1;
+  const { version = next } = sent;
+  if (version === next || version === LATEST) return next;
+  if (!isImport)
+    throw refusals.invalidSchema(
+      `Version is not one more than previous version: the next version of ${subject} is ${next}, not ${version}`,
+    );
+  const taken = state.version(subject, version);
+  if (!taken || taken.id === sent.id) return version;
+  throw refusals.notPermitted(
+    `Version ${version} of ${subject} already has the schema with id ${taken.id}. Import another version, or delete this one permanently first`,
+  );
 }
 
 /** The same schema has the same id in every subject of a context. */
 const idOf = (state: RegistryState, context: string, wanted: SchemaIdentity): number | undefined =>
   state.withGuid(wanted.guid).find((each) => isSame(each, wanted) && contextOf(each.subject) === context)?.id;
 
-/** A version is parsed only when it is compared: most levels look at the latest one alone. */
-function earlierThan(state: RegistryState, versions: readonly RegisteredSchema[]): EarlierSchema[] {
-  return versions
-    .filter(({ isDeleted }) => !isDeleted)
-    .map((each) => ({
-      type: each.type,
-      version: each.version,
-      get parsed() {
-        return parse(state, each.subject, each, 'stored').parsed;
-      },
-    }));
+/** A sent schema, parsed and completed by the config and the latest version of its subject. */
+class Draft {
+  readonly #state: RegistryState;
+  readonly #subject: string;
+  readonly #sent: SentSchema;
+  readonly #config: SubjectConfig;
+  readonly #latest: RegisteredSchema | undefined;
+  readonly #isNormalized: boolean;
+  readonly #isImport: boolean;
+  readonly #schema: Omit<Schema, keyof Contract>;
+  readonly #parsed: ParsedSchema;
+  /** The contract that a new version would have. */
+  readonly #contract: Contract;
+  /** Why the schema cannot become a new version. It may still be a stored one, from before the rule was enforced. */
+  #invalid: InvalidSchema | undefined;
+
+  /** @param isImport takes the schema as another registry has accepted it: nothing is added, normalized or validated */
+  constructor(state: RegistryState, subject: string, sent: SentSchema, how: HowToRegister, isImport = false) {
+    this.#state = state;
+    this.#subject = subject;
+    this.#sent = sent;
+    this.#isImport = isImport;
+    this.#config = state.config(subject);
+    this.#latest = state.liveVersions(subject).at(-1);
+    this.#isNormalized = !isImport && (how.normalize === true || this.#config.normalize === true);
+    const source = sent.text === '' ? this.#latest : sent;
+    if (!source)
+      throw refusals.invalidSchema(`"schema" is missing, and ${subject} has no version to take it from`);
+    const { type } = source;
+    this.#parsed = this.#parse(source);
+    const format = formatOf(type);
+    const { parsed } = this.#parsed;
+    const text = this.#isNormalized ? format.normalized(parsed) : format.canonical(parsed);
+    // A longer text could be stored, but never parsed again.
+    checkLength(text);
+    this.#schema = { type, text, references: pinned(state, subject, source.references) };
+    this.#contract = isImport ? sent : this.#completedContract();
+  }
+
+  /** Finds the version that a registration returns instead of adding one. */
+  findRegistered(candidates: readonly RegisteredSchema[]): RegisteredSchema | undefined {
+    const { defaultMetadata, overrideMetadata, defaultRuleSet, overrideRuleSet } = this.#config;
+    // A version from before the defaults and overrides were set does not stand for one that has them.
+    const mustBeComplete = defaultMetadata ?? overrideMetadata ?? defaultRuleSet ?? overrideRuleSet;
+    const contracts = mustBeComplete || this.#sent.text === '' ? [] : [this.#sent];
+    return this.#find(candidates, [...contracts, this.#contract], this.#isNormalized);
+  }
+
+  /** Finds the schema where no version can be added, so a difference in spelling is no reason to fail. */
+  lookUp(candidates: readonly RegisteredSchema[]): RegisteredSchema | undefined {
+    return this.#find(candidates, [this.#contract, this.#sent], true);
+  }
+
+  /** @throws InvalidSchema */
+  assertValid(): void {
+    if (this.#invalid) throw this.#invalid;
+    if (this.#isImport || this.#config.validateFields !== true || this.#schema.type !== 'JSON') return;
+    const name = this.#fieldNames().find((each) => each.startsWith('$$'));
+    if (name)
+      throw new InvalidSchema(`the property ${name} begins with $$, which validateFields does not allow`);
+  }
+
+  /** The reasons why the schema may not follow these versions. */
+  obstacles(versions: readonly RegisteredSchema[]): string[] {
+    const {
+      compatibilityLevel: level = DEFAULT_LEVEL,
+      compatibilityGroup: group,
+      validateFields,
+    } = this.#config;
+    const peers = versions.filter(
+      (each) => !group || propertyOf(contractOf(each), group) === propertyOf(this.#contract, group),
+    );
+    const earlier = peers.map((each) => lazilyParsed(this.#state, each));
+    return [
+      ...(validateFields ? this.#reservedFieldObstacles(versions.at(-1)) : []),
+      ...obstaclesTo(this.#parsed, earlier, isLevel(level) ? level : DEFAULT_LEVEL),
+    ];
+  }
+
+  /** The schema to store. As in Confluent's registry, the metadata names the version if the client did. */
+  asVersion(version: number): Schema {
+    const { metadata, ruleSet } = this.#contract;
+    const source = this.#sent.metadata ? this.#sent : contractOf(this.#latest ?? this.#sent);
+    const isNamed = this.#sent.version !== undefined || propertyOf(source, VERSION_PROPERTY) !== undefined;
+    const stamp =
+      isNamed && !this.#isImport ? { properties: { [VERSION_PROPERTY]: `${version}` } } : undefined;
+    return this.#with({ metadata: mergeMetadata(metadata, stamp), ruleSet });
+  }
+
+  #parse(schema: Schema): ParsedSchema {
+    const leniently = (): ParsedSchema => parse(this.#state, this.#subject, schema, 'stored');
+    if (this.#isImport || this.#config.validateNewSchemas === false || schema === this.#latest)
+      return leniently();
+    try {
+      return parse(this.#state, this.#subject, schema);
+    } catch (error) {
+      if (!(error instanceof InvalidSchema) || this.#state.versions(this.#subject).length === 0) throw error;
+      this.#invalid = error;
+      return leniently();
+    }
+  }
+
+  /** A part that the client did not send is inherited from the latest version. */
+  #completedContract(): Contract {
+    const { defaultMetadata, overrideMetadata, defaultRuleSet, overrideRuleSet } = this.#config;
+    const inherited = this.#latest ? contractOf(this.#latest) : {};
+    const { metadata = withoutVersion(inherited.metadata), ruleSet = inherited.ruleSet } = this.#sent;
+    return {
+      metadata: mergeMetadata(mergeMetadata(defaultMetadata, metadata), overrideMetadata),
+      ruleSet: mergeRuleSets(mergeRuleSets(defaultRuleSet, ruleSet), overrideRuleSet),
+    };
+  }
+
+  #find(
+    candidates: readonly RegisteredSchema[],
+    [first, second]: readonly Contract[],
+    isLoose: boolean,
+  ): RegisteredSchema | undefined {
+    const find = (contract: Contract): RegisteredSchema | undefined => {
+      const sought = { subject: this.#subject, schema: this.#with(contract), parsed: this.#parsed, isLoose };
+      return findVersion(this.#state, sought, candidates);
+    };
+    const differs = second && (first?.metadata !== second.metadata || first?.ruleSet !== second.ruleSet);
+    return (first && find(first)) ?? (differs ? find(second) : undefined);
+  }
+
+  #with({ metadata, ruleSet }: Contract): Schema & Contract {
+    return { ...this.#schema, ...(metadata && { metadata }), ...(ruleSet && { ruleSet }) };
+  }
+
+  #reservedFieldObstacles(previous: RegisteredSchema | undefined): string[] {
+    const reserved = reservedFields(this.#contract);
+    const before = previous ? [...reservedFields(contractOf(previous))] : [];
+    const removed = before.filter((name) => !reserved.has(name));
+    const used = this.#fieldNames().filter((name) => reserved.has(name));
+    return [
+      ...removed.map(
+        (name) =>
+          `the reserved field ${name} of version ${previous?.version} is missing from confluent:reserved`,
+      ),
+      ...used.map((name) => `the field ${name} conflicts with a reserved field of confluent:reserved`),
+    ].slice(0, OBSTACLES_MAX);
+  }
+
+  #fieldNames(): readonly string[] {
+    return formatOf(this.#parsed.type).fieldNames?.(this.#parsed.parsed) ?? [];
+  }
 }
+
+/** A version is parsed only when it is compared: most levels look at the latest one alone. */
+const lazilyParsed = (state: RegistryState, stored: RegisteredSchema): EarlierSchema => ({
+  type: stored.type,
+  version: stored.version,
+  get parsed() {
+    return parse(state, stored.subject, stored, 'stored').parsed;
+  },
+});

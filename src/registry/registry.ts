@@ -4,7 +4,8 @@
  * - `registry.ts` answers HTTP requests by the table in `routes.ts`.
  * - `schemas-topic.ts` reads and writes `_schemas`, which holds everything; `records.ts` knows its records, and
  *   `state.ts` is the table that they fold into.
- * - `registering.ts`, `deleting.ts`, `settings.ts` and `compatibility.ts` decide; `formats/` knows the languages.
+ * - `queries.ts` and `matching.ts` find; `registering.ts`, `deleting.ts`, `settings.ts` and `compatibility.ts` decide;
+ *   `formats/` knows the languages.
  *
  * It is a client of its own cluster: may import `client/`, `transport/`, `protocol/` and `platform/`.
  */
@@ -27,7 +28,7 @@ const BODY_BYTES_MAX = 4 * 2 ** 20;
 /** A message quotes the input, and lists obstacles. */
 const MESSAGE_LENGTH_MAX = 20_000;
 
-type Ports = Pick<Platform, 'clock' | 'logger' | 'meter'>;
+type Ports = Pick<Platform, 'clock' | 'timers' | 'logger' | 'meter'>;
 
 export class Registry {
   readonly #topic: SchemasTopic;
@@ -37,7 +38,7 @@ export class Registry {
   readonly #lines = new LineLimit();
 
   constructor(client: OdradekClient, ports: Ports, limits: SchemaLimits) {
-    this.#topic = new SchemasTopic(client, ports.logger, limits);
+    this.#topic = new SchemasTopic(client, ports, limits);
     this.#admin = client.admin();
     this.#ports = ports;
     this.#defaultRouter = this.#routerFor(DEFAULT_CONTEXT);

@@ -1,9 +1,14 @@
 /** Reads what clients of a schema registry send. */
 
 import * as z from 'zod';
+import { isLevel, LEVELS } from './compatibility.ts';
+import { CONFIG_FIELDS } from './config.ts';
 import { RegistryError, refusals } from './errors.ts';
+import { metadataShape, ruleSetShape } from './metadata.ts';
 import { REFERENCED_MAX } from './reading-schemas.ts';
 import type { SentSchema } from './registering.ts';
+import { LATEST } from './schema.ts';
+import type { ConfigUpdate } from './settings.ts';
 
 const BAD_REQUEST = 400;
 /** Metadata and rules are stored as they are sent, and `JSON.stringify` is recursive. */
@@ -12,7 +17,7 @@ const BODY_DEPTH_MAX = 100;
 const BODY_VALUES_MAX = 100_000;
 
 const schemaRequest = z.object({
-  schema: z.string().min(1),
+  schema: z.string().nullish(),
   schemaType: z.enum(['AVRO', 'JSON', 'PROTOBUF']).nullish(),
   // The length is checked first, because each invalid item makes an issue.
   references: z
@@ -20,9 +25,9 @@ const schemaRequest = z.object({
     .max(REFERENCED_MAX)
     .pipe(z.array(z.object({ name: z.string(), subject: z.string(), version: z.int32() })))
     .nullish(),
-  metadata: z.unknown().optional(),
-  ruleSet: z.unknown().optional(),
-  // 0 and -1 stand for none.
+  metadata: metadataShape.nullish(),
+  ruleSet: ruleSetShape.nullish(),
+  // 0 stands for none, and so does -1 as an id.
   id: z.int32().nullish(),
   version: z.int32().nullish(),
 });
@@ -62,20 +67,43 @@ function checkStructure(body: Uint8Array): void {
   }
 }
 
+const describeIssue = ({ issues: [issue] }: z.ZodError, ...path: string[]): string =>
+  `${[...path, ...(issue?.path ?? [])].join('.')}: ${issue?.message}`;
+
 export function schemaOf(body: Uint8Array): SentSchema {
   const { data, error } = schemaRequest.safeParse(jsonOf(body));
   if (!data) {
-    const [issue] = error.issues;
-    throw refusals.invalidSchema(`${issue?.path.join('.')}: ${issue?.message}`);
+    const reject = error.issues[0]?.path[0] === 'ruleSet' ? refusals.invalidRuleSet : refusals.invalidSchema;
+    throw reject(describeIssue(error));
   }
-  const { schema: text, schemaType, references, metadata, ruleSet, id, version } = data;
+  const { schema, schemaType, references, metadata, ruleSet, id, version } = data;
+  // A request may change the metadata or the rules alone.
+  if (!schema && !metadata && !ruleSet) throw refusals.invalidSchema('"schema" is missing or empty');
   return {
-    ...{ type: schemaType ?? 'AVRO', text, references: references ?? [] },
-    ...(metadata == null ? {} : { metadata }),
-    ...(ruleSet == null ? {} : { ruleSet }),
+    type: schemaType ?? 'AVRO',
+    text: schema ?? '',
+    references: references ?? [],
+    ...(metadata && { metadata }),
+    ...(ruleSet && { ruleSet }),
     ...(id == null || id <= 0 ? {} : { id }),
-    ...(version == null || version <= 0 ? {} : { version }),
+    ...(version == null || (version <= 0 && version !== LATEST) ? {} : { version }),
   };
+}
+
+/** The level is accepted under the name that GET returns as well, so that a response can be sent back. */
+export function configUpdateOf(body: Uint8Array): ConfigUpdate {
+  const { compatibilityLevel, compatibility = compatibilityLevel, ...update } = jsonOf(body);
+  for (const [name, shape] of Object.entries(CONFIG_FIELDS)) {
+    const { error } = shape.nullish().safeParse(update[name]);
+    if (error)
+      throw (shape === ruleSetShape ? refusals.invalidRuleSet : refusals.invalidConfig)(
+        describeIssue(error, name),
+      );
+  }
+  if (compatibility === undefined) return update;
+  const level = typeof compatibility === 'string' ? compatibility.toUpperCase() : '';
+  if (compatibility !== null && !isLevel(level)) throw refusals.invalidLevel(LEVELS);
+  return { ...update, compatibilityLevel: compatibility && level };
 }
 
 /** The number of a version; undefined for the latest, which is `latest` or -1. */
@@ -86,10 +114,17 @@ export function versionOf(text: string): number | undefined {
   return version;
 }
 
-export const flag = (query: URLSearchParams, name: string): boolean => query.get(name) === 'true';
+/** Python's clients send `True`. */
+export const flag = (query: URLSearchParams, name: string): boolean =>
+  query.get(name)?.toLowerCase() === 'true';
 
-/** A part of a long list: `offset` and `limit` of the query. */
+/** A part of a long list: `offset` and `limit` of the query. A limit below 1 means none. */
 export function page<T>(list: readonly T[], query: URLSearchParams): readonly T[] {
-  const [offset, limit] = [Number(query.get('offset') ?? 0), Number(query.get('limit') ?? -1)];
-  return list.slice(offset, limit < 0 ? undefined : offset + limit);
+  const [offset, limit] = [Number(query.get('offset') ?? 0), Number(query.get('limit') ?? 0)];
+  if (!Number.isInteger(offset) || offset < 0 || !Number.isInteger(limit))
+    throw new RegistryError(
+      BAD_REQUEST,
+      'offset and limit must be integers, and offset must not be negative',
+    );
+  return list.slice(offset, limit > 0 ? offset + limit : undefined);
 }

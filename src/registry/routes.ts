@@ -1,15 +1,19 @@
 /** The routes of Confluent's registry. Each answers with a value that is sent as JSON, or throws a `RegistryError`. */
 
+import { addTo } from '../client/grouping.ts';
 import type { HttpCall, HttpRoute } from '../transport/http-router.ts';
-import { registrationTold, schemaTold, versionTold } from './answers.ts';
-import { deleteSubject, deleteVersion, idToKeep, versionsToForget } from './deleting.ts';
-import { refusals } from './errors.ts';
+import { hintedSchemaTold, registrationTold, schemaTold, versionTold } from './answers.ts';
+import { deleteSubject, deleteVersion } from './deleting.ts';
+import { RegistryError, refusals } from './errors.ts';
 import { spend, spendOnText } from './formats/effort.ts';
+import { InvalidSchema, type SchemaType } from './formats/format.ts';
 import { loadFormat } from './formats/index.ts';
+import { contractOf, propertyOf } from './metadata.ts';
+import { prefixFilter, subjectsIn, subjectsMeant, versionIn, versionWithId, visibleOf } from './queries.ts';
 import { inForm, isSerialized } from './reading-schemas.ts';
 import { compatibilityWith, lookUp, register, type SentSchema } from './registering.ts';
-import { flag, jsonOf, page, schemaOf, versionOf } from './requests.ts';
-import { contextOf, DEFAULT_CONTEXT, inContext, type RegisteredSchema } from './schema.ts';
+import { configUpdateOf, flag, jsonOf, page, schemaOf, versionOf } from './requests.ts';
+import { contextOf, inContext, isQualified, type RegisteredSchema, unqualified } from './schema.ts';
 import type { SchemasTopic } from './schemas-topic.ts';
 import { configFor, deleteConfig, deleteMode, modeFor, setConfig, setMode } from './settings.ts';
 import type { RegistryState } from './state.ts';
@@ -30,103 +34,149 @@ export interface RegistryRoute extends Pick<HttpRoute, 'method' | 'path'> {
 /** The release of Confluent's registry whose routes these are. */
 const SPOKEN_VERSION = '7.9.0';
 
+const TYPES: readonly SchemaType[] = ['JSON', 'PROTOBUF', 'AVRO'];
+
+type Respond<Found> = (found: Found, call: HttpCall, state: RegistryState) => unknown;
+
 /** All routes for one context; `clusterId` tells the id of the cluster. */
 export function registryRoutes(
   topic: SchemasTopic,
   context: string,
   clusterId: () => Promise<string>,
 ): RegistryRoute[] {
-  const subjectOf = ({ params }: HttpCall) => inContext(context, params.subject ?? '');
-  const get = (path: string, find: (state: RegistryState, call: HttpCall) => unknown): RegistryRoute => ({
-    ...{ method: 'GET', path },
-    answer: async (call) => {
+  const subjectOf = (state: RegistryState, { params }: HttpCall) =>
+    state.resolve(context, params.subject ?? '');
+  const how = ({ query }: HttpCall) => ({ normalize: flag(query, 'normalize') });
+  const route = (
+    method: HttpRoute['method'],
+    path: string,
+    answer: RegistryRoute['answer'],
+  ): RegistryRoute => ({
+    method,
+    path,
+    answer,
+  });
+  const get = (path: string, find: (state: RegistryState, call: HttpCall) => unknown): RegistryRoute =>
+    route('GET', path, async (call) => {
       if (isSerialized(call.query)) await loadFormat('PROTOBUF');
       return topic.read((state) => find(state, call));
-    },
-  });
-  const oneVersion = (state: RegistryState, call: HttpCall) =>
-    versionIn(state, subjectOf(call), call.params.version ?? '', flag(call.query, 'deleted'));
-  const withId = (state: RegistryState, { params, query }: HttpCall) => {
-    const subject = query.get('subject');
-    const found = state.withId(subject ? contextOf(subject) : context, Number(params.id));
-    if (found.length === 0) throw refusals.schemaNotFound(params.id);
-    return found;
+    });
+
+  /** Responds with a version that `find` looks for under a name, and may find under another subject. */
+  const readVersion = async (
+    call: HttpCall,
+    name: string,
+    find: (state: RegistryState) => RegisteredSchema,
+    respond: Respond<RegisteredSchema>,
+  ): Promise<unknown> => {
+    if (isSerialized(call.query)) await loadFormat('PROTOBUF');
+    const { response } = await topic.readWithFallback(
+      (state) => {
+        const found = find(state);
+        const isFallback = unqualified(name) !== '' && found.subject !== state.resolve(context, name);
+        return { isFallback, response: respond(found, call, state) };
+      },
+      ({ isFallback }) => isFallback,
+    );
+    return response;
   };
-  const how = ({ query }: HttpCall) => ({ normalize: flag(query, 'normalize') });
-  /** `/config` and `/config/{subject}` differ in what they are about only. */
-  const settings = (path: string, about: (call: HttpCall) => string | null): RegistryRoute[] => [
-    get(`/config${path}`, (state, call) =>
-      configFor(state, about(call), flag(call.query, 'defaultToGlobal')),
-    ),
-    {
-      ...{ method: 'PUT', path: `/config${path}` },
-      answer: (call) => {
-        const decision = setConfig(about(call), jsonOf(call.body));
-        return topic.change(() => decision);
-      },
-    },
-    {
-      ...{ method: 'DELETE', path: `/config${path}` },
-      answer: (call) => topic.change((state) => deleteConfig(state, about(call))),
-    },
-    get(`/mode${path}`, (state, call) => modeFor(state, about(call), flag(call.query, 'defaultToGlobal'))),
-    {
-      ...{ method: 'PUT', path: `/mode${path}` },
-      answer: (call) => {
+  /** Tries each subject that the path can mean, and fails as the first one did. */
+  const inAnyContext = (
+    call: HttpCall,
+    find: (state: RegistryState, subject: string) => RegisteredSchema,
+    respond: Respond<RegisteredSchema>,
+  ): Promise<unknown> => {
+    const name = call.params.subject ?? '';
+    const findFirst = (state: RegistryState) =>
+      firstFound(subjectsMeant(state, context, name), (subject) => find(state, subject));
+    return readVersion(call, name, findFirst, respond);
+  };
+  const byVersion = (path: string, respond: Respond<RegisteredSchema>): RegistryRoute =>
+    route('GET', `/subjects/:subject/versions/:version${path}`, (call) => {
+      const [version, withDeleted] = [versionOf(call.params.version ?? ''), flag(call.query, 'deleted')];
+      return inAnyContext(call, (state, subject) => versionIn(state, subject, version, withDeleted), respond);
+    });
+  const byId = (path: string, respond: Respond<RegisteredSchema>): RegistryRoute =>
+    route('GET', `/schemas/ids/:id${path}`, (call) => {
+      const hint = call.query.get('subject') ?? '';
+      return readVersion(
+        call,
+        hint,
+        (state) => versionWithId(state, context, call.params.id ?? '', hint),
+        respond,
+      );
+    });
+  const check = (
+    path: string,
+    versionsOf: (state: RegistryState, subject: string, call: HttpCall) => readonly RegisteredSchema[],
+  ): RegistryRoute =>
+    route('POST', `/compatibility/subjects/:subject/versions${path}`, async (call) => {
+      const sent = await schemaIn(call);
+      return topic.read((state) => {
+        const subject = subjectOf(state, call);
+        const messages = compatibilityWith(state, subject, sent, versionsOf(state, subject, call), how(call));
+        return { is_compatible: messages.length === 0, ...(flag(call.query, 'verbose') && { messages }) };
+      });
+    });
+  /** `/config` and `/config/{subject}` differ only in their scope. An alias has settings of its own. */
+  const settings = (path: string): RegistryRoute[] => {
+    const scope = (state: RegistryState, { params }: HttpCall) =>
+      state.qualify(context, params.subject ?? '') || null;
+    const inherits = ({ query }: HttpCall) => flag(query, 'defaultToGlobal');
+    return [
+      get(`/config${path}`, (state, call) => configFor(state, scope(state, call), inherits(call))),
+      route('PUT', `/config${path}`, (call) => {
+        const update = configUpdateOf(call.body);
+        return topic.change((state) => setConfig(state, scope(state, call), update));
+      }),
+      route('DELETE', `/config${path}`, (call) =>
+        topic.change((state) => deleteConfig(state, scope(state, call))),
+      ),
+      get(`/mode${path}`, (state, call) => modeFor(state, scope(state, call), inherits(call))),
+      route('PUT', `/mode${path}`, (call) => {
         const { mode } = jsonOf(call.body);
-        return topic.change((state) => setMode(state, about(call), mode, flag(call.query, 'force')));
-      },
-    },
-    {
-      ...{ method: 'DELETE', path: `/mode${path}` },
-      answer: (call) => topic.change((state) => deleteMode(state, about(call))),
-    },
-  ];
+        return topic.change((state) => setMode(state, scope(state, call), mode, flag(call.query, 'force')));
+      }),
+      route('DELETE', `/mode${path}`, (call) =>
+        topic.change((state) => deleteMode(state, scope(state, call))),
+      ),
+    ];
+  };
 
   return [
-    { method: 'GET', path: '/', answer: () => ({}) },
-    { method: 'GET', path: '/schemas/types', answer: () => ['JSON', 'PROTOBUF', 'AVRO'] },
-    {
-      method: 'GET',
-      path: '/v1/metadata/version',
-      answer: () => ({ version: SPOKEN_VERSION, commitId: '' }),
-    },
-    {
-      ...{ method: 'GET', path: '/v1/metadata/id' },
-      answer: async () => {
-        const clusters = { 'kafka-cluster': await clusterId(), 'schema-registry-cluster': 'schema-registry' };
-        return { scope: { path: [], clusters }, id: '' };
-      },
-    },
-    get('/contexts', (state) => state.contexts()),
+    route('GET', '/', () => ({})),
+    route('GET', '/schemas/types', () => TYPES),
+    route('GET', '/v1/metadata/version', () => ({ version: SPOKEN_VERSION, commitId: '' })),
+    route('GET', '/v1/metadata/id', async () => {
+      const clusters = { 'kafka-cluster': await clusterId(), 'schema-registry-cluster': 'schema-registry' };
+      return { scope: { path: [], clusters }, id: '' };
+    }),
+    get('/contexts', (state, { query }) => {
+      const prefix = query.get('contextPrefix') ?? '';
+      return page(
+        state.contexts().filter((name) => name.startsWith(prefix)),
+        query,
+      );
+    }),
 
-    get('/schemas', (state, call) => {
-      const { query } = call;
-      const versions = subjectsIn(state, query, context).flatMap((subject) => {
-        const visible = visibleVersions(state, subject, flag(query, 'deleted'));
-        return flag(query, 'latestOnly') ? visible.slice(-1) : visible;
-      });
-      return page(versions, query).map((each) => {
-        const told = versionTold(each, call);
-        // The response of this route alone can be larger than a record of the topic.
-        spendOnText(JSON.stringify(told));
-        return told;
-      });
+    get('/schemas', (state, call) => listSchemas(state, context, call)),
+    byId('', (found, call, state) => {
+      const told = call.query.get('subject') ? hintedSchemaTold : schemaTold;
+      const maxId = flag(call.query, 'fetchMaxId') && { maxId: state.lastId(contextOf(found.subject)) };
+      return { ...told(inForm(state, found, call.query), call), ...maxId };
     }),
-    get('/schemas/ids/:id', (state, call) => {
-      const [found] = withId(state, call);
-      const maxId = flag(call.query, 'fetchMaxId') ? { maxId: state.lastId(context) } : {};
-      return found && { ...schemaTold(inForm(state, found, call.query), call), ...maxId };
-    }),
-    get('/schemas/ids/:id/schema', (state, call) => new RawText(withId(state, call)[0]?.text ?? '')),
-    get('/schemas/ids/:id/subjects', (state, call) => [
-      ...new Set(visibleOf(withId(state, call), call.query).map(({ subject }) => subject)),
-    ]),
-    get('/schemas/ids/:id/versions', (state, call) =>
-      visibleOf(withId(state, call), call.query).map(({ subject, version }) => ({ subject, version })),
+    byId('/schema', (found, { query }, state) => new RawText(inForm(state, found, query).text)),
+    byId('/subjects', (found, { query }, state) =>
+      page([...new Set(sharingId(state, found, query).map(({ subject }) => subject))], query),
+    ),
+    byId('/versions', (found, { query }, state) =>
+      page(sharingId(state, found, query), query).map(({ subject, version }) => ({ subject, version })),
     ),
     get('/schemas/guids/:guid', (state, call) => {
-      const [found] = state.withGuid(call.params.guid ?? '');
+      const all = state.withGuid(call.params.guid ?? '');
+      const local = all.find(({ subject }) => contextOf(subject) === context);
+      // The response names no subject, so references of another context must name theirs.
+      const found = local ?? (all[0] && withQualifiedReferences(all[0]));
       if (!found) throw refusals.schemaNotFound(call.params.guid);
       return schemaTold(inForm(state, found, call.query), call);
     }),
@@ -139,158 +189,128 @@ export function registryRoutes(
 
     get('/subjects', (state, { query }) => page(subjectsIn(state, query, context), query)),
     get('/subjects/:subject/versions', (state, call) => {
-      const subject = subjectOf(call);
-      const versions = visibleVersions(state, subject, flag(call.query, 'deleted'));
-      if (versions.length === 0) throw refusals.subjectNotFound(subject);
-      return page(versions, call.query).map(({ version }) => version);
+      const { query } = call;
+      const subject = subjectOf(state, call);
+      const all = state.versions(subject);
+      const isSigned = flag(query, 'deletedAsNegative');
+      const versions = isSigned ? all : visibleOf(all, query);
+      if ((flag(query, 'deletedOnly') ? all : versions).length === 0) throw refusals.subjectNotFound(subject);
+      return page(versions, query).map(({ version, isDeleted }) =>
+        isSigned && isDeleted ? -version : version,
+      );
     }),
     get('/subjects/:subject/metadata', (state, call) => {
-      const subject = subjectOf(call);
       const [keys, values] = [call.query.getAll('key'), call.query.getAll('value')];
-      const found = visibleVersions(state, subject, flag(call.query, 'deleted')).findLast(({ metadata }) => {
-        const { properties } = (metadata ?? {}) as { properties?: Record<string, string> | null };
+      const found = visibleOf(state.versions(subjectOf(state, call)), call.query).findLast((each) => {
         spend(keys.length / 4);
-        return keys.every((key, at) => properties?.[key] === values[at]);
+        return keys.every((key, at) => propertyOf(contractOf(each), key) === values[at]);
       });
       if (!found) throw refusals.schemaNotFound();
-      return versionTold(found, call);
+      return versionTold(inForm(state, found, call.query), call);
     }),
-    get('/subjects/:subject/versions/:version', (state, call) =>
-      versionTold(inForm(state, oneVersion(state, call), call.query), call),
-    ),
-    get(
-      '/subjects/:subject/versions/:version/schema',
-      (state, call) => new RawText(oneVersion(state, call).text),
-    ),
-    get('/subjects/:subject/versions/:version/referencedby', (state, call) => {
-      const { subject, version } = oneVersion(state, call);
-      const referrers = visibleOf(state.referrers(subject, version), call.query);
-      return [...new Set(referrers.map(({ id }) => id))].sort((a, b) => a - b);
+    byVersion('', (found, call, state) => {
+      const qualifies = call.query.get('referenceFormat') === 'qualified';
+      return versionTold(inForm(state, qualifies ? withQualifiedReferences(found) : found, call.query), call);
     }),
-    {
-      ...{ method: 'POST', path: '/subjects/:subject' },
-      answer: async (call) => {
-        const sent = await schemaIn(call);
-        const options = { ...how(call), withDeleted: flag(call.query, 'deleted') };
-        return topic.read((state) => versionTold(lookUp(state, subjectOf(call), sent, options), call));
-      },
-    },
-    {
-      ...{ method: 'POST', path: '/subjects/:subject/versions' },
-      answer: async (call) => {
-        const sent = await schemaIn(call);
-        const registered = await topic.change((state) => register(state, subjectOf(call), sent, how(call)));
-        return registrationTold(registered, call);
-      },
-    },
-    {
-      ...{ method: 'DELETE', path: '/subjects/:subject/versions/:version' },
-      answer: async (call) => {
-        const isPermanent = flag(call.query, 'permanent');
-        await topic.refresh();
-        const { subject, version } = versionIn(topic.state, subjectOf(call), call.params.version ?? '', true);
-        return forgetting(topic, subject, version, isPermanent);
-      },
-    },
-    {
-      ...{ method: 'DELETE', path: '/subjects/:subject' },
-      answer: async (call) => {
-        const subject = subjectOf(call);
-        if (!flag(call.query, 'permanent')) return topic.change((state) => deleteSubject(state, subject));
-        await topic.refresh();
-        const versions = versionsToForget(topic.state, subject);
-        for (const version of versions) await forgetting(topic, subject, version, true);
-        return versions;
-      },
-    },
+    byVersion('/schema', (found, { query }, state) => new RawText(inForm(state, found, query).text)),
+    byVersion('/referencedby', (found, { query }, state) => {
+      const referrers = state
+        .referencesTo(found.subject)
+        .flatMap(({ from, to }) => (to === found ? [from] : []));
+      const ids = new Set(visibleOf(referrers, query).map(({ id }) => id));
+      return page(
+        [...ids].sort((a, b) => a - b),
+        query,
+      );
+    }),
+    route('POST', '/subjects/:subject', async (call) => {
+      const sent = await schemaIn(call);
+      const options = { ...how(call), withDeleted: flag(call.query, 'deleted') };
+      return inAnyContext(call, (state, subject) => lookUp(state, subject, sent, options), versionTold);
+    }),
+    route('POST', '/subjects/:subject/versions', async (call) => {
+      const sent = await schemaIn(call);
+      const registered = await topic.change((state) =>
+        register(state, subjectOf(state, call), sent, how(call)),
+      );
+      return registrationTold(registered, call);
+    }),
+    route('DELETE', '/subjects/:subject/versions/:version', (call) => {
+      const [version, isPermanent] = [versionOf(call.params.version ?? ''), flag(call.query, 'permanent')];
+      return topic.change((state) => deleteVersion(state, subjectOf(state, call), version, isPermanent));
+    }),
+    route('DELETE', '/subjects/:subject', (call) =>
+      topic.change((state) => deleteSubject(state, subjectOf(state, call), flag(call.query, 'permanent'))),
+    ),
 
-    {
-      ...{ method: 'POST', path: '/compatibility/subjects/:subject/versions/:version' },
-      answer: async (call) => {
-        const sent = await schemaIn(call);
-        const [subject, asked] = [subjectOf(call), versionOf(call.params.version ?? '')];
-        return topic.read((state) => {
-          const isLatestOfNone = asked === undefined && visibleVersions(state, subject, false).length === 0;
-          const versions = isLatestOfNone
-            ? []
-            : [versionIn(state, subject, call.params.version ?? '', false)];
-          return verdict(compatibilityWith(state, subject, sent, versions, how(call)), call.query);
-        });
-      },
-    },
-    {
-      ...{ method: 'POST', path: '/compatibility/subjects/:subject/versions' },
-      answer: async (call) => {
-        const sent = await schemaIn(call);
-        const subject = subjectOf(call);
-        return topic.read((state) =>
-          verdict(compatibilityWith(state, subject, sent, state.versions(subject), how(call)), call.query),
-        );
-      },
-    },
+    check('/:version', (state, subject, { params }) => {
+      const version = versionOf(params.version ?? '');
+      const isLatestOfNone = version === undefined && state.liveVersions(subject).length === 0;
+      return isLatestOfNone ? [] : [versionIn(state, subject, version, false)];
+    }),
+    check('', (state, subject) => state.liveVersions(subject)),
 
-    ...settings('', () => (context === DEFAULT_CONTEXT ? null : `:${context}:`)),
-    ...settings('/:subject', subjectOf),
+    ...settings(''),
+    ...settings('/:subject'),
   ];
 }
 
-/** The schema that a client sends, with its language loaded. */
+/** The schema that a client sends, with its language loaded. Without a text, the language is not known yet. */
 async function schemaIn({ body }: HttpCall): Promise<SentSchema> {
   const sent = schemaOf(body);
-  await loadFormat(sent.type);
+  for (const type of sent.text === '' ? TYPES : [sent.type]) await loadFormat(type);
   return sent;
 }
 
-/** Deletes a version. Where it had the highest id, that is noted first, or it could be given again. */
-async function forgetting(
-  topic: SchemasTopic,
-  subject: string,
-  version: number,
-  isPermanent: boolean,
-): Promise<number> {
-  if (isPermanent)
-    await topic.change((state) => {
-      const change = idToKeep(state, subject, version);
-      return { answer: undefined, ...(change && { change }) };
-    });
-  return topic.change((state) => deleteVersion(state, subject, version, isPermanent));
-}
-
-const verdict = (obstacles: readonly string[], query: URLSearchParams) => ({
-  is_compatible: obstacles.length === 0,
-  ...(flag(query, 'verbose') ? { messages: obstacles } : {}),
-});
-
-const visibleVersions = (state: RegistryState, subject: string, withDeleted: boolean) =>
-  state.versions(subject).filter(({ isDeleted }) => withDeleted || !isDeleted);
-
-const visibleOf = (versions: readonly RegisteredSchema[], query: URLSearchParams) =>
-  versions.filter(({ isDeleted }) => flag(query, 'deleted') || !isDeleted);
-
-function versionIn(
-  state: RegistryState,
-  subject: string,
-  text: string,
-  withDeleted: boolean,
+function firstFound(
+  subjects: Iterable<string>,
+  find: (subject: string) => RegisteredSchema,
 ): RegisteredSchema {
-  const version = versionOf(text);
-  const versions = visibleVersions(state, subject, withDeleted);
-  if (versions.length === 0) throw refusals.subjectNotFound(subject);
-  const found = version === undefined ? versions.at(-1) : versions.find((each) => each.version === version);
-  if (!found) throw refusals.versionNotFound(text);
-  return found;
+  let firstError: Error | undefined;
+  for (const subject of subjects) {
+    try {
+      spend(100);
+      return find(subject);
+    } catch (error) {
+      if (!(error instanceof RegistryError || error instanceof InvalidSchema)) throw error;
+      firstError ??= error;
+    }
+  }
+  throw firstError;
 }
 
-/** The subjects that a query asks for: by prefix, with deleted ones, or only these. */
-function subjectsIn(state: RegistryState, query: URLSearchParams, context: string): string[] {
-  // `:*:` asks for those of all contexts, as does who neither names a prefix nor a context.
-  const prefix = query.get('subjectPrefix') ?? (context === DEFAULT_CONTEXT ? ':*:' : '');
-  const isEverywhere = prefix.startsWith(':*:');
-  const name = isEverywhere ? prefix.slice(3) : inContext(context, prefix);
-  return state.subjects().filter((subject) => {
-    const isHere = isEverywhere || contextOf(subject) === contextOf(name);
-    if (!isHere || !subject.startsWith(isEverywhere ? '' : name)) return false;
-    const hasVisible = visibleVersions(state, subject, false).length > 0;
-    return flag(query, 'deletedOnly') ? !hasVisible : hasVisible || flag(query, 'deleted');
+/** With `aliases=true`, the prefix also selects subjects by their aliases, and each schema lists those. */
+function listSchemas(state: RegistryState, context: string, call: HttpCall): object[] {
+  const { query } = call;
+  const hasPrefix = prefixFilter(query, context);
+  const aliases = new Map<string, string[]>();
+  for (const [alias, subject] of flag(query, 'aliases') ? state.aliases() : [])
+    if (hasPrefix(alias)) addTo(aliases, subject, alias);
+  const versions = state
+    .subjects()
+    .filter((subject) => hasPrefix(subject) || aliases.has(subject))
+    .flatMap((subject) =>
+      visibleOf(state.versions(subject), query).slice(flag(query, 'latestOnly') ? -1 : 0),
+    );
+  return page(versions, query).map((each) => {
+    const told = { ...versionTold(each, call), aliases: aliases.get(each.subject) };
+    // The response of this route alone can be larger than a record of the topic.
+    spendOnText(JSON.stringify(told));
+    return told;
   });
+}
+
+/** Sorted, because the order in which a node has read them depends on compaction, and pages must agree between nodes. */
+const sharingId = (state: RegistryState, { subject, id }: RegisteredSchema, query: URLSearchParams) =>
+  visibleOf(state.withId(contextOf(subject), id), query).toSorted((a, b) =>
+    a.subject === b.subject ? a.version - b.version : a.subject < b.subject ? -1 : 1,
+  );
+
+function withQualifiedReferences(schema: RegisteredSchema): RegisteredSchema {
+  const references = schema.references.map((each) =>
+    isQualified(each.subject)
+      ? each
+      : { ...each, subject: inContext(contextOf(schema.subject), each.subject) },
+  );
+  return { ...schema, references };
 }

@@ -1,5 +1,8 @@
 import type { SchemaType } from './formats/format.ts';
 
+/** The version number that stands for the latest version. */
+export const LATEST = -1;
+
 /** A schema that this one uses, and the name under which it does. */
 export interface SchemaReference {
   readonly name: string;
@@ -12,7 +15,7 @@ export interface Schema {
   readonly type: SchemaType;
   readonly text: string;
   readonly references: readonly SchemaReference[];
-  /** Kept for clients that encrypt or validate by it; nothing here acts on either. */
+  /** As stored, which can be any JSON. `contractOf` reads both. */
   readonly metadata?: unknown;
   readonly ruleSet?: unknown;
 }
@@ -34,15 +37,23 @@ export type SchemaIdentity = Pick<RegisteredSchema, 'type' | 'guid'>;
 export const isSame = (a: SchemaIdentity, b: SchemaIdentity): boolean =>
   a.guid === b.guid && a.type === b.type;
 
-const CONTEXT = /^:(\.[^:]*):(.*)$/s;
+const CONTEXT = /^:(\.[^:]*):/;
 export const DEFAULT_CONTEXT = '.';
+/** Has no subjects. Its config and mode apply where nothing else is set. */
+export const GLOBAL_CONTEXT = '.__GLOBAL';
 
 /** Subjects with a name like `:.team:orders-value` live in a context, where ids are given on their own. */
 export function contextOf(subject: string): string {
   return CONTEXT.exec(subject)?.[1] ?? DEFAULT_CONTEXT;
 }
 
-/** The name of a subject of a context, unless it names one itself. */
+export const isQualified = (subject: string): boolean => CONTEXT.test(subject);
+
+/** The name of a subject without its context. Empty for the name of a context, such as `:.team:`. */
+export const unqualified = (subject: string): string => subject.replace(CONTEXT, '');
+
+/** The full name of a subject, which is in `context` unless it names its own. `:.:` names the default context. */
 export function inContext(context: string, subject: string): string {
-  return context === DEFAULT_CONTEXT || CONTEXT.test(subject) ? subject : `:${context}:${subject}`;
+  const itsContext = isQualified(subject) ? contextOf(subject) : context;
+  return (itsContext === DEFAULT_CONTEXT ? '' : `:${itsContext}:`) + unqualified(subject);
 }

@@ -7,7 +7,7 @@
 import { ClientError, type Consumer, type OdradekClient, type Producer, string } from '../client/index.ts';
 import { TOO_LARGE } from '../client/producer/sender-types.ts';
 import { asError } from '../platform/as-error.ts';
-import type { Logger } from '../platform/ports.ts';
+import type { Logger, Platform, Timers } from '../platform/ports.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import { BatchLimitError } from '../protocol/record-decoder.ts';
 import { RegistryError, refusals } from './errors.ts';
@@ -29,11 +29,14 @@ const POLL_MS = 1_000;
 const FETCH_BYTES = 262_144;
 /** Whoever wants to know the newest state waits for so long before it hears that there is none to be had. */
 const TIMEOUT_MS = 10_000;
+/** A read that already has a result waits only this long for a better one. */
+const CATCH_UP_MS = 1_000;
 const UNAVAILABLE = 50002;
 
 export class SchemasTopic {
   readonly #client: OdradekClient;
   readonly #logger: Logger;
+  readonly #timers: Timers;
   readonly #limits: SchemaLimits;
   readonly #producer: Producer<string, string>;
   readonly #admin: ReturnType<OdradekClient['admin']>;
@@ -46,7 +49,12 @@ export class SchemasTopic {
   /** The last change of this node: one at a time, since only one could succeed. */
   #lastChange: Promise<unknown> = Promise.resolve();
 
-  constructor(client: OdradekClient, logger: Logger, limits: SchemaLimits) {
+  constructor(
+    client: OdradekClient,
+    { logger, timers }: Pick<Platform, 'logger' | 'timers'>,
+    limits: SchemaLimits,
+  ) {
+    this.#timers = timers;
     this.#limits = limits;
     this.#client = client;
     this.#logger = logger;
@@ -72,6 +80,28 @@ export class SchemasTopic {
     }
   }
 
+  /**
+   * Reads as `read` does, where `find` may settle for a fallback. What the request asked for may just have been
+   * registered on another node, so a fallback counts only after catching up, or if the topic is unavailable.
+   */
+  async readWithFallback<T>(
+    find: (state: RegistryState) => T,
+    isFallback: (found: T) => boolean,
+  ): Promise<T> {
+    const found = await this.read(find);
+    if (!isFallback(found)) return found;
+    const [state, nextOffset] = [this.#state, this.#nextOffset];
+    await new Promise<void>((resolve) => {
+      const timer = this.#timers.set(CATCH_UP_MS, resolve);
+      const done = (): void => {
+        this.#timers.clear(timer);
+        resolve();
+      };
+      this.refresh().then(done, done);
+    });
+    return this.#state === state && this.#nextOffset === nextOffset ? found : this.read(find);
+  }
+
   /** Resolves once all that was written before the call is in `state`. @throws RegistryError when that is not to be had */
   async refresh(): Promise<void> {
     try {
@@ -89,7 +119,7 @@ export class SchemasTopic {
 
   /**
    * Decides by the newest state, and writes what was decided before anybody else writes anything. `decide` may run
-   * several times, and throws to refuse.
+   * several times, also between the records of one decision, and throws to refuse.
    */
   change<T>(decide: (state: RegistryState) => Decision<T>): Promise<T> {
     const changed = this.#lastChange.then(() => this.#change(decide));
@@ -98,19 +128,25 @@ export class SchemasTopic {
   }
 
   async #change<T>(decide: (state: RegistryState) => Decision<T>): Promise<T> {
+    /** A decision that is partly written keeps its result, whatever is left to do. */
+    let begun: Decision<T> | undefined;
     for (;;) {
       await this.refresh();
-      const { answer, change } = withLimits(this.#limits, () => decide(this.#state));
-      if (!change) return answer;
-      if (!this.#reading) {
+      const decision = withLimits(this.#limits, () => decide(this.#state));
+      const { changes = [] } = decision;
+      if (changes.length > 0 && !this.#reading) {
         await this.#create();
         continue;
       }
-      const expectedEndOffset = this.#nextOffset;
+      let expectedEndOffset = this.#nextOffset;
       try {
-        const { offset } = await this.#producer.send({ ...PARTITION, ...change, expectedEndOffset });
-        await this.#untilRead(offset + 1);
-        return answer;
+        for (const change of changes) {
+          const { offset } = await this.#producer.send({ ...PARTITION, ...change, expectedEndOffset });
+          expectedEndOffset = offset + 1;
+          begun ??= decision;
+        }
+        await this.#untilRead(expectedEndOffset);
+        return (begun ?? decision).answer;
       } catch (error) {
         if (isTooLarge(error)) throw refusals.tooLarge(error.message);
         if (!isOutrun(error)) throw unavailable(error);

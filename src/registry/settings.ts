@@ -1,42 +1,58 @@
-/** Config and mode: of a subject, of a context, or of all. Pure. */
+/** Config and mode: of a subject, of a context, or of the whole registry (`null`). Pure. */
 
-import { DEFAULT_LEVEL, isLevel, LEVELS } from './compatibility.ts';
+import { DEFAULT_LEVEL } from './compatibility.ts';
+import { type SubjectConfig, storedConfig } from './config.ts';
 import { refusals } from './errors.ts';
 import { settingsRecord } from './records.ts';
 import type { Decision } from './registering.ts';
-import type { RegistryState, SubjectConfig } from './state.ts';
+import { contextOf, GLOBAL_CONTEXT, unqualified } from './schema.ts';
+import type { RegistryState } from './state.ts';
 
 const MODES: readonly string[] = ['READWRITE', 'READONLY', 'READONLY_OVERRIDE', 'IMPORT', 'FORWARD'];
 
-/** `compatibility` in what is set is `compatibilityLevel` in what is told. */
-type SentConfig = Readonly<Record<string, unknown>>;
+/** The fields that a request changes. `null` removes one. */
+export type ConfigUpdate = Readonly<Record<string, unknown>>;
 
-export function setConfig(subject: string | null, sent: SentConfig): Decision<SentConfig> {
-  const { compatibility, ...others } = sent;
-  if (typeof (compatibility ?? '') !== 'string') throw refusals.invalidLevel(LEVELS);
-  const level = typeof compatibility === 'string' ? compatibility.toUpperCase() : undefined;
-  if (level !== undefined && !isLevel(level)) throw refusals.invalidLevel(LEVELS);
-  const config = { ...(level === undefined ? {} : { compatibilityLevel: level }), ...others };
+export function assertWritable(state: RegistryState, subject: string | null): void {
+  if (state.mode(subject ?? '').startsWith('READONLY'))
+    throw refusals.notPermitted(
+      `${subject === null ? 'The registry' : `Subject ${subject}`} is in read-only mode`,
+    );
+}
+
+/** Merges an update into the stored config. The response calls `compatibilityLevel` `compatibility`. */
+export function setConfig(
+  state: RegistryState,
+  subject: string | null,
+  update: ConfigUpdate,
+): Decision<object> {
+  assertWritable(state, subject);
+  const config = storedConfig({ ...state.configSetFor(subject), ...update });
+  const { compatibilityLevel, ...others } = storedConfig(update);
+  const isEmpty = Object.keys(config).length === 0;
   return {
-    answer: level === undefined ? others : { compatibility: level, ...others },
-    change: settingsRecord('CONFIG', subject, config),
+    answer: { compatibility: compatibilityLevel, ...others },
+    changes: [settingsRecord('CONFIG', subject, isEmpty ? null : config)],
   };
 }
 
-/** Returns the config that was set for a subject; with `defaultToGlobal`, the one that holds for it. */
+/** Returns the config that was set for a subject, with the level in effect; with `defaultToGlobal`, all that it inherits. */
 export function configFor(
   state: RegistryState,
   subject: string | null,
   defaultToGlobal: boolean,
 ): SubjectConfig {
   const own = state.configSetFor(subject);
-  if (subject !== null && !own && !defaultToGlobal) throw refusals.noCompatibilitySet(subject);
-  return { compatibilityLevel: DEFAULT_LEVEL, ...(subject === null ? own : state.config(subject)) };
+  if (!isGlobal(subject) && !own && !defaultToGlobal) throw refusals.noCompatibilitySet(subject ?? '');
+  const inherited = state.config(subject ?? '');
+  const compatibilityLevel = inherited.compatibilityLevel ?? DEFAULT_LEVEL;
+  return { compatibilityLevel, ...(defaultToGlobal ? inherited : own) };
 }
 
 export function deleteConfig(state: RegistryState, subject: string | null): Decision<SubjectConfig> {
   const before = configFor(state, subject, false);
-  return { answer: before, change: settingsRecord('CONFIG', subject, null) };
+  assertWritable(state, subject);
+  return { answer: before, changes: [settingsRecord('CONFIG', subject, null)] };
 }
 
 export function setMode(
@@ -47,10 +63,14 @@ export function setMode(
 ): Decision<{ mode: string }> {
   const mode = typeof sent === 'string' ? sent.toUpperCase() : '';
   if (!MODES.includes(mode)) throw refusals.invalidMode(MODES);
-  const isTaken = subject === null ? state.subjects().length > 0 : state.versions(subject).length > 0;
-  if (mode === 'IMPORT' && isTaken && !isForced)
+  const startsImport = mode === 'IMPORT' && state.mode(subject ?? '') !== 'IMPORT';
+  if (
+    startsImport &&
+    !isForced &&
+    subjectsUnder(state, subject).some((each) => state.liveVersions(each).length > 0)
+  )
     throw refusals.notPermitted('Cannot import since found existing subjects');
-  return { answer: { mode }, change: settingsRecord('MODE', subject, { mode }) };
+  return { answer: { mode }, changes: [settingsRecord('MODE', subject, { mode })] };
 }
 
 export function modeFor(
@@ -58,11 +78,19 @@ export function modeFor(
   subject: string | null,
   defaultToGlobal: boolean,
 ): { mode: string } {
-  if (subject !== null && state.modeSetFor(subject) === undefined && !defaultToGlobal)
-    throw refusals.noModeSet(subject);
-  return { mode: state.mode(subject ?? '') };
+  const own = state.modeSetFor(subject);
+  if (!isGlobal(subject) && own === undefined && !defaultToGlobal) throw refusals.noModeSet(subject ?? '');
+  return { mode: (defaultToGlobal ? undefined : own) ?? state.mode(subject ?? '') };
 }
 
 export function deleteMode(state: RegistryState, subject: string | null): Decision<{ mode: string }> {
-  return { answer: modeFor(state, subject, false), change: settingsRecord('MODE', subject, null) };
+  return { answer: modeFor(state, subject, false), changes: [settingsRecord('MODE', subject, null)] };
+}
+
+const isGlobal = (scope: string | null): boolean => scope === null || scope === `:${GLOBAL_CONTEXT}:`;
+
+function subjectsUnder(state: RegistryState, scope: string | null): string[] {
+  if (scope === null || isGlobal(scope)) return state.subjects();
+  if (unqualified(scope) !== '') return [scope];
+  return state.subjects().filter((subject) => contextOf(subject) === contextOf(scope));
 }

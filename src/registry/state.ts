@@ -1,16 +1,24 @@
 /** The records of `_schemas` as a table in memory. Pure: each node folds the same records into the same state. */
 
 import { addTo } from '../client/grouping.ts';
+import { type SubjectConfig, storedConfig } from './config.ts';
+import { spend } from './formats/effort.ts';
 import { type RegistryRecord, registeredSchema } from './records.ts';
-import { contextOf, DEFAULT_CONTEXT, type RegisteredSchema } from './schema.ts';
+import {
+  contextOf,
+  DEFAULT_CONTEXT,
+  GLOBAL_CONTEXT,
+  inContext,
+  LATEST,
+  type RegisteredSchema,
+  type SchemaReference,
+} from './schema.ts';
 
-export interface SubjectConfig {
-  readonly compatibilityLevel?: string;
-  readonly normalize?: boolean;
-}
-
-/** The setting for a whole context stands under this subject. */
-const ofContext = (context: string) => (context === DEFAULT_CONTEXT ? '' : `:${context}:`);
+/** The keys of the settings that apply to a subject, from the widest to its own. */
+const scopesOf = (subject: string): string[] =>
+  contextOf(subject) === GLOBAL_CONTEXT
+    ? [subject]
+    : [inContext(GLOBAL_CONTEXT, ''), '', inContext(contextOf(subject), ''), subject];
 
 export class RegistryState {
   /** The versions of each subject in their order. Most lists have one item, and a map or a set of it would take more memory than the schema. */
@@ -29,7 +37,7 @@ export class RegistryState {
         this.#put(key, record.value ? registeredSchema(key, record.value as never) : undefined);
         return;
       case 'CONFIG':
-        set(this.#configs, key.subject ?? '', record.value as SubjectConfig | null);
+        set(this.#configs, key.subject ?? '', record.value ? storedConfig(record.value) : null);
         return;
       case 'MODE':
         set(this.#modes, key.subject ?? '', (record.value as { mode: string } | null)?.mode);
@@ -58,6 +66,28 @@ export class RegistryState {
     return [...(this.#subjects.get(subject) ?? [])];
   }
 
+  liveVersions(subject: string): readonly RegisteredSchema[] {
+    return this.#subjects.get(subject)?.filter(({ isDeleted }) => !isDeleted) ?? [];
+  }
+
+  /** The full name of a subject. Earlier releases stored `:.:name` as it was written, and such a subject keeps its name. */
+  qualify(context: string, name: string): string {
+    return name.startsWith(':.:') && this.#subjects.has(name) ? name : inContext(context, name);
+  }
+
+  /** The full name of a subject, or of the one that it is an alias for. An alias of an alias is not followed. */
+  resolve(context: string, name: string): string {
+    const subject = this.qualify(context, name);
+    const alias = this.#configs.get(subject)?.alias;
+    return alias ? this.qualify(contextOf(subject), alias) : subject;
+  }
+
+  /** The subjects that are aliases, each with the subject that it stands for. */
+  aliases(): (readonly [alias: string, subject: string])[] {
+    const names = [...this.#configs].filter(([, { alias }]) => alias).map(([name]) => name);
+    return names.sort().map((name) => [name, this.resolve(DEFAULT_CONTEXT, name)]);
+  }
+
   version(subject: string, version: number): RegisteredSchema | undefined {
     return this.#subjects.get(subject)?.find((each) => each.version === version);
   }
@@ -84,23 +114,24 @@ export class RegistryState {
     return Object.fromEntries(this.#lastIds);
   }
 
-  /** The versions that refer to this one. */
-  referrers(subject: string, version: number): RegisteredSchema[] {
-    const refers = ({ references }: RegisteredSchema) =>
-      references.some((each) => each.subject === subject && each.version === version);
-    return [...this.#subjects.values()].flatMap((versions) => versions.filter(refers));
+  /** The version that a reference leads to. A subject without a context is in the context of the referrer. */
+  referenceTarget(referrer: string, { subject, version }: SchemaReference): RegisteredSchema | undefined {
+    const versions = this.#subjects.get(this.qualify(contextOf(referrer), subject));
+    spend((versions?.length ?? 0) / 16);
+    return versions?.findLast((each) => (version === LATEST ? !each.isDeleted : each.version === version));
   }
 
-  /** The versions of a subject that a schema refers to, unless that schema is deleted. */
-  referencedVersions(subject: string): Set<number> {
-    const referenced = new Set<number>();
-    for (const versions of this.#subjects.values()) {
-      for (const { references, isDeleted } of versions) {
-        if (isDeleted) continue;
-        for (const each of references) if (each.subject === subject) referenced.add(each.version);
-      }
-    }
-    return referenced;
+  /** All references to versions of a subject, also those of deleted schemas. */
+  referencesTo(subject: string): { readonly from: RegisteredSchema; readonly to: RegisteredSchema }[] {
+    const targets = new Map(this.versions(subject).map((each) => [each.version, each]));
+    const latest = this.liveVersions(subject).at(-1);
+    return [...this.#subjects.values()].flat().flatMap((from) =>
+      from.references.flatMap((reference) => {
+        if (this.qualify(contextOf(from.subject), reference.subject) !== subject) return [];
+        const to = reference.version === LATEST ? latest : targets.get(reference.version);
+        return to ? [{ from, to }] : [];
+      }),
+    );
   }
 
   /** Returns the config that was set for exactly this subject or context; `null` names the one for all. */
@@ -112,18 +143,17 @@ export class RegistryState {
     return this.#modes.get(subject ?? '');
   }
 
-  /** Returns the config that holds for a subject: its own, else its context's, else that for all. */
+  /** The config in effect. Each field is the subject's own, else its context's, else the registry's. */
   config(subject: string): SubjectConfig {
-    return {
-      ...this.#configs.get(''),
-      ...this.#configs.get(ofContext(contextOf(subject))),
-      ...this.#configs.get(subject),
-    };
+    const configs = scopesOf(subject).map((scope) => this.#configs.get(scope));
+    const { alias: _, ...inherited }: SubjectConfig = Object.assign({}, ...configs);
+    return { ...inherited, ...this.#configs.get(subject) };
   }
 
+  /** The mode in effect: the most specific one, unless a wider one is READONLY_OVERRIDE. */
   mode(subject: string): string {
-    const modes = [subject, ofContext(contextOf(subject)), ''].map((each) => this.#modes.get(each));
-    return modes.find((mode) => mode !== undefined) ?? 'READWRITE';
+    const modes = scopesOf(subject).flatMap((scope) => this.#modes.get(scope) ?? []);
+    return modes.find((mode) => mode === 'READONLY_OVERRIDE') ?? modes.at(-1) ?? 'READWRITE';
   }
 
   #put({ subject, version }: { subject: string; version: number }, next: RegisteredSchema | undefined): void {

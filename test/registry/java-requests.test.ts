@@ -80,7 +80,11 @@ test('the serializers of Java register, look up and load schemas, those that a P
     ],
     ['POST /subjects/t1-value/versions?normalize=false', sent, registered],
     ['POST /subjects/t1-value?normalize=false&deleted=false', sent, registered],
-    ['GET /schemas/ids/3?fetchMaxId=false&subject=t1-value', undefined, { guid, ...sent }],
+    [
+      'GET /schemas/ids/3?fetchMaxId=false&subject=t1-value',
+      undefined,
+      { subject: 't1-value', version: 1, guid, ...sent },
+    ],
     ['GET /subjects/other.proto/versions/1?deleted=true', undefined, expect.objectContaining({ id: 2 })],
     ['GET /subjects/other.proto/versions/1/referencedby?deleted=false', undefined, [3]],
     ['GET /schemas/ids/3/subjects?deleted=true', undefined, ['t1-value']],

@@ -37,6 +37,16 @@ export function withLimits<Result>(jobLimits: SchemaLimits, job: () => Result): 
   }
 }
 
+/** Runs an optional job on an extra budget of half the limit. Returns undefined if that is not enough. */
+export function withSpareWork<Result>(job: () => Result): Result | undefined {
+  try {
+    return withLimits({ ...limits, workMax: limits.workMax / 2 }, job);
+  } catch (error) {
+    if (error instanceof TooExpensive) return undefined;
+    throw error;
+  }
+}
+
 export function spend(units: number): void {
   spent += units;
   if (spent > limits.workMax)

@@ -22,6 +22,13 @@ export interface SchemaFormat<Parsed = unknown> {
   canonical(parsed: Parsed): string;
   /** The same without what means nothing, such as the order of attributes (`normalize=true`). */
   normalized(parsed: Parsed): string;
+  /**
+   * The same text for schemas that are equal whatever the order of their attributes, and whether they refer to a type
+   * or define it. Only Avro has one: its libraries reorder attributes and write out references.
+   */
+  resolved?(parsed: Parsed): string;
+  /** The names of the top-level fields. */
+  fieldNames?(parsed: Parsed): readonly string[];
   /** The binary form of the schema in base64, for clients that ask for `format=serialized`. Only Protobuf has one. */
   serialized?(parsed: Parsed): string;
   /** The reasons why a reader with one schema cannot read all that was written with another; none if it can. */

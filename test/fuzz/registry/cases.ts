@@ -20,11 +20,11 @@ const GRAPHS = ['chain', 'diamonds', 'fan', 'cycle', 'history'] as const;
 /** Only the methods and paths are used. */
 const ROUTES = registryRoutes({} as SchemasTopic, '.', async () => '');
 const QUERIES =
-  'deleted deletedOnly permanent normalize verbose latestOnly force defaultToGlobal fetchMaxId format offset limit subject subjectPrefix key value'.split(
+  'deleted deletedOnly permanent normalize verbose latestOnly force defaultToGlobal fetchMaxId format offset limit subject subjectPrefix key value aliases contextPrefix deletedAsNegative referenceFormat'.split(
     ' ',
   );
 const FIELDS =
-  'schema schemaType references metadata ruleSet id version compatibility compatibilityLevel normalize mode __proto__'.split(
+  'schema schemaType references metadata ruleSet id version compatibility compatibilityLevel normalize mode alias compatibilityGroup validateFields validateNewSchemas defaultMetadata overrideRuleSet __proto__'.split(
     ' ',
   );
 const PARTS = 'tags properties sensitive domainRules name subject version toString'.split(' ');

@@ -2,7 +2,7 @@
 import type { SchemaFormat } from '../format.ts';
 import { parseAvro } from './parse.ts';
 import { avroObstacles } from './resolution.ts';
-import { canonicalAvro, normalizedAvro } from './text.ts';
+import { canonicalAvro, normalizedAvro, resolvedAvro } from './text.ts';
 import type { AvroSchema } from './types.ts';
 
 export const avro: SchemaFormat<AvroSchema> = {
@@ -10,5 +10,7 @@ export const avro: SchemaFormat<AvroSchema> = {
   parse: parseAvro,
   canonical: canonicalAvro,
   normalized: normalizedAvro,
+  resolved: resolvedAvro,
+  fieldNames: ({ type }) => (type.type === 'record' ? type.fields.map(({ name }) => name) : []),
   obstacles: avroObstacles,
 };

@@ -4,7 +4,7 @@
  */
 import { spendOnName, spendOnText } from '../effort.ts';
 import type { Json } from '../json.ts';
-import { writeJson } from '../json.ts';
+import { sortedJson, writeJson } from '../json.ts';
 import { namespaceOf, shortName } from './names.ts';
 import type { AvroSchema, AvroType, Field, NamedType } from './types.ts';
 
@@ -13,6 +13,9 @@ export const canonicalAvro = ({ type, references }: AvroSchema): string => write
 /** Attributes without a meaning of their own in a fixed order, aliases too, and no empty documentation. */
 export const normalizedAvro = ({ type, references }: AvroSchema): string =>
   writeType(type, among(references), true);
+
+/** Normalized, with every referenced type written out, and with sorted members in the values of attributes. */
+export const resolvedAvro = ({ type }: AvroSchema): string => writeType(type, () => false, true, sortedJson);
 
 function among(names: readonly string[]): (name: string) => boolean {
   const set = new Set(names);
@@ -25,7 +28,12 @@ export const writeDefinition = (type: NamedType): string => writeType(type, (nam
 type Members = readonly (readonly [name: string, text: string | undefined])[];
 
 /** @param isKnown tells for which types the name is enough, as it is for those written before */
-function writeType(type: AvroType, isKnown: (name: string) => boolean, normalize = false): string {
+function writeType(
+  type: AvroType,
+  isKnown: (name: string) => boolean,
+  normalize = false,
+  writeValue = writeJson,
+): string {
   const written = new Set<string>();
 
   const write = (type: AvroType, namespace: string): string => {
@@ -77,7 +85,7 @@ function writeType(type: AvroType, isKnown: (name: string) => boolean, normalize
       ['name', quote(field.name)],
       ['type', write(field.type, namespace)],
       ['doc', field.doc === undefined ? undefined : quote(field.doc)],
-      ['default', field.default === undefined ? undefined : writeJson(field.default)],
+      ['default', field.default === undefined ? undefined : writeValue(field.default)],
       ['order', field.order === 'ascending' ? undefined : quote(field.order)],
       ['aliases', list(normalize ? [...field.aliases].sort() : field.aliases)],
       ...extras(field),
@@ -86,7 +94,7 @@ function writeType(type: AvroType, isKnown: (name: string) => boolean, normalize
   const extras = ({ extra }: { readonly extra: ReadonlyMap<string, Json> }): Members => {
     const members = [...extra];
     if (normalize) members.sort(([a], [b]) => rank(a) - rank(b) || (a < b ? -1 : 1));
-    return members.map(([name, value]) => [name, writeJson(value)] as const);
+    return members.map(([name, value]) => [name, writeValue(value)] as const);
   };
 
   return write(type, '');

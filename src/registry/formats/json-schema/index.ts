@@ -24,5 +24,9 @@ export const jsonSchema: SchemaFormat<JsonSchema> = {
   },
   canonical: ({ json }) => writeJson(json),
   normalized: ({ json }) => sortedJson(json),
+  fieldNames({ json }) {
+    const properties = isObject(json) ? json.get('properties') : undefined;
+    return isObject(properties) ? [...properties.keys()] : [];
+  },
   obstacles: (reader, writer) => jsonSchemaObstacles(reader.shape, writer.shape),
 };

@@ -81,6 +81,8 @@ const KEYWORDS = {
 /** A shape takes this many units of work, however short its text is. */
 const SHAPE_WORK = 10;
 
+const UNCOMPARED = ['if', 'then', 'else', 'contains', 'propertyNames'];
+
 type Family = keyof typeof KEYWORDS;
 const FAMILIES = Object.keys(KEYWORDS) as Family[];
 
@@ -136,6 +138,11 @@ export function readShape(root: Json, references: References, isModern: boolean,
     const constant = json.get('const');
     if (constant !== undefined) parts.push({ kind: 'const', values: new Set([sortedJson(constant)]) });
     parts.push(...typed(json));
+    // These subschemas are not compared, but their references must resolve too.
+    for (const keyword of stored ? [] : UNCOMPARED) {
+      const subschema = json.get(keyword);
+      if (subschema !== undefined) shape(subschema);
+    }
     if (['if', 'then', 'else'].some((keyword) => json.has(keyword))) parts.push({ kind: 'condition' });
     return parts.map(plain);
   };

@@ -1,0 +1,107 @@
+/**
+ * Finds the version of a subject that a sent schema already is. Equal guids decide the usual case. A schema is also
+ * found if another registry stored it in another spelling, or if the client wrote out its references. Pure.
+ */
+
+import { md5Of } from '../platform/digest.ts';
+import { guidFromBytes } from '../protocol/uuid.ts';
+import type { ParsedSchema } from './compatibility.ts';
+import { RegistryError } from './errors.ts';
+import { spend, spendOnText, withSpareWork } from './formats/effort.ts';
+import { InvalidSchema } from './formats/format.ts';
+import { formatOf } from './formats/index.ts';
+import { guidOf } from './guid.ts';
+import { type Contract, contractOf, propertyOf, VERSION_PROPERTY, withoutVersion } from './metadata.ts';
+import { parse } from './reading-schemas.ts';
+import { isSame, type RegisteredSchema, type Schema } from './schema.ts';
+import type { RegistryState } from './state.ts';
+
+export interface Sought {
+  readonly subject: string;
+  /** With its text in the form in which it would be stored. */
+  readonly schema: Schema & Contract;
+  readonly parsed: ParsedSchema;
+  /** Also matches a stored schema that differs only in what normalization removes. */
+  readonly isLoose: boolean;
+}
+
+/** Returns the newest of the candidates that is the sought schema. */
+export function findVersion(
+  state: RegistryState,
+  sought: Sought,
+  candidates: readonly RegisteredSchema[],
+): RegisteredSchema | undefined {
+  const { subject, schema, parsed, isLoose } = sought;
+  const identity = { type: schema.type, guid: guidOf(schema) };
+  const exact = candidates.findLast((each) => isSame(each, identity));
+  if (exact || candidates.length === 0) return exact;
+  // A long history must not use up the work that the registration itself needs.
+  return withSpareWork(() => {
+    const version = propertyOf(schema, VERSION_PROPERTY);
+    const contract = contractDigest(schema);
+    const references = referencesKey(state, subject, schema);
+    const { canonical, normalized } = fingerprints(parsed);
+    return candidates.findLast((each) => {
+      spend(1);
+      if (each.type !== schema.type || contractDigest(contractOf(each)) !== contract) return false;
+      const itsVersion = propertyOf(contractOf(each), VERSION_PROPERTY) ?? String(each.version);
+      if (version !== undefined && version !== itsVersion) return false;
+      if (references !== '' && references !== referencesKey(state, subject, each)) return false;
+      const stored = storedFingerprints(state, each);
+      if (isLoose) return stored?.normalized === normalized;
+      // Some registries store every schema with sorted attributes.
+      return stored?.canonical === canonical || stored?.canonical === normalized;
+    });
+  });
+}
+
+function contractDigest({ metadata, ruleSet }: Contract): string {
+  if (!metadata && !ruleSet) return NO_CONTRACT;
+  return guidOf({
+    text: '',
+    references: [],
+    metadata: withoutVersion(metadata) ?? {},
+    ruleSet: ruleSet ?? {},
+  });
+}
+
+const NO_CONTRACT = guidOf({ text: '', references: [], metadata: {}, ruleSet: {} });
+
+/** Equal for references that lead to the same versions, however they are written. Empty without references. */
+function referencesKey(state: RegistryState, subject: string, { references }: Schema): string {
+  const targets = references.map((reference) => {
+    const target = state.referenceTarget(subject, reference);
+    return spendOnText(JSON.stringify([reference.name, target?.subject, target?.version]));
+  });
+  spend(10 * targets.length);
+  return targets.sort().join();
+}
+
+interface Fingerprints {
+  readonly canonical: string;
+  readonly normalized: string;
+}
+
+function fingerprints({ type, parsed }: ParsedSchema): Fingerprints {
+  const format = formatOf(type);
+  const digest = (text: string): string => guidFromBytes(md5Of([spendOnText(text)]));
+  if (!format.resolved)
+    return { canonical: digest(format.canonical(parsed)), normalized: digest(format.normalized(parsed)) };
+  const resolved = digest(format.resolved(parsed));
+  return { canonical: resolved, normalized: resolved };
+}
+
+/** Each stored version is parsed once, however often its subject is searched. */
+const cache = new WeakMap<RegisteredSchema, Fingerprints>();
+
+function storedFingerprints(state: RegistryState, stored: RegisteredSchema): Fingerprints | undefined {
+  try {
+    const found = cache.get(stored) ?? fingerprints(parse(state, stored.subject, stored, 'stored'));
+    cache.set(stored, found);
+    return found;
+  } catch (error) {
+    // A copied topic can hold a schema that does not parse here, or whose references are missing.
+    if (error instanceof InvalidSchema || error instanceof RegistryError) return undefined;
+    throw error;
+  }
+}
