@@ -148,7 +148,7 @@ export function floatOf(value: Numeric, bits: 32 | 64): number | undefined {
   if (!exact || !Number.isFinite(stored)) return undefined;
   const equals = (text: string) => Decimal.parse(text)?.withScale(exact.scale)?.unscaled === exact.unscaled;
   const digits = Math.min(PRECISION_MAX, significantDigits(exact));
-  return equals(String(shortest)) || equals(stored.toPrecision(digits)) ? shortest : undefined;
+  return [String(shortest), String(stored), stored.toPrecision(digits)].some(equals) ? shortest : undefined;
 }
 
 function significantDigits({ unscaled }: Decimal): number {
