@@ -1,11 +1,11 @@
 /** Debian's rsyslog with its module omkafka, unmodified, configured as docs/devices.md says. */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { connect } from 'node:net';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { connect, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { string } from '../../src/client/index.ts';
 import { leaderOf, startCluster } from './support.ts';
 
@@ -26,9 +26,15 @@ function documentedAction(kafka: string, dir: string): string {
   return (action ?? '').replace(/broker=\[.*?\]/, `broker=[${brokers}]`).replace('/var/spool/rsyslog', dir);
 }
 
-/** Writes the messages as a device does, and kills the leader of a partition when half of them are written. */
-async function log(socketPath: string, onHalf: () => Promise<unknown>): Promise<void> {
+/** The socket's file exists before rsyslog listens on it. */
+async function connected(socketPath: string): Promise<Socket> {
   const socket = connect(socketPath);
+  await once(socket, 'connect');
+  return socket;
+}
+
+/** Writes the messages as a device does, and kills the leader of a partition when half of them are written. */
+async function log(socket: Socket, onHalf: () => Promise<unknown>): Promise<void> {
   const ahead = new Date(Date.now() + HOURS_AHEAD * 3_600_000).toISOString();
   for (let number = 0; number < MESSAGES; number++) {
     const time = number % 10 === 0 ? ahead : new Date().toISOString();
@@ -53,8 +59,8 @@ test.skipIf(!hasOmkafka)(
     const rsyslog = spawn('rsyslogd', args, { stdio: 'inherit' });
     const ended = once(rsyslog, 'close');
     try {
-      await expect.poll(() => existsSync(socketPath)).toBe(true);
-      await log(socketPath, async () => (await leaderOf(cluster, TOPIC)).end('kill'));
+      const socket = await vi.waitFor(() => connected(socketPath), { timeout: 30_000 });
+      await log(socket, async () => (await leaderOf(cluster, TOPIC)).end('kill'));
 
       const consumer = cluster.client.consumer({ group: 'logs', value: string, autoOffsetReset: 'earliest' });
       consumer.subscribe(TOPIC);

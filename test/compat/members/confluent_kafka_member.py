@@ -13,6 +13,8 @@ from confluent_kafka import Consumer, KafkaError
 bootstrap, group, topic, config = sys.argv[1:]
 stopping = False
 uncommitted = False
+# librdkafka retries a commit whose coordinator died after the newer ones, which moves the offset back. So one is sent at a time.
+committing = False
 
 
 def stop(*_):
@@ -26,7 +28,8 @@ def log(*words):
 
 def on_commit(error, offsets):
     """A cooperative member reads on during a rebalance, and its commits of the old generation are refused (KIP-429)."""
-    global uncommitted
+    global committing, uncommitted
+    committing = False
     if error and error.code() != KafkaError._NO_OFFSET:
         log("commit", error, offsets)
         uncommitted = True
@@ -57,7 +60,8 @@ while not stopping:
             log("record", message.error())
         else:
             print(message.partition(), message.offset(), flush=True)
-    if uncommitted or any(not message.error() for message in messages):
-        uncommitted = False
+    uncommitted = uncommitted or any(not message.error() for message in messages)
+    if uncommitted and not committing:
+        committing, uncommitted = True, False
         consumer.commit(asynchronous=True)
 consumer.close()
