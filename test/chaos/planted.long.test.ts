@@ -5,7 +5,11 @@ import { hunt } from '../../chaos/planted/hunt.ts';
 const TIMEOUT_MS = 900_000;
 /** Those that may take more seeds are hunted by `make planted` alone. */
 const SEEDS_MAX = 50;
-const quick = PLANTED_BUGS.filter(({ seedsMax }) => seedsMax <= SEEDS_MAX);
+/** CI hunts a fixed sample, such as every third bug. */
+const EVERY = Number(process.env.PLANTED_EVERY ?? 1);
+const quick = PLANTED_BUGS.filter(({ seedsMax }) => seedsMax <= SEEDS_MAX).filter(
+  (_, at) => at % EVERY === 0,
+);
 
 /** Each test is a process of its own, and one at a time: tests of real clusters beside them have deadlines. */
 describe('planted bugs are caught', () => {
