@@ -1,4 +1,3 @@
-import { readFileSync } from 'node:fs';
 import type { Argv } from 'yargs';
 import { printable } from '../../platform/printable.ts';
 import type { SchemaType } from '../../registry/formats/format.ts';
@@ -7,6 +6,7 @@ import { lineDiff } from '../line-diff.ts';
 import { expandHome, integer, oneText } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
 import { UsageError } from '../run.ts';
+import { indentedJson, readSchemaFile } from '../schema-file.ts';
 import { registryUrl } from '../schema-values.ts';
 
 interface Common {
@@ -211,18 +211,17 @@ async function remove(
 }
 
 function schemaIn({ file, type, reference }: WithFile): SchemaText {
-  const schemaType = type ?? TYPES[file.split('.').at(-1) ?? ''];
+  const schemaType = type ?? TYPES[file.toLowerCase().split('.').at(-1) ?? ''];
   if (!schemaType) throw new UsageError(`${file}: name its language with --type AVRO, JSON or PROTOBUF`);
   const references = reference.map((written) => {
     const [, name, subject, version] = /^(.+?)=(.+):(\d+)$/.exec(written) ?? [];
     if (!name || !subject) throw new UsageError(`--reference takes name=subject:version, not "${written}"`);
     return { name, subject, version: Number(version) };
   });
-  // Editors of some systems begin a file with a byte order mark.
-  const schema = readFileSync(file, 'utf8').replace(/^\uFEFF/, '');
+  const schema = readSchemaFile(file, schemaType);
   return { schema, schemaType, ...(references.length > 0 && { references }) };
 }
 
 /** A schema with a line for each of its parts. */
 const pretty = ({ schema, schemaType }: SchemaText): string =>
-  schemaType === 'PROTOBUF' ? schema.trimEnd() : JSON.stringify(JSON.parse(schema), undefined, 2);
+  schemaType === 'PROTOBUF' ? schema.trimEnd() : indentedJson(schema);
