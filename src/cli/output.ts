@@ -36,6 +36,15 @@ export function note(text: string): void {
   process.stderr.write(`odradek: ${printable(text)}\n`);
 }
 
+/** Returns a `note` that skips the texts that it has printed. Use it for a bounded number of texts. */
+export function noteOnce(): (text: string) => void {
+  const printed = new Set<string>();
+  return (text) => {
+    if (!printed.has(text)) note(text);
+    printed.add(text);
+  };
+}
+
 export function sayJson(value: unknown): void {
   process.stdout.write(`${printableJson(JSON.stringify(value))}\n`);
 }

@@ -4,18 +4,27 @@
  */
 
 import type { RecordData } from '../protocol/record-decoder.ts';
+import type { SchemaId } from '../schema/wire-format.ts';
+import { parseJson, printJson } from '../values/json.ts';
+import { floatOf, NumberLiteral } from '../values/numbers.ts';
+import { isFields, isList, type Value } from '../values/value.ts';
 import { UsageError } from './run.ts';
 
 /** The formats in which the bytes of keys and values can be shown. */
 export const BYTES_FORMATS = ['text', 'json', 'hex', 'base64'] as const;
 export type BytesFormat = (typeof BYTES_FORMATS)[number];
 
-export type BytesJson = string | { readonly base64: string } | { readonly hex: string } | null;
+/** The schema that a key or value was decoded with. */
+export interface SchemaName {
+  readonly id: SchemaId;
+  /** The full name of a Protobuf message. */
+  readonly message?: string;
+}
 
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /** Decodes UTF-8; returns undefined for other bytes. */
-function utf8Text(bytes: Uint8Array): string | undefined {
+export function utf8Text(bytes: Uint8Array): string | undefined {
   try {
     return utf8.decode(bytes);
   } catch {
@@ -27,39 +36,63 @@ function utf8Text(bytes: Uint8Array): string | undefined {
  * Shows bytes as text or, with `json`, as the JSON value that the text holds. Bytes that are not UTF-8 become
  * `{"base64": ...}`. With `hex` and `base64`, all bytes become `{"hex": ...}` and `{"base64": ...}`.
  */
-export function bytesAsJson(bytes: Uint8Array | null, format: BytesFormat = 'text'): unknown {
+export function bytesAsJson(bytes: Uint8Array | null, format: BytesFormat = 'text'): Value {
   if (bytes === null) return null;
   const text = format === 'hex' || format === 'base64' ? undefined : utf8Text(bytes);
-  if (format === 'json' && text !== undefined) return parsedOr(text);
+  const json = format === 'json' ? jsonIn(bytes) : undefined;
+  if (json !== undefined) return quotingLongNumbers(json);
   if (text !== undefined) return text;
-  return format === 'hex' ? { hex: asBuffer(bytes).toString('hex') } : { base64: base64Of(bytes) };
+  const digits = format === 'hex' ? 'hex' : 'base64';
+  return new Map([[digits, asBuffer(bytes).toString(digits)]]);
 }
 
 /** A record's key, value and headers as `consume` and `log dump` show them in a row. */
 export function recordContent(
   { key, value, headers }: Pick<RecordData, 'key' | 'value' | 'headers'>,
   formats: { readonly key: BytesFormat; readonly value: BytesFormat } = { key: 'text', value: 'text' },
-): { readonly key: unknown; readonly value: unknown; readonly headers: readonly object[] } {
+): { readonly key: Value; readonly value: Value; readonly headers: Value } {
   return {
     key: bytesAsJson(key, formats.key),
     value: bytesAsJson(value, formats.value),
-    headers: headers.map((header) => ({ key: header.key, value: bytesAsJson(header.value) })),
+    headers: headers.map(
+      (header) =>
+        new Map([
+          ['key', header.key],
+          ['value', bytesAsJson(header.value)],
+        ]),
+    ),
   };
 }
+
+/** Prints an object whose members are values as one line of JSON. */
+export const printRow = (row: Readonly<Record<string, Value>>): string =>
+  printJson(new Map(Object.entries(row)));
+
+/** Whether a value has one of the forms that `bytesFromJson` reads. */
+export const isBytesJson = (value: Value): boolean =>
+  value === null ||
+  typeof value === 'string' ||
+  (isFields(value) && value.size === 1 && (value.has('base64') || value.has('hex')));
 
 /**
  * Returns the bytes that a text, null, `{"base64": ...}` or `{"hex": ...}` stands for.
  * @throws Error naming `what`
  */
-export function bytesFromJson(value: unknown, what: string): Uint8Array | null {
-  if (value === null || value === undefined) return null;
-  if (typeof value === 'string') return Buffer.from(value);
-  if (typeof value === 'object') {
-    const { base64, hex } = value as { readonly base64?: unknown; readonly hex?: unknown };
+export function bytesFromJson(value: Value, what: string): Uint8Array | null {
+  if (value === null) return null;
+  if (typeof value === 'string') return utf8Bytes(value, what);
+  if (isFields(value) && value.size === 1) {
+    const [base64, hex] = [value.get('base64'), value.get('hex')];
     if (typeof base64 === 'string' && isBase64(base64)) return Buffer.from(base64, 'base64');
     if (typeof hex === 'string' && /^([0-9a-f]{2})*$/i.test(hex)) return Buffer.from(hex, 'hex');
   }
   throw new Error(`${what} is neither a text nor null nor {"base64": "..."} nor {"hex": "..."}`);
+}
+
+/** @throws Error naming `what`, where `Buffer.from` would write U+FFFD */
+export function utf8Bytes(text: string, what: string): Uint8Array {
+  if (/\p{Surrogate}/u.test(text)) throw new Error(`${what} has a lone surrogate, which UTF-8 cannot encode`);
+  return Buffer.from(text);
 }
 
 export function asBuffer(bytes: Uint8Array): Buffer {
@@ -75,24 +108,21 @@ export function bytesFormat(name: string): (value: unknown) => BytesFormat {
   };
 }
 
-function parsedOr(text: string): unknown {
+/** Returns undefined unless the bytes are JSON. */
+export function jsonIn(bytes: Uint8Array): Value | undefined {
   try {
-    return JSON.parse(/\d{16}/.test(text) ? text.replace(STRING_OR_NUMBER, exact) : text);
+    return parseJson(utf8.decode(bytes));
   } catch {
-    return text;
+    return undefined;
   }
 }
 
-const STRING_OR_NUMBER = /"(?:[^"\\]+|\\.)*"|-?\d[\d.eE+-]*/g;
-
-/** Turns a number with more digits than JavaScript keeps into a text, or different ids would look alike. */
-function exact(token: string): string {
-  const isKept = token.startsWith('"') || token.length < 16 || String(Number(token)) === token;
-  return isKept ? token : `"${token}"`;
-}
-
-function base64Of(bytes: Uint8Array): string {
-  return asBuffer(bytes).toString('base64');
+/** Readers of a dump that use doubles would otherwise see different ids as the same. */
+function quotingLongNumbers(value: Value): Value {
+  if (isFields(value)) return new Map(Array.from(value, ([name, each]) => [name, quotingLongNumbers(each)]));
+  if (isList(value)) return value.map(quotingLongNumbers);
+  if (!(value instanceof NumberLiteral)) return value;
+  return value.text.replace(/\D/g, '').length > 15 || floatOf(value, 64) === undefined ? value.text : value;
 }
 
 function isBase64(text: string): boolean {

@@ -1,7 +1,8 @@
 import { expect, test } from 'vitest';
 import { bytesAsJson } from '../../src/cli/record-json.ts';
+import { printJson } from '../../src/values/json.ts';
 
-const shown = (text: string) => bytesAsJson(Buffer.from(text), 'json');
+const shown = (text: string) => JSON.parse(printJson(bytesAsJson(Buffer.from(text), 'json')));
 
 test('a value that is JSON is shown as such, and numbers that JavaScript cannot hold as texts', () => {
   expect(shown('{"a":[1.50,"x"]}')).toEqual({ a: [1.5, 'x'] });
@@ -14,5 +15,6 @@ test('a value that is JSON is shown as such, and numbers that JavaScript cannot 
     b: 9007199254740991,
     c: 1e21,
   });
+  expect(shown('[12345678.123456789012,1e999]')).toEqual(['12345678.123456789012', '1e999']);
   expect(shown('1669859068457630241 of')).toBe('1669859068457630241 of');
 });

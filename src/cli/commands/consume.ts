@@ -4,10 +4,12 @@ import type { Consumer, DeserializationError, TopicDescription } from '../../cli
 import { asError } from '../../platform/as-error.ts';
 import { type Connection, explainingTopic, withConnection } from '../connection.ts';
 import { type BytesRecord, type ConsumeGoal, consumeRecords } from '../consume/consume-records.ts';
+import type { CsvOutputOptions } from '../consume/csv-format.ts';
 import type { EndGoal } from '../consume/end-watch.ts';
 import { checkUnused, GroupProgress } from '../consume/group-progress.ts';
 import { GREP_PLACES, type GrepPlace, recordFilter } from '../consume/record-filter.ts';
 import { parseFormat, type RecordFormatter } from '../consume/record-format.ts';
+import { RECORD_PARTS, type RecordPart, schemaDeserializer } from '../consume/schema-deserializer.ts';
 import {
   checkOffset,
   type LogEnds,
@@ -18,19 +20,20 @@ import {
   type Start,
   StartOnce,
 } from '../consume/start-position.ts';
+import { csvSeparatorOption } from '../csv-cells.ts';
 import { interruption } from '../interrupt.ts';
 import { integer, oneText, optional } from '../options.ts';
-import { note } from '../output.ts';
+import { note, noteOnce } from '../output.ts';
 import { partitionsOf } from '../partitions-of.ts';
 import { UsageError } from '../run.ts';
-import { schemaReader } from '../schema-values.ts';
+import { typedSchemas } from '../schema-values.ts';
 
 interface Common {
   readonly bootstrap: string;
   readonly json: boolean;
 }
 
-interface ConsumeOptions extends Common {
+interface ConsumeOptions extends Common, CsvOutputOptions {
   readonly topic: string;
   readonly group: string | undefined;
   readonly from: Start | undefined;
@@ -40,8 +43,10 @@ interface ConsumeOptions extends Common {
   readonly exitAtEnd: boolean;
   readonly isolationLevel: (typeof ISOLATION_LEVELS)[number];
   readonly skipUnreadable: boolean;
-  readonly format: RecordFormatter;
+  readonly format: string;
   readonly schemas: boolean;
+  readonly schemasIn: RecordPart | undefined;
+  readonly schemaContext: string | undefined;
   readonly grep: string | undefined;
   readonly grepIn: readonly GrepPlace[] | undefined;
 }
@@ -126,14 +131,45 @@ export function consumeCommand(cli: Argv<Common>): Argv<Common> {
           type: 'string',
           nargs: 1,
           default: 'value',
-          coerce: (format: unknown) => parseFormat(oneText('--format')(format) ?? 'value'),
+          coerce: checkedFormat,
           describe:
-            'value, json (all there is; also --json), or tokens: %t topic, %p partition, %o offset, %k key, %v value, %h headers, %T timestamp, %K %S lengths, \\n \\t \\xNN',
+            'value, json (all there is; also --json), csv, or tokens: %t topic, %p partition, %o offset, %k key, %v value, %h headers, %T timestamp, %K %S lengths, \\n \\t \\xNN',
         })
         .option('schemas', {
           type: 'boolean',
           default: false,
-          describe: 'Show values that have a schema in the registry as JSON',
+          describe: 'Show keys and values that have a schema in the registry as JSON',
+        })
+        .option('schemas-in', {
+          choices: RECORD_PARTS,
+          nargs: 1,
+          describe: 'With --schemas: decode only keys, or only values',
+        })
+        .option('schema-context', {
+          type: 'string',
+          nargs: 1,
+          coerce: oneText('--schema-context'),
+          describe: 'With --schemas: the registry context of the schema ids, such as .team',
+        })
+        .option('times', {
+          choices: ['iso', 'epoch'] as const,
+          nargs: 1,
+          default: 'iso' as const,
+          describe: 'With --schemas: print Avro dates and times in ISO 8601, or as the count of their unit',
+        })
+        .option('columns', {
+          type: 'string',
+          nargs: 1,
+          coerce: optional('--columns', (text) => text.split(',')),
+          describe:
+            'With --format csv: fields of the value and the tokens %t %p %o %T %k %v %h, separated by commas; the fields of the first value by default',
+        })
+        .option('csv-separator', { ...csvSeparatorOption, defaultDescription: ',' })
+        .option('spreadsheet', {
+          type: 'boolean',
+          defaultDescription: 'true',
+          describe:
+            'With --format csv: put an apostrophe before what a spreadsheet would run or change; --no-spreadsheet prints exact cells',
         })
         .option('grep', {
           type: 'string',
@@ -165,7 +201,7 @@ async function consume(options: ConsumeOptions): Promise<void> {
       const recordsMax = options.maxRecords ?? Number.POSITIVE_INFINITY;
       const consumer = connection.client.consumer({
         ...(group !== undefined && { group }),
-        ...(options.schemas && { value: await schemaReader(options.bootstrap) }),
+        ...(options.schemas && (await deserializers(options))),
         autoOffsetReset: 'earliest',
         isolationLevel: options.isolationLevel,
         onDeserializationError: (error) => onUnreadable(error, options.skipUnreadable),
@@ -181,7 +217,34 @@ async function consume(options: ConsumeOptions): Promise<void> {
   );
 }
 
-function check({ group, from, to, grep, grepIn }: ConsumeOptions): void {
+function checkedFormat(given: unknown): string {
+  const format = oneText('--format')(given) ?? 'value';
+  if (format !== 'csv') parseFormat(format);
+  return format;
+}
+
+const formatOf = ({ json, format }: ConsumeOptions): string => (json ? 'json' : format);
+
+async function deserializers(options: ConsumeOptions) {
+  const { bootstrap, schemaContext, schemasIn, times, grep } = options;
+  const schemas = await typedSchemas(bootstrap, schemaContext);
+  const of = (part: RecordPart) => schemaDeserializer(schemas, part, times, noteOnce());
+  const usesKeys = formatOf(options) !== 'value' || grep !== undefined;
+  return {
+    ...(schemasIn !== 'value' && usesKeys && { key: of('key') }),
+    ...(schemasIn !== 'key' && { value: of('value') }),
+  };
+}
+
+function check(options: ConsumeOptions): void {
+  const { group, from, to, grep, grepIn } = options;
+  if (!options.schemas && (options.schemasIn ?? options.schemaContext) !== undefined)
+    throw new UsageError('--schemas-in and --schema-context require --schemas');
+  if (
+    formatOf(options) !== 'csv' &&
+    (options.columns ?? options.csvSeparator ?? options.spreadsheet) !== undefined
+  )
+    throw new UsageError('--columns, --csv-separator and --spreadsheet require --format csv');
   if (group === '') throw new UsageError('--group is empty');
   if (grep === '') throw new UsageError('--grep is empty');
   if (grepIn !== undefined && grep === undefined) throw new UsageError('--grep-in needs --grep');
@@ -197,7 +260,10 @@ function check({ group, from, to, grep, grepIn }: ConsumeOptions): void {
 
 async function settle(connection: Connection, options: ConsumeOptions): Promise<Reading> {
   const { topic, group, isolationLevel } = options;
-  const format = options.json ? parseFormat('json') : options.format;
+  const format =
+    formatOf(options) === 'csv'
+      ? (await import('../consume/csv-format.ts')).csvFormat(options, noteOnce())
+      : parseFormat(formatOf(options));
   const { admin } = connection;
   const description = await describe(connection, topic);
   if (group !== undefined && options.partition !== undefined) await checkUnused(admin, group);

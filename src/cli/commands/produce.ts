@@ -1,56 +1,58 @@
-import { fstatSync } from 'node:fs';
-import { addAbortSignal } from 'node:stream';
 import type { Argv } from 'yargs';
 import type { Acks } from '../../client/node.ts';
 import { explainingTopic, withConnection } from '../connection.ts';
+import { csvSeparatorOption } from '../csv-cells.ts';
 import { interruption } from '../interrupt.ts';
 import { integer, oneText } from '../options.ts';
-import { note, sayJson } from '../output.ts';
-import { InputFile } from '../produce/input-file.ts';
-import { type PiecesOptions, piecesOf } from '../produce/input-pieces.ts';
-import { ENCODINGS, lineParser, type ParserOptions } from '../produce/line-parser.ts';
+import { note, noteOnce, sayJson } from '../output.ts';
+import { type InputOptions, InputReader, RECORD_BYTES_MAX } from '../produce/input-reader.ts';
+import { type InputSource, openInput } from '../produce/input-source.ts';
+import { ENCODINGS, INPUT_FORMATS } from '../produce/line-parser.ts';
 import { checkAll, LineSender } from '../produce/produce-lines.ts';
 import { showProgress, showWaits } from '../produce/progress.ts';
+import { checkSchemaOptions, type EncodingOptions, RecordEncoder } from '../produce/record-encoder.ts';
 import { RetentionWatch } from '../produce/retention-watch.ts';
-import { schemaWriter } from '../schema-values.ts';
+import { topicCheck } from '../produce/topic-check.ts';
+import { typedSchemas } from '../schema-values.ts';
 
 interface Common {
   readonly bootstrap: string;
   readonly json: boolean;
 }
 
-interface ProduceOptions extends Common, ParserOptions, PiecesOptions {
-  readonly topic: string;
+interface ProduceOptions extends Common, InputOptions, EncodingOptions {
   readonly compression: (typeof COMPRESSIONS)[number];
   readonly partition: number | undefined;
   readonly acks: string;
   readonly lingerMs: number | undefined;
   readonly batchSize: number | undefined;
-  readonly schema: string | undefined;
+  readonly schemaContext: string | undefined;
 }
 
-const STDIN = 0;
 /** An interrupted command waits this long for the answers to what it has sent. */
 const LAST_ANSWERS_MS = 3000;
-const LINE_BYTES_MAX = 16 * 1024 * 1024;
 /** Keeps three brokers busy, yet is small enough that latencies measure the cluster and not this queue. */
 const BUFFER_BYTES_MAX = 8 * 1024 * 1024;
 const COMPRESSIONS = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const;
 const ACKS: Readonly<Record<string, Acks>> = { all: 'all', '1': 1, '0': 0 };
 
-/** `odradek produce TOPIC`. */
+const text = (name: string, describe: string) =>
+  ({ type: 'string', nargs: 1, coerce: oneText(name), describe }) as const;
+
+/** `odradek produce TOPIC [FILE]`. */
 export function produceCommand(cli: Argv<Common>): Argv<Common> {
   return cli.command(
-    'produce <topic>',
-    'Send each line of the standard input as a record; ends with a summary as JSON',
+    'produce <topic> [file]',
+    'Send each line or row of a file or of the standard input as a record; ends with a summary as JSON',
     (command: Argv<Common>) =>
       command
         .positional('topic', { type: 'string', demandOption: true, describe: 'The topic to write to' })
+        .positional('file', { type: 'string', describe: 'The file to read; the standard input by default' })
         .option('input', {
-          choices: ['lines', 'json', 'whole'],
-          default: 'lines',
+          choices: INPUT_FORMATS,
+          defaultDescription: 'lines',
           describe:
-            'Lines, JSON lines as "consume --format json" prints them, or the whole input as one value',
+            'Lines, JSON lines as "consume --format json" prints them, the whole input as one value, or the rows of a JSON array, or of a CSV, Parquet or Avro container file',
         })
         .option('key-separator', {
           type: 'string',
@@ -62,7 +64,7 @@ export function produceCommand(cli: Argv<Common>): Argv<Common> {
           type: 'string',
           nargs: 1,
           coerce: oneText('--key-field'),
-          describe: 'Lines are JSON objects; the key is the value of this field',
+          describe: 'The key is this field of a JSON line, or this column of a row',
         })
         .option('header-separator', {
           type: 'string',
@@ -123,15 +125,39 @@ export function produceCommand(cli: Argv<Common>): Argv<Common> {
         .option('batch-size', {
           type: 'string',
           nargs: 1,
-          coerce: integer('--batch-size', 1, LINE_BYTES_MAX),
+          coerce: integer('--batch-size', 1, RECORD_BYTES_MAX),
           describe: 'A batch is sent at this size, in bytes',
         })
-        .option('schema', {
+        .option('csv-separator', { ...csvSeparatorOption, defaultDescription: 'detected' })
+        .option('skip-lines', {
           type: 'string',
           nargs: 1,
-          coerce: oneText('--schema'),
-          describe: 'Values are JSON, written with the latest schema of this subject of the registry',
+          coerce: integer('--skip-lines', 0),
+          describe: 'With --input csv: skip this many lines above the header row',
         })
+        .option('spreadsheet', {
+          type: 'boolean',
+          describe:
+            'With --input csv: remove the apostrophes that "consume --format csv" adds; --no-spreadsheet keeps them',
+        })
+        .options({
+          schema: text('--schema', 'Encode values with the latest schema of this subject of the registry'),
+          'key-schema': text('--key-schema', 'Encode keys with the latest schema of this subject'),
+          message: text('--message', 'The full name of the Protobuf message of values; the first by default'),
+          'key-message': text('--key-message', 'The full name of the Protobuf message of keys'),
+          schemas: {
+            type: 'boolean',
+            default: false,
+            describe: 'With --input json: encode each key and value with the schema id that its row names',
+          },
+          'schema-context': text('--schema-context', 'The registry context of those ids, such as .team'),
+          'ignore-unknown-fields': {
+            type: 'boolean',
+            default: false,
+            describe: 'Drop the fields that the schema does not declare, instead of rejecting the input',
+          },
+        })
+        .example('$0 produce orders orders.csv --input csv --schema orders-value', 'Rows, typed by a schema')
         .example("echo 'ATL:12' | $0 produce flights --key-separator :", 'A record with a key')
         .example(
           '$0 consume a --exit-at-end --format json | $0 produce b --input json',
@@ -144,13 +170,18 @@ export function produceCommand(cli: Argv<Common>): Argv<Common> {
 
 /** Async, so that a wrong option rejects instead of throwing and is reported like any other usage error. */
 async function produce(options: ProduceOptions): Promise<void> {
-  const parse = lineParser(options);
-  const pieces = piecesOf(options, LINE_BYTES_MAX);
-  const { topic, lingerMs, batchSize } = options;
-  await withConnection(options.bootstrap, async ({ client, admin }) => {
-    await explainingTopic(topic, () => admin.describeTopics([topic]));
+  const warn = noteOnce();
+  const reader = new InputReader(options, warn);
+  checkSchemaOptions(options);
+  const { topic, lingerMs, batchSize, bootstrap } = options;
+  await withConnection(bootstrap, async ({ client, admin }) => {
+    const [description] = await explainingTopic(topic, () => admin.describeTopics([topic]));
     // A user who may write to a topic may not be allowed to see its configs, so a refusal is ignored.
-    const configs = options.input === 'json' ? await admin.describeConfigs({ topic }).catch(() => []) : [];
+    const configs = await admin.describeConfigs({ topic }).catch(() => []);
+    const check = topicCheck(description?.partitions.length ?? 0, configs, options.compression !== 'none');
+    const schemas = () => typedSchemas(bootstrap, options.schemaContext);
+    const encoder = await RecordEncoder.create(options, schemas, check, warn);
+    const records = (source: InputSource) => encoder.encodeAll(reader.read(source, encoder.valueType));
     const watch = new RetentionWatch(topic, configs, Date.now());
     const producer = client.producer({
       acks: ACKS[options.acks] ?? 'all',
@@ -158,21 +189,18 @@ async function produce(options: ProduceOptions): Promise<void> {
       bufferBytesMax: BUFFER_BYTES_MAX,
       ...(lingerMs !== undefined && { lingerMs }),
       ...(batchSize !== undefined && { batchBytes: batchSize }),
-      ...(options.schema !== undefined && { value: await schemaWriter(options.bootstrap, options.schema) }),
     });
     showWaits(producer);
-    const sender = new LineSender(producer, topic, watch.watching(parse), options.partition);
+    const sender = new LineSender(producer, topic, options.partition);
     const stopProgress = showProgress(() => sender.summary);
     const signal = interruption();
     // Records that no broker takes would otherwise hold up the command for as long as the producer retries.
     const giveUp = () => setTimeout(() => void producer.close({ timeoutMs: 0 }), LAST_ANSWERS_MS).unref();
     signal.addEventListener('abort', giveUp);
     try {
-      if (fstatSync(STDIN).isFile()) {
-        const file = new InputFile(STDIN, signal);
-        await checkAll(pieces(file.read()), parse);
-        await sender.sendAll(pieces(file.readAgain()));
-      } else await sender.sendAll(pieces(addAbortSignal(signal, process.stdin)));
+      const source = await openInput(options.file, options.input === 'parquet', signal);
+      if (source.fd !== undefined) await checkAll(records(source));
+      await sender.sendAll(watch.watching(records(source)));
     } finally {
       stopProgress();
       // The summary is printed after a failure too, since it tells what was acknowledged before.

@@ -1,7 +1,13 @@
 import type { ConsumerRecord, PartitionOffset, TopicPartition } from '../../client/node.ts';
+import type { Decoded } from '../../schema/typed.ts';
 import { type EndGoal, EndWatch } from './end-watch.ts';
 
-export type BytesRecord = ConsumerRecord<Uint8Array, Uint8Array>;
+/** The bytes to print for a key or value: its own or, if it was decoded with a schema, those of its JSON. */
+export interface Content extends Uint8Array {
+  readonly decoded?: Decoded;
+}
+
+export type BytesRecord = ConsumerRecord<Content, Content>;
 
 /** The part of a consumer that `consume` uses. */
 export interface RecordSource {
@@ -44,8 +50,12 @@ export async function consumeRecords(
     const { records, done } = select(wanted, left, goal.matches);
     isIdle = done.length === 0;
     left -= records.length;
-    const isWritten = records.length === 0 || (await write(records));
-    putBack(source, polled, isWritten ? done : []);
+    let isWritten = false;
+    try {
+      isWritten = records.length === 0 || (await write(records));
+    } finally {
+      putBack(source, polled, isWritten ? done : []);
+    }
     if (!isWritten) return;
   }
 }

@@ -1,5 +1,7 @@
 import { printableJson, printableLines } from '../../platform/printable.ts';
-import { recordContent } from '../record-json.ts';
+import type { Decoded } from '../../schema/typed.ts';
+import type { Value } from '../../values/value.ts';
+import { printRow, recordContent } from '../record-json.ts';
 import { UsageError } from '../run.ts';
 import type { BytesRecord } from './consume-records.ts';
 import { formatString } from './format-string.ts';
@@ -19,7 +21,7 @@ export function parseFormat(format: string, isTerminal = process.stdout.isTTY ==
   if (format === 'json') return jsonRows;
   if (format.includes('%')) return formatString(format, shown);
   throw new UsageError(
-    `--format is value, json or a format string with tokens, such as '%k %v\\n', not "${format}"`,
+    `--format is value, json, csv or a format string with tokens, such as '%k %v\\n', not "${format}"`,
   );
 }
 
@@ -40,5 +42,20 @@ function jsonRows(records: readonly BytesRecord[]): Buffer {
 
 function jsonRow(record: BytesRecord): string {
   const { topic, partition, offset, timestamp } = record;
-  return JSON.stringify({ topic, partition, offset, timestamp, ...recordContent(record) });
+  const [key, value] = [record.key?.decoded, record.value?.decoded];
+  return printRow({
+    topic,
+    partition,
+    offset,
+    timestamp,
+    ...recordContent(record),
+    ...(key && { keySchema: schemaName(key) }),
+    ...(value && { valueSchema: schemaName(value) }),
+  });
+}
+
+/** What `produce --schemas` needs to encode the same bytes. */
+function schemaName({ schemaId, schemaType, type }: Decoded): Value {
+  const name = new Map<string, Value>([['id', schemaId]]);
+  return schemaType === 'PROTOBUF' && type.kind === 'record' ? name.set('message', type.name) : name;
 }

@@ -8,7 +8,11 @@ export class JsonLines {
   #chunk = '';
 
   write(row: object): Promise<void> | undefined {
-    this.#chunk += `${JSON.stringify(row)}\n`;
+    return this.writeJson(JSON.stringify(row));
+  }
+
+  writeJson(json: string): Promise<void> | undefined {
+    this.#chunk += `${json}\n`;
     return this.#chunk.length < CHUNK_CHARS ? undefined : this.flush();
   }
 

@@ -4,12 +4,12 @@ import { isUtf8 } from 'node:buffer';
 import { unescaped } from '../escapes.ts';
 import { asBuffer } from '../record-json.ts';
 import { UsageError } from '../run.ts';
-import { unmarked, utf8Of } from '../text-encoding.ts';
-import type { Encoding } from './line-parser.ts';
+import { TEXT_ENCODINGS, type TextEncoding, unmarked, utf8Of } from '../text-encoding.ts';
+import { type Encoding, hasRows, type InputFormat } from './line-parser.ts';
 import { linesOf, wholeOf } from './lines.ts';
 
 export interface PiecesOptions {
-  readonly input?: string | undefined;
+  readonly input?: InputFormat | undefined;
   readonly delimiter?: string | undefined;
   readonly encoding?: Encoding | undefined;
 }
@@ -26,18 +26,28 @@ type Pieces = AsyncGenerator<Uint8Array[]>;
  */
 export function piecesOf(options: PiecesOptions, bytesMax: number): (stream: Stream) => Pieces {
   const { input, delimiter, encoding = 'text' } = options;
-  if (input === 'whole' && delimiter !== undefined)
-    throw new UsageError('--delimiter is for lines, and --input whole has none');
+  if (input === 'csv' && delimiter !== undefined)
+    throw new UsageError('--delimiter ends a record; use --csv-separator for what separates cells');
+  if ((input === 'whole' || hasRows(input)) && delimiter !== undefined)
+    throw new UsageError(`--delimiter is for lines, and --input ${input} has none`);
   const end = delimiter === undefined ? undefined : unescaped(delimiter, '--delimiter');
   if (end?.length === 0) throw new UsageError('--delimiter is empty');
   const cut = (stream: Stream) =>
     input === 'whole' ? wholeOf(stream, bytesMax) : linesOf(stream, bytesMax, end);
   if (encoding === 'bytes') return cut;
-  const areLines = input !== 'whole' && (end === undefined || /^\r?\n$/.test(asBuffer(end).toString()));
-  if (encoding === 'text' && !areLines) return input === 'whole' ? cut : (stream) => withoutMark(cut(stream));
-  const isNamed = encoding !== 'text' && encoding !== 'base64' && encoding !== 'hex';
-  return (stream) => checked(cut(utf8Of(stream, isNamed ? encoding : 'utf-8')));
+  if (isVerbatim(options)) return input === 'whole' ? cut : (stream) => withoutMark(cut(stream));
+  return (stream) => checked(cut(utf8Of(stream, textEncodingOf(encoding))));
 }
+
+/** Whether the bytes of the input are sent as they are, whatever they look like. */
+export function isVerbatim({ input, delimiter = '\n', encoding = 'text' }: PiecesOptions): boolean {
+  const areLines =
+    input !== 'whole' && /^\r?\n$/.test(asBuffer(unescaped(delimiter, '--delimiter')).toString());
+  return encoding === 'bytes' || (encoding === 'text' && !areLines);
+}
+
+export const textEncodingOf = (encoding: Encoding | undefined): TextEncoding =>
+  TEXT_ENCODINGS.find((each) => each === encoding) ?? 'utf-8';
 
 /**
  * Checks that lines are UTF-8 and removes byte order marks. Later lines may begin with one too, where files

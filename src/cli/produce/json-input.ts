@@ -1,50 +1,73 @@
 /** Reads records from JSON lines as `consume --format json` prints them, so that they can be sent again. */
 
-import { asBuffer, bytesFromJson } from '../record-json.ts';
+import { isUtf8 } from 'node:buffer';
+import { integerOf, isNumeric } from '../../values/numbers.ts';
+import { type Fields, isFields, isList, type Value } from '../../values/value.ts';
+import { bytesFromJson, isBytesJson, type SchemaName } from '../record-json.ts';
 import { jsonRow } from './json-row.ts';
-import type { InputHeader, LineRecord } from './line-record.ts';
+import type { InputHeader, InputRecord, RecordParser } from './line-record.ts';
 
 const VALUE_ADVICE =
   'null is a tombstone; lines that are values themselves go in without --input json, with --key-field for their key';
+
+interface JsonInputOptions {
+  readonly keepPartitions?: boolean | undefined;
+  readonly schema?: string | undefined;
+  readonly keySchema?: string | undefined;
+}
 
 /**
  * Ignores the topic and the offset of a row, which belong to the place where it was read. The partition is
  * ignored too, unless `keepPartitions` is set.
  */
-export function jsonRecord(keepPartitions: boolean): (line: Uint8Array, number: number) => LineRecord {
+export function jsonRecord({ keepPartitions, schema, keySchema }: JsonInputOptions): RecordParser {
   return (line, number) => {
     const where = `line ${number}`;
-    const row = jsonRow(asBuffer(line).toString(), number);
-    if (!Object.hasOwn(row, 'value')) throw new Error(`${where} has no "value" (${VALUE_ADVICE})`);
-    const headers = headersOf(row.headers, where);
-    const timestamp = count(row.timestamp, `${where}: "timestamp"`);
-    const partition = keepPartitions ? count(row.partition, `${where}: "partition"`) : undefined;
+    if (!isUtf8(line)) throw new Error(`${where} is not UTF-8`);
+    const row = jsonRow(line, number);
+    if (!row.has('value')) throw new Error(`${where} has no "value" (${VALUE_ADVICE})`);
+    const headers = headersOf(row.get('headers') ?? null, where);
+    const timestamp = count(row.get('timestamp'), `${where}: "timestamp"`);
+    const partition = keepPartitions ? count(row.get('partition'), `${where}: "partition"`) : undefined;
     return {
-      key: bytesFromJson(row.key, `${where}: "key"`),
-      value: bytesFromJson(row.value, `${where}: "value"`),
+      key: content(row.get('key') ?? null, keySchema !== undefined, `${where}: "key"`),
+      value: content(row.get('value') ?? null, schema !== undefined, `${where}: "value"`),
       ...(headers.length > 0 && { headers }),
       ...(timestamp !== undefined && { timestamp }),
       ...(partition !== undefined && { partition }),
+      ...(row.has('keySchema') && { keySchema: schemaName(row, 'keySchema', where) }),
+      ...(row.has('valueSchema') && { valueSchema: schemaName(row, 'valueSchema', where) }),
     };
   };
 }
 
-/** Reads a list of `{key, value}` or, as is easier to write by hand, an object of names and values. */
-function headersOf(headers: unknown, where: string): InputHeader[] {
-  if (headers === undefined || headers === null) return [];
-  if (typeof headers !== 'object') throw new Error(`${where}: "headers" is neither a list nor an object`);
-  const list: readonly unknown[] = Array.isArray(headers)
-    ? headers
-    : Object.entries(headers).map(([key, value]) => ({ key, value }));
-  return list.map((header) => {
-    const { key, value } = (header ?? {}) as { readonly key?: unknown; readonly value?: unknown };
-    if (typeof key !== 'string') throw new Error(`${where}: a header has no "key"`);
-    return { key, value: bytesFromJson(value, `${where}: header ${JSON.stringify(key)}`) };
-  });
+/** `consume` prints the JSON of a decoded value inside a string. With a schema, the JSON may also stand in the row itself. */
+const content = (value: Value, hasSchema: boolean, what: string): InputRecord['value'] =>
+  hasSchema && !isBytesJson(value) ? { value, isText: false } : bytesFromJson(value, what);
+
+function schemaName(row: Fields, name: string, where: string): SchemaName {
+  const schema = row.get(name);
+  const [id, message] = isFields(schema) ? [schema.get('id'), schema.get('message')] : [];
+  if ((typeof id === 'number' && Number.isInteger(id)) || typeof id === 'string')
+    return { id, ...(typeof message === 'string' && { message }) };
+  throw new Error(`${where}: "${name}" has no "id"`);
 }
 
-function count(value: unknown, what: string): number | undefined {
+/** Reads a list of `{key, value}` or, as is easier to write by hand, an object of names and values. */
+function headersOf(headers: Value, where: string): InputHeader[] {
+  const header = (key: Value | undefined, value: Value = null): InputHeader => {
+    if (typeof key !== 'string') throw new Error(`${where}: a header has no "key"`);
+    return { key, value: bytesFromJson(value, `${where}: header "${key}"`) };
+  };
+  if (headers === null) return [];
+  if (isFields(headers)) return Array.from(headers, ([key, value]) => header(key, value));
+  if (!isList(headers)) throw new Error(`${where}: "headers" is neither a list nor an object`);
+  return headers.map((each) => (isFields(each) ? header(each.get('key'), each.get('value')) : header(null)));
+}
+
+function count(value: Value | undefined, what: string): number | undefined {
   if (value === undefined || value === null) return undefined;
-  if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 0) return value;
+  const integer = isNumeric(value) ? integerOf(value) : undefined;
+  if (typeof integer === 'number' && integer >= 0) return integer;
   throw new Error(`${what} is no whole number from 0 on`);
 }

@@ -1,14 +1,19 @@
-const ADVICE = `"jq -c ." writes an object a line, "jq -c '.[]'" those of a list`;
+import { asError } from '../../platform/as-error.ts';
+import { parseJson } from '../../values/json.ts';
+import { type Fields, isFields, type Value } from '../../values/value.ts';
+import { asBuffer } from '../record-json.ts';
+
+export const JSON_ARRAY_ADVICE = 'use --input json-array for an array or for indented JSON';
 
 /** The object in a line of JSON. @throws Error naming the line */
-export function jsonRow(line: string, number: number): Readonly<Record<string, unknown>> {
-  let row: unknown;
+export function jsonRow(line: Uint8Array, number: number): Fields {
+  let row: Value;
   try {
-    row = JSON.parse(line);
+    row = parseJson(asBuffer(line).toString());
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error);
-    throw new Error(`line ${number} is not JSON: ${reason} (${ADVICE})`);
+    const reason = asError(error).message.replace('invalid JSON: ', '');
+    throw new Error(`line ${number} is not JSON: ${reason} (${JSON_ARRAY_ADVICE})`);
   }
-  if (typeof row === 'object' && row !== null && !Array.isArray(row)) return row as Record<string, unknown>;
-  throw new Error(`line ${number} is no JSON object (${ADVICE})`);
+  if (isFields(row)) return row;
+  throw new Error(`line ${number} is no JSON object (${JSON_ARRAY_ADVICE})`);
 }

@@ -1,22 +1,31 @@
+import { isUtf8 } from 'node:buffer';
+import { parseJson, printJson } from '../../values/json.ts';
 import { asBuffer } from '../record-json.ts';
 import { jsonRow } from './json-row.ts';
+import type { InputRecord } from './line-record.ts';
 
 /**
- * Takes the key from a field of a JSON line. A string is decoded; any other value stays as it is written,
- * because JSON.parse would change a number of 64 bits or a price of 1.50. Null means that there is no key.
+ * Takes the key from a field of a JSON line. Without a key schema, a list or an object stays as it is written,
+ * because the bytes of a key choose its partition. Null means that there is no key.
  */
-export function keyInField(line: Uint8Array, field: string, number: number): string | null {
-  const text = asBuffer(line).toString();
-  const row = jsonRow(text, number);
-  if (!Object.hasOwn(row, field)) throw new Error(`line ${number} has no field ${JSON.stringify(field)}`);
-  const key = row[field];
-  if (key === null) return null;
-  return typeof key === 'string' ? key : sourceOf(text, field);
+export function keyInField(
+  line: Uint8Array,
+  field: string,
+  number: number,
+  hasSchema: boolean,
+): InputRecord['key'] {
+  const value = jsonRow(line, number).get(field);
+  if (value === undefined) throw new Error(`line ${number} has no field "${field}"`);
+  if (value === null) return null;
+  if (!isUtf8(line) && printJson(value).includes('\ufffd'))
+    throw new Error(`line ${number}: the key is not UTF-8`);
+  if (hasSchema || typeof value !== 'object') return { value, isText: false, field };
+  return Buffer.from(sourceOf(asBuffer(line).toString(), field));
 }
 
 /**
  * Finds how the value of a field is written in a JSON object, which must be valid. If the field occurs
- * several times, the last one counts, as in JSON.parse.
+ * several times, the last one counts.
  */
 export function sourceOf(object: string, field: string): string {
   let source = '';
@@ -25,7 +34,7 @@ export function sourceOf(object: string, field: string): string {
     const nameEnd = stringEnd(object, name);
     const start = object.indexOf(':', nameEnd) + 1;
     const end = valueEnd(object, start);
-    if (JSON.parse(object.slice(name, nameEnd)) === field) source = object.slice(start, end).trim();
+    if (parseJson(object.slice(name, nameEnd)) === field) source = object.slice(start, end).trim();
     name = object.indexOf('"', end);
   }
   return source;

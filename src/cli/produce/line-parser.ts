@@ -15,40 +15,44 @@ import type { InputHeader, LineParser, RecordParser } from './line-record.ts';
 export const ENCODINGS = ['text', 'base64', 'hex', 'bytes', ...TEXT_ENCODINGS] as const;
 export type Encoding = (typeof ENCODINGS)[number];
 
+/** Formats whose rows are values. */
+const ROW_FORMATS = ['json-array', 'csv', 'parquet', 'avro'] as const;
+/** `json` is what `consume --format json` prints. With `whole`, all of the input is one value. */
+export const INPUT_FORMATS = ['lines', 'json', 'whole', ...ROW_FORMATS] as const;
+export type InputFormat = (typeof INPUT_FORMATS)[number];
+
+export const hasRows = (input: InputFormat | undefined): boolean =>
+  ROW_FORMATS.some((each) => each === input);
+
 export interface ParserOptions {
-  /** `lines`, `json` (what `consume --format json` prints) or `whole` (all of the input is one value). */
-  readonly input?: string | undefined;
+  readonly input?: InputFormat | undefined;
   readonly keySeparator?: string | undefined;
   readonly keyField?: string | undefined;
   readonly headerSeparator?: string | undefined;
   readonly encoding?: Encoding | undefined;
-  /** Headers, `name=value`, that every record gets. */
-  readonly header?: readonly string[] | undefined;
   readonly keepPartitions?: boolean | undefined;
+  readonly schema?: string | undefined;
+  readonly keySchema?: string | undefined;
 }
 
 /** The parser that the options ask for. @throws UsageError when they contradict each other */
 export function lineParser(options: ParserOptions): LineParser {
   checkOptions(options);
-  const parse = options.input === 'json' ? jsonRecord(options.keepPartitions ?? false) : lineRecord(options);
-  const fixed = (options.header ?? []).map((text) => headerOf(text));
+  const parse = options.input === 'json' ? jsonRecord(options) : lineRecord(options);
   const isBetweenRecords = gapsOf(options);
-  return (line, number) => {
-    if (isBetweenRecords(line)) return undefined;
-    const record = parse(line, number);
-    return fixed.length === 0 ? record : { ...record, headers: [...(record.headers ?? []), ...fixed] };
-  };
+  return (line, number) => (isBetweenRecords(line) ? undefined : parse(line, number));
 }
 
 /**
  * Recognizes blank lines between records, which are skipped. A blank line is a record of its own only where
  * any text is one: not among JSON lines, and not where it lacks an expected separator.
  */
-function gapsOf({ input, keyField, keySeparator, headerSeparator }: ParserOptions) {
+function gapsOf({ input, keyField, keySeparator, headerSeparator, schema }: ParserOptions) {
   const separators = Object.entries({ key: keySeparator, header: headerSeparator }).flatMap(([name, text]) =>
     text === undefined ? [] : [unescaped(text, `--${name}-separator`)],
   );
-  if (input !== 'json' && keyField === undefined && separators.length === 0) return () => false;
+  const isJson = input === 'json' || keyField !== undefined || (schema !== undefined && input !== 'whole');
+  if (!isJson && separators.length === 0) return () => false;
   return (line: Uint8Array) =>
     line.every(isSpace) && !separators.some((separator) => asBuffer(line).indexOf(separator) >= 0);
 }
@@ -63,13 +67,18 @@ function checkOptions(options: ParserOptions): void {
   for (const [name, value] of Object.entries({ keySeparator, keyField, headerSeparator })) {
     const option = `--${name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`;
     if (value === '') throw new UsageError(`${option} is empty`);
-    if (value !== undefined && input !== 'lines')
+    if (value !== undefined && input !== 'lines' && !(name === 'keyField' && hasRows(input)))
       throw new UsageError(`${option} is for lines, and --input ${input} has none`);
   }
   if (isDigits(encoding) && (keyField !== undefined || input === 'json'))
     throw new UsageError(`--encoding ${encoding} is for keys and values of lines, not for JSON`);
   if (encoding === 'bytes' && input === 'json')
     throw new UsageError('--encoding bytes is not for JSON, in which bytes are {"base64": "..."}');
+  const isBinary = input === 'parquet' || input === 'avro';
+  if (hasRows(input) && (isBinary ? encoding !== 'text' : isDigits(encoding) || encoding === 'bytes'))
+    throw new UsageError(`--encoding ${encoding} does not apply to --input ${input}`);
+  if (options.keySchema !== undefined && input !== 'json' && (keySeparator ?? keyField) === undefined)
+    throw new UsageError('--key-schema requires keys: add --key-field, --key-separator or --input json');
   if (options.keepPartitions && input !== 'json')
     throw new UsageError('--keep-partitions needs --input json, which names them');
 }
@@ -82,6 +91,7 @@ function lineRecord({
   keySeparator,
   keyField,
   headerSeparator,
+  keySchema,
   encoding = 'text',
 }: ParserOptions): RecordParser {
   const headersAt = headerSeparator === undefined ? undefined : separator(headerSeparator, 'header');
@@ -89,7 +99,8 @@ function lineRecord({
   return (line, number) => {
     const [headerText, rest] = headersAt ? headersAt(line, number) : [undefined, line];
     const headers = headerText && { headers: headersOf(asBuffer(headerText).toString()) };
-    if (keyField !== undefined) return { key: keyInField(rest, keyField, number), value: rest, ...headers };
+    if (keyField !== undefined)
+      return { key: keyInField(rest, keyField, number, keySchema !== undefined), value: rest, ...headers };
     const [key, value] = keyAt ? keyAt(rest, number) : [null, rest];
     const decoded = (bytes: Uint8Array) =>
       isDigits(encoding) ? bytesOf(bytes, encoding, number, input === 'whole') : bytes;
@@ -112,7 +123,7 @@ function headersOf(text: string): InputHeader[] {
   return text === '' ? [] : text.split(',').map((each) => headerOf(each));
 }
 
-function headerOf(text: string): InputHeader {
+export function headerOf(text: string): InputHeader {
   const at = text.indexOf('=');
   if (at < 0) return { key: text, value: null };
   return { key: text.slice(0, at), value: Buffer.from(text.slice(at + 1)) };

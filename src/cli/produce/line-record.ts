@@ -1,11 +1,14 @@
+import type { Value } from '../../values/value.ts';
+import type { SchemaName } from '../record-json.ts';
+
 export interface InputHeader {
   readonly key: string;
   readonly value: Uint8Array | null;
 }
 
-/** The record that a line (or another piece) of the input becomes. */
+/** A record that is ready to be sent. */
 export interface LineRecord {
-  readonly key: Uint8Array | string | null;
+  readonly key: Uint8Array | null;
   readonly value: Uint8Array | null;
   readonly headers?: readonly InputHeader[];
   /** Milliseconds since the epoch. */
@@ -13,7 +16,44 @@ export interface LineRecord {
   readonly partition?: number;
 }
 
-export type RecordParser = (line: Uint8Array, number: number) => LineRecord;
+/** A key or value that the input format has already parsed. */
+export interface Parsed {
+  readonly value: Value;
+  /** Its scalars are the cells of a CSV file. */
+  readonly isText: boolean;
+  /** The field that a key was taken from. */
+  readonly field?: string;
+}
+
+/** A record as the input has it, before a schema is applied. */
+export interface InputRecord extends Omit<LineRecord, 'key' | 'value'> {
+  readonly key: Uint8Array | Parsed | null;
+  readonly value: Uint8Array | Parsed | null;
+  /** The schemas that `consume --schemas` decoded the record with. */
+  readonly keySchema?: SchemaName;
+  readonly valueSchema?: SchemaName;
+}
+
+/** The position of a record in the input. */
+export interface Position {
+  readonly unit: 'line' | 'row';
+  /** Counts from 1. */
+  readonly number: number;
+  /** The line on which a row of a CSV file begins. */
+  readonly line?: number;
+}
+
+export interface Positioned<T> extends Position {
+  readonly record: T;
+}
+
+/** Records that were read together are yielded together, because a promise costs more than a record. */
+export type Batches<T> = AsyncIterable<readonly Positioned<T>[]>;
+
+export const describePosition = ({ unit, number, line }: Position): string =>
+  `${unit} ${number}${line === undefined ? '' : ` (line ${line})`}`;
+
+export type RecordParser = (line: Uint8Array, number: number) => InputRecord;
 
 /** Undefined for a blank line between records. */
-export type LineParser = (...line: Parameters<RecordParser>) => LineRecord | undefined;
+export type LineParser = (...line: Parameters<RecordParser>) => InputRecord | undefined;

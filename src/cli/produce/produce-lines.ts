@@ -2,7 +2,13 @@ import { setImmediate } from 'node:timers/promises';
 import type { RecordMetadata } from '../../client/producer/record.ts';
 import { asError } from '../../platform/as-error.ts';
 import { LatencyHistogram } from './latency-histogram.ts';
-import type { LineParser, LineRecord } from './line-record.ts';
+import {
+  type Batches,
+  describePosition,
+  type LineRecord,
+  type Position,
+  type Positioned,
+} from './line-record.ts';
 
 const LINES_PER_TURN = 1000;
 
@@ -24,13 +30,12 @@ export interface ProduceSummary {
 }
 
 /** Reads all of an input that can be read again, so that a mistake in it is found before anything is sent. */
-export async function checkAll(input: AsyncIterable<Uint8Array[]>, parse: LineParser): Promise<void> {
-  let number = 0;
+export async function checkAll(input: Batches<LineRecord>): Promise<void> {
   try {
-    for await (const lines of input) for (const line of lines) parse(line, ++number);
+    for await (const _ of input);
   } catch (error) {
     if (isAbort(error)) return;
-    throw new Error(`${asError(error).message}; ${sentUpTo(0)}`, { cause: error });
+    throw new Error(`${asError(error).message}; ${sentUpTo(undefined)}`, { cause: error });
   }
 }
 
@@ -38,22 +43,19 @@ export async function checkAll(input: AsyncIterable<Uint8Array[]>, parse: LinePa
 export class LineSender {
   readonly #producer: LineProducer;
   readonly #topic: string;
-  readonly #parse: LineParser;
   readonly #partition: number | undefined;
   readonly #latencies = new LatencyHistogram();
-  #lines = 0;
-  /** The first line that was refused, or got no answer. */
-  #failedLine = Number.POSITIVE_INFINITY;
+  #lastSent: Position | undefined;
   #bytes = 0;
   #startedMs: number | undefined;
   #lastAckMs = 0;
-  #failure: Error | undefined;
+  /** The first record that was rejected, or got no response. */
+  #failure: { readonly position: Position; readonly error: Error } | undefined;
 
   /** `partition` is for records that name none. */
-  constructor(producer: LineProducer, topic: string, parse: LineParser, partition?: number) {
+  constructor(producer: LineProducer, topic: string, partition?: number) {
     this.#producer = producer;
     this.#topic = topic;
-    this.#parse = parse;
     this.#partition = partition;
   }
 
@@ -62,10 +64,10 @@ export class LineSender {
    * that arrive together are sent only if all of them are right.
    * @throws Error that tells from which line to go on
    */
-  async sendAll(input: AsyncIterable<Uint8Array[]>): Promise<void> {
+  async sendAll(input: Batches<LineRecord>): Promise<void> {
     let mistake: unknown;
     try {
-      for await (const lines of input) await this.#sendLines(lines);
+      for await (const batch of input) await this.#sendBatch(batch);
     } catch (error) {
       if (!isAbort(error)) mistake = error;
     } finally {
@@ -74,10 +76,12 @@ export class LineSender {
       await Promise.resolve();
     }
     if (this.#failure) {
-      const message = `from line ${this.#failedLine} on, not all was acknowledged: ${this.#failure.message}`;
-      throw new Error(message, { cause: this.#failure });
+      const { position, error } = this.#failure;
+      const message = `from ${describePosition(position)} on, not all was acknowledged: ${error.message}`;
+      throw new Error(message, { cause: error });
     }
-    if (mistake) throw new Error(`${asError(mistake).message}; ${sentUpTo(this.#lines)}`, { cause: mistake });
+    if (mistake)
+      throw new Error(`${asError(mistake).message}; ${sentUpTo(this.#lastSent)}`, { cause: mistake });
   }
 
   get summary(): ProduceSummary {
@@ -93,29 +97,27 @@ export class LineSender {
     };
   }
 
-  async #sendLines(lines: readonly Uint8Array[]): Promise<void> {
-    const records = lines.map((line, i) => this.#parse(line, this.#lines + i + 1));
+  async #sendBatch(batch: readonly Positioned<LineRecord>[]): Promise<void> {
     // Node.js reads a pipe up to 32 times in a row, and a piece of it may have tens of thousands of lines.
     // Without pauses, the brokers' answers would wait for seconds.
     await setImmediate();
-    for (const record of records) {
-      if (++this.#lines % LINES_PER_TURN === 0) await setImmediate();
-      if (!record) continue;
+    let count = 0;
+    for (const each of batch) {
+      if (++count % LINES_PER_TURN === 0) await setImmediate();
       // This resolves at once while the producer's buffer has room; otherwise the input waits.
       await this.#producer.ready();
-      if (this.#failure) throw this.#failure;
-      this.#send(record, this.#lines);
+      if (this.#failure) throw this.#failure.error;
+      this.#send(each.record, each);
     }
   }
 
-  #send(record: LineRecord, line: number): void {
+  #send(record: LineRecord, position: Position): void {
+    this.#lastSent = position;
     const { key, value } = record;
     const partition = record.partition ?? this.#partition;
     const sentMs = performance.now();
     this.#startedMs ??= sentMs;
-    const bytes =
-      (value?.length ?? 0) +
-      (key === null ? 0 : typeof key === 'string' ? Buffer.byteLength(key) : key.length);
+    const bytes = (value?.length ?? 0) + (key?.length ?? 0);
     this.#producer
       .send({ ...record, topic: this.#topic, ...(partition !== undefined && { partition }) })
       .then(
@@ -125,8 +127,8 @@ export class LineSender {
           this.#bytes += bytes;
         },
         (error: Error) => {
-          this.#failure ??= error;
-          this.#failedLine = Math.min(this.#failedLine, line);
+          if (!this.#failure || position.number < this.#failure.position.number)
+            this.#failure = { position, error };
         },
       );
   }
@@ -135,10 +137,10 @@ export class LineSender {
 const isAbort = (error: unknown): boolean => error instanceof Error && error.name === 'AbortError';
 
 /** Tells the user who corrects the input which lines not to send again. */
-function sentUpTo(lines: number): string {
-  return lines === 0
-    ? 'nothing was sent'
-    : `lines 1 to ${lines} were sent: go on from line ${lines + 1}, or they are there twice`;
+function sentUpTo(last: Position | undefined): string {
+  if (!last) return 'nothing was sent';
+  const { unit, number } = last;
+  return `${unit}s 1 to ${number} were sent: go on from ${unit} ${number + 1}, or they are there twice`;
 }
 
 function rounded<T extends number | null>(value: T): T {

@@ -1,5 +1,5 @@
 import type { ConfigDescription } from '../../client/node.ts';
-import type { LineParser } from './line-record.ts';
+import type { Batches, LineRecord } from './line-record.ts';
 
 const DAY_MS = 24 * 3_600_000;
 
@@ -22,13 +22,12 @@ export class RetentionWatch {
     this.#nowMs = nowMs;
   }
 
-  /** Wraps a parser to watch the timestamps of its records. */
-  watching(parse: LineParser): LineParser {
-    return (line, number) => {
-      const record = parse(line, number);
-      if (record) this.#see(record.timestamp);
-      return record;
-    };
+  /** Forwards records, and watches their timestamps. */
+  async *watching(input: Batches<LineRecord>): Batches<LineRecord> {
+    for await (const batch of input) {
+      for (const { record } of batch) this.#see(record.timestamp);
+      yield batch;
+    }
   }
 
   #see(timestamp = this.#nowMs): void {

@@ -69,5 +69,5 @@ test('an unknown token names those there are; so does an unknown escape or forma
   expect(() => parseFormat('%k%')).toThrow('there is no %;');
   expect(() => parseFormat('%k\\q')).toThrow('there is no \\q; there are \\n');
   expect(() => parseFormat('%k\\x4')).toThrow('there is no \\x');
-  expect(() => parseFormat('xml')).toThrow('--format is value, json or a format string');
+  expect(() => parseFormat('xml')).toThrow('--format is value, json, csv or a format string');
 });

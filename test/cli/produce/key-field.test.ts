@@ -1,17 +1,23 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { keyInField, sourceOf } from '../../../src/cli/produce/key-field.ts';
+import { sourceOf } from '../../../src/cli/produce/key-field.ts';
+import { produced } from '../support/input.ts';
 
-const key = (line: string, field = 'id') => keyInField(Buffer.from(line), field, 7);
+const key = async (line: string) => (await produced(line, { keyField: 'id' })).keys[0];
 
-test('a key that is no text is what stands in the line, digit by digit', () => {
-  expect(key('{"id":1669859068457630240}')).toBe('1669859068457630240');
-  expect(key('{"id":1669859068457630241}')).toBe('1669859068457630241');
+test('a key that is no text is what stands in the line, digit by digit', async () => {
+  expect(await key('{"id":1669859068457630240}')).toBe('1669859068457630240');
+  expect(await key('{"id":1669859068457630241}')).toBe('1669859068457630241');
   for (const written of ['1.50', '1e3', '-0', 'true', '{ "a" : [1.0, "}"] }', '[ ]'])
-    expect(key(`{"x":{"id":0}, "id" : ${written} , "y":"\\"id\\":3"}`)).toBe(written);
-  expect(key('{"id":"1\\u00e9\\n"}')).toBe('1é\n');
-  expect(key('{"id":null}')).toBeNull();
-  expect(key('{"id":"null"}')).toBe('null');
+    expect(await key(`{"x":{"id":0}, "id" : ${written} , "y":"\\"id\\":3"}`)).toBe(written);
+  expect(await key('{"id":"1\\u00e9\\n"}')).toBe('1é\n');
+  expect(await key('{"id":null}')).toBeNull();
+  expect(await key('{"id":"null"}')).toBe('null');
+});
+
+test('a key that would change is rejected', async () => {
+  await expect(key('{"id":"\\ud800"}')).rejects.toThrow('line 1: the key has a lone surrogate');
+  await expect(key('{"id":1,"id":2}')).rejects.toThrow('the key "id" occurs twice');
 });
 
 test('the source of a field means what JSON.parse finds there, however the object is written', () => {

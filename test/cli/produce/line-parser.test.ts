@@ -1,24 +1,24 @@
 import { expect, test } from 'vitest';
 import { lineParser } from '../../../src/cli/produce/line-parser.ts';
-import type { LineRecord } from '../../../src/cli/produce/line-record.ts';
+import type { InputRecord } from '../../../src/cli/produce/line-record.ts';
 
-const parsed = (options: Parameters<typeof lineParser>[0], line: string): LineRecord => {
+const parsed = (options: Parameters<typeof lineParser>[0], line: string): InputRecord => {
   const record = lineParser(options)(Buffer.from(line), 7);
   if (record) return record;
   throw new Error('a blank line between records');
 };
 
+const text = (part: InputRecord['key']) =>
+  part instanceof Uint8Array ? Buffer.from(part).toString() : part && String(part.value);
+
 const show = (options: Parameters<typeof lineParser>[0], line: string) => {
   const { key, value } = parsed(options, line);
-  const text = (part: Uint8Array | string | null) =>
-    part === null || typeof part === 'string' ? part : Buffer.from(part).toString();
   return [text(key), text(value)];
 };
 
 /** Headers as text, too. */
 const whole = (options: Parameters<typeof lineParser>[0], line: string) => {
   const { headers = [], ...record } = parsed(options, line);
-  const text = (part: Uint8Array | string | null) => (part === null ? null : Buffer.from(part).toString());
   const shown = headers.map(({ key, value }) => [key, text(value)]);
   return { ...record, key: text(record.key), value: text(record.value), headers: shown };
 };
@@ -48,9 +48,10 @@ test('a blank line is no record where lines have a shape, and one with an empty 
     for (const options of [
       { input: 'json' },
       { keyField: 'f' },
+      { schema: 'orders-value' },
       { keySeparator: ':' },
       { headerSeparator: '|', keySeparator: ':' },
-    ])
+    ] as const)
       expect(lineParser(options)(Buffer.from(blank), 7), JSON.stringify([options, blank])).toBeUndefined();
     expect(show({}, blank)).toEqual([null, blank]);
   }
@@ -63,18 +64,17 @@ test('one way to find a key at a time', () => {
   expect(() => lineParser({ keyField: '' })).toThrow('empty');
 });
 
-test('headers before a separator, and headers for every record', () => {
-  const options = { headerSeparator: '\\t', keySeparator: '\\t', header: ['all=1'] };
+test('headers before a separator', () => {
+  const options = { headerSeparator: '\\t', keySeparator: '\\t' };
   expect(whole(options, 'a=b,c\tk\tv\tw')).toEqual({
     key: 'k',
     value: 'v\tw',
     headers: [
       ['a', 'b'],
       ['c', null],
-      ['all', '1'],
     ],
   });
-  expect(whole(options, '\tk\tv').headers).toEqual([['all', '1']]);
+  expect(whole(options, '\tk\tv').headers).toEqual([]);
   expect(() => whole(options, 'none')).toThrow('line 7 has no header separator');
   expect(() => lineParser({ headerSeparator: '\\q' })({} as Uint8Array, 1)).toThrow('there is no \\q');
 });
@@ -112,6 +112,8 @@ test('JSON rows as consume prints them', () => {
     ['{"key":"k"}', 'line 7 has no "value"'],
     ['{"value":5}', 'line 7: "value" is neither'],
     ['{"value":{"base64":"!"}}', 'line 7: "value" is neither'],
+    ['{"value":{"base64":"","hex":"ff"}}', 'line 7: "value" is neither'],
+    ['{"value":"\\udc00"}', 'line 7: "value" has a lone surrogate'],
     ['{"value":"","timestamp":"now"}', 'line 7: "timestamp" is no whole number'],
     ['{"value":"","headers":[{}]}', 'line 7: a header has no "key"'],
   ] as const) {

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
-import { lineParser } from '../../../src/cli/produce/line-parser.ts';
+import type { InputOptions } from '../../../src/cli/produce/input-reader.ts';
 import { checkAll, type LineProducer, LineSender } from '../../../src/cli/produce/produce-lines.ts';
+import { recordsOf, sourceOf } from '../support/input.ts';
 
 /** Acknowledges at once, after `roomAfter` records only when flushed, and refuses the record `failAt`. */
 class FakeProducer implements LineProducer {
@@ -21,13 +22,13 @@ class FakeProducer implements LineProducer {
   async flush(): Promise<void> {}
 }
 
-async function* input(...chunks: string[][]): AsyncGenerator<Uint8Array[]> {
-  for (const chunk of chunks) yield chunk.map((line) => Buffer.from(line));
-}
+const lines = (options: InputOptions, chunks: string[][]) =>
+  recordsOf(sourceOf(chunks.map((chunk) => `${chunk.join('\n')}\n`)), options);
+const input = (...chunks: string[][]) => lines({}, chunks);
 
 test('each line is sent once there is room, in order, and counted when acknowledged', async () => {
   const producer = new FakeProducer();
-  const sender = new LineSender(producer, 't', lineParser({}));
+  const sender = new LineSender(producer, 't');
   await sender.sendAll(input(['a', 'bc'], [''], ['d']));
   expect(producer.sent).toEqual(['a', 'bc', '', 'd']);
   expect(producer.readyCalls).toBe(4);
@@ -35,7 +36,7 @@ test('each line is sent once there is room, in order, and counted when acknowled
 });
 
 test('no input is a summary of nothing', async () => {
-  const sender = new LineSender(new FakeProducer(), 't', lineParser({}));
+  const sender = new LineSender(new FakeProducer(), 't');
   await sender.sendAll(input());
   expect(sender.summary).toEqual({
     records: 0,
@@ -50,7 +51,7 @@ test('no input is a summary of nothing', async () => {
 test('a refused record ends the sending, and is not counted', async () => {
   const producer = new FakeProducer();
   producer.failAt = 1;
-  const sender = new LineSender(producer, 't', lineParser({}));
+  const sender = new LineSender(producer, 't');
   await expect(sender.sendAll(input(['a', 'b'], ['c'], ['d', 'e']))).rejects.toThrow('refused by the broker');
   expect(sender.summary.records).toBe(producer.sent.length - 1);
   expect(producer.sent.length).toBeLessThan(5);
@@ -59,7 +60,7 @@ test('a refused record ends the sending, and is not counted', async () => {
 test('a bad line ends the sending before anything that comes with it, and says where to go on', async () => {
   const producer = new FakeProducer();
   const failed = (...chunks: string[][]) =>
-    new LineSender(producer, 't', lineParser({ keySeparator: ':' })).sendAll(input(...chunks));
+    new LineSender(producer, 't').sendAll(lines({ keySeparator: ':' }, chunks));
   await expect(failed(['a:1', 'bad', 'c:2'])).rejects.toThrow(
     'line 2 has no key separator ":"; nothing was sent',
   );
@@ -73,26 +74,26 @@ test('a bad line ends the sending before anything that comes with it, and says w
 test('a refused record is told by its line', async () => {
   const producer = new FakeProducer();
   producer.failAt = 1;
-  const sender = new LineSender(producer, 't', lineParser({ input: 'json' }));
-  await expect(sender.sendAll(input(['{"value":"a"}', '', '{"value":"b"}']))).rejects.toThrow(
-    'from line 3 on, not all was acknowledged: refused by the broker',
-  );
+  const sender = new LineSender(producer, 't');
+  await expect(
+    sender.sendAll(lines({ input: 'json' }, [['{"value":"a"}', '', '{"value":"b"}']])),
+  ).rejects.toThrow('from line 3 on, not all was acknowledged: refused by the broker');
 });
 
 test('an input that can be read again is checked whole', async () => {
-  const parse = lineParser({ keyField: 'id' });
-  await checkAll(input(['{"id":1}', ''], ['{"id":2}']), parse);
-  await expect(checkAll(input(['{"id":1}', ''], ['{"ID":2}']), parse)).rejects.toThrow(
+  const keyed = (...chunks: string[][]) => lines({ keyField: 'id' }, chunks);
+  await checkAll(keyed(['{"id":1}', ''], ['{"id":2}']));
+  await expect(checkAll(keyed(['{"id":1}', ''], ['{"ID":2}']))).rejects.toThrow(
     'line 3 has no field "id"; nothing was sent',
   );
 });
 
 test('an aborted input is a normal end', async () => {
-  async function* aborted(): AsyncGenerator<Uint8Array[]> {
-    yield [Buffer.from('a')];
+  async function* aborted() {
+    yield* input(['a']);
     throw new DOMException('aborted', 'AbortError');
   }
-  const sender = new LineSender(new FakeProducer(), 't', lineParser({}));
+  const sender = new LineSender(new FakeProducer(), 't');
   await sender.sendAll(aborted());
   expect(sender.summary.records).toBe(1);
 });

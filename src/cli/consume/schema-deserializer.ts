@@ -1,0 +1,70 @@
+/** Shows keys and values that have a schema as JSON. */
+
+import type { Deserializer } from '../../client/node.ts';
+import { asError } from '../../platform/as-error.ts';
+import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
+import type { Decoded, TypedSchemas } from '../../schema/typed.ts';
+import { idIn, type SchemaId, tagIn } from '../../schema/wire-format.ts';
+import { printJson } from '../../values/json.ts';
+import type { Content } from './consume-records.ts';
+
+export const RECORD_PARTS = ['key', 'value'] as const;
+export type RecordPart = (typeof RECORD_PARTS)[number];
+
+const SCHEMA_NOT_FOUND = 40403;
+const UNKNOWN_IDS_MAX = 10_000;
+
+/** Protobuf's JSON mapping has no counts for times, so `produce` could not read them. */
+const timesOf = (decoded: Decoded, times: 'iso' | 'epoch'): 'iso' | 'epoch' =>
+  decoded.schemaType === 'PROTOBUF' ? 'iso' : times;
+
+/**
+ * Binary data can begin like a schema id, as 64-bit integer keys do. So bytes that name an unknown schema, and keys
+ * that do not decode, stay as they are and cause one warning. A value that does not fit its schema is an error.
+ */
+export function schemaDeserializer(
+  schemas: Pick<TypedSchemas, 'prepareFor' | 'decode'>,
+  part: RecordPart,
+  times: 'iso' | 'epoch',
+  warn: (text: string) => void,
+): Deserializer<Content> {
+  const isKey = part === 'key';
+  const unknownIds = new Set<SchemaId>();
+  const idOf = (bytes: Uint8Array, headers: readonly RecordHeader[]) => {
+    const tag = tagIn(bytes, headers, isKey);
+    const id = tag && idIn(tag);
+    return id === undefined || unknownIds.has(id) ? undefined : id;
+  };
+  let hasWarned = false;
+  const report = (cause: string) => {
+    if (!hasWarned) warn(`a ${part} ${cause}; every ${part} that cannot be decoded is shown as its bytes`);
+    hasWarned = true;
+  };
+  return {
+    prepareFor(bytes, topic, headers = []) {
+      const id = idOf(bytes, headers);
+      if (id === undefined) return undefined;
+      return schemas.prepareFor(bytes, { topic, headers, isKey })?.catch((error: unknown) => {
+        if (!(error instanceof Error && 'errorCode' in error && error.errorCode === SCHEMA_NOT_FOUND))
+          throw error;
+        if (unknownIds.size >= UNKNOWN_IDS_MAX) unknownIds.clear();
+        unknownIds.add(id);
+        report(`names schema ${id}, which the registry does not have (is --schema-context missing?)`);
+      });
+    },
+    deserialize(bytes, topic, headers = []) {
+      const id = idOf(bytes, headers);
+      if (id === undefined) return bytes;
+      try {
+        const decoded = schemas.decode(bytes, { topic, headers, isKey });
+        return Object.assign(Buffer.from(printJson(decoded.value, { times: timesOf(decoded, times) })), {
+          decoded,
+        });
+      } catch (error) {
+        if (!isKey) throw error;
+        report(`does not fit schema ${id}: ${asError(error).message} (--schemas-in value skips keys)`);
+        return bytes;
+      }
+    },
+  };
+}

@@ -1,0 +1,16 @@
+/** What the readers of Avro and Parquet files share. */
+
+import { zstdCodec } from '../../protocol/codecs/zstd.ts';
+
+/** Writers default to 64 kB for an Avro block and 1 MB for a Parquet page. A corrupt size must not exhaust the memory. */
+export const BLOCK_BYTES_MAX = 256 * 1024 * 1024;
+export const ROWS_PER_BATCH = 1000;
+
+export function checkBlockBytes(bytes: number): number {
+  if (bytes >= 0 && bytes <= BLOCK_BYTES_MAX) return bytes;
+  throw new Error(`a block has a size of ${bytes}, and the limit is ${BLOCK_BYTES_MAX} bytes`);
+}
+
+export const unzstd: (bytes: Uint8Array, bytesMax: number) => Uint8Array = zstdCodec(() => {
+  throw new TypeError('this codec only decompresses');
+}).decompress;

@@ -1,0 +1,126 @@
+/** Splits CSV text into lists of cells (RFC 4180), with the separator that its header row uses. */
+
+import { CsvError, type Options, Parser } from 'csv-parse';
+import { parse } from 'csv-parse/sync';
+import { type Chunks, peek } from './input-source.ts';
+
+export interface CsvRecord {
+  /** The line on which the record begins. */
+  readonly line: number;
+  /** An empty cell is null, unless it is quoted. */
+  readonly cells: readonly (string | null)[];
+}
+
+export interface CsvDialect {
+  readonly csvSeparator?: string | undefined;
+  readonly skipLines?: number | undefined;
+}
+
+const SEPARATORS = [',', ';', '\t'];
+const LINE_ENDS = ['\r\n', '\n', '\r'];
+const LINE_END = /\r\n|\n|\r/g;
+/** Excel reads and writes this line above the header. */
+const SEPARATOR_LINE = /^"?sep=(.)"?[,;\t]*(\r\n|\n|\r)/i;
+const HEAD_BYTES_MAX = 1024 * 1024;
+
+/** @param text UTF-8 @throws Error naming the line */
+export async function* csvRecords(
+  text: Chunks,
+  { csvSeparator, skipLines = 0 }: CsvDialect,
+  recordBytesMax: number,
+): AsyncGenerator<CsvRecord[]> {
+  const { head, chunks } = await peek(
+    text,
+    (bytes) => bytes.length > HEAD_BYTES_MAX || preambleOf(bytes, skipLines).sample.length > 2,
+  );
+  const preamble = preambleOf(head, skipLines);
+  const layout: Options = {
+    delimiter: csvSeparator ?? preamble.separator ?? separatorsOf(preamble.sample),
+    record_delimiter: LINE_ENDS,
+    relax_column_count: true,
+  };
+  let line = preamble.lines + 1;
+  let records: CsvRecord[] = [];
+  const parser = new Parser({
+    ...layout,
+    relax_quotes: true,
+    raw: true,
+    max_record_size: recordBytesMax,
+    on_record: (parsed: unknown) => {
+      const { record, raw } = parsed as { readonly record: string[]; readonly raw: string };
+      records.push({ line, cells: cellsOf(record, raw, layout) });
+      line += 1 + record.reduce((sum, cell) => sum + (cell.match(LINE_END)?.length ?? 0), 0);
+      return null;
+    },
+  });
+  // The callbacks of `write` and `end` get the error too.
+  parser.on('error', () => {});
+  const feed = async (chunk?: Uint8Array): Promise<CsvRecord[]> => {
+    const error = await new Promise((done) => (chunk ? parser.write(chunk, done) : parser.end(done)));
+    if (error) throw new Error(`line ${line}: ${reasonOf(error, recordBytesMax)}`, { cause: error });
+    const taken = records;
+    records = [];
+    return taken;
+  };
+  let skipBytes = preamble.bytes;
+  for await (const chunk of chunks) {
+    yield await feed(chunk.subarray(skipBytes));
+    skipBytes = 0;
+  }
+  yield await feed();
+}
+
+/** What stands above the header row, and the first rows without their quoted parts. */
+function preambleOf(head: Buffer, skipLines: number) {
+  const text = head.toString('latin1');
+  const ends = Array.from(text.matchAll(LINE_END), (match) => match.index + match[0].length);
+  const skipped = skipLines === 0 ? 0 : (ends[skipLines - 1] ?? text.length);
+  const [named = '', separator] = SEPARATOR_LINE.exec(text.slice(skipped)) ?? [];
+  const bytes = skipped + named.length;
+  const rows = text
+    .slice(bytes)
+    .replace(/"[^"]*("|$)/g, '_')
+    .split(LINE_END);
+  const sample = rows.filter((row, index) => /[^\s,;]/.test(row) || index === rows.length - 1).slice(0, 3);
+  return { bytes, lines: skipLines + (named ? 1 : 0), separator, sample };
+}
+
+/**
+ * Cells often contain commas and names rarely do, so the header row decides. If it has one column, every separator
+ * counts: the rows under a title then have too many cells, and are rejected.
+ */
+function separatorsOf([header = '', row = '']: readonly string[]): string[] {
+  const used = SEPARATORS.filter((separator) => header.includes(separator));
+  if (used.length === 0) return [...SEPARATORS, '|'];
+  const fitting = used.filter(
+    (each) => used.length === 1 || row.split(each).length === header.split(each).length,
+  );
+  if (fitting.length === 1) return fitting;
+  const names = used.map((separator) => (separator === '\t' ? 'tab' : `"${separator}"`)).join(' and ');
+  throw new Error(`the header row contains ${names}; name the separator with --csv-separator`);
+}
+
+/**
+ * The relaxed parser accepts a quote inside an unquoted cell, such as `5" disk`. It also accepts text after a closing
+ * quote, which can join two rows, and it does not report which cells were quoted. The strict parser with `cast` does
+ * both jobs but is much slower, so it only sees the records for which that matters.
+ */
+function cellsOf(cells: readonly string[], raw: string, layout: Options): (string | null)[] {
+  const isDoubtful = cells.some((cell) => cell.startsWith('"') || (cell === '' && raw.includes('""')));
+  if (!isDoubtful) return cells.map((cell) => (cell === '' ? null : cell));
+  const [strict = []] = parse(raw, {
+    ...layout,
+    relax_quotes: !cells.some((cell) => cell.startsWith('"')),
+    cast: (cell, { quoting }) => (cell === '' && !quoting ? null : cell),
+  });
+  return strict;
+}
+
+function reasonOf(error: unknown, recordBytesMax: number): string {
+  const code = error instanceof CsvError ? error.code : undefined;
+  if (code === 'CSV_QUOTE_NOT_CLOSED') return 'a quoted cell is never closed';
+  if (code === 'CSV_MAX_RECORD_SIZE')
+    return `the row is longer than ${recordBytesMax} bytes, the most that a record can hold (is a quote not closed?)`;
+  if (code?.endsWith('_QUOTE')) return 'a quote is misplaced; write a quote inside a quoted cell as ""';
+  return String(error);
+}

@@ -1,0 +1,130 @@
+/** `--input csv`: rows of text cells under the names of the header row. Only a schema gives them other types. */
+
+import { isUtf8 } from 'node:buffer';
+import { fieldsByName } from '../../values/conform.ts';
+import { excerpt } from '../../values/json.ts';
+import { isNumberText } from '../../values/numbers.ts';
+import { isNullable, type Type } from '../../values/type.ts';
+import type { Value } from '../../values/value.ts';
+import { unescapeCell } from '../csv-cells.ts';
+import { type CsvDialect, type CsvRecord, csvRecords } from './csv-records.ts';
+import type { Chunks } from './input-source.ts';
+import type { Batches, Positioned } from './line-record.ts';
+
+export interface CsvInputOptions extends CsvDialect {
+  /** Whether to remove the apostrophes of `consume --format csv`. If undefined, they are ambiguous and rejected. */
+  readonly spreadsheet?: boolean | undefined;
+}
+
+interface Context {
+  readonly valueType: Type | undefined;
+  readonly rowBytesMax: number;
+  readonly warn: (text: string) => void;
+}
+
+interface Column {
+  /** Undefined for a column that must stay empty. */
+  readonly name: string | undefined;
+  /** What an unquoted empty cell stands for. */
+  readonly empty: '' | null;
+}
+
+const TITLE_ADVICE =
+  'use --skip-lines for a title above the header, and --csv-separator for another separator';
+
+/** @param text UTF-8 @throws Error naming the line */
+export async function* csvRows(text: Chunks, options: CsvInputOptions, context: Context): Batches<Value> {
+  let columns: readonly Column[] | undefined;
+  let number = 0;
+  for await (const records of csvRecords(checkedUtf8(text), options, context.rowBytesMax)) {
+    const rows: Positioned<Value>[] = [];
+    for (const record of records) {
+      const { line } = record;
+      if (record.cells.every((cell) => cell === null || /^[ \t]+$/.test(cell))) {
+        if (columns && (record.cells.length > 1 || columns.length === 1))
+          context.warn('rows without any content are skipped');
+        continue;
+      }
+      const cells = record.cells.map((cell) => cell && unescaped(cell, line, options.spreadsheet));
+      if (columns)
+        rows.push({ unit: 'row', number: ++number, line, record: rowOf({ line, cells }, columns) });
+      else columns = columnsOf({ line, cells }, context);
+    }
+    yield rows;
+  }
+}
+
+function unescaped(cell: string, line: number, spreadsheet: boolean | undefined): string {
+  const text = spreadsheet === false ? cell : unescapeCell(cell);
+  if (spreadsheet || text === cell) return text;
+  throw new Error(
+    `line ${line}: the apostrophe in ${excerpt(cell)} may have been added for a spreadsheet; --spreadsheet removes it, and --no-spreadsheet keeps it`,
+  );
+}
+
+function columnsOf({ line, cells }: CsvRecord, { valueType, warn }: Context): Column[] {
+  const names = cells.map((cell) => cell?.trim() ?? '');
+  const seen = new Set<string>();
+  for (const name of names) {
+    if (name !== '' && seen.has(name))
+      throw new Error(
+        `line ${line}: the header row has the column ${excerpt(name)} twice; the first row must name the columns`,
+      );
+    seen.add(name);
+  }
+  const numeric = names.find(isNumberText);
+  if (numeric !== undefined)
+    warn(`line ${line} is used as the header row, although "${numeric}" looks like data`);
+  const fields = valueType?.kind === 'record' ? fieldsByName(valueType) : undefined;
+  return names.map((name, index) => {
+    const type = fields?.get(name)?.type;
+    const isOptional =
+      type !== undefined && (isNullable(type) || (type.kind === 'string' && type.format !== undefined));
+    // pandas and R write their row labels in a first column without a name.
+    return { name: name === '' && index > 0 ? undefined : name, empty: isOptional ? null : '' };
+  });
+}
+
+function rowOf({ line, cells }: CsvRecord, columns: readonly Column[]): Value {
+  const row = new Map<string, Value>();
+  const misfit = () => {
+    const names = columns.filter(({ name }) => name !== undefined).length;
+    const cause = cells.length > names ? 'quote a cell that contains the separator or a decimal comma; ' : '';
+    return new Error(
+      `line ${line} has ${cells.length} cells, and the header row has ${names} (${cause}${TITLE_ADVICE})`,
+    );
+  };
+  for (let index = 0; index < Math.max(cells.length, columns.length); index++) {
+    const [column, cell] = [columns[index], cells[index]];
+    if (column?.name === undefined ? cell : cell === undefined) throw misfit();
+    if (column?.name !== undefined) row.set(column.name, cell ?? column.empty);
+  }
+  // A file that was appended may begin with a byte order mark, which `trim` removes.
+  if (row.size > 1 && columns.every(({ name }, index) => (name ?? '') === (cells[index]?.trim() ?? '')))
+    throw new Error(`line ${line} repeats the header row; send each file separately`);
+  return row;
+}
+
+/** The CSV parser would replace invalid bytes with U+FFFD. */
+async function* checkedUtf8(text: Chunks): Chunks {
+  let line = 1;
+  let rest: Uint8Array = new Uint8Array(0);
+  const checked = (bytes: Buffer): Buffer => {
+    const valid = isUtf8(bytes) ? bytes.toString('latin1') : bytes.toString().split('\ufffd', 1).join();
+    line += valid.match(/\r\n|\n|\r/g)?.length ?? 0;
+    if (isUtf8(bytes)) return bytes;
+    throw new Error(`line ${line} is not UTF-8 (name the encoding, such as --encoding windows-1252)`);
+  };
+  for await (const chunk of text) {
+    const bytes = Buffer.concat([rest, chunk]);
+    // The last character may be incomplete, and so may a CRLF.
+    const last = bytes.findLastIndex((byte) => byte < 0x80 || byte >= 0xc0);
+    const end =
+      last >= 0 && last >= bytes.length - 4 && (bytes[last] === 0x0d || (bytes[last] as number) >= 0xc0)
+        ? last
+        : bytes.length;
+    rest = bytes.subarray(end);
+    yield checked(bytes.subarray(0, end));
+  }
+  yield checked(Buffer.from(rest));
+}

@@ -1,0 +1,99 @@
+/** Opens the input of `produce`: a file, which can be checked before anything is sent, or a stream. */
+
+import { createReadStream, fstatSync, mkdtempSync, openSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { addAbortSignal, pipeline } from 'node:stream';
+import { createGunzip } from 'node:zlib';
+import { expandHome } from '../options.ts';
+import { UsageError } from '../run.ts';
+import { InputFile } from './input-file.ts';
+
+export type Chunks = AsyncIterable<Uint8Array>;
+
+export interface InputSource {
+  /** Set for a regular file, which `read` reads again with each call. */
+  readonly fd?: number;
+  readonly signal: AbortSignal;
+  read(): Chunks;
+}
+
+const STDIN = 0;
+const GZIP_MAGIC = Buffer.of(0x1f, 0x8b, 0x08);
+
+/**
+ * @param needsFile copies a stream to a temporary file, for a format that is read from its end
+ * @throws UsageError
+ */
+export async function openInput(
+  path: string | undefined,
+  needsFile: boolean,
+  signal: AbortSignal,
+): Promise<InputSource> {
+  // yargs passes "-" as an empty text.
+  const fd = path === undefined || path === '' || path === '-' ? STDIN : openFile(path);
+  if (fstatSync(fd).isFile()) return fileSource(fd, signal);
+  const read = () => addAbortSignal(signal, fd === STDIN ? process.stdin : createReadStream('', { fd }));
+  return needsFile ? fileSource(await temporaryCopy(read()), signal) : { signal, read };
+}
+
+function openFile(path: string): number {
+  let fd: number;
+  try {
+    fd = openSync(expandHome(path), 'r');
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException;
+    throw new UsageError(`${path}: ${code === 'ENOENT' ? 'there is no such file' : message}`);
+  }
+  if (fstatSync(fd).isDirectory()) throw new UsageError(`${path} is a directory; name one file`);
+  return fd;
+}
+
+function fileSource(fd: number, signal: AbortSignal): InputSource {
+  const file = new InputFile(fd, signal);
+  let reads = 0;
+  return { fd, signal, read: () => (reads++ === 0 ? file.read() : file.readAgain()) };
+}
+
+/** The file is unlinked at once, so it disappears with the process. */
+async function temporaryCopy(chunks: Chunks): Promise<number> {
+  const directory = mkdtempSync(join(tmpdir(), 'odradek-'));
+  const fd = openSync(join(directory, 'input'), 'w+');
+  rmSync(directory, { recursive: true });
+  for await (const chunk of chunks) writeFileSync(fd, chunk);
+  return fd;
+}
+
+/** Reads until `isEnough` or the end. Returns what was read, and the whole stream including it. */
+export async function peek(
+  input: Chunks,
+  isEnough: (head: Buffer) => boolean,
+): Promise<{ readonly head: Buffer; readonly chunks: Chunks }> {
+  const iterator = input[Symbol.asyncIterator]();
+  let head = Buffer.alloc(0);
+  do {
+    const next = await iterator.next();
+    if (next.done) break;
+    head = Buffer.concat([head, next.value]);
+  } while (!isEnough(head));
+  async function* chunks(): Chunks {
+    if (head.length > 0) yield head;
+    yield* { [Symbol.asyncIterator]: () => iterator };
+  }
+  return { head, chunks: chunks() };
+}
+
+export const isGzip = (head: Uint8Array): boolean => GZIP_MAGIC.equals(head.subarray(0, GZIP_MAGIC.length));
+
+/** Decompresses a stream if it is gzip. */
+export async function* decompressed(input: Chunks): Chunks {
+  // A typed line must not wait for the next one.
+  const { head, chunks } = await peek(input, (bytes) => bytes.length >= 3 || bytes[0] !== GZIP_MAGIC[0]);
+  if (!isGzip(head)) return yield* chunks;
+  try {
+    yield* pipeline(chunks, createGunzip({ chunkSize: 64 * 1024 }), () => {});
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException;
+    throw code?.startsWith('Z_') ? new Error(`the gzip input is corrupt or truncated: ${message}`) : error;
+  }
+}

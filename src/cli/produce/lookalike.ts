@@ -1,0 +1,46 @@
+/** Recognizes input that is about to be sent as lines although it has another format. */
+
+import { isGzip } from './input-source.ts';
+
+const COLUMN_NAME = /^ *"?([\p{L}_#][\p{L}\p{N}_ .()/%$#-]{0,63})?"? *$/u;
+
+/** Returns a warning, or undefined. @param head the first bytes of the input */
+export function lookalike(head: Buffer, path = ''): string | undefined {
+  const [format, advice] = formatOf(head, path) ?? [];
+  return (
+    format &&
+    `the input looks like ${format}, but is read as lines; ${advice} (--input lines hides this warning)`
+  );
+}
+
+function formatOf(head: Buffer, path: string): [format: string, advice: string] | undefined {
+  const magic = head.toString('latin1', 0, 4);
+  if (magic === 'PAR1') return ['a Parquet file', 'use --input parquet'];
+  if (magic === 'Obj\x01') return ['an Avro container file', 'use --input avro'];
+  if (magic === 'PK\x03\x04') return ['a ZIP or Excel file', 'unpack it, or save it as CSV'];
+  if (isGzip(head)) return ['gzip', 'decompress it first'];
+  // Without its zeros and its byte order mark, UTF-16 looks like the same text in UTF-8.
+  const text = head
+    .toString()
+    .replaceAll('\0', '')
+    .replace(/^[\ufeff\ufffd\s]+/, '');
+  const lines = text.split(/\r\n|\n|\r/, 4);
+  const [first = '', second = ''] = lines;
+  if (/^\[\s*$/.test(first) || (/^\[\s*\{/.test(first) && !second.startsWith('[')))
+    return ['a JSON array', 'use --input json-array'];
+  if (first.startsWith('{') && !first.trimEnd().endsWith('}') && /^\s*["}]/.test(second))
+    return ['indented JSON', 'use --input json-array'];
+  if (/\.[ct]sv(\.gz)?$/i.test(path) || /^sep=.$/.test(first) || isTable(lines))
+    return ['CSV', 'use --input csv'];
+  if (!text.includes('\n') && second !== '') return ['text whose lines end with CR', "use --delimiter '\\r'"];
+  return undefined;
+}
+
+/** A row of names, and a row with as many cells. */
+function isTable([header = '', row = '']: readonly string[]): boolean {
+  return [',', ';', '\t'].some((separator) => {
+    const names = header.split(separator);
+    const cells = row.replace(/"[^"]*("|$)/g, '').split(separator);
+    return names.length > 1 && names.length === cells.length && names.every((name) => COLUMN_NAME.test(name));
+  });
+}

@@ -1,0 +1,110 @@
+/**
+ * Assembles rows from the levels of their columns (the Dremel encoding). hyparquet's own assembly builds plain objects,
+ * which reorder the keys of a map and drop its duplicates.
+ */
+
+import type { SchemaTree } from 'hyparquet';
+import { excerpt, printJson, scalarText } from '../../../values/json.ts';
+import { bare, type Fields, isFields, isList, type Value } from '../../../values/value.ts';
+import type { ColumnCursor } from './column.ts';
+
+/** Reads the next value of a field. */
+type Read = () => Value;
+
+interface Reader {
+  readonly read: Read;
+  readonly columns: readonly ColumnCursor[];
+}
+
+interface Parent {
+  readonly path: readonly SchemaTree[];
+  readonly definition: number;
+  readonly repetition: number;
+}
+
+type OpenColumn = (schemaPath: SchemaTree[]) => ColumnCursor;
+
+/** Calls `open` for each column, in the order of the schema. */
+export function rowReader(root: SchemaTree, open: OpenColumn): Reader {
+  return groupReader(root, { path: [root], definition: 0, repetition: 0 }, open);
+}
+
+function fieldReader(node: SchemaTree, parent: Parent, open: OpenColumn): Reader {
+  const { repetition_type: kind } = node.element;
+  const definition = parent.definition + (kind === 'REQUIRED' ? 0 : 1);
+  const repetition = parent.repetition + (kind === 'REPEATED' ? 1 : 0);
+  const { read, columns } = presentReader(
+    node,
+    { path: [...parent.path, node], definition, repetition },
+    open,
+  );
+  const [first] = columns;
+  if (!first || kind === 'REQUIRED') return { read, columns };
+  return {
+    columns,
+    read: () => {
+      if (first.definition < definition) {
+        for (const column of columns) column.skip(definition);
+        return kind === 'REPEATED' ? [] : null;
+      }
+      if (kind !== 'REPEATED') return read();
+      const items = [read()];
+      while (first.repetition === repetition) items.push(read());
+      return items;
+    },
+  };
+}
+
+/** Reads a field that is known to be present. */
+function presentReader(node: SchemaTree, self: Parent, open: OpenColumn): Reader {
+  const { element, children } = node;
+  if (children.length === 0) {
+    const column = open([...self.path]);
+    return { columns: [column], read: () => column.next() };
+  }
+  const annotation = element.logical_type?.type ?? element.converted_type;
+  const [child] = children;
+  const isCollection = annotation === 'LIST' || annotation === 'MAP' || annotation === 'MAP_KEY_VALUE';
+  if (!isCollection || children.length > 1 || child?.element.repetition_type !== 'REPEATED')
+    return groupReader(node, self, open);
+  const { read, columns } = fieldReader(child, self, open);
+  if (annotation === 'LIST' && isListItem(child, element.name)) return { read, columns };
+  const entries = () => (read() as readonly Fields[]).map((entry) => [...entry.values()]);
+  if (annotation === 'LIST') return { columns, read: () => entries().map(([item = null]) => item) };
+  return { columns, read: () => mapOf(entries(), node) };
+}
+
+/** Whether the repeated field is the item itself, as in older files, rather than a wrapper around it. */
+const isListItem = ({ element, children }: SchemaTree, listName: string): boolean =>
+  children.length !== 1 ||
+  children[0]?.element.repetition_type === 'REPEATED' ||
+  element.name === 'array' ||
+  element.name === `${listName}_tuple`;
+
+function groupReader({ children }: SchemaTree, self: Parent, open: OpenColumn): Reader {
+  const fields = new Map<string, Reader>();
+  for (const child of children) {
+    if (fields.has(child.element.name)) throw new Error(`two columns have the name ${child.path.join('.')}`);
+    fields.set(child.element.name, fieldReader(child, self, open));
+  }
+  return {
+    columns: [...fields.values()].flatMap(({ columns }) => columns),
+    read: () => {
+      const values = new Map<string, Value>();
+      for (const [name, field] of fields) values.set(name, field.read());
+      return values;
+    },
+  };
+}
+
+/** Keys that are not strings become their text, as in JSON. */
+function mapOf(entries: readonly (readonly Value[])[], node: SchemaTree): Fields {
+  const map = new Map<string, Value>();
+  for (const [given = null, value = null] of entries) {
+    const key = bare(given);
+    const text = isFields(key) || isList(key) ? printJson(key) : scalarText(key);
+    if (map.has(text)) throw new Error(`column ${node.path.join('.')}: the key ${excerpt(key)} occurs twice`);
+    map.set(text, value);
+  }
+  return map;
+}

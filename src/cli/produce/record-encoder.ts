@@ -1,0 +1,216 @@
+/** Turns the keys and values of the input into bytes: with a schema of the registry, or as text. */
+
+import { asError } from '../../platform/as-error.ts';
+import type { SubjectEncoder, TypedSchemas } from '../../schema/typed.ts';
+import { headerName, type SchemaId } from '../../schema/wire-format.ts';
+import { fieldsByName } from '../../values/conform.ts';
+import { parseJson, printJson, scalarText } from '../../values/json.ts';
+import type { Type } from '../../values/type.ts';
+import { bare, isFields, isList, type Value } from '../../values/value.ts';
+import { type SchemaName, utf8Bytes, utf8Text } from '../record-json.ts';
+import { UsageError } from '../run.ts';
+import { textOf, unmarked } from '../text-encoding.ts';
+import { headerOf } from './line-parser.ts';
+import {
+  type Batches,
+  describePosition,
+  type InputHeader,
+  type InputRecord,
+  type LineRecord,
+  type Parsed,
+  type Position,
+  type Positioned,
+} from './line-record.ts';
+import type { RecordCheck } from './topic-check.ts';
+
+export interface EncodingOptions {
+  readonly topic: string;
+  /** Headers, `name=value`, that every record gets. */
+  readonly header?: readonly string[] | undefined;
+  /** The subjects of values and of keys. */
+  readonly schema?: string | undefined;
+  readonly keySchema?: string | undefined;
+  readonly message?: string | undefined;
+  readonly keyMessage?: string | undefined;
+  /** Encode with the schemas that the records name. */
+  readonly schemas?: boolean | undefined;
+  readonly ignoreUnknownFields?: boolean | undefined;
+}
+
+type Part = 'key' | 'value';
+type Encoder = SubjectEncoder<SchemaId>;
+type Schemas = Pick<TypedSchemas, 'encoder' | 'encoderById'>;
+
+const PARTS = ['key', 'value'] as const;
+
+/** @throws UsageError */
+export function checkSchemaOptions(
+  options: EncodingOptions & {
+    readonly input?: string | undefined;
+    readonly schemaContext?: string | undefined;
+  },
+): void {
+  const { schema, keySchema, schemas } = options;
+  const rules: readonly (readonly [isBroken: boolean | undefined, message: string])[] = [
+    [options.message !== undefined && schema === undefined, '--message requires --schema'],
+    [options.keyMessage !== undefined && keySchema === undefined, '--key-message requires --key-schema'],
+    [schemas && options.input !== 'json', '--schemas requires --input json; --schema names a subject'],
+    [
+      options.schemaContext !== undefined && !schemas,
+      '--schema-context requires --schemas; a subject names its own context, as in :.team:orders-value',
+    ],
+    [
+      options.ignoreUnknownFields && !schemas && (schema ?? keySchema) === undefined,
+      '--ignore-unknown-fields requires a schema',
+    ],
+  ];
+  for (const [isBroken, message] of rules) if (isBroken) throw new UsageError(message);
+}
+
+export class RecordEncoder {
+  readonly #options: EncodingOptions;
+  readonly #check: RecordCheck;
+  readonly #warn: (text: string) => void;
+  readonly #fixedHeaders: readonly InputHeader[];
+  readonly #bySubject: { key?: Encoder; value?: Encoder } = {};
+  readonly #byName = new Map<string, Encoder>();
+  #schemas: Schemas | undefined;
+
+  private constructor(options: EncodingOptions, check: RecordCheck, warn: (text: string) => void) {
+    this.#options = options;
+    this.#check = check;
+    this.#warn = warn;
+    this.#fixedHeaders = (options.header ?? []).map((text) => headerOf(text));
+  }
+
+  /** Loads the latest schemas of the subjects once, so that a file is sent with the schemas that it was checked with. */
+  static async create(
+    options: EncodingOptions,
+    connect: () => Promise<Schemas>,
+    check: RecordCheck,
+    warn: (text: string) => void,
+  ): Promise<RecordEncoder> {
+    const { schema, keySchema, message, keyMessage } = options;
+    const encoder = new RecordEncoder(options, check, warn);
+    if (!options.schemas && (schema ?? keySchema) === undefined) return encoder;
+    const schemas = await connect();
+    if (options.schemas) encoder.#schemas = schemas;
+    if (schema !== undefined) encoder.#bySubject.value = await schemas.encoder(schema, { message });
+    if (keySchema !== undefined)
+      encoder.#bySubject.key = await schemas.encoder(keySchema, { isKey: true, message: keyMessage });
+    return encoder;
+  }
+
+  get valueType(): Type | undefined {
+    return this.#bySubject.value?.type;
+  }
+
+  /** Yields a batch only if all of its records are valid. @throws Error naming the position and the field */
+  async *encodeAll(input: Batches<InputRecord>): Batches<LineRecord> {
+    for await (const batch of input) {
+      if (this.#schemas) await this.#loadNamed(this.#schemas, batch);
+      yield batch.map((each) => {
+        try {
+          const record = this.#encode(each.record);
+          this.#check(record);
+          return { ...each, record };
+        } catch (error) {
+          throw errorAt(each, error);
+        }
+      });
+    }
+  }
+
+  async #loadNamed(schemas: Schemas, batch: readonly Positioned<InputRecord>[]): Promise<void> {
+    for (const each of batch) {
+      for (const part of PARTS) {
+        const name = each.record[`${part}Schema`];
+        if (!name || this.#bySubject[part] || this.#byName.has(nameKey(part, name))) continue;
+        const origin = { topic: this.#options.topic, headers: [], isKey: part === 'key' };
+        const encoder = await schemas.encoderById(name.id, origin, name.message).catch((error: unknown) => {
+          throw errorAt(each, error);
+        });
+        this.#byName.set(nameKey(part, name), encoder);
+      }
+    }
+  }
+
+  #encode(record: InputRecord): LineRecord {
+    const { timestamp, partition } = record;
+    const headers = [...(record.headers ?? []), ...this.#fixedHeaders];
+    return {
+      key: this.#bytes(record, 'key', headers),
+      value: this.#bytes(record, 'value', headers),
+      ...(headers.length > 0 && { headers }),
+      ...(timestamp !== undefined && { timestamp }),
+      ...(partition !== undefined && { partition }),
+    };
+  }
+
+  /** Updates `headers` to what the encoded bytes require. */
+  #bytes(record: InputRecord, part: Part, headers: InputHeader[]): Uint8Array | null {
+    const content = record[part];
+    if (content === null) return null;
+    const name = part === 'key' ? record.keySchema : record.valueSchema;
+    const encoder = this.#bySubject[part] ?? (name && this.#byName.get(nameKey(part, name)));
+    if (!encoder) {
+      if (name)
+        this.#warn(
+          `the ${part}s were decoded with a schema, and are sent as JSON text; --schemas encodes them again`,
+        );
+      return content instanceof Uint8Array ? content : plainBytes(content, part);
+    }
+    // `%k` prints nothing for a record without a key.
+    if (part === 'key' && content instanceof Uint8Array && content.length === 0) return null;
+    const bytes = this.#withSchema(content, part, encoder);
+    const tagHeader = headerName(part === 'key');
+    const isTagInHeader = headers.some(({ key }) => key === tagHeader);
+    const isSameSchema = encoder !== this.#bySubject[part];
+    // Readers prefer the header to the prefix, so the header must not name another schema.
+    if (!isSameSchema && isTagInHeader)
+      headers.splice(0, headers.length, ...headers.filter(({ key }) => key !== tagHeader));
+    headers.push(...encoder.headers.filter(({ key }) => !headers.some((header) => header.key === key)));
+    return isSameSchema && isTagInHeader ? bytes.subarray(encoder.tag.length) : bytes;
+  }
+
+  #withSchema(content: Uint8Array | Parsed, part: Part, encoder: Encoder): Uint8Array {
+    try {
+      const parsed = content instanceof Uint8Array ? parsedJson(content) : content;
+      const { ignoreUnknownFields = false } = this.#options;
+      return encoder.encode(keyRecord(parsed, encoder.type) ?? parsed.value, {
+        isText: parsed.isText,
+        ignoreUnknownFields,
+      });
+    } catch (cause) {
+      const { message } = asError(cause);
+      const advice = message.includes('no such field') ? ' (--ignore-unknown-fields drops it)' : '';
+      throw new Error(`${part === 'key' ? 'key: ' : ''}${message}${advice}`, { cause });
+    }
+  }
+}
+
+const nameKey = (part: Part, { id, message = '' }: SchemaName): string => `${part} ${id} ${message}`;
+
+const errorAt = (position: Position, cause: unknown): Error =>
+  new Error(`${describePosition(position)}: ${asError(cause).message}`, { cause });
+
+function parsedJson(bytes: Uint8Array): Parsed {
+  if (bytes.length === 0)
+    throw new Error('the value is empty; write a tombstone as "value":null with --input json');
+  // With `--input whole`, the text has not been converted to UTF-8 yet.
+  return { value: parseJson(utf8Text(unmarked(bytes)) ?? textOf(bytes)), isText: false };
+}
+
+/** Wraps the key field for a key schema that is a record with this field, such as Debezium's `{"id":7}`. */
+function keyRecord({ value, field }: Parsed, type: Type): Value | undefined {
+  if (field === undefined || type.kind !== 'record' || isFields(bare(value))) return undefined;
+  return fieldsByName(type).has(field) ? new Map([[field, value]]) : undefined;
+}
+
+/** A value is its JSON. A scalar key is its text, as in a line with a key separator. */
+function plainBytes({ value }: Parsed, part: Part): Uint8Array {
+  const inner = bare(value);
+  if (part === 'value' || isFields(inner) || isList(inner))
+    return Buffer.from(printJson(value, { numbers: 'bare' }));
+  return inner instanceof Uint8Array ? inner : utf8Bytes(scalarText(inner), 'the key');
+}
