@@ -1,6 +1,6 @@
 /**
  * Confluent's compatibility rules for Protobuf, one by one. In the table `{...}` is the message M of a proto3 file, and
- * `2{...}` of a proto2 file; all can import other.proto.
+ * `2{...}` of a proto2 file; all import other.proto and some built-in files.
  */
 import { protobuf } from '../../../src/registry/formats/protobuf/index.ts';
 import { testPairs } from './pairs.ts';
@@ -8,13 +8,24 @@ import { testPairs } from './pairs.ts';
 const OTHER = `syntax = "proto3"; package other;
   message O { int32 a = 1; } message P { int32 a = 1; } enum C { RED = 0; }`;
 
+const IMPORTS = [
+  'other',
+  'google/protobuf/timestamp',
+  'google/protobuf/duration',
+  'google/protobuf/struct',
+  'google/type/date',
+  'confluent/type/decimal',
+]
+  .map((path) => `import "${path}.proto";`)
+  .join(' ');
+
 testPairs(
   {
     format: protobuf,
     references: [{ name: 'other.proto', schema: OTHER }],
     schema: (cell) =>
       cell.replace(/^(2?)(.*)/, (_, two, rest) => {
-        const syntax = `syntax = "proto${two === '2' ? 2 : 3}"; `;
+        const syntax = `syntax = "proto${two === '2' ? 2 : 3}"; ${IMPORTS} `;
         return syntax + (rest.startsWith('{') ? `message M ${rest}` : rest);
       }),
   },
@@ -156,10 +167,10 @@ testPairs(
   # Into a oneof
   {oneof o{int32 a=1;}}              {int32 a=1;}                       ok                ok
   {oneof o{int32 a=1;int32 b=2;}}    {int32 a=1;}                       ok                M.b
-  {oneof o{int32 a=1;int32 b=2;}}    {int32 a=1;int32 b=2;}             M.o               ok
-  {oneof o{int32 a=1;int32 b=2;}}    {int32 b=2;oneof o{int32 a=1;}}    M.o               ok
-  {oneof o{int32 a=1;string b=2;}}   {int32 a=1;int32 b=2;}             M.o M.b           M.b
-  {oneof o{int32 a=1;int32 b=2;int32 c=3;}}  {int32 a=1;int32 b=2;int32 c=3;}  M.o        ok
+  {oneof o{int32 a=1;int32 b=2;}}    {int32 a=1;int32 b=2;}             M.o               M.a M.b
+  {oneof o{int32 a=1;int32 b=2;}}    {int32 b=2;oneof o{int32 a=1;}}    M.o               M.b
+  {oneof o{int32 a=1;string b=2;}}   {int32 a=1;int32 b=2;}             M.o M.b           M.a M.b
+  {oneof o{int32 a=1;int32 b=2;int32 c=3;}}  {int32 a=1;int32 b=2;int32 c=3;}  M.o        M.a M.b M.c
 
   # Fields of a oneof
   {oneof o{int32 a=1;}}              {oneof o{int32 a=1;}}              ok                ok
@@ -169,10 +180,11 @@ testPairs(
   {oneof o{int32 a=1;}}              {oneof o{int32 a=1;int32 b=2;}}    M.b               ok
   {oneof o{int32 a=1;}}              {oneof p{int32 a=1;int32 b=2;}}    M.b               ok
   {oneof o{int32 b=2;}}              {oneof o{int32 a=1;}}              M.a               M.b
-  {oneof o{int32 a=1;int32 b=2;}}    {oneof o{int32 a=1;} oneof p{int32 b=2;}}  M.o       ok
+  {oneof o{int32 a=1;int32 b=2;}}    {oneof o{int32 a=1;} oneof p{int32 b=2;}}  M.o       M.b
   {int32 a=1;}                       {oneof o{int32 a=1;int32 b=2;}}    M.b               ok
 
-  {int32 a=1;int32 b=2;}             {oneof o{int32 a=1;int32 b=2;}}    ok                M.o
+  {int32 a=1;int32 b=2;}             {oneof o{int32 a=1;int32 b=2;}}    M.a M.b           M.o
+  {int32 a=1;oneof o{int32 b=2;}}    {oneof o{int32 a=1;}}              M.a               M.b
   {oneof o{int32 a=1;int32 b=2;}}    {oneof p{int32 a=1;int32 b=2;}}    ok                ok
   {oneof o{int32 c=1;int32 d=2;}}    {oneof o{int32 a=1;int32 b=2;}}    ok                ok
   {oneof o{N a=1;} message N{}}      {oneof o{int32 a=1;}}              M.a               M.a M.N

@@ -5,10 +5,11 @@ import { describe, expect, test } from 'vitest';
 import { InvalidSchema, type ReferencedText } from '../../../src/registry/formats/format.ts';
 import { protobuf } from '../../../src/registry/formats/protobuf/index.ts';
 
-const canonical = (text: string, references: readonly ReferencedText[] = []) =>
+const MONEY = [{ name: 'money.proto', schema: 'syntax = "proto3";' }];
+const canonical = (text: string, references: readonly ReferencedText[] = MONEY) =>
   protobuf.canonical(protobuf.parse(text, references));
-const normalized = (text: string) => protobuf.normalized(protobuf.parse(text, []));
-const serialized = (text: string) => protobuf.serialized?.(protobuf.parse(text, [])) ?? '';
+const normalized = (text: string) => protobuf.normalized(protobuf.parse(text, MONEY));
+const serialized = (text: string) => protobuf.serialized?.(protobuf.parse(text, MONEY)) ?? '';
 
 const ORDER = `syntax = "proto3";
 package shop;
@@ -70,6 +71,24 @@ describe('the text of a Protobuf schema', () => {
     );
   });
 
+  test('keeps a nested message ahead of a map, whose entry would otherwise take its index', () => {
+    const text = `syntax = "proto3";
+
+message M {
+  message A {}
+  map<string, A> m = 1;
+  message B {}
+}
+`;
+    expect(canonical(text)).toBe(text);
+    expect(canonical(serialized(text))).toBe(text.replace(' A>', ' .M.A>'));
+  });
+
+  test('reads octal and negative hexadecimal numbers as protoc does', () => {
+    const text = canonical('message M { optional int32 a = 010; } enum E { A = -0x10; }');
+    expect(text).toMatch(/a = 8;.*A = -16;/s);
+  });
+
   test('keeps options of any kind', () => {
     const option = 'option (shop.rule) = { id: "a ; , }", sizes: [1, 2], inner { on: true } };';
     const field = 'int32 a = 1 [(shop.limit).max = -1.5];';
@@ -105,6 +124,14 @@ describe('the binary form', () => {
     expect(normalized(serialized(two))).toBe(normalized(two));
     const edition = 'edition = "2023"; message M { int32 a = 1; }';
     expect(normalized(serialized(edition))).toBe(normalized(edition));
+  });
+
+  test('keeps the features of editions', () => {
+    const text = `edition = "2023"; option features = { field_presence: IMPLICIT };
+      message M { M m = 1 [features.message_encoding = DELIMITED]; }`;
+    const back = canonical(serialized(text));
+    expect(back).toContain('option features.field_presence = IMPLICIT;');
+    expect(back).toContain('[features.message_encoding = DELIMITED]');
   });
 
   test('keeps the tags by which clients encrypt', () => {
@@ -148,6 +175,20 @@ describe('an invalid Protobuf schema is refused', () => {
       'syntax = "proto3"; package p; message M { Address a = 1; }',
       'p.M.a: the type Address is defined neither here nor in a reference',
     ],
+    ['an unknown import', 'import "a.proto";', 'the import "a.proto" is neither built in nor a reference'],
+    ['a misspelt built-in file', 'import "google/protobuf/timestamps.proto";', 'is neither built in'],
+    [
+      'a misspelt built-in type',
+      'import "google/protobuf/timestamp.proto"; message M { optional google.protobuf.TimeStamp a = 1; }',
+      'M.a: the type google.protobuf.TimeStamp is defined neither',
+    ],
+    [
+      'a type whose file is not imported',
+      'message M { optional google.type.Date a = 1; }',
+      'add import "google/type/date.proto";',
+    ],
+    ['an unknown type in a service', 'message M {} service S { rpc Do (M) returns (N); }', 'Do: the type N'],
+    ['an extension of an unknown type', 'extend N { optional int32 a = 1; }', 'extend: the type N'],
     [
       'a number twice',
       'syntax = "proto3"; message M { int32 a = 1; int32 b = 1; }',
@@ -175,11 +216,22 @@ describe('an invalid Protobuf schema is refused', () => {
     expect(() => protobuf.parse(text, [])).toThrow(message);
   });
 
-  test('unless a type was missing when it was stored', () => {
-    const file = 'syntax = "proto3"; message M { Address a = 1; }';
+  test('unless an import or a type was missing when it was stored', () => {
+    const file = 'syntax = "proto3"; import "a.proto"; message M { Address a = 1; }';
     const stored = protobuf.parse(file, [], 'stored');
     expect(protobuf.obstacles(stored, stored)).toEqual([]);
   });
+});
+
+test('a type is visible through public imports only', () => {
+  const file = 'import "b.proto"; message M { optional A a = 1; }';
+  const through = (kind: string) => () =>
+    protobuf.parse(file, [
+      { name: 'a.proto', schema: 'message A {}' },
+      { name: 'b.proto', schema: `import ${kind} "a.proto";` },
+    ]);
+  expect(through('public')).not.toThrow();
+  expect(through('')).toThrow('add import "a.proto";');
 });
 
 test('recursive messages come to an end, however they are imported', () => {

@@ -160,7 +160,10 @@ function encoding(name: string, type: Type | undefined): string {
   return SCALARS.has(name) ? (ENCODINGS[name] ?? name) : 'message';
 }
 
-/** At most one field of a oneof is set, so a reader may not put fields into one that could be set together. */
+/**
+ * At most one field of a oneof is set, so a reader may not put fields into one that could be set together. Nor may it take
+ * a field out: it would then see a oneof without a value.
+ */
 function compareOneofs(reader: Message, writer: Message, path: string): string[] {
   const obstacles: string[] = [];
   const before = new Map(writer.fields.map((field) => [field.number, field]));
@@ -172,7 +175,7 @@ function compareOneofs(reader: Message, writer: Message, path: string): string[]
       obstacles.push(`${path}.${name}: the reader expects one of ${names}, which could be set together`);
     }
   }
-  const after = new Set(reader.fields.map(({ number }) => number));
+  const after = new Map(reader.fields.map((field) => [field.number, field]));
   const oneofs = new Set(reader.oneofs.map(({ name }) => name));
   for (const [name, fields] of byOneof(writer)) {
     const missing = fields.filter(({ number }) => !after.has(number));
@@ -180,6 +183,14 @@ function compareOneofs(reader: Message, writer: Message, path: string): string[]
     if (!oneofs.has(name) && missing.length === fields.length) continue;
     for (const field of missing) {
       obstacles.push(`${path}.${field.name}: the reader misses this field of the oneof ${name}`);
+    }
+    const kept = fields.flatMap(({ number }) => after.get(number) ?? []);
+    // A oneof may be renamed, and one with a single field may become that field.
+    const successor = oneofs.has(name) ? name : kept.find(({ oneof }) => oneof !== undefined)?.oneof;
+    if (successor === undefined && kept.length === 1) continue;
+    for (const field of kept) {
+      if (field.oneof === undefined || field.oneof !== successor)
+        obstacles.push(`${path}.${field.name}: the field has left the oneof ${name} for the reader`);
     }
   }
   return obstacles;

@@ -3,13 +3,14 @@ import { asError } from '../../../platform/as-error.ts';
 import { spend, TooExpensive } from '../effort.ts';
 import { InvalidSchema, type SchemaFormat } from '../format.ts';
 import { checkLength } from '../json.ts';
+import { checkNames } from './check-names.ts';
 import { protobufObstacles } from './compatibility.ts';
 import { normalizeProto } from './normalize.ts';
 import { readDescriptor } from './read-descriptor.ts';
 import { readProto } from './source.ts';
 import type { ProtoFile } from './syntax.ts';
 import { writeProto } from './text.ts';
-import { checkTypes, type Types, typesOf } from './types.ts';
+import { type Types, typesOf } from './types.ts';
 import { writeDescriptor } from './write-descriptor.ts';
 
 interface ProtobufSchema {
@@ -21,15 +22,14 @@ export const protobuf: SchemaFormat<ProtobufSchema> = {
   type: 'PROTOBUF',
   parse(text, references, origin = 'new') {
     const file = read(text);
-    const types = typesOf(
-      file,
-      references.map(({ schema }) => read(schema)),
-    );
-    if (origin === 'new') checkTypes(file, types);
+    const imports = new Map(references.map(({ name, schema }) => [name, read(schema)]));
+    const types = typesOf(file, imports);
+    if (origin === 'new') checkNames(file, imports, types);
     return { file, types };
   },
   canonical: ({ file }) => writeProto(file),
   normalized: ({ file, types }) => writeProto(normalizeProto(file, types)),
+  fieldNames: ({ file }) => file.messages.flatMap(({ fields }) => fields.map(({ name }) => name)),
   serialized: ({ file, types }) => converted(() => writeDescriptor(file, types)),
   obstacles: protobufObstacles,
 };

@@ -15,6 +15,7 @@ import {
   type Enum,
   type Extension,
   type Field,
+  jsonName,
   type Message,
   type Option,
   type ProtoFile,
@@ -76,6 +77,7 @@ function message(type: MessageDescriptor, syntax: Syntax): Message {
     messages: nestedType
       .filter((each) => !isMap(each) && !groups.has(each.name))
       .map((each) => message(each, syntax)),
+    nestedNames: nestedType.map(({ name }) => name),
     enums: (type.enumType ?? []).map(enumeration),
     extensions: extensions(type.extension, syntax),
     options: options(type.options, 'MessageOptions'),
@@ -120,10 +122,6 @@ const typeName = ({ type, typeName }: FieldDescriptor): string =>
 
 const shortName = ({ typeName = '' }: FieldDescriptor): string =>
   typeName.slice(typeName.lastIndexOf('.') + 1);
-
-/** The name of a field in JSON, unless it has an option that tells another. */
-export const jsonName = (name: string): string =>
-  name.replace(/_+(.?)/g, (_, letter: string) => letter.toUpperCase());
 
 const enumeration = (type: EnumDescriptor): Enum => ({
   name: type.name,
@@ -183,8 +181,15 @@ function options(options: Options | undefined, type: OptionsType): readonly Opti
   const { fields } = descriptor[type];
   return Object.entries(options ?? {}).flatMap(([name, value]) => {
     if (name === 'confluentMeta') return readMeta(value as object, type);
+    if (name === 'features')
+      return Object.entries(value as object).map(([feature, setting]) => ({
+        name: `features.${snakeCase(feature)}`,
+        value: String(setting),
+      }));
     if (typeof value === 'object' || name === 'mapEntry') return [];
     const text = fields[name]?.type === 'string' ? JSON.stringify(value) : String(value);
-    return { name: name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`), value: text };
+    return { name: snakeCase(name), value: text };
   });
 }
+
+const snakeCase = (name: string): string => name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);

@@ -3,17 +3,18 @@
 import protobuf from 'protobufjs';
 import { spend, spendOnName, spendOnText } from '../effort.ts';
 import { InvalidSchema } from '../format.ts';
-import type {
-  Enum,
-  Extension,
-  Field,
-  Import,
-  Message,
-  Method,
-  Oneof,
-  Option,
-  ProtoFile,
-  Service,
+import {
+  declaredBy,
+  type Enum,
+  type Extension,
+  type Field,
+  type Import,
+  type Message,
+  type Method,
+  type Oneof,
+  type Option,
+  type ProtoFile,
+  type Service,
 } from './syntax.ts';
 
 /** A comment or string without its end still matches, or the search would start again at each later opening. */
@@ -180,11 +181,27 @@ function message(name: string, statements: readonly Statement[]): Message {
     name,
     ...scope(statements),
     fields,
+    nestedNames: nestedNames(statements),
     oneofs: oneofs.map(
       ({ head, body }): Oneof => ({ name: head[1] as string, options: scope(body ?? []).options }),
     ),
     ranges: rangesOf(statements),
   };
+}
+
+function nestedNames(statements: readonly Statement[]): readonly string[] {
+  return statements.flatMap(({ head, body }) => {
+    // Only the head of a field is read: the body of a group would be read once for each level around it.
+    if (!isKeyword(head)) return declaredBy(fieldsOf([{ head, body: body && [] }]));
+    if (head[0] === 'message') return head[1] as string;
+    return head[0] === 'oneof' || head[0] === 'extend' ? nestedNames(body ?? []) : [];
+  });
+}
+
+/** As in C, a leading zero makes a number octal. */
+function integerOf(text = ''): number {
+  const magnitude = Number(text.replace(/^-/, '').replace(/^0(?=\d)/, '0o'));
+  return text.startsWith('-') ? 0 - magnitude : magnitude;
 }
 
 function enumeration({ head, body = [] }: Statement): Enum {
@@ -196,7 +213,7 @@ function enumeration({ head, body = [] }: Statement): Enum {
       .filter(({ head }) => head[1] === '=')
       .map(({ head }) => {
         const [value, options] = withOptions(head);
-        return { name: value[0] as string, number: Number(value.slice(2).join('')), options };
+        return { name: value[0] as string, number: integerOf(value.slice(2).join('')), options };
       }),
   };
 }
@@ -239,7 +256,7 @@ function field({ head, body }: Statement): Field {
   const isGroup = type[0] === 'group' && body !== undefined;
   return {
     name: isGroup ? name.toLowerCase() : name,
-    number: Number(declaration[at + 1]),
+    number: integerOf(declaration[at + 1]),
     label,
     type: isGroup ? name : type.join('').replace(',', ', '),
     oneof: undefined,

@@ -25,6 +25,11 @@ export interface Message {
   /** Names and options; the fields are among those of the message. */
   readonly oneofs: readonly Oneof[];
   readonly messages: readonly Message[];
+  /**
+   * The names of the nested types in the order of their declaration, including those of groups and of map entries. Records
+   * name their message by its index among these.
+   */
+  readonly nestedNames: readonly string[];
   readonly enums: readonly Enum[];
   readonly extensions: readonly Extension[];
   readonly options: readonly Option[];
@@ -74,11 +79,26 @@ export interface Method {
   readonly options: readonly Option[];
 }
 
-/** The messages declared in a message, those of groups included. */
-export const nested = ({ messages, fields }: Message): readonly Message[] => [
+/** The messages declared in a message or a file, those of groups included. */
+export const nested = ({
+  messages,
+  fields = [],
+  extensions,
+}: Pick<Message, 'messages' | 'extensions'> & Partial<Pick<Message, 'fields'>>): readonly Message[] => [
   ...messages,
-  ...fields.flatMap(({ group }) => group ?? []),
+  ...[...fields, ...extensions.flatMap((each) => each.fields)].flatMap(({ group }) => group ?? []),
 ];
+
+/** The name of a field in JSON, unless it has an option that tells another. */
+export const jsonName = (name: string): string =>
+  name.replace(/_+(.?)/g, (_, letter: string) => letter.toUpperCase());
+
+/** The compiler's name for the messages of a map. */
+export const entryName = ({ name }: Field): string => `${jsonName(`_${name}`)}Entry`;
+
+/** The nested types that fields declare: a group's message, or a map's entry. */
+export const declaredBy = (fields: readonly Field[]): readonly string[] =>
+  fields.flatMap((field) => field.group?.name ?? (field.type.startsWith('map<') ? entryName(field) : []));
 
 /** The fields of each oneof. */
 export function byOneof({ fields }: Pick<Message, 'fields'>): ReadonlyMap<string, readonly Field[]> {

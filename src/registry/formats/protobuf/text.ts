@@ -2,6 +2,7 @@
 import { spend, spendOnText } from '../effort.ts';
 import {
   byOneof,
+  declaredBy,
   type Enum,
   type Extension,
   type Field,
@@ -10,6 +11,7 @@ import {
   type ProtoFile,
   type Service,
 } from './syntax.ts';
+import { mapOf } from './types.ts';
 
 export function writeProto(file: ProtoFile): string {
   const head = [
@@ -47,17 +49,68 @@ export function writeProto(file: ProtoFile): string {
 const message = ({ name, ...parts }: Message): readonly string[] => block(`message ${name}`, content(parts));
 
 /** Writes the part between the braces of a message. */
-const content = (parts: Omit<Message, 'name'>, members = byOneof(parts)): readonly (readonly string[])[] => [
-  parts.ranges.filter((range) => range.startsWith('reserved')).map((range) => `${range};`),
-  parts.options.map(optionStatement),
-  parts.fields.filter(({ oneof }) => oneof === undefined).flatMap(field),
-  parts.oneofs.flatMap(({ name, options }) =>
-    block(`oneof ${name}`, [options.map(optionStatement), (members.get(name) ?? []).flatMap(field)]),
-  ),
-  parts.ranges.filter((range) => range.startsWith('extensions')).map((range) => `${range};`),
-  parts.extensions.flatMap(extension),
-  [...parts.messages.flatMap(message), ...parts.enums.flatMap(enumeration)],
-];
+function content(parts: Omit<Message, 'name'>): readonly (readonly string[])[] {
+  const members = byOneof(parts);
+  const sections = [
+    parts.fields.filter(({ oneof }) => oneof === undefined).map((each) => member(field(each), [each])),
+    parts.oneofs.map(({ name, options }) => {
+      const fields = members.get(name) ?? [];
+      return member(block(`oneof ${name}`, [options.map(optionStatement), fields.flatMap(field)]), fields);
+    }),
+    parts.ranges.filter((range) => range.startsWith('extensions')).map((range) => member([`${range};`], [])),
+    parts.extensions.map((each) => member(extension(each), each.fields)),
+    [
+      ...parts.messages.map((each) => ({ lines: message(each), types: [each.name], isMap: false })),
+      ...parts.enums.map((each) => member(enumeration(each), [])),
+    ],
+  ];
+  return [
+    parts.ranges.filter((range) => range.startsWith('reserved')).map((range) => `${range};`),
+    parts.options.map(optionStatement),
+    ...keepingIndexes(sections, parts.nestedNames).map((section) => section.flatMap(({ lines }) => lines)),
+  ];
+}
+
+/** A statement of a message, with the nested types that it declares. */
+interface Member {
+  readonly lines: readonly string[];
+  readonly types: readonly string[];
+  readonly isMap: boolean;
+}
+
+const member = (lines: readonly string[], fields: readonly Field[]): Member => ({
+  lines,
+  types: declaredBy(fields),
+  isMap: fields.some(({ type }) => mapOf(type) !== undefined),
+});
+
+/**
+ * Nested messages normally follow the fields. Where that would change the index of one, because maps and groups declare
+ * nested types too, each goes where it keeps its index. No record is a map entry, so those may change places.
+ */
+function keepingIndexes(
+  sections: readonly (readonly Member[])[],
+  nestedNames: readonly string[],
+): readonly (readonly Member[])[] {
+  const indexes = new Map(nestedNames.map((name, at) => [name, at]));
+  const indexOf = ({ types }: Member): number => indexes.get(types[0] as string) ?? 0;
+  const isPinned = ({ types, isMap }: Member): boolean => types.length > 0 && !isMap;
+  const members = sections.flat();
+  const written = members.flatMap<string | undefined>(({ types, isMap }) => (isMap ? [undefined] : types));
+  if (written.every((name, at) => name === undefined || (indexes.get(name) ?? at) === at)) return sections;
+  const waiting = members.filter(isPinned).sort((a, b) => indexOf(b) - indexOf(a));
+  const ordered: Member[] = [];
+  let count = 0;
+  const add = (next: Member): void => {
+    ordered.push(next);
+    count += next.types.length;
+  };
+  for (const next of members.filter((each) => !isPinned(each))) {
+    while (waiting.length > 0 && indexOf(waiting.at(-1) as Member) <= count) add(waiting.pop() as Member);
+    add(next);
+  }
+  return [[...ordered, ...waiting.reverse()]];
+}
 
 function field({ label, type, name, number, group, options }: Field): readonly string[] {
   const words = `${label === '' ? '' : `${label} `}${group ? `group ${group.name}` : `${type} ${name}`} = ${number}`;

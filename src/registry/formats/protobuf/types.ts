@@ -1,6 +1,7 @@
 /** The types that a .proto file can name: its own, those of its references, and those that come with Protobuf. */
+import type { DescriptorProto, EnumDescriptorProto } from '@bufbuild/protobuf/wkt';
 import { spend, spendOnName } from '../effort.ts';
-import { InvalidSchema } from '../format.ts';
+import { builtInFiles } from './built-in.ts';
 import { type Enum, type Message, nested, type ProtoFile } from './syntax.ts';
 
 export interface Type {
@@ -12,6 +13,8 @@ export interface Type {
   readonly isEnum: boolean;
   /** Defined in a referenced file. */
   readonly isImported: boolean;
+  /** The path of the file that defines it; empty for the file itself. */
+  readonly path: string;
 }
 
 export type Types = ReadonlyMap<string, Type>;
@@ -22,50 +25,62 @@ export const SCALARS = new Set(
   ),
 );
 
-/** Files that every client has, so that nobody sends them along. */
-const BUILT_IN = /^(google\.(protobuf|type)|confluent)\./;
-const BUILT_IN_ENUMS = /\.(NullValue|Syntax|Edition|DayOfWeek|Month|CalendarPeriod|PhoneNumber\.ShortCode)$/;
+/** Referenced files by the path under which they are imported. */
+export type Imports = ReadonlyMap<string, ProtoFile>;
 
-export function typesOf(file: ProtoFile, references: readonly ProtoFile[]): Types {
+export function typesOf(file: ProtoFile, references: Imports): Types {
   const types = new Map<string, Type>();
-  const imported = new Set(references);
-  const add = (
-    scope: string,
-    file: ProtoFile,
-    messages: readonly Message[],
-    enums: readonly Enum[],
-  ): void => {
-    const type = (name: string, message: Message | undefined, isImported: boolean): Type => {
-      const fullName = join(scope, name);
-      const local = file.package === '' ? fullName : fullName.slice(file.package.length + 1);
-      return { fullName, name: local, message, isEnum: message === undefined, isImported };
+  for (const [path, each] of [...references, ['', file] as const]) {
+    const isImported = each !== file;
+    const define = (fullName: string, message: Message | undefined): void => {
+      const name = each.package === '' ? fullName : fullName.slice(each.package.length + 1);
+      types.set(fullName, { fullName, name, message, isEnum: message === undefined, isImported, path });
     };
-    const isImported = imported.has(file);
-    for (const { name } of enums) types.set(join(scope, name), type(name, undefined, isImported));
-    for (const message of messages) {
-      types.set(join(scope, message.name), type(message.name, message, isImported));
-      add(join(scope, message.name), file, nested(message), message.enums);
-    }
-  };
-  for (const each of [...references, file]) add(each.package, each, each.messages, each.enums);
+    const add = (scope: string, messages: readonly Message[], enums: readonly Enum[]): void => {
+      for (const { name } of enums) define(join(scope, name), undefined);
+      for (const message of messages) {
+        define(join(scope, message.name), message);
+        add(join(scope, message.name), nested(message), message.enums);
+      }
+    };
+    add(each.package, nested(each), each.enums);
+  }
   return types;
 }
 
 /** Looks for a type from a scope outwards, as Protobuf does ("Packages and Name Resolution"). */
 export function findType(types: Types, name: string, scope: string): Type | undefined {
-  if (name.startsWith('.')) return types.get(name.slice(1)) ?? builtIn(name.slice(1));
+  const named = (fullName: string) => types.get(fullName) ?? BUILT_IN.get(fullName);
+  if (name.startsWith('.')) return named(name.slice(1));
   for (let around = scope; around !== ''; around = around.slice(0, Math.max(0, around.lastIndexOf('.')))) {
     spend(2);
-    const found = types.get(join(around, name));
+    const found = named(join(around, name));
     if (found) return found;
   }
-  return types.get(name) ?? builtIn(name);
+  return named(name);
 }
 
-function builtIn(fullName: string): Type | undefined {
-  if (!BUILT_IN.test(fullName)) return undefined;
-  const isEnum = BUILT_IN_ENUMS.test(fullName);
-  return { fullName, name: fullName, message: undefined, isEnum, isImported: true };
+const BUILT_IN: Types = builtInTypes();
+
+function builtInTypes(): Types {
+  const types = new Map<string, Type>();
+  for (const [path, file] of builtInFiles()) {
+    const define = (fullName: string, isEnum: boolean) =>
+      types.set(fullName, { fullName, name: fullName, message: undefined, isEnum, isImported: true, path });
+    const add = (
+      scope: string,
+      messages: readonly DescriptorProto[],
+      enums: readonly EnumDescriptorProto[],
+    ): void => {
+      for (const { name } of enums) define(`${scope}.${name}`, true);
+      for (const { name, nestedType, enumType } of messages) {
+        define(`${scope}.${name}`, false);
+        add(`${scope}.${name}`, nestedType, enumType);
+      }
+    };
+    add(file.package, file.messageType, file.enumType);
+  }
+  return types;
 }
 
 export const join = (scope: string, name: string): string =>
@@ -75,21 +90,4 @@ export const join = (scope: string, name: string): string =>
 export function mapOf(type: string): readonly [key: string, value: string] | undefined {
   const [, key, value] = /^map<(\w+), (.+)>$/.exec(type) ?? [];
   return key && value ? [key, value] : undefined;
-}
-
-/** @throws InvalidSchema if a field has a type that is defined nowhere */
-export function checkTypes(file: ProtoFile, types: Types): void {
-  const check = (message: Message, scope: string): void => {
-    const here = join(scope, message.name);
-    for (const { name, type } of message.fields) {
-      const needed = mapOf(type)?.[1] ?? type;
-      if (!SCALARS.has(needed) && !findType(types, needed, here)) {
-        throw new InvalidSchema(
-          `${here}.${name}: the type ${needed} is defined neither here nor in a reference`,
-        );
-      }
-    }
-    for (const inner of nested(message)) check(inner, here);
-  };
-  for (const message of file.messages) check(message, file.package);
 }

@@ -8,8 +8,17 @@ import {
   type Range,
 } from './descriptor.ts';
 import { writeMeta } from './meta-option.ts';
-import { jsonName, type OptionsType } from './read-descriptor.ts';
-import type { Enum, Field, Message, Option, ProtoFile } from './syntax.ts';
+import type { OptionsType } from './read-descriptor.ts';
+import {
+  type Enum,
+  entryName,
+  type Field,
+  jsonName,
+  type Message,
+  nested,
+  type Option,
+  type ProtoFile,
+} from './syntax.ts';
 import { findType, join, mapOf, SCALARS, type Types } from './types.ts';
 
 export function writeDescriptor(file: ProtoFile, types: Types): string {
@@ -50,6 +59,7 @@ export function writeDescriptor(file: ProtoFile, types: Types): string {
     // In proto3 an optional field is the only one of a oneof that the compiler makes up.
     const isAlone = ({ label }: Field): boolean => file.syntax === 'proto3' && label === 'optional';
     const alone = new Map(message.fields.filter(isAlone).map((field, at) => [field, indexes.size + at]));
+    const order = new Map(message.nestedNames.map((name, at) => [name, at]));
     return {
       name: message.name,
       field: message.fields.map((field) => ({
@@ -65,10 +75,9 @@ export function writeDescriptor(file: ProtoFile, types: Types): string {
         ...[...alone.keys()].map(({ name }) => ({ name: `_${name}` })),
       ],
       nestedType: [
-        ...message.messages.map((each) => messageOf(each, scope)),
-        ...message.fields.flatMap((field) => (field.group ? messageOf(field.group, scope) : [])),
+        ...nested(message).map((each) => messageOf(each, scope)),
         ...message.fields.flatMap((field) => entryOf(field, scope) ?? []),
-      ],
+      ].sort((a, b) => (order.get(a.name) ?? 0) - (order.get(b.name) ?? 0)),
       enumType: message.enums.map(enumOf),
       extension: message.extensions.flatMap(({ of, fields }) =>
         fields.map((field) => ({ ...fieldOf(field, scope), extendee: fullName(of, scope) })),
@@ -105,7 +114,7 @@ export function writeDescriptor(file: ProtoFile, types: Types): string {
     dependency: file.imports.map(({ path }) => path),
     publicDependency: indexesOf('public'),
     weakDependency: indexesOf('weak'),
-    messageType: file.messages.map((each) => messageOf(each, file.package)),
+    messageType: nested(file).map((each) => messageOf(each, file.package)),
     enumType: file.enums.map(enumOf),
     extension: file.extensions.flatMap(({ of, fields }) =>
       fields.map((field) => ({ ...fieldOf(field, file.package), extendee: fullName(of, file.package) })),
@@ -125,9 +134,6 @@ export function writeDescriptor(file: ProtoFile, types: Types): string {
     ...optionsOf(file.options, 'FileOptions'),
   });
 }
-
-/** The compiler's name for the messages of a map. */
-const entryName = ({ name }: Field): string => `${jsonName(`_${name}`)}Entry`;
 
 const enumOf = (type: Enum): EnumDescriptor => ({
   name: type.name,
@@ -161,8 +167,20 @@ function optionsOf(options: readonly Option[], type: OptionsType): { readonly op
     const read = field.type === 'string' ? unquoted(value) : field.type === 'bool' ? value === 'true' : value;
     return [[field.name, field.repeated ? [read] : read] as const];
   });
-  const all = { ...Object.fromEntries(known), ...writeMeta(options) };
+  const all = { ...Object.fromEntries(known), ...featuresOf(options), ...writeMeta(options) };
   return Object.keys(all).length === 0 ? {} : { options: all };
+}
+
+/** In editions, features decide presence and the encoding. Each is set as `features.name = VALUE`, or within braces. */
+function featuresOf(options: readonly Option[]): { readonly features?: Options } {
+  const settings = options.flatMap(({ name, value }) => {
+    if (name === 'features') return [...value.matchAll(/\b(\w+): (\w+)/g)].map((match) => match.slice(1));
+    return name.startsWith('features.') ? [[name.slice('features.'.length), value]] : [];
+  });
+  const known = settings
+    .map(([name = '', value]) => [jsonName(name), value] as const)
+    .filter(([name]) => Object.hasOwn(descriptor.FeatureSet.fields, name));
+  return known.length === 0 ? {} : { features: Object.fromEntries(known) };
 }
 
 function unquoted(text: string): string {
