@@ -5,19 +5,18 @@ import type { WholeSchema } from '../serde.ts';
 import { Decoder } from './decoder.ts';
 import { encodeMessage } from './encoder.ts';
 import { messageIndexes, SchemaFile } from './file.ts';
-import { Layouts } from './layout.ts';
 
 export function protobufCodec(schema: WholeSchema): Codec {
   const file = new SchemaFile(schema);
-  const layouts = new Layouts(file.registry);
+  const { layouts } = file;
   const decoder = new Decoder(layouts);
   return {
     decode(payload, place) {
-      const layout = layouts.of(file.messageAt(place));
+      const layout = file.messageAt(place, payload);
       return { value: decoder.message(layout, payload.rest()), type: layout.type };
     },
     encoder(name) {
-      const layout = layouts.of(file.message(name));
+      const layout = file.message(name);
       return {
         type: layout.type,
         place: messageIndexes(layout.desc),

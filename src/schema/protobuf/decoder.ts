@@ -9,10 +9,10 @@ import { excerpt } from '../../values/json.ts';
 import type { Fields, Scalar, Value } from '../../values/value.ts';
 import {
   ANY_MESSAGE,
+  checkNesting,
   isReadAs,
   type Layout,
   type Layouts,
-  NESTING_MAX,
   NULL_VALUE,
   type Slot,
   UNKNOWN,
@@ -31,8 +31,7 @@ export class Decoder {
 
   /** @throws Error if the bytes are not a message of this type */
   message(layout: Layout, bytes: Uint8Array, depth = 1): Value {
-    if (depth > NESTING_MAX)
-      throw new ValueError('', `messages are nested deeper than ${NESTING_MAX} levels`);
+    checkNesting(depth);
     const fields = this.#fields(layout, bytes, depth);
     const { mapping, desc } = layout;
     if (!mapping) return desc.typeName === ANY_MESSAGE ? this.#unpacked(fields, depth) : fields;

@@ -12,10 +12,9 @@ import { describeType, listed } from '../../values/type.ts';
 import { bare, type Fields, isFields, isList, type Scalar, type Value } from '../../values/value.ts';
 import {
   ANY_MESSAGE,
-  isReadAs,
+  checkNesting,
   type Layout,
   type Layouts,
-  NESTING_MAX,
   NULL_VALUE,
   type Slot,
   UNKNOWN,
@@ -44,10 +43,14 @@ interface Given {
   readonly value: Value;
 }
 
+/** Allocating a writer's buffer takes longer than writing a small message. A writer that failed is not reused. */
+const spareWriters: BinaryWriter[] = [];
+const SPARE_BYTES_MAX = 65_536;
+
 class Encoding {
   readonly #layouts: Layouts;
   readonly #ignoresUnknown: boolean;
-  readonly #writer = new BinaryWriter();
+  readonly #writer = spareWriters.pop() ?? new BinaryWriter();
 
   constructor(layouts: Layouts, ignoresUnknown: boolean) {
     this.#layouts = layouts;
@@ -56,12 +59,13 @@ class Encoding {
 
   bytes(layout: Layout, value: Value, isText: boolean, depth: number): Uint8Array {
     this.#message(layout, value, isText, depth);
-    return this.#writer.finish();
+    const bytes = this.#writer.finish();
+    if (bytes.length <= SPARE_BYTES_MAX) spareWriters.push(this.#writer);
+    return bytes;
   }
 
   #message(layout: Layout, value: Value, isText: boolean, depth: number): void {
-    if (depth > NESTING_MAX)
-      throw new ValueError('', `messages are nested deeper than ${NESTING_MAX} levels`);
+    checkNesting(depth);
     const { mapping, desc } = layout;
     let fields = mapping?.toFields(value) ?? bare(value);
     if (!isFields(fields)) throw misfit(value, `message ${desc.typeName}`);
@@ -79,7 +83,7 @@ class Encoding {
       }
     }
     const unknown = fields.get(UNKNOWN) ?? null;
-    if (unknown !== null) this.#writer.raw(unknownFields(layout, unknown));
+    if (unknown !== null) this.#writer.raw(unknownFields(unknown));
   }
 
   #packed(fields: Fields, depth: number): Fields {
@@ -109,10 +113,11 @@ class Encoding {
     const given = new Array<Given | undefined>(layout.slots.length);
     let chosen: Map<DescOneof, string> | undefined;
     for (const [key, each] of fields) {
-      const field = layout.byName.has(key) ? { name: key, value: each } : this.#other(layout, key, each);
+      const named = layout.byName.get(key);
+      const field = named ? { name: key, value: each } : this.#other(layout, key, each);
       if (!field) continue;
       const { name, value } = field;
-      const slot = layout.byName.get(name) as Slot;
+      const slot = named ?? (layout.byName.get(name) as Slot);
       if (isAbsent(slot, value, isText) && !layout.mapping?.isJson) continue;
       if (given[slot.index]) throw new ValueError(name, 'the field is given under two names');
       given[slot.index] = field;
@@ -232,7 +237,8 @@ function cellOf({ shape, message, scalar }: Slot, cell: Value): Value {
 }
 
 function scalarOf({ scalar, symbols }: Slot, value: Value): Scalar {
-  return symbols ? numberOf(symbols, bare(value)) : conformed(bare(value), scalar);
+  if (symbols) return numberOf(symbols, bare(value));
+  return scalar.holds(value) ? (value as Scalar) : conformed(bare(value), scalar);
 }
 
 /** The JSON mapping also accepts numbers in quotes, and base64 that is URL-safe or has no padding. */
@@ -274,15 +280,12 @@ function numberOf(symbols: DescEnum, value: Value): number {
 }
 
 /** Checks encoded fields before they are appended, because invalid ones would make the whole record unreadable. */
-function unknownFields({ byNumber }: Layout, value: Value): Uint8Array {
+function unknownFields(value: Value): Uint8Array {
   try {
     const bytes = conformed(value, SCALARS[ScalarType.BYTES]) as Uint8Array;
     const reader = new BinaryReader(bytes);
     while (reader.pos < reader.len) {
       const [number, wireType] = reader.tag();
-      const slot = byNumber.get(number);
-      if (slot && isReadAs(slot, wireType))
-        throw new ValueError('', `field ${number} is "${slot.name}" in this schema`);
       reader.skip(wireType, number);
     }
     return bytes;

@@ -1,43 +1,39 @@
 /** A .proto file with its imports, and the message indexes by which Confluent's wire format names its messages. */
 
-import {
-  create,
-  createFileRegistry,
-  type DescFile,
-  type DescMessage,
-  type FileRegistry,
-  fromBinary,
-} from '@bufbuild/protobuf';
+import { type DescFile, type DescMessage, type FileRegistry, fromBinary } from '@bufbuild/protobuf';
 import { protoCamelCase } from '@bufbuild/protobuf/reflect';
-import { base64Decode } from '@bufbuild/protobuf/wire';
+import { BinaryReader, base64Decode } from '@bufbuild/protobuf/wire';
 import {
   type DescriptorProto,
   type FileDescriptorProto,
   FileDescriptorProtoSchema,
-  FileDescriptorSetSchema,
 } from '@bufbuild/protobuf/wkt';
 import { nearest } from '../../platform/nearest.ts';
 import { builtInFile } from '../../registry/formats/protobuf/built-in.ts';
 import { type Input, Output } from '../bytes.ts';
 import type { WholeSchema } from '../serde.ts';
+import { isReadAs, type Layout, Layouts } from './layout.ts';
+import { linked } from './link.ts';
 
 export class SchemaFile {
-  readonly registry: FileRegistry;
+  readonly layouts: Layouts;
+  readonly #registry: FileRegistry;
   readonly #file: DescFile;
 
   constructor({ text, referenced }: WholeSchema) {
     const imported = new Map(referenced.map(({ name, schema }) => [name, descriptorOf(schema, name)]));
     // No import has an empty path, whereas the name in the descriptor can be that of an import.
-    this.registry = linked([descriptorOf(text, '')], (path) => imported.get(path) ?? builtInFile(path));
-    this.#file = this.registry.getFile('') as DescFile;
+    this.#registry = linked([descriptorOf(text, '')], (path) => imported.get(path) ?? builtInFile(path));
+    this.#file = this.#registry.getFile('') as DescFile;
+    this.layouts = new Layouts(this.#registry);
   }
 
   /** @param name the full name; the first message of the file by default */
-  message(name: string | undefined): DescMessage {
-    const found = name === undefined ? this.#file.messages[0] : this.registry.getMessage(name);
-    if (found?.file === this.#file) return found;
+  message(name: string | undefined): Layout {
+    const found = name === undefined ? this.#file.messages[0] : this.#registry.getMessage(name);
+    if (found?.file === this.#file) return this.layouts.of(found);
     if (name === undefined) throw new TypeError('the schema has no message');
-    const own = [...this.registry].filter((each) => each.kind === 'message' && each.file === this.#file);
+    const own = [...this.#registry].filter((each) => each.kind === 'message' && each.file === this.#file);
     const similar = nearest(
       name,
       own.map(({ typeName }) => typeName),
@@ -45,23 +41,38 @@ export class SchemaFile {
     throw new TypeError(`the schema has no message ${name}${similar ? `; the nearest is ${similar}` : ''}`);
   }
 
-  /** Reads message indexes. */
-  messageAt(input: Input): DescMessage {
-    const length = input.length();
+  /**
+   * Reads message indexes from `place`. They count the entry types of maps, as protoc does. Confluent's Java serializer with a
+   * normalized schema and earlier releases of this one do not count them. That reading applies where only it fits the payload.
+   */
+  messageAt(place: Input, payload: Input): Layout {
+    const length = place.length();
     if (length === 0) return this.message(undefined);
-    const indexes = Array.from({ length }, () => Number(input.long()));
-    let found: DescMessage | undefined = this.#file.messages[indexes[0] as number];
-    for (const index of indexes.slice(1)) found = found && nestedAt(found, index);
-    if (!found) throw new RangeError(`the schema has no message at ${indexes.join('.')}`);
-    return found;
+    const indexes = Array.from({ length }, () => Number(place.long()));
+    let counted: DescMessage | undefined = this.#file.messages[indexes[0] as number];
+    let uncounted: DescMessage | undefined = counted;
+    for (const index of indexes.slice(1)) {
+      const proto: DescriptorProto | undefined = counted?.proto.nestedType[index];
+      counted = counted?.nestedMessages.find((each) => each.proto === proto);
+      uncounted = uncounted?.nestedMessages[index];
+    }
+    const [first, second] = [...new Set([counted, uncounted])].flatMap((each) =>
+      each ? this.layouts.of(each) : [],
+    );
+    if (!first) throw new RangeError(`the schema has no message at ${indexes.join('.')}`);
+    return second && !declaresAll(first, payload) && declaresAll(second, payload) ? second : first;
   }
 }
 
-/** The entry types of maps have an index, as in protoc's descriptors, but they are not among `nestedMessages`. */
-function nestedAt({ proto, nestedMessages }: DescMessage, index: number): DescMessage | undefined {
-  // No record is a map entry. An index that points at one comes from a writer that does not count them, such as
-  // Confluent's Java serializer with a normalized schema.
-  return nestedMessages.find((each) => each.proto === proto.nestedType[index]) ?? nestedMessages[index];
+function declaresAll({ byNumber }: Layout, payload: Input): boolean {
+  const reader = new BinaryReader(payload.rest());
+  while (reader.pos < reader.len) {
+    const [number, wireType] = reader.tag();
+    const slot = byNumber.get(number);
+    if (!slot || !isReadAs(slot, wireType)) return false;
+    reader.skip(wireType, number);
+  }
+  return true;
 }
 
 /** The encoded message indexes. A single zero stands for the first message of the file. */
@@ -86,24 +97,4 @@ function descriptorOf(serialized: string, name: string): FileDescriptorProto {
   };
   file.messageType.forEach(addJsonNames);
   return file;
-}
-
-/** Links files with all that they import. The library's own resolver misorders files that are imported along two paths. */
-export function linked(
-  roots: Iterable<FileDescriptorProto>,
-  resolve: (path: string) => FileDescriptorProto | undefined,
-): FileRegistry {
-  const visited = new Set<string>();
-  const file: FileDescriptorProto[] = [];
-  const visit = (proto: FileDescriptorProto): void => {
-    if (visited.has(proto.name)) return;
-    visited.add(proto.name);
-    // A missing import does no harm if it only defines options. A missing type is reported by its name.
-    const imports = proto.dependency.flatMap((path) => resolve(path) ?? []);
-    imports.forEach(visit);
-    const isComplete = imports.length === proto.dependency.length;
-    file.push(isComplete ? proto : Object.assign(proto, { dependency: imports.map(({ name }) => name) }));
-  };
-  for (const root of roots) visit(root);
-  return createFileRegistry(create(FileDescriptorSetSchema, { file }));
 }

@@ -13,7 +13,7 @@ import { FeatureSet_FieldPresence } from '@bufbuild/protobuf/wkt';
 import { builtInFile, builtInFiles } from '../../registry/formats/protobuf/built-in.ts';
 import { ValueError } from '../../values/errors.ts';
 import { ANY, type Field, nullable, type Type } from '../../values/type.ts';
-import { linked } from './file.ts';
+import { linked } from './link.ts';
 import { SCALARS, type ScalarCodec } from './scalars.ts';
 import { type Mapping, mappingOf } from './well-known.ts';
 
@@ -22,7 +22,11 @@ export const UNKNOWN = '$unknown';
 export const ANY_MESSAGE = 'google.protobuf.Any';
 export const NULL_VALUE = 'google.protobuf.NullValue';
 /** The limit of Protobuf's own parsers. */
-export const NESTING_MAX = 100;
+const NESTING_MAX = 100;
+
+export function checkNesting(depth: number): void {
+  if (depth > NESTING_MAX) throw new ValueError('', `messages are nested deeper than ${NESTING_MAX} levels`);
+}
 
 export interface Layout {
   readonly desc: DescMessage;
@@ -35,6 +39,8 @@ export interface Layout {
   readonly byNumber: ReadonlyMap<number, Slot>;
   /** By JSON name, and by the name in the .proto file. */
   readonly byName: ReadonlyMap<string, Slot>;
+  /** The same, but the camelCase property of the library's messages takes precedence. */
+  readonly byProperty: ReadonlyMap<string, Slot>;
 }
 
 /** A field or an extension. `scalar`, `symbols` and `message` describe the items of a list and the values of a map. */
@@ -106,7 +112,8 @@ export class Layouts {
     const slots: Slot[] = [];
     const byNumber = new Map<number, Slot>();
     const byName = new Map<string, Slot>();
-    const layout = { desc, type, mapping, slots, byNumber, byName };
+    const byProperty = new Map<string, Slot>();
+    const layout = { desc, type, mapping, slots, byNumber, byName, byProperty };
     // A message can contain itself, so its layout is known before its fields are.
     this.#layouts.set(desc, layout);
     for (const field of [...desc.fields, ...(this.#extensions.get(desc) ?? [])]) {
@@ -116,6 +123,7 @@ export class Layouts {
         name: slot.name,
         aliases: field.kind === 'field' ? [field.name] : [],
         type: typeOf(slot),
+        ...(field.oneof && { oneof: field.oneof.localName }),
       });
     }
     for (const slot of slots.toSorted((a, b) => a.desc.number - b.desc.number))
@@ -123,6 +131,8 @@ export class Layouts {
     for (const slot of slots) if (slot.desc.kind === 'field') byName.set(slot.desc.localName, slot);
     for (const slot of slots) if (slot.desc.kind === 'field') byName.set(slot.desc.name, slot);
     for (const slot of slots) byName.set(slot.name, slot);
+    for (const [name, slot] of byName) byProperty.set(name, slot);
+    for (const slot of slots) if (slot.desc.kind === 'field') byProperty.set(slot.desc.localName, slot);
     return layout;
   }
 
@@ -165,4 +175,6 @@ function typeOf({ shape, hasPresence, isRequired, scalar, symbols, message }: Sl
 }
 
 const enumType = ({ typeName, values }: DescEnum): Type =>
-  typeName === NULL_VALUE ? { kind: 'null' } : { kind: 'enum', symbols: values.map(({ name }) => name) };
+  typeName === NULL_VALUE
+    ? { kind: 'null' }
+    : { kind: 'enum', symbols: values.map(({ name }) => name), numbers: values.map(({ number }) => number) };

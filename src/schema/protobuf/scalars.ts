@@ -4,12 +4,14 @@ import { ScalarType } from '@bufbuild/protobuf';
 import { type BinaryReader, type BinaryWriter, WireType } from '@bufbuild/protobuf/wire';
 import type { ScalarType as LogicalType } from '../../values/conform-scalar.ts';
 import { shortestFloat32 } from '../../values/numbers.ts';
-import type { Scalar } from '../../values/value.ts';
+import type { Scalar, Value } from '../../values/value.ts';
 
 export interface ScalarCodec {
   readonly type: LogicalType;
   readonly wireType: WireType;
   readonly zero: Scalar;
+  /** Whether a value can be written as it is. This spares most values the general conversion, which is slower than the writing. */
+  holds(value: Value): boolean;
   read(reader: BinaryReader): Scalar;
   /** The value must conform to `type`. */
   write(writer: BinaryWriter, value: Scalar): void;
@@ -22,6 +24,7 @@ const integer32 = (method: Method32, wireType: WireType, isUnsigned = false): Sc
   type: { kind: 'integer', bits: 32, isUnsigned },
   wireType,
   zero: 0,
+  holds: (value) => typeof value === 'number' && Object.is(value, isUnsigned ? value >>> 0 : value | 0),
   read: (reader) => reader[method](),
   write: (writer, value) => writer[method](value as number),
 });
@@ -30,6 +33,9 @@ const integer64 = (method: Method64, wireType: WireType, isUnsigned = false): Sc
   type: { kind: 'integer', bits: 64, isUnsigned },
   wireType,
   zero: 0n,
+  holds: (value) =>
+    typeof value === 'bigint' &&
+    value === (isUnsigned ? BigInt.asUintN(64, value) : BigInt.asIntN(64, value)),
   read: (reader) => reader[method](),
   write: (writer, value) => writer[method](value as number | bigint),
 });
@@ -49,6 +55,7 @@ export const SCALARS: Readonly<Record<ScalarType, ScalarCodec>> = {
     type: { kind: 'float', bits: 32 },
     wireType: WireType.Bit32,
     zero: 0,
+    holds: (value) => typeof value === 'number' && Math.fround(value) === value,
     read: (reader) => shortestFloat32(reader.float()),
     write: (writer, value) => writer.float(value as number),
   },
@@ -56,6 +63,7 @@ export const SCALARS: Readonly<Record<ScalarType, ScalarCodec>> = {
     type: { kind: 'float', bits: 64 },
     wireType: WireType.Bit64,
     zero: 0,
+    holds: (value) => typeof value === 'number',
     read: (reader) => reader.double(),
     write: (writer, value) => writer.double(value as number),
   },
@@ -63,6 +71,7 @@ export const SCALARS: Readonly<Record<ScalarType, ScalarCodec>> = {
     type: { kind: 'boolean' },
     wireType: WireType.Varint,
     zero: false,
+    holds: (value) => typeof value === 'boolean',
     read: (reader) => reader.bool(),
     write: (writer, value) => writer.bool(value as boolean),
   },
@@ -70,6 +79,7 @@ export const SCALARS: Readonly<Record<ScalarType, ScalarCodec>> = {
     type: { kind: 'string' },
     wireType: WireType.LengthDelimited,
     zero: '',
+    holds: (value) => typeof value === 'string' && !/[\ud800-\udfff]/.test(value),
     // Strict in proto2 as well, where invalid UTF-8 would otherwise become U+FFFD.
     read: (reader) => reader.string(true),
     write: (writer, value) => writer.string(value as string),
@@ -78,6 +88,7 @@ export const SCALARS: Readonly<Record<ScalarType, ScalarCodec>> = {
     type: { kind: 'bytes' },
     wireType: WireType.LengthDelimited,
     zero: new Uint8Array(0),
+    holds: (value) => value instanceof Uint8Array,
     // A copy, because the bytes belong to the batch that was fetched.
     read: (reader) => new Uint8Array(reader.bytes()),
     write: (writer, value) => writer.bytes(value as Uint8Array),

@@ -91,9 +91,25 @@ describe('the Protobuf codec', () => {
       'v.id: 9007199254740993 does not fit double',
     ],
     ['google.protobuf.Any v = 1;', '{"v":{"@type":"x/N"}}', 'v.@type: the schema does not define "x/N"'],
-    ['int32 v = 1;', '{"$unknown":"CAE="}', '$unknown: field 1 is "v" in this schema'],
+    ['int32 v = 1;', '{"$unknown":"CgU="}', '$unknown: premature EOF'],
   ])('%s rejects %s', (field, json, message) => {
     expect(() => withFields(field).encode(json)).toThrow(message);
+  });
+
+  it('declares the numbers of enums and the oneofs, for destinations that store those', () => {
+    expect(withFields('Status s = 1; oneof pay_by { string card = 2; }').decode('').type).toMatchObject({
+      name: 'M',
+      fields: [{ type: { symbols: ['NEW', 'PAID'], numbers: [0, 1] } }, { name: 'card', oneof: 'payBy' }],
+    });
+  });
+
+  it('reads the features of editions', () => {
+    const message = withFields(
+      'int32 a = 1; int32 b = 2 [features.field_presence = IMPLICIT]; M m = 3 [features.message_encoding = DELIMITED];',
+      'edition = "2023";',
+    );
+    expect(message.encode('{"a":0,"b":0,"m":{}}')).toBe('08001b1c');
+    expect(message.print('1b1c')).toBe('{"b":0,"m":{"b":0}}');
   });
 
   it('ignores unknown keys on request', () => {

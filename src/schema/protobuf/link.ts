@@ -1,0 +1,22 @@
+import { create, createFileRegistry, type FileRegistry } from '@bufbuild/protobuf';
+import { type FileDescriptorProto, FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
+
+/** Links files with all that they import. The library's own resolver misorders files that are imported along two paths. */
+export function linked(
+  roots: Iterable<FileDescriptorProto>,
+  resolve: (path: string) => FileDescriptorProto | undefined,
+): FileRegistry {
+  const visited = new Set<string>();
+  const file: FileDescriptorProto[] = [];
+  const visit = (proto: FileDescriptorProto): void => {
+    if (visited.has(proto.name)) return;
+    visited.add(proto.name);
+    // A missing import does no harm if it only defines options. A missing type is reported by its name.
+    const imports = proto.dependency.flatMap((path) => resolve(path) ?? []);
+    imports.forEach(visit);
+    const isComplete = imports.length === proto.dependency.length;
+    file.push(isComplete ? proto : Object.assign(proto, { dependency: imports.map(({ name }) => name) }));
+  };
+  for (const root of roots) visit(root);
+  return createFileRegistry(create(FileDescriptorSetSchema, { file }));
+}
