@@ -1,22 +1,8 @@
-/** What CSV input and output share: the separator, and the apostrophes that keep a cell text in a spreadsheet. */
-
-import { optional } from './options.ts';
-import { UsageError } from './run.ts';
-
-export const csvSeparatorOption = {
-  type: 'string',
-  nargs: 1,
-  coerce: optional('--csv-separator', (text) => {
-    if (text === 'tab' || text === '\\t') return '\t';
-    if (/^[^"'\w\r\n]$/.test(text)) return text;
-    throw new UsageError(`--csv-separator is one character, such as ";" or "tab", not "${text}"`);
-  }),
-  describe: 'What separates the cells of CSV, such as ";" or "tab"',
-} as const;
+/** Adds and removes the apostrophes that keep a CSV cell text in a spreadsheet. Runs in browsers too. */
 
 /** The characters that begin a formula, with their full-width forms. */
 const FORMULA = '[=+\\-@\uff1d\uff0b\uff0d\uff20]';
-const STARTS_FORMULA = new RegExp(`^\\s*${FORMULA}`);
+const STARTS_FORMULA = new RegExp(`^[\\s"]*${FORMULA}`);
 /** A spreadsheet that expects another separator ignores our quotes, and begins a cell at its own separator. */
 const INNER_FORMULA = new RegExp(`([,;\\t\\r\\n])('*[ "]*${FORMULA})`, 'g');
 const ESCAPED_INNER_FORMULA = new RegExp(`([,;\\t\\r\\n])'('*[ "]*${FORMULA})`, 'g');

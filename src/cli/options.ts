@@ -63,3 +63,14 @@ export function keyValues(pairs: readonly string[], name: string): Record<string
   if (twice !== undefined) throw new UsageError(`${name} sets ${twice} twice`);
   return Object.fromEntries(entries);
 }
+
+export const csvSeparatorOption = {
+  type: 'string',
+  nargs: 1,
+  coerce: optional('--csv-separator', (text) => {
+    if (text === 'tab' || text === '\\t') return '\t';
+    if (/^[^"'\w\r\n]$/.test(text)) return text;
+    throw new UsageError(`--csv-separator is one character, such as ";" or "tab", not "${text}"`);
+  }),
+  describe: 'What separates the cells of CSV, such as ";" or "tab"',
+} as const;

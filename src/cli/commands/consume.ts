@@ -20,9 +20,8 @@ import {
   type Start,
   StartOnce,
 } from '../consume/start-position.ts';
-import { csvSeparatorOption } from '../csv-cells.ts';
 import { interruption } from '../interrupt.ts';
-import { integer, oneText, optional } from '../options.ts';
+import { csvSeparatorOption, integer, oneText, optional } from '../options.ts';
 import { note, noteOnce } from '../output.ts';
 import { partitionsOf } from '../partitions-of.ts';
 import { UsageError } from '../run.ts';

@@ -1,14 +1,13 @@
 import type { Argv } from 'yargs';
 import type { Acks } from '../../client/node.ts';
 import { explainingTopic, withConnection } from '../connection.ts';
-import { csvSeparatorOption } from '../csv-cells.ts';
 import { interruption } from '../interrupt.ts';
-import { integer, oneText } from '../options.ts';
+import { csvSeparatorOption, integer, oneText } from '../options.ts';
 import { note, noteOnce, sayJson } from '../output.ts';
 import { type InputOptions, InputReader, RECORD_BYTES_MAX } from '../produce/input-reader.ts';
 import { type InputSource, openInput } from '../produce/input-source.ts';
 import { ENCODINGS, INPUT_FORMATS } from '../produce/line-parser.ts';
-import { checkAll, LineSender } from '../produce/produce-lines.ts';
+import { checkAll, isAbort, LineSender } from '../produce/produce-lines.ts';
 import { showProgress, showWaits } from '../produce/progress.ts';
 import { checkSchemaOptions, type EncodingOptions, RecordEncoder } from '../produce/record-encoder.ts';
 import { RetentionWatch } from '../produce/retention-watch.ts';
@@ -201,6 +200,8 @@ async function produce(options: ProduceOptions): Promise<void> {
       const source = await openInput(options.file, options.input === 'parquet', signal);
       if (source.fd !== undefined) await checkAll(records(source));
       await sender.sendAll(watch.watching(records(source)));
+    } catch (error) {
+      if (!isAbort(error)) throw error;
     } finally {
       stopProgress();
       // The summary is printed after a failure too, since it tells what was acknowledged before.

@@ -34,8 +34,11 @@ export async function* csvRecords(
     (bytes) => bytes.length > HEAD_BYTES_MAX || preambleOf(bytes, skipLines).sample.length > 2,
   );
   const preamble = preambleOf(head, skipLines);
+  const separator = csvSeparator ?? preamble.separator;
+  const separators = separator === undefined ? separatorsOf(preamble.sample) : [separator];
   const layout: Options = {
-    delimiter: csvSeparator ?? preamble.separator ?? separatorsOf(preamble.sample),
+    delimiter: separators,
+    ltrim: isPadded(preamble.sample[0] ?? '', separators),
     record_delimiter: LINE_ENDS,
     relax_column_count: true,
   };
@@ -98,6 +101,12 @@ function separatorsOf([header = '', row = '']: readonly string[]): string[] {
   if (fitting.length === 1) return fitting;
   const names = used.map((separator) => (separator === '\t' ? 'tab' : `"${separator}"`)).join(' and ');
   throw new Error(`the header row contains ${names}; name the separator with --csv-separator`);
+}
+
+/** Whether the header row has a space after every separator. The spaces are then not part of the cells either. */
+function isPadded(header: string, [separator = '\t']: readonly string[]): boolean {
+  const names = header.split(separator).slice(1);
+  return separator !== '\t' && names.length > 0 && names.every((name) => name.startsWith(' '));
 }
 
 /**

@@ -40,9 +40,10 @@ export async function* csvRows(text: Chunks, options: CsvInputOptions, context: 
     const rows: Positioned<Value>[] = [];
     for (const record of records) {
       const { line } = record;
-      if (record.cells.every((cell) => cell === null || /^[ \t]+$/.test(cell))) {
-        if (columns && (record.cells.length > 1 || columns.length === 1))
-          context.warn('rows without any content are skipped');
+      const isBlankLine = record.cells.length === 1 && columns?.length !== 1 && !record.cells[0]?.trim();
+      if (isBlankLine) continue;
+      if (record.cells.every((cell) => cell === null)) {
+        if (columns) context.warn('rows without any content are skipped');
         continue;
       }
       const cells = record.cells.map((cell) => cell && unescaped(cell, line, options.spreadsheet));
@@ -63,7 +64,7 @@ function unescaped(cell: string, line: number, spreadsheet: boolean | undefined)
 }
 
 function columnsOf({ line, cells }: CsvRecord, { valueType, warn }: Context): Column[] {
-  const names = cells.map((cell) => cell?.trim() ?? '');
+  const names = cells.map((cell) => fieldName(cell?.trim() ?? '', valueType));
   const seen = new Set<string>();
   for (const name of names) {
     if (name !== '' && seen.has(name))
@@ -85,11 +86,23 @@ function columnsOf({ line, cells }: CsvRecord, { valueType, warn }: Context): Co
   });
 }
 
+const loosely = (name: string): string => name.toLowerCase().replace(/[ _-]/g, '');
+
+/** People write `Order ID` for the field `order_id`. A schema that allows other fields takes a name as it is. */
+function fieldName(title: string, type: Type | undefined): string {
+  if (type?.kind !== 'record' || type.isOpen || fieldsByName(type).has(title)) return title;
+  const [field, another] = type.fields.filter(({ name }) => loosely(name) === loosely(title));
+  return field && !another ? field.name : title;
+}
+
 function rowOf({ line, cells }: CsvRecord, columns: readonly Column[]): Value {
   const row = new Map<string, Value>();
   const misfit = () => {
     const names = columns.filter(({ name }) => name !== undefined).length;
-    const cause = cells.length > names ? 'quote a cell that contains the separator or a decimal comma; ' : '';
+    const cause =
+      cells.length > names && names > 1
+        ? 'quote a cell that contains the separator or a decimal comma; '
+        : '';
     return new Error(
       `line ${line} has ${cells.length} cells, and the header row has ${names} (${cause}${TITLE_ADVICE})`,
     );

@@ -134,7 +134,7 @@ export class LineSender {
   }
 }
 
-const isAbort = (error: unknown): boolean => error instanceof Error && error.name === 'AbortError';
+export const isAbort = (error: unknown): boolean => error instanceof Error && error.name === 'AbortError';
 
 /** Tells the user who corrects the input which lines not to send again. */
 function sentUpTo(last: Position | undefined): string {

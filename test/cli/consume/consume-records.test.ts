@@ -163,3 +163,13 @@ test('an interruption is a normal end, any other failure is not', async () => {
   expect(await consume(source, {}, controller.signal)).toEqual([]);
   await expect(consume(source, {})).rejects.toThrow('polled in vain');
 });
+
+test('records that cannot be printed are put back, so that a group does not commit them', async () => {
+  const source = new FakeSource([0], [[record(0, 0), record(0, 1)]]);
+  const write = () => Promise.reject(new Error('no column'));
+  const goal = { recordsMax: 5, end: undefined };
+  await expect(consumeRecords(source, write, goal, new AbortController().signal)).rejects.toThrow(
+    'no column',
+  );
+  expect(await source.position({ partition: 0 })).toBe(0);
+});

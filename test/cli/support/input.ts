@@ -1,11 +1,12 @@
-/** Runs the input side of `produce` in this process, without a cluster. */
+/** Runs the input side of `produce` in this process. */
 
 import { type InputOptions, InputReader } from '../../../src/cli/produce/input-reader.ts';
 import type { InputSource } from '../../../src/cli/produce/input-source.ts';
 import type { Batches, LineRecord } from '../../../src/cli/produce/line-record.ts';
 import { type EncodingOptions, RecordEncoder } from '../../../src/cli/produce/record-encoder.ts';
+import { TypedSchemas } from '../../../src/schema/typed.ts';
 
-type Options = InputOptions & Pick<EncodingOptions, 'header'>;
+export type Options = InputOptions & Partial<EncodingOptions> & { readonly registry?: string };
 
 export const sourceOf = (chunks: Iterable<Uint8Array | string>): InputSource => ({
   signal: new AbortController().signal,
@@ -25,9 +26,9 @@ export async function* recordsOf(
   warnings: string[] = [],
 ): Batches<LineRecord> {
   const warn = (text: string) => void warnings.push(text);
-  const noRegistry = () => Promise.reject(new Error('there is no registry'));
-  const encoder = await RecordEncoder.create({ ...options, topic: 't' }, noRegistry, () => {}, warn);
-  yield* encoder.encodeAll(new InputReader(options, warn).read(source));
+  const connect = async () => new TypedSchemas(options.registry ?? '');
+  const encoder = await RecordEncoder.create({ topic: 't', ...options }, connect, () => {}, warn);
+  yield* encoder.encodeAll(new InputReader(options, warn).read(source, encoder.valueType));
 }
 
 const textOf = (bytes: Uint8Array | null): string | null => bytes && Buffer.from(bytes).toString();

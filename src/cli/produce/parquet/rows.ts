@@ -19,6 +19,8 @@ import { ColumnCursor } from './column.ts';
 
 /** The length of the metadata, and the magic bytes. */
 const FOOTER_BYTES = 8;
+/** Early releases of parquet-mr left the header of the dictionary page out of a column's size. */
+const SIZE_SLACK_BYTES = 100;
 
 /** @throws Error naming the row and the column */
 export async function* parquetRows(fd: number, signal: AbortSignal): Batches<Value> {
@@ -81,7 +83,11 @@ function openColumn(fd: number, chunk: ColumnChunk | undefined, schemaPath: Sche
     throw new Error(`column ${name} is not in this file`);
   // Some writers store 0 for a dictionary that does not exist.
   const start = Number(metadata.dictionary_page_offset || metadata.data_page_offset);
-  return new ColumnCursor(readRange(fd, start, Number(metadata.total_compressed_size)), metadata, schemaPath);
+  const length = Math.min(
+    Number(metadata.total_compressed_size) + SIZE_SLACK_BYTES,
+    fstatSync(fd).size - start,
+  );
+  return new ColumnCursor(readRange(fd, start, length), metadata, schemaPath);
 }
 
 function readRange(fd: number, start: number, length: number): Uint8Array {
