@@ -5,6 +5,7 @@ import { asError } from '../platform/as-error.ts';
 import { ValueError } from '../values/errors.ts';
 import { parseJson } from '../values/json.ts';
 import { ANY, type Type } from '../values/type.ts';
+import { deletedRow, rowAfter, UNAVAILABLE, unwrappedKey } from './debezium.ts';
 import type { CommonSettings } from './settings.ts';
 import type { RejectedRecord, SinkRecord, SinkValue } from './store.ts';
 
@@ -38,14 +39,26 @@ export const READERS: Readonly<Record<Exclude<Form, 'schema'>, Reader>> = {
 export class Decoder {
   readonly #keys: Reader;
   readonly #values: Reader;
+  readonly #unwraps: boolean;
+  readonly #acceptsPartialRows: boolean;
 
-  constructor(keys: Reader, values: Reader) {
+  constructor(keys: Reader, values: Reader, unwrap?: CommonSettings['unwrap'], acceptsPartialRows = false) {
     this.#keys = keys;
     this.#values = values;
+    this.#unwraps = unwrap === 'debezium';
+    this.#acceptsPartialRows = acceptsPartialRows;
   }
 
-  static async create({ keys, values, registry = '' }: CommonSettings): Promise<Decoder> {
-    return new Decoder(await readerOf(keys, registry, true), await readerOf(values, registry, false));
+  static async create(
+    { keys, values, unwrap, registry = '' }: CommonSettings,
+    acceptsPartialRows?: boolean,
+  ): Promise<Decoder> {
+    return new Decoder(
+      await readerOf(keys, registry, true),
+      await readerOf(values, registry, false),
+      unwrap,
+      acceptsPartialRows,
+    );
   }
 
   /** @throws SchemaRegistryError if the registry does not respond */
@@ -66,9 +79,26 @@ export class Decoder {
   decodeLoaded(source: Source, keyFailure?: Error): SinkRecord | RejectedRecord {
     try {
       const value = source.value && this.#values.read(source.value, source);
-      return new DecodedRecord(source, value, this.#keys, this.#values, keyFailure);
+      const key = (): SinkValue | null => this.#key(source, value, keyFailure);
+      const row = this.#unwraps && value ? rowAfter(value) : value;
+      const unavailable = row?.unavailable?.[0];
+      if (unavailable !== undefined && !this.#acceptsPartialRows)
+        throw new ValueError(unavailable, UNAVAILABLE);
+      return new DecodedRecord(source, key, row, this.#keys, this.#values);
     } catch (error) {
       return { source, reason: asError(error).message };
+    }
+  }
+
+  #key(source: Source, value: SinkValue | null, failure: Error | undefined): SinkValue | null {
+    try {
+      if (failure) throw failure;
+      const key = source.key && this.#keys.read(source.key, source);
+      if (!this.#unwraps) return key;
+      return key ? unwrappedKey(key) : value && deletedRow(value);
+    } catch (cause) {
+      const reason = `the key does not have the form that the setting keys names: ${asError(cause).message}`;
+      throw new ValueError('', reason, { cause });
     }
   }
 }
@@ -84,14 +114,20 @@ class DecodedRecord implements SinkRecord {
   readonly #keys: Reader;
   readonly #values: Reader;
 
-  constructor(source: Source, value: SinkValue | null, keys: Reader, values: Reader, keyFailure?: Error) {
+  constructor(
+    source: Source,
+    key: SinkRecord['typedKey'],
+    value: SinkValue | null,
+    keys: Reader,
+    values: Reader,
+  ) {
     this.topic = source.topic;
     this.partition = source.partition;
     this.offset = source.offset;
     this.timestamp = source.timestamp;
     this.source = source;
     this.typedValue = value;
-    this.typedKey = () => keyOf(source, keys, keyFailure);
+    this.typedKey = key;
     this.#keys = keys;
     this.#values = values;
   }
@@ -104,16 +140,6 @@ class DecodedRecord implements SinkRecord {
   get value(): unknown {
     const { value, topic, headers } = this.source;
     return value && this.#values.plain.deserialize(value, topic, headers);
-  }
-}
-
-function keyOf(source: Source, keys: Reader, failure: Error | undefined): SinkValue | null {
-  try {
-    if (failure) throw failure;
-    return source.key && keys.read(source.key, source);
-  } catch (cause) {
-    const reason = `the key does not have the form that the setting keys names: ${asError(cause).message}`;
-    throw new ValueError('', reason, { cause });
   }
 }
 

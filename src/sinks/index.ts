@@ -44,7 +44,7 @@ export async function sink(
   const { kind, settings } = await parsed(config);
   const closeMetrics = await serveMetrics(meter, settings);
   const store = await retrying(
-    () => kind.open(settings, logger),
+    () => kind.open(settings, logger, meter),
     settings.retryMs,
     new AbortController().signal,
     (error, waitMs) => {
@@ -54,7 +54,7 @@ export async function sink(
     closeMetrics();
     throw error;
   });
-  const running = new Sink(settings, { client, store, logger, meter });
+  const running = new Sink(settings, { client, store, logger, meter }, kind.acceptsPartialRows);
   const done = running.run().finally(closeMetrics);
   // Whoever waits hears of it; whoever does not must not lose the process.
   done.catch(() => {});

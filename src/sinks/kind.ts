@@ -1,5 +1,5 @@
 import type * as z from 'zod';
-import type { Logger } from '../platform/ports.ts';
+import type { Logger, Meter } from '../platform/ports.ts';
 import { SinkError } from './errors.ts';
 import type { CommonSettings, KindKeys } from './settings.ts';
 import type { SinkRecord, Store } from './store.ts';
@@ -7,10 +7,15 @@ import type { SinkRecord, Store } from './store.ts';
 /** One kind of store: its keys in the config, and how it is opened. */
 export interface SinkKind<Keys extends KindKeys = KindKeys> {
   readonly keys: Keys;
+  /** Its store can leave the `unavailable` fields of a value as they are. */
+  readonly acceptsPartialRows?: boolean;
   /** @throws SinkError where the config or the store's state will not do; other errors are tried again */
-  open(settings: CommonSettings & z.infer<z.ZodObject<Keys>>, logger: Logger): Promise<Store>;
+  open(settings: CommonSettings & z.infer<z.ZodObject<Keys>>, logger: Logger, meter?: Meter): Promise<Store>;
   /** The text of what would be written for these records, for `--dry-run`. */
-  preview(settings: CommonSettings & z.infer<z.ZodObject<Keys>>, records: readonly SinkRecord[]): string;
+  preview(
+    settings: CommonSettings & z.infer<z.ZodObject<Keys>>,
+    records: readonly SinkRecord[],
+  ): string | Promise<string>;
 }
 
 /** Ties the type of the settings to the keys. */

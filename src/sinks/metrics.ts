@@ -16,6 +16,27 @@ export const SINK_METRICS = {
     help: 'Records that can never be stored, and went to the dead-letter topic',
     worry: 'it grows',
   },
+  omitted: {
+    name: 'odradek_sink_omitted_dead_letters_total',
+    type: 'counter',
+    labels: ['topic'],
+    help: 'Dead letters that only name their record, because the dead-letter topic rejected its content',
+    worry: 'it grows: raise `max.message.bytes` of the dead-letter topic',
+  },
+  tombstones: {
+    name: 'odradek_sink_tombstones_total',
+    type: 'counter',
+    labels: ['topic'],
+    help: 'Tombstones among the records that the store has taken',
+    worry: 'it grows in `mode: insert`, which skips them',
+  },
+  conflicts: {
+    name: 'odradek_sink_version_conflicts_total',
+    type: 'counter',
+    labels: ['topic'],
+    help: 'Upserts and tombstones that OpenSearch skipped because the document has the same or a higher version',
+    worry: 'it grows other than after a restart',
+  },
   retries: {
     name: 'odradek_sink_retries_total',
     type: 'counter',

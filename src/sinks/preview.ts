@@ -13,8 +13,8 @@ export async function* previewOf(
   settings: CommonSettings,
 ): AsyncGenerator<string> {
   const { group, from, batchRecords } = settings;
-  const decoder = await Decoder.create(settings);
-  const partitions = await partitionsOf(client, settings.topics);
+  const decoder = await Decoder.create(settings, kind.acceptsPartialRows);
+  const partitions = await partitionsOf(client, settings);
   const consumer = client.consumer({
     group,
     autoOffsetReset: from,
@@ -28,7 +28,7 @@ export async function* previewOf(
     while (!(await isAtEnd(consumer, partitions, ends))) {
       const read = await decoder.decode(await consumer.poll());
       const good = read.filter((record): record is SinkRecord => !('reason' in record));
-      if (good.length > 0) yield kind.preview(settings, good);
+      if (good.length > 0) yield await kind.preview(settings, good);
       for (const record of read) {
         if (!('reason' in record)) continue;
         const { topic, partition, offset } = record.source;
@@ -40,11 +40,16 @@ export async function* previewOf(
   }
 }
 
-async function partitionsOf(client: Odradek, topics: CommonSettings['topics']): Promise<TopicPartition[]> {
+async function partitionsOf(
+  client: Odradek,
+  { topics, deadLetterTopic }: CommonSettings,
+): Promise<TopicPartition[]> {
   const admin = client.admin();
   const names =
     topics instanceof RegExp
-      ? (await admin.listTopics()).map(({ name }) => name).filter((name) => topics.test(name))
+      ? (await admin.listTopics())
+          .map(({ name }) => name)
+          .filter((name) => topics.test(name) && name !== deadLetterTopic)
       : topics;
   return (await admin.describeTopics(names)).flatMap(({ name, partitions }) =>
     partitions.map(({ partition }) => ({ topic: name, partition })),

@@ -26,11 +26,18 @@ export const commonKeys = {
     'The topic to read, a list of them, or `/PATTERN/` for all with a match in their name',
   ),
   group: name.describe('The consumer group; processes with the same one share the partitions'),
-  keys: z.enum(['text', 'json', 'schema', 'bytes']).default('text').describe('The form of the keys'),
+  keys: z
+    .enum(['text', 'json', 'schema', 'bytes'])
+    .default('text')
+    .describe('The form of the keys; with `unwrap`, that of the values unless set'),
   values: z
     .enum(['json', 'schema', 'text', 'bytes'])
     .default('json')
     .describe('The form of the values; schema: as the schema registry knows them'),
+  unwrap: z
+    .enum(['debezium'])
+    .optional()
+    .describe('Writes the row within each [change event](#debezium), and treats a delete as a tombstone'),
   registry: z.string().optional().describe('The URL of the schema registry; that of the cluster unless set'),
   from: z.enum(['earliest', 'latest']).default('earliest').describe('Where a new group begins to read'),
   deadLetterTopic: name
@@ -64,13 +71,44 @@ export function checkedSettings<Keys extends KindKeys>(
   input: unknown,
 ): CommonSettings & z.infer<z.ZodObject<Keys>> {
   const schema = z.strictObject({ ...commonKeys, ...keys });
-  const result = schema.safeParse(input);
+  const result = schema
+    .superRefine((settings, context) => checkCombination(settings as CommonSettings, context))
+    .safeParse(prepared(input, schema.shape));
   if (result.success) return result.data as CommonSettings & z.infer<z.ZodObject<Keys>>;
   const problems = result.error.issues.flatMap((issue) =>
     problemsOf(issue, Object.keys(schema.shape), input),
   );
   throw new SinkError('INVALID_CONFIG', problems.join('; '));
 }
+
+function checkCombination(
+  { topics, deadLetterTopic, unwrap, values }: CommonSettings,
+  context: z.RefinementCtx,
+): void {
+  const add = (key: string, message: string): void =>
+    context.addIssue({ code: 'custom', path: [key], message });
+  if (Array.isArray(topics) && deadLetterTopic !== undefined && topics.includes(deadLetterTopic))
+    add('deadLetterTopic', 'it is also in topics, so the sink would read its own dead letters');
+  if (unwrap && values !== 'json' && values !== 'schema')
+    add('unwrap', 'it requires values: json or values: schema');
+}
+
+/** Reads quoted numbers and booleans, as `${PORT}` yields them, and applies the defaults that depend on other keys. */
+function prepared(input: unknown, keys: KindKeys): unknown {
+  if (typeof input !== 'object' || input === null || Array.isArray(input)) return input;
+  const config: Record<string, unknown> = { ...input };
+  for (const [key, schema] of Object.entries(keys)) {
+    const given = config[key];
+    if (typeof given !== 'string' || schema.safeParse(given).success) continue;
+    if (/^-?\d+$/.test(given) && isOfType(schema, 0)) config[key] = Number(given);
+    if (/^(true|false)$/.test(given) && isOfType(schema, true)) config[key] = given === 'true';
+  }
+  if (config.unwrap !== undefined) config.keys ??= config.values ?? 'json';
+  return config;
+}
+
+const isOfType = (schema: z.ZodType, example: unknown): boolean =>
+  schema.safeParse(example).error?.issues.every(({ code }) => code === 'too_small') ?? true;
 
 function problemsOf(issue: z.core.$ZodIssue, known: readonly string[], input: unknown): string[] {
   if (issue.code === 'unrecognized_keys')

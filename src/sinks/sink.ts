@@ -7,7 +7,7 @@ import { ClientError } from '../client/node.ts';
 import { asError } from '../platform/as-error.ts';
 import { nodeClock } from '../platform/clock.ts';
 import type { Logger, Meter } from '../platform/ports.ts';
-import { DeadLetters, markOf } from './dead-letters.ts';
+import { DeadLetters, markOf, shortened } from './dead-letters.ts';
 import { Decoder } from './decoding.ts';
 import { SinkError } from './errors.ts';
 import { SINK_METRICS } from './metrics.ts';
@@ -47,6 +47,7 @@ export interface SinkPorts {
 export class Sink {
   readonly #settings: CommonSettings;
   readonly #ports: SinkPorts;
+  readonly #acceptsPartialRows: boolean;
   readonly #consumer: BytesConsumer;
   readonly #deadLetters: DeadLetters | undefined;
   readonly #owned = new Map<string, Owned>();
@@ -56,7 +57,8 @@ export class Sink {
   #committedAtMs = 0;
   #failure: unknown;
 
-  constructor(settings: CommonSettings, ports: SinkPorts) {
+  constructor(settings: CommonSettings, ports: SinkPorts, acceptsPartialRows = false) {
+    this.#acceptsPartialRows = acceptsPartialRows;
     this.#settings = settings;
     this.#ports = ports;
     const { group, batchRecords, retryMs, deadLetterTopic } = settings;
@@ -71,9 +73,7 @@ export class Sink {
       prefetchBytesMax: PREFETCH_BYTES_MAX,
       maxPollIntervalMs: retryMs + SPARE_MS,
     });
-    this.#deadLetters = deadLetterTopic
-      ? new DeadLetters(ports.client, this.#consumer, deadLetterTopic)
-      : undefined;
+    this.#deadLetters = deadLetterTopic ? new DeadLetters(ports, this.#consumer, deadLetterTopic) : undefined;
     ports.meter.onScrape((sample) => {
       for (const owned of this.#owned.values()) {
         const behind = (this.#consumer.lag(owned) ?? 0) + owned.read - owned.stored;
@@ -91,7 +91,7 @@ export class Sink {
   async run(): Promise<void> {
     const { signal } = this.#stop;
     try {
-      const decoder = await Decoder.create(this.#settings);
+      const decoder = await Decoder.create(this.#settings, this.#acceptsPartialRows);
       this.#consumer.subscribe(this.#settings.topics, {
         onAssigned: (partitions) => this.#begin(partitions),
         onRevoked: (partitions) => this.#end(partitions),
@@ -138,8 +138,12 @@ export class Sink {
     }
   }
 
-  async #begin(partitions: readonly TopicPartition[]): Promise<void> {
+  async #begin(assigned: readonly TopicPartition[]): Promise<void> {
     const { logger, store } = this.#ports;
+    // A pattern may match the dead-letter topic, and RE2 cannot exclude a name.
+    const isDeadLetters = ({ topic }: TopicPartition): boolean => topic === this.#settings.deadLetterTopic;
+    this.#consumer.pause(assigned.filter(isDeadLetters));
+    const partitions = assigned.filter((partition) => !isDeadLetters(partition));
     const committed = await this.#retrying(() => this.#consumer.committed(partitions));
     const places = partitions.map((partition, index): SinkPartition => {
       const topicId = this.#consumer.topicId(partition);
@@ -254,11 +258,12 @@ export class Sink {
     Object.assign(owned, { read: offset, stored: offset });
   }
 
-  async #reject(owned: Owned, { source, reason }: RejectedRecord, written: Written): Promise<void> {
+  async #reject(owned: Owned, first: RejectedRecord, written: Written): Promise<void> {
     const { store, logger, meter } = this.#ports;
     const { topic, partition } = owned;
     const { stored, rejected = [] } = written;
-    const { offset } = source;
+    const { offset } = first.source;
+    const reason = shortened(first.reason);
     if (!this.#deadLetters)
       throw new SinkError('RECORD_REJECTED', `${topic}-${partition} at offset ${offset}: ${reason}`);
     const { deadLetterTopic } = this.#settings;
@@ -277,6 +282,10 @@ export class Sink {
     if (taken === 0) return;
     this.#ports.meter.counter(SINK_METRICS.records, owned.topic).add(taken);
     owned.mark = null;
+    const isTaken = ({ offset }: SinkRecord): boolean =>
+      !rejected?.length || (offset < stored && !rejected.some(({ source }) => source.offset === offset));
+    const tombstones = records.filter((record) => !record.typedValue && isTaken(record)).length;
+    if (tombstones > 0) this.#ports.meter.counter(SINK_METRICS.tombstones, owned.topic).add(tombstones);
   }
 
   #commitFor(at: TopicPartition, offset: number, metadata: string): Promise<void> {

@@ -1,8 +1,7 @@
 /** The part that each kind of sink brings: how records get into its store. Everything else is in `sink.ts`. */
 
 import type { ConsumerRecord, TopicPartition } from '../client/node.ts';
-import type { SchemaType } from '../registry/formats/format.ts';
-import type { SchemaId } from '../schema/wire-format.ts';
+import type { Decoded } from '../schema/typed.ts';
 import type { Typed } from '../values/value.ts';
 
 /** A partition of a topic that is there now: a later one of the same name has another id. */
@@ -19,10 +18,12 @@ export interface SinkPartition extends TopicPartition {
 
 /** A decoded key or value. Text and bytes have the types `string` and `bytes`, JSON without a schema has `ANY`. */
 export interface SinkValue extends Typed {
-  readonly schemaId?: SchemaId;
-  readonly schemaType?: SchemaType;
+  readonly schemaId?: Decoded['schemaId'];
+  readonly schemaType?: Decoded['schemaType'];
   /** The JSON text that `value` was parsed from, for stores that write it unchanged. */
   readonly json?: string;
+  /** Fields that a change event omits because they are unchanged. Only kinds with `acceptsPartialRows` get such values. */
+  readonly unavailable?: readonly string[];
 }
 
 /** A record as a store gets it, decoded as the sink's `keys` and `values` say. */
@@ -39,7 +40,7 @@ export interface SinkRecord {
    * @throws ValueError if the key does not have the form that `keys` names
    */
   typedKey(): SinkValue | null;
-  /** The key and the value as plain JavaScript values, decoded on each access. */
+  /** The key and the value as plain JavaScript values, decoded on each access and without `unwrap`. */
   readonly key: unknown;
   readonly value: unknown;
   /** As it was read. Its bytes last until `write` has settled. */
