@@ -116,20 +116,13 @@ describe.skipIf(!hasPostgres)('a PostgreSQL sink', () => {
       [13, expect.stringContaining('strict_id_check')],
       [17, expect.stringContaining('\\u0000')],
       [20, expect.stringContaining('Key (id)=(3) already exists')],
-      [21, expect.stringContaining('"many"')],
-      [22, expect.stringContaining('mode: upsert')],
+      [21, expect.stringContaining('id: "many"')],
     ]);
     expect(await server.sql('SELECT count(*), max(id) FROM strict')).toEqual(['19|21']);
   });
 
   test.each([
-    ['columns', 'CREATE TABLE columns (id int)', {}, /"columns" has no column "b" text.*ADD COLUMN "b" text/],
-    [
-      'wrong',
-      'CREATE TABLE wrong (id int, b boolean, c int)',
-      {},
-      /"c" of "wrong" is integer, but records have jsonb/,
-    ],
+    ['listed', 'CREATE TABLE listed (id int)', { columns: ['id', 'b'] }, /has no column "b"/],
     ['keyless', 'CREATE TABLE keyless (id int, b text)', { mode: 'upsert' }, /no primary key/],
     [
       'unique',

@@ -1,67 +1,69 @@
-/** The records of one statement, and the JSON that it gets. */
+/** The records of one transaction, and the JSON that carries their rows. */
 
-import type { CommonSettings } from '../settings.ts';
+import { asError } from '../../platform/as-error.ts';
 import type { RejectedRecord, SinkRecord } from '../store.ts';
-import type { Column } from './columns.ts';
-import { type Row, rowOf } from './rows.ts';
-import { DELETED, SHAPE } from './statement.ts';
-import type { Table, TableSettings } from './table.ts';
+import { type Row, type RowSettings, rowOf } from './rows.ts';
+import { SHAPE, type Shape } from './statement.ts';
+import type { Column, Table } from './table.ts';
 
 /** PostgreSQL takes up to a gigabyte; the sink has it in its memory. */
 const CHARACTERS_MAX = 4_194_304;
+/** Each shape is a statement that PostgreSQL has to plan. */
+const SHAPES_MAX = 64;
+/** Within a transaction, each update of a row walks through all its earlier versions, so the time for one key is quadratic. */
+const UPSERTS_MAX = 1_000;
 
 export interface Batch {
-  readonly records: readonly SinkRecord[];
-  readonly rows: readonly Row[];
-  /** The record behind them, if it can't be a row. */
+  /** How many of the given records it has. */
+  readonly count: number;
+  readonly json: string;
+  readonly shapes: readonly Shape[];
+  /** The first row, which explains an error once it is the only one. */
+  readonly first: Row | undefined;
+  /** The next record, if it cannot be a row. */
   readonly rejected?: RejectedRecord;
+  /** What the next record needs, if the table lacks columns or does not exist. */
+  readonly newColumns?: readonly Column[];
 }
 
-/** Takes as many records as fit, up to one that can't be a row. */
-export function batchOf(
-  records: readonly SinkRecord[],
-  settings: CommonSettings & TableSettings,
-  primaryKey: readonly string[] = settings.mode === 'upsert' ? (settings.primaryKey ?? []) : [],
-): Batch {
-  const rows: Row[] = [];
-  let characters = 0;
+/** Takes as many records as fit, up to one that the table cannot take as it is. */
+export function batchOf(records: readonly SinkRecord[], table: Table, settings: RowSettings): Batch {
+  const withDefault = table.columns.filter(({ hasDefault }) => hasDefault);
+  const labels = table.columns.map(({ index }) => `,"c${index}":`);
+  const countMax = settings.mode === 'upsert' ? UPSERTS_MAX : records.length;
+  const numbers = new Map<string, number>();
+  const shapes: Shape[] = [];
+  let json = '';
+  let count = 0;
+  let first: Row | undefined;
+  const batch = (): Batch => ({ count, json: `[${json}]`, shapes, first });
   for (const record of records) {
-    const row = rowOf(record, settings, primaryKey);
-    const reason = refusalOf(row, settings.mode, primaryKey);
-    if (reason !== undefined)
-      return { records: records.slice(0, rows.length), rows, rejected: { source: record.source, reason } };
-    characters += row.json.length;
-    if (characters > CHARACTERS_MAX && rows.length > 0) break;
-    rows.push(row);
-  }
-  return { records: records.slice(0, rows.length), rows };
-}
-
-function refusalOf(
-  { isDeleted, fields }: Row,
-  mode: TableSettings['mode'],
-  primaryKey: readonly string[],
-): string | undefined {
-  if (!isDeleted) return undefined;
-  if (mode === 'insert') return 'a record without a value deletes a row, which takes mode: upsert';
-  const missing = primaryKey.find((name) => fields[name] === undefined || fields[name] === null);
-  return missing && `it deletes a row, and its key does not say which: it has no ${missing}`;
-}
-
-/** The rows as one text. Those that leave out the same columns with a default have one shape, so that the default counts. */
-export function shaped({ columns, primaryKey }: Table, rows: readonly Row[]) {
-  const withDefault = columns.filter(({ name, hasDefault }) => hasDefault && !primaryKey.includes(name));
-  const shapes = new Map<string, { readonly number: number; readonly columns: readonly Column[] }>();
-  const texts = rows.map(({ json, fields, isDeleted }) => {
-    if (isDeleted) return `{${json},"${SHAPE}":${DELETED}}`;
-    const missing = withDefault.filter(({ name }) => fields[name] === undefined);
-    const key = missing.map(({ name }) => name).join('\0');
-    let shape = shapes.get(key);
-    if (!shape) {
-      shape = { number: shapes.size, columns: columns.filter((column) => !missing.includes(column)) };
-      shapes.set(key, shape);
+    if (count === countMax || json.length > CHARACTERS_MAX || shapes.length === SHAPES_MAX) break;
+    let row: Row | undefined;
+    try {
+      row = rowOf(record, table, settings);
+    } catch (error) {
+      // The conversion is pure, so it would fail again.
+      return { ...batch(), rejected: { source: record.source, reason: asError(error).message } };
     }
-    return `{${json}${json && ','}"${SHAPE}":${shape.number}}`;
-  });
-  return { json: `[${texts.join()}]`, shapes: Array.from(shapes.values(), (shape) => shape.columns) };
+    if (row && (row.newColumns.length > 0 || table.origin === 'planned'))
+      return { ...batch(), newColumns: row.newColumns };
+    count++;
+    if (!row) continue;
+    first ??= row;
+    const { action, literals, unchanged } = row;
+    const omitted = [...unchanged, ...withDefault.filter(({ index }) => literals[index] === undefined)];
+    const key = omitted.length === 0 ? action : action + omitted.map(({ index }) => index).join();
+    if (!numbers.has(key)) {
+      numbers.set(key, shapes.length);
+      shapes.push({ action, columns: table.columns.filter((column) => !omitted.includes(column)) });
+    }
+    json += `${json && ','}{"${SHAPE}":${numbers.get(key)}`;
+    for (let index = 0; index < literals.length; index++) {
+      const literal = literals[index];
+      if (typeof literal === 'string') json += labels[index] + JSON.stringify(literal);
+    }
+    json += '}';
+  }
+  return batch();
 }

@@ -1,10 +1,11 @@
 import * as z from 'zod';
 import { kindOf, peer } from '../kind.ts';
-import type { CommonSettings } from '../settings.ts';
-import { LogicalTypes } from './logical-types.ts';
-import { rowOf } from './rows.ts';
+import { Database } from './database.ts';
+import { previewLine } from './preview.ts';
 import { ending } from './sql-states.ts';
+import { connectionsFor } from './ssl-modes.ts';
 import { PostgresStore } from './store.ts';
+import { identifierFault } from './table.ts';
 
 /** Hosted databases allow few connections. A partition uses one at a time, so that more of them would hardly be faster. */
 const CONNECTIONS_MAX = 3;
@@ -12,18 +13,21 @@ const CONNECT_TIMEOUT_MS = 10_000;
 /** A connection that was lost without a word is found by this. */
 const STATEMENT_TIMEOUT_MS = 60_000;
 
-const name = z.string().min(1);
+const name = z.string().superRefine((given, context) => {
+  const message = identifierFault(given);
+  if (message) context.addIssue({ code: 'custom', message });
+});
 const names = z.array(name).min(1);
 
 const keys = {
-  url: name.describe('The database: `postgres://user:password@host:5432/name?sslmode=require`'),
+  url: z.string().min(1).describe('The database: `postgres://user:password@host:5432/name?sslmode=require`'),
   table: name.optional().describe('The table to write to; that with the name of the topic unless set'),
   schema: name.optional().describe('The schema of the table; the first of the search path unless set'),
   mode: z
     .enum(['insert', 'upsert'])
     .default('insert')
     .describe(
-      '`insert`: each record is a row; `upsert`: the last record of a key is, and none if it has no value',
+      '`insert`: each record is a row, and tombstones are skipped; `upsert`: each key is a row, which a tombstone deletes',
     ),
   primaryKey: names
     .optional()
@@ -36,42 +40,29 @@ const keys = {
 /** Rows in tables of PostgreSQL, whose positions are committed with them. */
 export const postgres = kindOf({
   keys,
+  acceptsPartialRows: true,
   async open(settings, logger) {
     const { default: pg } = await peer('pg', () => import('pg'));
-    const pool = new pg.Pool({
-      connectionString: withSslModes(settings.url),
-      application_name: 'odradek sink',
-      max: CONNECTIONS_MAX,
-      connectionTimeoutMillis: CONNECT_TIMEOUT_MS,
-      query_timeout: STATEMENT_TIMEOUT_MS,
-      keepAlive: true,
+    const pools = connectionsFor(settings.url, process.env).map((connection) => {
+      const pool = new pg.Pool({
+        ...connection,
+        application_name: 'odradek sink',
+        max: CONNECTIONS_MAX,
+        connectionTimeoutMillis: CONNECT_TIMEOUT_MS,
+        query_timeout: STATEMENT_TIMEOUT_MS,
+        keepAlive: true,
+      });
+      // Without a listener, the loss of an idle connection would end the process.
+      return pool.on('error', (error) => logger.info({ error }, 'PostgreSQL closed an idle connection'));
     });
-    // Without a listener, the loss of an idle connection would end the process.
-    pool.on('error', (error) => logger.info({ error }, 'PostgreSQL closed an idle connection'));
-    const store = new PostgresStore(pool, settings, await typesFor(settings));
+    const store = new PostgresStore(new Database(pools), settings, logger);
     try {
       await store.open();
       return store;
     } catch (error) {
-      await pool.end();
+      await store.close();
       return ending(error);
     }
   },
-  preview: (settings, records) =>
-    records
-      .map((record) => {
-        const { json, isDeleted } = rowOf(record, settings, settings.primaryKey);
-        return `${settings.table ?? record.topic}: ${isDeleted ? 'delete ' : ''}{${json}}\n`;
-      })
-      .join(''),
+  preview: (settings, records) => records.map((record) => previewLine(record, settings)).join(''),
 });
-
-/** Lets `sslmode` mean what it does to psql and to whoever shows such a URL; by itself, `pg` takes `require` for `verify-full`. */
-const withSslModes = (url: string): string =>
-  /[?&]sslmode=/.test(url) && !url.includes('uselibpqcompat') ? `${url}&uselibpqcompat=true` : url;
-
-async function typesFor({ values, registry = '' }: CommonSettings): Promise<LogicalTypes | undefined> {
-  if (values !== 'schema') return undefined;
-  const { SchemaRegistry } = await import('../../schema/index.ts');
-  return new LogicalTypes(new SchemaRegistry({ url: registry }));
-}

@@ -1,58 +1,181 @@
-/** Turns records into rows, each as the JSON of its columns. PostgreSQL reads that by the types of the table, digit by digit. */
+/** Converts a record to a row of a table. The result depends on the record and the table alone, never on other records. */
 
+import { ValueError } from '../../values/errors.ts';
+import { excerpt } from '../../values/json.ts';
+import { bare, type Value } from '../../values/value.ts';
+import { UNAVAILABLE } from '../debezium.ts';
 import type { CommonSettings } from '../settings.ts';
-import type { SinkRecord } from '../store.ts';
+import type { SinkRecord, SinkValue } from '../store.ts';
+import { isGuessable, newColumnType } from './column-types.ts';
+import { RecordFields, VALUE_COLUMN } from './fields.ts';
+import { literalOf } from './literals.ts';
+import { type Column, columnNameFault, quoted, type Table, type TableSettings } from './table.ts';
 
-type Forms = Pick<CommonSettings, 'keys' | 'values'>;
-
-/** The column of values that are no objects, such as lines of text. */
-const VALUE_COLUMN = 'value';
-
-const decoder = new TextDecoder();
+export type RowSettings = TableSettings & Pick<CommonSettings, 'keys' | 'unwrap'>;
 
 export interface Row {
-  /** The JSON within the braces: `"id":1,"item":"tea"`. Where a name comes twice, the last one counts. */
-  readonly json: string;
-  readonly fields: Readonly<Record<string, unknown>>;
-  readonly isDeleted: boolean;
+  /** `write` inserts or upserts. `update` and `delete-existing` reject the record if there is no such row. */
+  readonly action: 'write' | 'update' | 'delete' | 'delete-existing';
+  /** By the index of the column. Null is NULL; undefined is a field that the record lacks. */
+  readonly literals: readonly (string | null | undefined)[];
+  /** Columns that an `update` leaves as they are. */
+  readonly unchanged: readonly Column[];
+  /** Columns that the table needs before it can take this row. */
+  readonly newColumns: readonly Column[];
 }
 
-/** The key of the record fills the columns that tell rows apart, unless the value has them too. */
-export function rowOf(record: SinkRecord, forms: Forms, primaryKey: readonly string[] = []): Row {
-  const { key, value, source } = record;
-  const [column = VALUE_COLUMN] = primaryKey;
-  const isDeleted = value === null;
-  const ofValue = partOf(value, source.value, forms.values, VALUE_COLUMN);
-  if (primaryKey.length === 0) return { ...ofValue, isDeleted };
-  const ofKey = partOf(key, source.key, forms.keys, column);
-  const json = [ofKey.json, ofValue.json].filter(Boolean).join();
-  return { json, fields: { ...ofKey.fields, ...ofValue.fields }, isDeleted };
+const NONE: readonly never[] = [];
+/** The start of a JSON object or string, or the magic byte of a schema id. */
+const ENCODED_KEY = /^\s*[{"]|^\0/;
+
+export const isTombstone = ({ typedValue }: SinkRecord): boolean => !typedValue || typedValue.value === null;
+
+/** Undefined for a tombstone that has nothing to delete. @throws ValueError unless the table holds the record exactly */
+export function rowOf(record: SinkRecord, table: Table, settings: RowSettings): Row | undefined {
+  const value = isTombstone(record) ? null : record.typedValue;
+  if (!value && (settings.mode === 'insert' || table.origin === 'planned')) return undefined;
+  const row = new RowBuilder(table, settings);
+  if (value) row.addValue(value);
+  if (table.primaryKey.length > 0) row.addKey(record);
+  return row;
 }
 
-const NOTHING = { json: '', fields: {} };
+class RowBuilder implements Row {
+  action: Row['action'] = 'delete';
+  readonly literals: (string | null | undefined)[] = [];
+  unchanged: readonly Column[] = NONE;
+  newColumns: readonly Column[] = NONE;
+  readonly #table: Table;
+  readonly #settings: RowSettings;
 
-function partOf(
-  decoded: unknown,
-  bytes: Uint8Array | null,
-  form: Forms['values'],
-  column: string,
-): Pick<Row, 'json' | 'fields'> {
-  if (decoded === null || decoded === undefined) return NOTHING;
-  // JavaScript would round long numbers, so the text goes on as it came.
-  const json = form === 'json' && bytes ? decoder.decode(bytes) : jsonOf(decoded);
-  if (!isObject(decoded)) return { json: `${JSON.stringify(column)}:${json}`, fields: { [column]: decoded } };
-  return { json: json.trim().slice(1, -1).trim(), fields: decoded };
+  constructor(table: Table, settings: RowSettings) {
+    this.#table = table;
+    this.#settings = settings;
+  }
+
+  addValue(given: SinkValue): void {
+    this.action = 'write';
+    const fields = new RecordFields(given, VALUE_COLUMN);
+    for (const [name, field] of fields.values) {
+      const column = this.#table.byName.get(name) ?? this.#columnFor(fields, name, field);
+      if (!column) continue;
+      const value = fields.valueFor(column, name, field);
+      if (this.#table.origin === 'sink') this.#checkGuess(column, name, bare(value));
+      this.#set(column, name, value);
+    }
+    // A schema may declare fields that this record lacks.
+    if (this.newColumns.length > 0) for (const name of fields.declared) this.#columnFor(fields, name, null);
+    if (given.unavailable) this.#keep(given.unavailable);
+  }
+
+  /** The key fills the columns that the value lacks. It is decoded only if it may have any. */
+  addKey(record: SinkRecord): void {
+    const { keys } = this.#settings;
+    const isComplete = this.#missingKey() === undefined;
+    if (isComplete && (keys === 'text' || keys === 'bytes')) return;
+    let key: SinkValue | null;
+    try {
+      key = record.typedKey();
+    } catch (error) {
+      if (isComplete) return;
+      throw error;
+    }
+    try {
+      if (key) this.#fillFrom(key);
+      const missing = this.#missingKey();
+      if (missing !== undefined)
+        throw new ValueError(missing, 'neither the value nor the key has this column of the primary key');
+    } catch (error) {
+      if (!(error instanceof ValueError)) throw error;
+      throw new ValueError(error.path, `${error.reason} (the key is read with keys: ${keys})`);
+    }
+    // A tombstone whose key was read in the wrong form would delete nothing, without an error.
+    if (this.action === 'delete' && keys === 'text' && ENCODED_KEY.test(String(key?.value)))
+      this.action = 'delete-existing';
+  }
+
+  #fillFrom(key: SinkValue): void {
+    const { primaryKey } = this.#table;
+    const fields = new RecordFields(key, primaryKey[0] ?? VALUE_COLUMN);
+    for (const [name, value] of fields.values) {
+      const isKey = fields.columnNames(name).some((each) => primaryKey.includes(each));
+      if (!isKey && this.action === 'delete') continue;
+      const column = this.#columnFor(fields, name, value);
+      const present = column && this.literals[column.index];
+      if (column && (present === undefined || (present === null && isKey)))
+        this.#set(column, name, fields.valueFor(column, name, value));
+    }
+  }
+
+  #missingKey(): string | undefined {
+    return this.#table.primaryKey.find(
+      (name) => typeof this.literals[this.#find(name)?.index ?? -1] !== 'string',
+    );
+  }
+
+  #find(name: string): Column | undefined {
+    return this.#table.byName.get(name) ?? this.newColumns.find((column) => column.name === name);
+  }
+
+  /** Finds or plans the column of a field. Undefined for a field that is not written, or is null and needs none. */
+  #columnFor(fields: RecordFields, field: string, value: Value): Column | undefined {
+    const names = fields.columnNames(field);
+    for (const name of names) {
+      const found = this.#find(name);
+      if (found) return found;
+    }
+    // Earlier releases gave a whole oneof one column.
+    const ofOneof = this.#find(fields.oneofOf(field) ?? '');
+    if (ofOneof) return ofOneof;
+    const { columns: listed } = this.#settings;
+    const { name: table, origin, primaryKey, columns } = this.#table;
+    const configured = names.find((name) => primaryKey.includes(name) || listed?.includes(name));
+    const name = configured ?? (listed ? undefined : names.at(-1));
+    const type = newColumnType({ value, type: fields.typeOf(field) });
+    if (name === undefined || !type) return undefined;
+    const addition = `ALTER TABLE ${table} ADD COLUMN ${quoted(name)} ${type.sql}`;
+    const fault =
+      columnNameFault(name) ??
+      (origin === 'foreign' ? `the table ${table} has no such column; run ${addition}` : undefined) ??
+      (columns.length + this.newColumns.length < COLUMNS_MAX
+        ? undefined
+        : `a table has up to ${COLUMNS_MAX} columns`);
+    if (fault && bare(value) === null) return undefined;
+    if (fault) throw new ValueError(field, `${fault}, or list the fields to write in columns`);
+    const index = columns.length + this.newColumns.length;
+    const column: Column = { name, index, type, declared: type.sql, hasDefault: false };
+    this.newColumns = [...this.newColumns, column];
+    return column;
+  }
+
+  #checkGuess({ type }: Column, name: string, value: Value): void {
+    if (typeof value !== 'string' || !isGuessable(type)) return;
+    const cause = `the sink chose ${type.sql} for this column from an earlier value`;
+    throw new ValueError(name, `${excerpt(value)} is text, but ${cause}; change the column's type to text`);
+  }
+
+  #set(column: Column, name: string, value: Value): void {
+    if (column.generated) {
+      if (bare(value) === null) return;
+      // An insert can override an identity, but no update can.
+      const { primaryKey } = this.#table;
+      const isWritable = primaryKey.length === 0 || primaryKey.includes(column.name);
+      if (column.generated === 'expression' || !isWritable)
+        throw new ValueError(name, 'the column is GENERATED ALWAYS; list the other fields in columns');
+    }
+    const isDebezium = this.#settings.unwrap === 'debezium';
+    this.literals[column.index] = literalOf(value, column.type, isDebezium, name);
+  }
+
+  #keep(names: readonly string[]): void {
+    const { byName, primaryKey } = this.#table;
+    const [first] = names.filter((name) => this.#settings.columns?.includes(name) ?? true);
+    if (first === undefined) return;
+    if (primaryKey.length === 0) throw new ValueError(first, UNAVAILABLE);
+    this.action = 'update';
+    this.unchanged = names.flatMap((name) => byName.get(name) ?? []);
+  }
 }
 
-export const isObject = (value: unknown): value is Readonly<Record<string, unknown>> =>
-  typeof value === 'object' && value !== null && !Array.isArray(value) && !ArrayBuffer.isView(value);
-
-/** JSON with every digit of a bigint, and bytes as PostgreSQL writes them. */
-export function jsonOf(value: unknown): string {
-  if (typeof value === 'bigint') return String(value);
-  if (value instanceof Uint8Array) return `"\\\\x${Buffer.from(value).toString('hex')}"`;
-  if (Array.isArray(value)) return `[${value.map(jsonOf).join()}]`;
-  if (!isObject(value) || 'toJSON' in value) return JSON.stringify(value) ?? 'null';
-  const fields = Object.entries(value).filter(([, each]) => each !== undefined);
-  return `{${fields.map(([name, each]) => `${JSON.stringify(name)}:${jsonOf(each)}`).join()}}`;
-}
+/** PostgreSQL's limit. */
+const COLUMNS_MAX = 1_600;

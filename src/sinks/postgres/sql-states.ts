@@ -8,7 +8,7 @@ export type Fault = 'again' | 'record' | 'config';
 
 const BY_STATE: Readonly<Record<string, Fault>> = {
   '08': 'again', // connection
-  '21': 'record', // cardinality: one statement has a key twice, in two forms
+  '21': 'record', // cardinality, in a trigger
   '22': 'record', // data, such as a number that is too large
   '23': 'record', // constraint
   '25': 'again', // state of the transaction: a standby that is about to take over only reads
@@ -26,10 +26,37 @@ const BY_STATE: Readonly<Record<string, Fault>> = {
 /** Without a state, the connection failed. These failures stay as long as the URL. */
 const BY_URL = /^(ERR_TLS|ERR_SSL|DEPTH_ZERO|SELF_SIGNED|UNABLE_TO|CERT_|ERR_INVALID)|SSL|SASL|certificate/i;
 
+/** The routine that reports the errors of PL/pgSQL's `RAISE`. */
+const RAISE = 'exec_stmt_raise';
+
+/** The SQLSTATE of an error that PostgreSQL reported. */
+export function stateOf(error: unknown): string | undefined {
+  const { code = '' } = asError(error) as Error & { readonly code?: string };
+  return /^[0-9A-Z]{5}$/.test(code) && !/^E[A-Z]+$/.test(code) ? code : undefined;
+}
+
 export function faultOf(error: unknown): Fault {
-  const { code = '', message } = asError(error) as Error & { readonly code?: string };
-  if (/^[0-9A-Z]{5}$/.test(code) && !/^E[A-Z]+$/.test(code)) return BY_STATE[code.slice(0, 2)] ?? 'config';
-  return BY_URL.test(code) || BY_URL.test(message) ? 'config' : 'again';
+  const {
+    code = '',
+    message,
+    routine,
+  } = asError(error) as Error & Partial<Record<'code' | 'routine', string>>;
+  const state = stateOf(error);
+  if (state === undefined) return BY_URL.test(code) || BY_URL.test(message) ? 'config' : 'again';
+  // A trigger may raise a state of its own.
+  return BY_STATE[state.slice(0, 2)] ?? (routine === RAISE ? 'record' : 'config');
+}
+
+/** Some types report an invalid literal as a syntax error (tsvector) or as an internal error (PostGIS). */
+export function mayBeCausedByRecord(error: unknown): boolean {
+  const state = stateOf(error);
+  return state !== undefined && (faultOf(error) !== 'again' || state === 'XX000');
+}
+
+/** A constraint of a table, a `RAISE` and a missing privilege need no further search for their cause. */
+export function namesItsCause(error: unknown): boolean {
+  const { table, routine } = asError(error) as Error & Partial<Record<'table' | 'routine', string>>;
+  return table !== undefined || routine === RAISE || stateOf(error) === '42501';
 }
 
 export function reasonOf(error: unknown): string {

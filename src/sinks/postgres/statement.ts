@@ -1,89 +1,143 @@
-/** The SQL of a batch: one statement, and so one transaction, for the rows and the position behind them. */
-
-import { type Column, TIMES } from './columns.ts';
-
-export const quoted = (name: string): string => `"${name.replaceAll('"', '""')}"`;
-
-/** A table with the columns that belong to the sink. */
-export interface Target {
-  /** Quoted, with its schema. */
-  readonly table: string;
-  readonly columns: readonly Column[];
-  /** Empty where each record is a row of its own. */
-  readonly primaryKey: readonly string[];
-}
-
-/** Each parameter has to stand in the statement. */
-const NOTHING = 'nothing AS (SELECT $1::text)';
-
-/** The number in this field says which columns with a default a row leaves out, or that it is deleted. */
-export const SHAPE = 'odradek_shape';
-export const DELETED = -1;
-const ORDER = 'odradek_order';
-
 /**
- * Moves the position on from where this process knows it ($6; null for none), and only then writes the rows ($1, JSON). It returns
- * whether it did. Each of `shapes` has the columns that its rows set.
+ * The SQL of a batch: one PL/pgSQL block that moves the position and applies the rows in their order. Upserts run one by one
+ * within it, because merging them would hide what constraints, defaults and triggers do with each.
  */
-export function statementFor(
-  positions: string,
-  target: Target | undefined,
-  shapes: readonly (readonly Column[])[],
-  isNew: boolean,
-): string {
-  const moved = isNew
-    ? `INSERT INTO ${positions} VALUES ($2, $3, $4, $5) ON CONFLICT DO NOTHING RETURNING 1`
-    : `UPDATE ${positions} SET next_offset = $5
-       WHERE sink = $2 AND topic_id = $3 AND partition = $4 AND next_offset = $6 RETURNING 1`;
-  const parts = [`moved AS (${moved})`, ...(target ? writesTo(target, shapes) : [NOTHING])];
-  return `WITH ${parts.join(',\n')}\nSELECT 1 FROM moved`;
+
+import { UNAVAILABLE } from '../debezium.ts';
+import { checksModifier } from './literals.ts';
+import type { Row } from './rows.ts';
+import { type Column, quoted, type Table } from './table.ts';
+
+/** Rows with the same action that set the same columns share a statement. */
+export interface Shape {
+  readonly action: Row['action'];
+  readonly columns: readonly Column[];
 }
 
-function writesTo(target: Target, shapes: readonly (readonly Column[])[]): string[] {
-  const { table, primaryKey } = target;
-  const writes = shapes.map((columns, shape) => {
-    const names = columns.map(({ name }) => quoted(name)).join(', ');
-    const rows = `SELECT ${columns.map((column) => expression(column)).join(', ')} FROM records WHERE ${SHAPE} = ${shape}`;
-    return `written${shape} AS (INSERT INTO ${table} (${names}) ${rows}${onConflict(columns, primaryKey)})`;
-  });
-  return [`records AS MATERIALIZED (${records(target)})`, ...deletion(target), ...writes];
+export interface Move {
+  /** The quoted name of the table of positions. */
+  readonly table: string;
+  readonly sink: string;
+  readonly topicId: string;
+  readonly partition: number;
+  /** Where this process knows the position; undefined if there is none. */
+  readonly from: number | undefined;
+  readonly to: number;
 }
 
-/** Of several records with one key, the last one counts. */
-function records({ columns, primaryKey }: Target): string {
-  const types = columns.map(({ name, type }) => `${quoted(name)} ${TIMES.test(type) ? 'text' : type}`);
-  const source = `ROWS FROM (json_to_recordset($1::json) AS (${[...types, `${SHAPE} integer`].join(', ')}))`;
-  const isMoved = 'WHERE EXISTS (SELECT FROM moved)';
-  if (primaryKey.length === 0) return `SELECT * FROM ${source} ${isMoved}`;
-  const key = primaryKey.map(quoted).join(', ');
-  const names = [...columns.map(({ name }) => quoted(name)), SHAPE, ORDER].join(', ');
-  return `SELECT DISTINCT ON (${key}) * FROM ${source} WITH ORDINALITY AS r (${names}) ${isMoved}
-    ORDER BY ${key}, ${ORDER} DESC`;
+/** The field of a row with the number of its shape. The literal of column 0 is in `c0`. */
+export const SHAPE = 's';
+/** A block has no parameters, so the rows are in this setting, which lasts for the transaction. */
+export const ROWS_SETTING = 'odradek.rows';
+/** The SQLSTATE if the position is not where this process knows it. */
+export const OVERTAKEN = 'OD001';
+/** The SQLSTATE if the table is not as this process knows it. */
+export const TABLE_CHANGED = 'OD002';
+
+const ROW = 'odradek_row';
+
+const stringOf = (text: string): string => `E'${text.replace(/['\\]/g, '$&$&')}'`;
+
+/** @param table an SQL expression for the table's name */
+export const fingerprintOf = (table: string): string => `
+  (SELECT md5(string_agg(
+      ROW(attrelid, attname, atttypid, atttypmod, atthasdef, attidentity, attgenerated)::text, '' ORDER BY attnum))
+    FROM pg_attribute WHERE attrelid = to_regclass(${table}))`;
+
+export function blockFor(move: Move, table: Table, shapes: readonly Shape[]): string {
+  const body = `#variable_conflict use_column
+    DECLARE ${ROW} record;
+    BEGIN
+      SET CONSTRAINTS ALL IMMEDIATE;
+      ${moving(move)};
+      IF NOT FOUND THEN RAISE 'another process has moved the position' USING ERRCODE = '${OVERTAKEN}'; END IF;
+      ${shapes.length > 0 ? writing(table, shapes) : ''}
+    END`;
+  return `DO ${stringOf(body)}`;
 }
 
-function deletion({ table, columns, primaryKey }: Target): string[] {
-  if (primaryKey.length === 0) return [];
-  const same = columns
-    .filter(({ name }) => primaryKey.includes(name))
-    .map((column) => `t.${quoted(column.name)} = ${expression(column, 'r.')}`);
-  return [
-    `deleted AS (DELETE FROM ${table} t USING records r WHERE r.${SHAPE} = ${DELETED} AND ${same.join(' AND ')})`,
-  ];
+function moving({ table, sink, topicId, partition, from, to }: Move): string {
+  const place = [stringOf(sink), stringOf(topicId), partition].join(', ');
+  return from === undefined
+    ? `INSERT INTO ${table} VALUES (${place}, ${to}) ON CONFLICT DO NOTHING`
+    : `UPDATE ${table} SET next_offset = ${to} WHERE (sink, topic_id, partition, next_offset) = (${place}, ${from})`;
 }
 
-function onConflict(columns: readonly Column[], primaryKey: readonly string[]): string {
-  if (primaryKey.length === 0) return '';
-  const others = columns.map(({ name }) => name).filter((name) => !primaryKey.includes(name));
-  const sets = others.map((name) => `${quoted(name)} = EXCLUDED.${quoted(name)}`).join(', ');
-  const action = sets === '' ? 'NOTHING' : `UPDATE SET ${sets}`;
-  return ` ON CONFLICT (${primaryKey.map(quoted).join(', ')}) DO ${action}`;
+/** The fingerprint is compared last, because from the first write on, the table's lock keeps it from changing. */
+function writing(table: Table, shapes: readonly Shape[]): string {
+  const used = table.columns.filter((column) => shapes.some(({ columns }) => columns.includes(column)));
+  const fields = [`${SHAPE} integer`, ...used.map(({ index }) => `c${index} text`)].join(', ');
+  const rows = `json_to_recordset(current_setting('${ROWS_SETTING}')::json) AS`;
+  const guards = used.filter(({ type }) => type.modifier >= 0 && !checksModifier(type)).map(guardOf);
+  const [only] = shapes;
+  const isBulk =
+    shapes.length === 1 && table.primaryKey.length === 0 && !table.hasTriggers && guards.length === 0;
+  const branches = shapes.map((shape, number) => `WHEN ${number} THEN ${statementOf(table, shape)}`);
+  const writes =
+    isBulk && only
+      ? `${insertOf(table, only.columns, 'r')} FROM ${rows} r (${fields});`
+      : `FOR ${ROW} IN SELECT * FROM ${rows} r (${fields}) LOOP
+          ${guards.join('\n')}
+          CASE ${ROW}.${SHAPE} ${branches.join('\n')} END CASE;
+        END LOOP;`;
+  return `${writes}
+    IF ${fingerprintOf(stringOf(table.name))} IS DISTINCT FROM '${table.fingerprint}' THEN
+      RAISE 'the table has changed' USING ERRCODE = '${TABLE_CHANGED}';
+    END IF;`;
 }
 
-/** A time may be a text of PostgreSQL's or, as in JavaScript, Avro and Kafka, milliseconds since 1970. */
-function expression({ name, type }: Column, of = ''): string {
-  const field = `${of}${quoted(name)}`;
-  if (!TIMES.test(type)) return field;
-  const time = `(timestamp 'epoch' + ${field}::numeric * interval '1 millisecond')`;
-  const inZone = type.includes('with time zone') ? `${time} AT TIME ZONE 'UTC'` : time;
-  return `CASE WHEN ${field} ~ '^-?[0-9]{9,}([.][0-9]+)?$' THEN (${inZone})::${type} ELSE ${field}::${type} END`;
+function statementOf(table: Table, { action, columns }: Shape): string {
+  const { name, primaryKey } = table;
+  if (primaryKey.length === 0) return `${insertOf(table, columns, ROW)};`;
+  const isKey = (column: Column): boolean => primaryKey.includes(column.name);
+  const equation = (column: Column): string => `${quoted(column.name)} = ${fieldOf(column, ROW)}`;
+  const where = table.columns.filter(isKey).map(equation).join(' AND ');
+  const others = columns.filter((column) => !isKey(column));
+  const deletion = `DELETE FROM ${name} t WHERE ${where};`;
+  switch (action) {
+    case 'delete':
+      return deletion;
+    case 'delete-existing': {
+      const reason =
+        'the tombstone matches no row, and its key looks encoded: set keys: json or keys: schema';
+      return `${deletion} ${rejectIf('NOT FOUND', reason)}`;
+    }
+    case 'update': {
+      const sets = others.map(equation).join(', ');
+      const update = sets ? `UPDATE ${name} t SET ${sets}` : `PERFORM FROM ${name} t`;
+      const lacking = table.columns
+        .filter((column) => !columns.includes(column))
+        .map((column) => column.name);
+      const reason = `${lacking.join(', ')}: there is no such row, and ${UNAVAILABLE}`;
+      return `${update} WHERE ${where}; ${rejectIf('NOT FOUND', reason)}`;
+    }
+    default: {
+      const sets = others
+        .map((column) => `${quoted(column.name)} = EXCLUDED.${quoted(column.name)}`)
+        .join(', ');
+      const conflict = `ON CONFLICT (${primaryKey.map(quoted).join(', ')})`;
+      return `${insertOf(table, columns, ROW)} ${conflict} DO ${sets ? `UPDATE SET ${sets}` : 'NOTHING'};`;
+    }
+  }
 }
+
+function insertOf({ name }: Table, columns: readonly Column[], row: string): string {
+  const names = columns.map((column) => quoted(column.name)).join(', ');
+  const values = columns.map((column) => fieldOf(column, row)).join(', ');
+  return `INSERT INTO ${name} AS t ${names && `(${names}) OVERRIDING SYSTEM VALUE`} SELECT ${values}`;
+}
+
+/** The cast has no modifier, because an explicit cast to `varchar(20)` truncates. Money is read as a number, in any locale. */
+export const castTo = ({ type }: Column): string =>
+  `${type.kind === 'money' ? '::numeric' : ''}::${type.sql}`;
+
+const fieldOf = (column: Column, row: string): string => `${row}.c${column.index}${castTo(column)}`;
+
+function guardOf(column: Column): string {
+  const value = fieldOf(column, ROW);
+  const reason = `${column.name}: the value would be changed to fit ${column.declared}`;
+  return rejectIf(`${value}::text <> ${value}::${column.declared}::text`, reason);
+}
+
+const rejectIf = (condition: string, reason: string): string =>
+  `IF ${condition} THEN RAISE USING MESSAGE = ${stringOf(reason)}; END IF;`;

@@ -1,112 +1,175 @@
-import type { Pool } from 'pg';
+import type { Logger } from '../../platform/ports.ts';
 import type { CommonSettings } from '../settings.ts';
 import type { RejectedRecord, SinkPartition, SinkRecord, Store, Written } from '../store.ts';
-import { type Batch, batchOf, shaped } from './batch.ts';
+import { type Batch, batchOf } from './batch.ts';
 import { createTable } from './create-table.ts';
-import type { LogicalTypes } from './logical-types.ts';
-import { ending, faultOf, reasonOf } from './sql-states.ts';
-import { statementFor } from './statement.ts';
+import type { Database } from './database.ts';
+import { isTombstone, type Row } from './rows.ts';
+import { ending, faultOf, mayBeCausedByRecord, namesItsCause, reasonOf, stateOf } from './sql-states.ts';
+import { blockFor, castTo, OVERTAKEN, ROWS_SETTING, TABLE_CHANGED } from './statement.ts';
 import type { Table, TableSettings } from './table.ts';
 import { Tables } from './tables.ts';
 
 export type PostgresSettings = CommonSettings & TableSettings;
 
 /**
- * Rows and the position behind them are committed by one statement, so each record has its effect once. The position only moves on
+ * Rows and the position behind them are committed by one transaction, so each record has its effect once. The position only moves on
  * from where this process knows it, so one that stood still while another took over writes nothing.
  */
 export class PostgresStore implements Store {
-  readonly #pool: Pool;
+  readonly #database: Database;
   readonly #settings: PostgresSettings;
+  readonly #logger: Logger;
   readonly #positionsTable: string;
   readonly #positions = new Map<string, number | undefined>();
   readonly #tables: Tables;
-  readonly #types: LogicalTypes | undefined;
-  /** The most records of the next statement: fewer around one that PostgreSQL refuses, until it is found. */
+  /** The most records of the next transaction: fewer around one that PostgreSQL rejects, until it is found. */
   readonly #sizes = new Map<string, number>();
+  #hasSkippedTombstone = false;
 
-  /** `types` are for values with a schema. */
-  constructor(pool: Pool, settings: PostgresSettings, types?: LogicalTypes) {
-    this.#types = types;
-    this.#pool = pool;
+  constructor(database: Database, settings: PostgresSettings, logger: Logger) {
+    this.#database = database;
     this.#settings = settings;
-    this.#tables = new Tables(pool, settings);
-    this.#positionsTable = this.#tables.named('odradek_positions');
+    this.#logger = logger;
+    this.#tables = new Tables(database, settings);
+    this.#positionsTable = this.#tables.qualified('odradek_positions');
   }
 
   /** Makes the table of positions. */
   async open(): Promise<void> {
-    const { rows } = await this.#pool.query('SELECT to_regclass($1) AS found', [this.#positionsTable]);
-    if (rows[0]?.found) return;
+    const found = await this.#database.query('SELECT WHERE to_regclass($1) IS NOT NULL', [
+      this.#positionsTable,
+    ]);
+    if (found.length > 0) return;
     const columns = `sink text, topic_id text, partition integer, next_offset bigint NOT NULL,
       PRIMARY KEY (sink, topic_id, partition)`;
-    await createTable(this.#pool, this.#positionsTable, columns);
+    await createTable(this.#database, this.#positionsTable, columns);
   }
 
   async position(partition: SinkPartition): Promise<number | undefined> {
-    const { rows } = await this.#pool.query<{ readonly next_offset: string }>(
+    const [row] = await this.#database.query<{ readonly next_offset: string }>(
       `SELECT next_offset FROM ${this.#positionsTable} WHERE sink = $1 AND topic_id = $2 AND partition = $3`,
       [this.#settings.group, partition.topicId, partition.partition],
     );
-    const position = rows[0] && Number(rows[0].next_offset);
+    const position = row && Number(row.next_offset);
     this.#positions.set(keyOf(partition), position);
     return position;
   }
 
   async write(partition: SinkPartition, records: readonly SinkRecord[]): Promise<Written> {
     const key = keyOf(partition);
-    // An earlier attempt may have written the first of them.
-    const news = records.filter(({ offset }) => offset >= (this.#positions.get(key) ?? 0));
-    let rest = this.#types ? await this.#types.applied(news) : news;
-    while (rest.length > 0) {
-      const size = this.#sizes.get(key) ?? rest.length;
-      const found = await this.#tables.find(partition.topic);
-      const batch = batchOf(rest.slice(0, size), this.#settings, found?.primaryKey);
-      const { length } = batch.rows;
-      const table = await this.#tables.fitting(partition.topic, batch.rows);
-      try {
-        const overtaken = length > 0 && (await this.#writeRows(partition, table, batch));
-        if (overtaken) return overtaken;
-      } catch (error) {
-        if (faultOf(error) !== 'record') ending(error);
-        const [first] = batch.records;
-        if (length === 1 && first) return rejection({ source: first.source, reason: reasonOf(error) });
-        this.#sizes.set(key, Math.ceil(length / 2));
-        continue;
-      }
-      if (batch.rejected) return rejection(batch.rejected);
-      if (size >= rest.length) this.#sizes.delete(key);
+    const position = (): number => this.#positions.get(key) ?? 0;
+    this.#warnOfTombstones(records);
+    for (;;) {
+      // An earlier attempt or step may have written the first of them.
+      const stored = position();
+      const start = records.findIndex(({ offset }) => offset >= stored);
+      if (start < 0) return { stored };
+      const size = this.#sizes.get(key) ?? records.length;
+      const written = await this.#step(partition, records.slice(start, start + size)).catch(ending);
+      if (written) return written;
+      if (position() === stored) continue;
+      if (size >= records.length) this.#sizes.delete(key);
       else this.#sizes.set(key, size * 2);
-      rest = rest.slice(length);
     }
-    return { stored: this.#positions.get(key) ?? 0 };
   }
 
   close(): Promise<void> {
-    return this.#pool.end();
+    return this.#database.close();
+  }
+
+  /** Writes the first records, or prepares that. Returns something only if `write` ends here. */
+  async #step(partition: SinkPartition, records: readonly SinkRecord[]): Promise<Written | undefined> {
+    const { topic } = partition;
+    const table = await this.#tables.of(topic);
+    const batch = batchOf(records, table, this.#settings);
+    const { count, newColumns } = batch;
+    let { rejected } = batch;
+    try {
+      if (count > 0)
+        return await this.#commit(partition, table, batch, (records[count - 1]?.offset ?? 0) + 1);
+      if (newColumns) await this.#tables.extend(topic, table, newColumns);
+    } catch (error) {
+      if (!mayBeCausedByRecord(error)) throw error;
+      if (await this.#hasChanged(topic, table)) return undefined;
+      // The table was changed back, or was read in between.
+      if (stateOf(error) === TABLE_CHANGED) return undefined;
+      const [first] = records;
+      if (count > 1 || !first) {
+        this.#sizes.set(keyOf(partition), Math.ceil(count / 2));
+        return undefined;
+      }
+      return rejection({ source: first.source, reason: await this.#reasonFor(error, table, batch.first) });
+    }
+    // The table may have been changed for this very record.
+    if (rejected && (await this.#hasChanged(topic, table))) rejected = undefined;
+    return rejected && rejection(rejected);
+  }
+
+  async #hasChanged(topic: string, known: Table): Promise<boolean> {
+    const { fingerprint, origin } = await this.#tables.reload(topic);
+    return fingerprint !== known.fingerprint || origin !== known.origin;
   }
 
   /** Returns something only if another process has moved the position meanwhile. */
-  async #writeRows(
+  async #commit(
     partition: SinkPartition,
-    table: Table | undefined,
-    { records, rows }: Batch,
+    table: Table,
+    batch: Batch,
+    to: number,
   ): Promise<Written | undefined> {
     const key = keyOf(partition);
-    const before = this.#positions.get(key);
-    const stored = (records.at(-1)?.offset ?? 0) + 1;
-    const { json, shapes } = table ? shaped(table, rows) : { json: null, shapes: [] };
-    const statement = statementFor(this.#positionsTable, table, shapes, before === undefined);
-    const place = [this.#settings.group, partition.topicId, partition.partition, stored];
-    const values = [json, ...place, ...(before === undefined ? [] : [before])];
-    const { rowCount } = await this.#pool.query(statement, values);
-    if (rowCount === 0) {
+    // Another process may have created the table, with rows that these tombstones delete.
+    if (table.origin === 'planned' && (await this.#hasChanged(partition.topic, table))) return undefined;
+    const move = {
+      table: this.#positionsTable,
+      sink: this.#settings.group,
+      topicId: partition.topicId,
+      partition: partition.partition,
+      from: this.#positions.get(key),
+      to,
+    };
+    try {
+      await this.#database.runBlock(blockFor(move, table, batch.shapes), ROWS_SETTING, batch.json);
+    } catch (error) {
+      if (stateOf(error) !== OVERTAKEN) throw error;
       const position = (await this.position(partition)) ?? 0;
-      // An earlier attempt, whose answer was lost, may have got as far.
-      if (position !== stored) return { stored: position, isOvertaken: true };
+      // An earlier attempt, whose response was lost, may have got as far.
+      if (position !== to) return { stored: position, isOvertaken: true };
     }
-    this.#positions.set(key, stored);
+    this.#positions.set(key, to);
     return undefined;
+  }
+
+  /**
+   * PostgreSQL does not name the column of an invalid literal, and some types report one with the state of a broken statement. So
+   * each literal is tried alone. @throws the error itself if the row is not its cause
+   */
+  async #reasonFor(error: unknown, table: Table, row: Row | undefined): Promise<string> {
+    for (const column of namesItsCause(error) ? [] : table.columns) {
+      const literal = row?.literals[column.index];
+      if (typeof literal !== 'string') continue;
+      try {
+        await this.#database.query(`SELECT $1::text${castTo(column)}::${column.declared} IS NULL`, [literal]);
+      } catch (ofColumn) {
+        if (!mayBeCausedByRecord(ofColumn)) throw ofColumn;
+        if (stateOf(ofColumn) === stateOf(error)) return `${column.name}: ${reasonOf(ofColumn)}`;
+      }
+    }
+    if (faultOf(error) !== 'record') throw error;
+    return reasonOf(error);
+  }
+
+  #warnOfTombstones(records: readonly SinkRecord[]): void {
+    if (this.#settings.mode !== 'insert' || this.#hasSkippedTombstone) return;
+    const tombstone = records.find(isTombstone);
+    if (!tombstone) return;
+    this.#hasSkippedTombstone = true;
+    const { topic, partition, offset } = tombstone;
+    this.#logger.warn(
+      { topic, partition, offset },
+      'mode: insert skips tombstones; mode: upsert deletes their rows',
+    );
   }
 }
 

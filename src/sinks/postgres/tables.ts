@@ -1,53 +1,162 @@
-import type { Pool } from 'pg';
-import type { Row } from './rows.ts';
-import { ending } from './sql-states.ts';
-import { quoted } from './statement.ts';
-import { Table, type TableSettings } from './table.ts';
+/** Reads the table of each topic from PostgreSQL's catalog, creates it, and adds columns to it. */
 
-/** The table of each topic, found or made when its first records come. */
+import { SinkError } from '../errors.ts';
+import { type CatalogType, columnTypeOf } from './column-types.ts';
+import { isDuplicate } from './create-table.ts';
+import type { Database } from './database.ts';
+import { fingerprintOf } from './statement.ts';
+import { type Column, identifierFault, quoted, type Table, type TableSettings } from './table.ts';
+
+/** A table with this comment gets further columns as records bring them. */
+const MADE_HERE = 'Made by odradek sink';
+
+/** One query, so that the fingerprint belongs to the columns. */
+const TABLE = `
+  SELECT c.relhastriggers AS "hasTriggers", obj_description(c.oid, 'pg_class') AS comment,
+    ${fingerprintOf('$1')} AS fingerprint,
+    (SELECT COALESCE(json_agg(a ORDER BY a.attnum), '[]') FROM (
+      SELECT attnum, attname AS name, atttypid::text AS oid, atttypmod AS modifier,
+        format_type(atttypid, atttypmod) AS declared, atthasdef OR attidentity <> '' AS "hasDefault",
+        CASE WHEN attgenerated <> '' THEN 'expression' WHEN attidentity = 'a' THEN 'identity' END AS generated,
+        EXISTS (SELECT FROM pg_constraint WHERE conrelid = c.oid AND contype = 'p' AND attnum = ANY (conkey)) AS "isKey"
+      FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped) a) AS columns
+  FROM pg_class c WHERE c.oid = to_regclass($1)`;
+
+/** `rngmultitypid` is read through JSON because it is new in PostgreSQL 14. */
+const TYPES = `
+  SELECT t.oid::text, format_type(t.oid, -1) AS sql, t.typtypmod AS modifier,
+    CASE WHEN t.typnamespace = 'pg_catalog'::regnamespace THEN t.typname ELSE 'other' END AS name,
+    CASE WHEN t.typinput = 'array_in'::regproc THEN 'a' ELSE t.typtype::text END AS class,
+    CASE WHEN t.typinput = 'array_in'::regproc THEN t.typelem
+      WHEN t.typtype = 'd' THEN t.typbasetype
+      WHEN t.typtype = 'r' THEN (SELECT rngsubtype FROM pg_range WHERE rngtypid = t.oid)
+      WHEN t.typtype = 'm' THEN (SELECT rngtypid FROM pg_range r WHERE to_json(r) ->> 'rngmultitypid' = t.oid::text)
+    END::text AS inner,
+    (SELECT json_agg(json_build_array(attname, atttypid::text, atttypmod) ORDER BY attnum)
+      FROM pg_attribute WHERE attrelid = t.typrelid AND attnum > 0 AND NOT attisdropped) AS attributes
+  FROM pg_type t WHERE t.oid = ANY ($1::oid[])`;
+
+interface CatalogColumn extends Pick<Column, 'name' | 'declared' | 'hasDefault'> {
+  readonly oid: string;
+  readonly modifier: number;
+  readonly generated: NonNullable<Column['generated']> | null;
+  readonly isKey: boolean;
+}
+
+interface CatalogTable extends Pick<Table, 'hasTriggers' | 'fingerprint'> {
+  readonly comment: string | null;
+  readonly columns: readonly CatalogColumn[];
+}
+
 export class Tables {
-  readonly #pool: Pool;
+  readonly #database: Database;
   readonly #settings: TableSettings;
   readonly #known = new Map<string, Table>();
 
-  constructor(pool: Pool, settings: TableSettings) {
-    this.#pool = pool;
+  constructor(database: Database, settings: TableSettings) {
+    this.#database = database;
     this.#settings = settings;
   }
 
-  /** Undefined while there is none. */
-  async find(topic: string): Promise<Table | undefined> {
-    const name = this.named(this.#settings.table ?? topic);
-    return this.#known.get(name) ?? Table.find(this.#pool, name, this.#settings).catch(ending);
+  /** The table as it was last read. @throws SinkError if it does not fit the settings */
+  async of(topic: string): Promise<Table> {
+    return this.#known.get(this.#settings.table ?? topic) ?? this.reload(topic);
   }
 
-  /**
-   * The table, with a column for every field of these rows. Undefined while there is none, and none of them needs one.
-   * @throws SinkError where it does not fit
-   */
-  async fitting(topic: string, rows: readonly Row[]): Promise<Table | undefined> {
-    const name = this.named(this.#settings.table ?? topic);
-    const known = this.#known.get(name);
-    if (known && known.unknownIn(rows).length === 0) return known;
-    const found = await this.#find(name, rows).catch(ending);
-    if (found) this.#known.set(name, found);
-    return found;
+  /** @throws SinkError if the table does not fit the settings */
+  async reload(topic: string): Promise<Table> {
+    const bareName = this.#settings.table ?? topic;
+    const fault = identifierFault(bareName);
+    if (fault) throw refusal(`the topic ${topic} cannot name a table: ${fault}; set table`);
+    const name = this.qualified(bareName);
+    const [found] = await this.#database.query<CatalogTable>(TABLE, [name]);
+    const table = found ? await this.#existing(name, found) : plannedTable(name, this.#settings);
+    this.#known.set(bareName, table);
+    return table;
   }
 
-  async #find(name: string, rows: readonly Row[]): Promise<Table | undefined> {
-    const values = rows.filter(({ isDeleted }) => !isDeleted);
-    const found = await Table.find(this.#pool, name, this.#settings);
-    if (!found && values.length === 0) return undefined;
-    const table = found ?? (await Table.make(this.#pool, name, values, this.#settings));
-    table.check(values);
-    const missing = table.unknownIn(rows);
-    if (missing.length === 0) return table;
-    await table.add(missing, rows);
-    return Table.find(this.#pool, name, this.#settings);
+  /** Adds columns, and creates the table with them if it is only planned. Another process may be faster. */
+  async extend(topic: string, table: Table, columns: readonly Column[]): Promise<void> {
+    const { name, origin, primaryKey } = table;
+    const definitions = columns.map((column) => `${quoted(column.name)} ${column.declared}`);
+    if (origin !== 'planned') {
+      const additions = definitions.map((definition) => `ADD COLUMN IF NOT EXISTS ${definition}`);
+      await this.#database.query(`ALTER TABLE ${name} ${additions.join(', ')}`);
+      await this.reload(topic);
+      return;
+    }
+    if (this.#settings.mode === 'upsert' && primaryKey.length === 0)
+      throw refusal(`there is no table ${name}: create it, or name the columns of its key in primaryKey`);
+    if (primaryKey.length > 0) definitions.push(`PRIMARY KEY (${primaryKey.map(quoted).join(', ')})`);
+    // One transaction, so that no process sees the table without its comment.
+    const creation = `CREATE TABLE ${name} (${definitions.join(', ')}); COMMENT ON TABLE ${name} IS '${MADE_HERE}'`;
+    let duplicate: unknown;
+    await this.#database.query(creation).catch((error: unknown) => {
+      if (!isDuplicate(error)) throw error;
+      duplicate = error;
+    });
+    if ((await this.reload(topic)).origin === 'planned')
+      throw refusal(`the table ${name} cannot be created: ${duplicate ?? 'it is not in the search path'}`);
   }
 
-  named(table: string): string {
+  qualified(table: string): string {
     const { schema } = this.#settings;
     return schema === undefined ? quoted(table) : `${quoted(schema)}.${quoted(table)}`;
   }
+
+  async #existing(name: string, found: CatalogTable): Promise<Table> {
+    const { mode, columns: listed } = this.#settings;
+    const { hasTriggers, fingerprint } = found;
+    const origin = found.comment === MADE_HERE ? 'sink' : 'foreign';
+    const keys = found.columns.filter(({ isKey }) => isKey).map((column) => column.name);
+    const primaryKey = mode === 'upsert' ? (this.#settings.primaryKey ?? keys) : [];
+    if (mode === 'upsert' && primaryKey.length === 0)
+      throw refusal(`the table ${name} has no primary key: name the columns in primaryKey`);
+    const own = found.columns.filter(
+      ({ name }) => !listed || listed.includes(name) || primaryKey.includes(name),
+    );
+    const catalog = await this.#types(own.map(({ oid }) => oid));
+    const columns = own.map(
+      ({ name, declared, hasDefault, generated, oid, modifier }, index): Column => ({
+        name,
+        index,
+        type: columnTypeOf(catalog, oid, modifier),
+        declared,
+        hasDefault,
+        generated: generated ?? undefined,
+      }),
+    );
+    const byName = new Map(columns.map((column) => [column.name, column]));
+    const required = [...primaryKey, ...(origin === 'foreign' ? (listed ?? []) : [])];
+    const missing = required.find((column) => !byName.has(column));
+    if (missing !== undefined) throw refusal(`the table ${name} has no column ${quoted(missing)}`);
+    return { name, columns, byName, primaryKey, origin, hasTriggers, fingerprint };
+  }
+
+  /** These types, and all types within them. */
+  async #types(oids: readonly string[]): Promise<Map<string, CatalogType>> {
+    const catalog = new Map<string, CatalogType>();
+    for (let wanted = oids; wanted.length > 0; ) {
+      const types = await this.#database.query<CatalogType & { readonly oid: string }>(TYPES, [wanted]);
+      for (const type of types) catalog.set(type.oid, type);
+      wanted = types
+        .flatMap(({ inner, attributes }) => inner ?? attributes?.map(([, oid]) => oid) ?? [])
+        .filter((oid) => !catalog.has(oid));
+    }
+    return catalog;
+  }
 }
+
+function plannedTable(name: string, { mode, primaryKey = [] }: TableSettings): Table {
+  return {
+    name,
+    columns: [],
+    byName: new Map(),
+    primaryKey: mode === 'upsert' ? primaryKey : [],
+    origin: 'planned',
+    hasTriggers: false,
+    fingerprint: '',
+  };
+}
+
+const refusal = (message: string): SinkError => new SinkError('STORE_REFUSES', message);

@@ -1,0 +1,95 @@
+/** The types of columns: those that PostgreSQL's catalog describes, and those that the sink chooses for new columns. */
+
+import { isNumeric } from '../../values/numbers.ts';
+import { type Type, withoutNull } from '../../values/type.ts';
+import { bare, type Typed } from '../../values/value.ts';
+
+/** A type without its domains. */
+export interface ColumnType {
+  /** The name in `pg_type` of a built-in type, such as `int4`; otherwise `array`, `range`, `multirange`, `composite` or `other`. */
+  readonly kind: string;
+  /** The name in SQL, without the modifier. */
+  readonly sql: string;
+  /** PostgreSQL's encoding of a length, precision or scale; -1 without one. */
+  readonly modifier: number;
+  /** Of an array, a range or a multirange. */
+  readonly element?: ColumnType;
+  /** Of a composite type, in their order. */
+  readonly attributes?: ReadonlyMap<string, ColumnType>;
+}
+
+/** A row of `pg_type`. */
+export interface CatalogType {
+  readonly name: string;
+  readonly sql: string;
+  /** `typtype`, or `a` for an array. */
+  readonly class: string;
+  /** The base of a domain, the element of an array, the subtype of a range, or the range of a multirange. */
+  readonly inner: string | null;
+  /** Of a domain. */
+  readonly modifier: number;
+  readonly attributes: readonly (readonly [name: string, oid: string, modifier: number])[] | null;
+}
+
+const CONTAINERS: Readonly<Record<string, string>> = { a: 'array', r: 'range', m: 'multirange' };
+
+/** @param catalog has this type and every type within it, by OID */
+export function columnTypeOf(
+  catalog: ReadonlyMap<string, CatalogType>,
+  oid: string,
+  modifier: number,
+): ColumnType {
+  const found = catalog.get(oid);
+  if (!found) throw new Error(`the type ${oid} was dropped while the table was read`);
+  const { name, sql, inner, attributes } = found;
+  if (found.class === 'd' && inner) return columnTypeOf(catalog, inner, found.modifier);
+  const kind = CONTAINERS[found.class];
+  if (kind && inner) return { kind, sql, modifier, element: columnTypeOf(catalog, inner, modifier) };
+  if (!attributes) return { kind: name, sql, modifier };
+  const types = attributes.map(
+    ([attribute, ...type]) => [attribute, columnTypeOf(catalog, ...type)] as const,
+  );
+  return { kind: 'composite', sql, modifier, attributes: new Map(types) };
+}
+
+/** The widest type of each kind, so that a schema may evolve from int to long, or to a larger scale. */
+const DECLARED: Readonly<Partial<Record<Type['kind'], string>>> = {
+  boolean: 'bool',
+  number: 'numeric',
+  decimal: 'numeric',
+  float: 'float8',
+  string: 'text',
+  enum: 'text',
+  uuid: 'uuid',
+  bytes: 'bytea',
+  date: 'date',
+  time: 'time',
+  timestamp: 'timestamptz',
+  'local-timestamp': 'timestamp',
+  interval: 'interval',
+};
+
+/** The type of a new column: what the schema declares, or else that of the value. Undefined for a null without a type. */
+export function newColumnType({ value, type }: Typed): ColumnType | undefined {
+  const kind = declaredKind(withoutNull(type)) ?? guessedKind(bare(value));
+  return kind === undefined ? undefined : { kind, sql: kind, modifier: -1 };
+}
+
+function declaredKind(type: Type): string | undefined {
+  if (type.kind === 'any' || type.kind === 'null') return undefined;
+  if (type.kind === 'string' && type.format === 'json') return 'jsonb';
+  if (type.kind !== 'integer') return DECLARED[type.kind] ?? 'jsonb';
+  return type.bits === undefined || (type.bits === 64 && type.isUnsigned) ? 'numeric' : 'int8';
+}
+
+/** A number may be whole in one record and not in the next. */
+function guessedKind(value: Typed['value']): string | undefined {
+  if (value === null) return undefined;
+  if (typeof value === 'string') return 'text';
+  if (typeof value === 'boolean') return 'bool';
+  return isNumeric(value) ? 'numeric' : 'jsonb';
+}
+
+/** Whether a guess can have chosen this type, and it would convert text. */
+export const isGuessable = ({ kind, modifier }: ColumnType): boolean =>
+  kind === 'bool' || (kind === 'numeric' && modifier < 0);
