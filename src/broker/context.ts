@@ -22,6 +22,7 @@ import type { Logins } from './logins.ts';
 import type { MetadataCatchUp } from './metadata-catch-up.ts';
 import type { OffsetsLog } from './offsets-topic/log.ts';
 import type { Refusals } from './refusals.ts';
+import type { SchemaValidator } from './schema-validator.ts';
 
 /** Everything that handlers work with. The server assembles it, and tests fake it. */
 export interface BrokerContext {
@@ -39,6 +40,7 @@ export interface BrokerContext {
   readonly disk: Pick<Disk, 'space'>;
   readonly fetchSessions: FetchSessionCache;
   readonly decompression: DecompressionLimiter;
+  readonly schemaValidator: SchemaValidator;
   readonly slabs: Slabs;
   readonly offsetsLog: OffsetsLog;
   readonly catchUp: Pick<MetadataCatchUp, 'until'>;

@@ -35,6 +35,14 @@ export const BROKER_METRICS = {
     help: 'Produced batches that were rejected by limits.decompressedBytesMax: for the batch, the request or the node',
     worry: 'it keeps growing: a producer sends decompression bombs, or the limit is too low',
   },
+  schemaRejections: {
+    name: 'odradek_schema_validation_rejections_total',
+    type: 'counter',
+    labels: ['reason'],
+    help: 'Produced batches that failed schema validation: missing_id, unknown_id, or unavailable (the registry; producers retry)',
+    worry:
+      'it keeps growing: a producer uses the wrong serializer or subject, or the topic _schemas cannot be read',
+  },
   failedLogins: {
     name: 'odradek_failed_logins_total',
     type: 'counter',

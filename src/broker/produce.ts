@@ -3,7 +3,6 @@ import { OFFSETS_TOPIC_ID } from '../metadata/offsets-topic.ts';
 import { topicAsked, unknownTopic } from '../metadata/topic-asked.ts';
 import { readInt8 } from '../protocol/bytes.ts';
 import { COMPRESSION } from '../protocol/compression.ts';
-import type { Decompressor } from '../protocol/decompression.ts';
 import { ERROR_CODE, type ErrorName } from '../protocol/errors.ts';
 import { Produce, type ProduceRequest, type ProduceResponse } from '../protocol/messages/produce.ts';
 import {
@@ -19,6 +18,7 @@ import type { RequestContext } from './caller.ts';
 import { type BrokerContext, currentLeaderOf, leaderEndpoints } from './context.ts';
 import { FirstSequence } from './first-sequences.ts';
 import { hasPartition } from './metadata-catch-up.ts';
+import type { Admission } from './schema-validator.ts';
 import { serves } from './serves.ts';
 import { isTransactionalBatch, verifyTransaction } from './transaction-checks.ts';
 
@@ -39,33 +39,43 @@ export const produce = serves(Produce, async (context, request, from) => {
   const loading = context.decompression.loadCodecs(request);
   if (loading) await loading;
   const decompressor = context.decompression.forRequest();
+  const unchecked: Admission = { decompressor };
   const responses = await Promise.all(
     request.topicData.map(async ({ topicId, name, partitionData }): Promise<TopicAnswer> => {
       let topic = topicAsked(context.image(), topicId, name);
-      const answer = (data: PartitionData, mayGoOn: () => boolean) => {
+      const answer = (data: PartitionData, admission: Admission, mayGoOn: () => boolean) => {
         if (refusal) return produceRefusal(undefined, data.index, refusal.code, refusal.message);
         if (!topic) return produceRefusal(undefined, data.index, unknownTopic(topicId));
         const problem = partitionProblem(topic, data, from);
         if (problem) return produceRefusal(undefined, data.index, problem.code, problem.message);
-        return append(context, request, topic, data, from, mayGoOn, decompressor);
+        return append(context, request, topic, data, from, mayGoOn, admission);
       };
-      const inSequence = (data: PartitionData) => {
+      const inSequence = (data: PartitionData, admission: Admission) => {
         // Our own clients start a new sequence when they are told that the log does not know them.
-        if (from.caller.encoding === 'websocket') return answer(data, () => false);
+        if (from.caller.encoding === 'websocket') return answer(data, admission, () => false);
         const first = new FirstSequence(from.caller, `${name} ${topicId} ${data.index}`, data.records[0]);
-        const produced = answer(data, () => first.isTaken);
+        // A transactional batch reaches the log later, together with the next one, which has to know this already.
+        if (admission.rejection) first.answered(true);
+        const produced = answer(data, admission, () => first.isTaken);
         if (!(produced instanceof Promise)) first.answered(produced.errorCode !== ERROR_CODE.NONE);
         else void produced.then(({ errorCode }) => first.answered(errorCode !== ERROR_CODE.NONE));
         return produced;
+      };
+      const validated = (data: PartitionData) => {
+        const { schemaValidator } = context;
+        const { caller } = from;
+        if (!topic || !schemaValidator.concerns(topic, caller)) return inSequence(data, unchecked);
+        const batch = { topic, partition: data.index, bytes: data.records[0], caller, decompressor };
+        return schemaValidator.admit(batch, (admission) => inSequence(data, admission));
       };
       // Each partition waits by itself. Otherwise a later request could overtake this one on a known partition.
       const partitionResponses = await Promise.all(
         partitionData.map((data) => {
           const catchingUp = context.catchUp.until((image) => hasPartition(image, topicId, name, data.index));
-          if (!catchingUp) return inSequence(data);
+          if (!catchingUp) return validated(data);
           return catchingUp.then(() => {
             topic = topicAsked(context.image(), topicId, name);
-            return inSequence(data);
+            return validated(data);
           });
         }),
       );
@@ -147,7 +157,7 @@ function append(
   data: PartitionData,
   from: RequestContext,
   mayGoOn: () => boolean,
-  decompressor: Decompressor,
+  { decompressor, rejection }: Admission,
 ): ProducedPartition | Promise<ProducedPartition> {
   const { acks, timeoutMs } = request;
   const { index, records, expectedEndOffset } = data;
@@ -156,7 +166,7 @@ function append(
       ? { ...produced, currentLeader: currentLeaderOf(context, topic.id, index) }
       : produced;
   const write = (verification?: Verification) => {
-    const options = { mayGoOn: mayGoOn(), verification, expectedEndOffset, decompressor };
+    const options = { mayGoOn: mayGoOn(), verification, expectedEndOffset, decompressor, rejection };
     return context.replicas.produce(topic.id, index, records, acks, timeoutMs, options);
   };
   const verified = verifyTransaction(context, request.transactionalId, topic, data, from);

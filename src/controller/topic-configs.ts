@@ -27,6 +27,8 @@ const OPERATION = { set: 0, delete: 1, append: 2, subtract: 3 } as const;
 const MIN_INSYNC_REPLICAS = 'min.insync.replicas';
 /** Nodes of older releases know no other `cleanup.policy` than `delete`, and would apply retention anyway. */
 const CLEANUP_POLICY_SINCE = 4;
+/** A leader of an older release would accept any record. */
+const SCHEMA_VALIDATION_SINCE = 11;
 
 /** Gives a new topic the cluster's defaults, so that changing them later changes no existing topic. */
 export function withDefaults(
@@ -52,6 +54,12 @@ export function configRecord(
       'UNSUPPORTED_VERSION',
       `cleanup.policy=${value} takes catalogue level ${CLEANUP_POLICY_SINCE}, and so the upgrade of all nodes ` +
         'that "odradek cluster describe" names: older ones would delete records',
+    );
+  if (name.endsWith('.schema.validation') && value === 'true' && catalogueLevel < SCHEMA_VALIDATION_SINCE)
+    throw new KafkaError(
+      'UNSUPPORTED_VERSION',
+      `${name} requires feature level ${SCHEMA_VALIDATION_SINCE}. Upgrade the nodes that "odradek cluster describe" ` +
+        'names: older ones would not validate records',
     );
   return { type: 'Config', topicId, name, value };
 }

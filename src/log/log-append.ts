@@ -43,7 +43,8 @@ export function appendLeaderBatch(
   const before = header.producerId < 0 ? undefined : state.producers.check(header, options);
   if (before !== undefined)
     return { baseOffset: before.baseOffset, lastOffset: before.lastOffset, duplicate: true };
-  const { expectedEndOffset = -1 } = options;
+  const { expectedEndOffset = -1, rejection } = options;
+  if (rejection) throw rejection;
   if (expectedEndOffset >= 0 && expectedEndOffset !== state.logEndOffset)
     throw new KafkaError(
       'END_OFFSET_CHANGED',

@@ -54,6 +54,8 @@ export interface CheckOptions {
   readonly expectedEndOffset?: number | undefined;
   /** Decompresses the batch for validation, within the budget of its request. */
   readonly decompressor?: Decompressor | undefined;
+  /** The broker's reason to reject the batch. It applies to a well-formed batch that is not in the log already. */
+  readonly rejection?: KafkaError | undefined;
 }
 
 /** A marker as the coordinator sends it. */

@@ -14,6 +14,33 @@ import {
   type TopicConfigRow,
 } from './topic-config-definition.ts';
 
+/** How the subject of a topic's keys or values is named. */
+export type SubjectStrategy = 'topic' | 'record' | 'topicRecord';
+
+/** The strategy of each part of a record that is validated. */
+export type SchemaValidation = Readonly<Record<'key' | 'value', SubjectStrategy | undefined>>;
+
+const STRATEGY_PACKAGE = 'io.confluent.kafka.serializers.subject';
+const STRATEGIES: ReadonlyMap<string, SubjectStrategy> = new Map([
+  [`${STRATEGY_PACKAGE}.TopicNameStrategy`, 'topic'],
+  [`${STRATEGY_PACKAGE}.RecordNameStrategy`, 'record'],
+  [`${STRATEGY_PACKAGE}.TopicRecordNameStrategy`, 'topicRecord'],
+]);
+
+const validationOf = (part: string): TopicConfigRow => ({
+  type: 'boolean',
+  default: 'false',
+  values: BOOLEANS,
+  doc: `Whether a record is rejected if its ${part} has no schema id that is registered under the topic's subject. A null ${part} passes. Requires feature level 11.`,
+});
+
+const strategyOf = (part: string): TopicConfigRow => ({
+  type: 'enum',
+  default: `${STRATEGY_PACKAGE}.TopicNameStrategy`,
+  values: [...STRATEGIES.keys()],
+  doc: `The subject that confluent.${part}.schema.validation checks: the topic with the suffix -${part}, the schema's record name, or the topic and the record name.`,
+});
+
 const TABLE = {
   'retention.ms': {
     type: 'long',
@@ -149,6 +176,10 @@ const TABLE = {
     doc: 'A log with a record that has waited for longer is compacted, however little is new. Its segments are closed after this time at the latest.',
     brokerConfig: 'log.cleaner.max.compaction.lag.ms',
   },
+  'confluent.key.schema.validation': validationOf('key'),
+  'confluent.key.subject.name.strategy': strategyOf('key'),
+  'confluent.value.schema.validation': validationOf('value'),
+  'confluent.value.subject.name.strategy': strategyOf('value'),
 } as const satisfies Record<string, TopicConfigRow>;
 
 type TopicConfigName = keyof typeof TABLE;
@@ -193,6 +224,8 @@ export interface TopicConfig {
   readonly minCleanableDirtyRatio: number;
   readonly minCompactionLagMs: number;
   readonly maxCompactionLagMs: number;
+  /** Absent if neither keys nor values are validated. */
+  readonly schemaValidation?: SchemaValidation;
 }
 
 /** The source of a config's value, numbered as in Kafka's ConfigSource. */
@@ -271,6 +304,11 @@ export function topicConfigOf(configs: Configs, defaults?: Configs): TopicConfig
   const isCompacted = policies.has('compact');
   const expires = policies.has('delete');
   const maxCompactionLagMs = number('max.compaction.lag.ms');
+  const [key, value] = (['key', 'value'] as const).map((part) =>
+    text(`confluent.${part}.schema.validation`) === 'true'
+      ? (STRATEGIES.get(text(`confluent.${part}.subject.name.strategy`)) ?? 'topic')
+      : undefined,
+  );
   return {
     retentionMs: expires ? number('retention.ms') : -1,
     retentionBytes: expires ? number('retention.bytes') : -1,
@@ -289,5 +327,6 @@ export function topicConfigOf(configs: Configs, defaults?: Configs): TopicConfig
     minCleanableDirtyRatio: number('min.cleanable.dirty.ratio'),
     minCompactionLagMs: number('min.compaction.lag.ms'),
     maxCompactionLagMs,
+    ...((key ?? value) && { schemaValidation: { key, value } }),
   };
 }

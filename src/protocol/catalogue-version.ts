@@ -3,7 +3,7 @@
  * quorum's log. It is raised once per release that adds any of them, and each addition names the version that
  * it came with. See docs/protocol.md.
  */
-export const CATALOGUE_VERSION = 10;
+export const CATALOGUE_VERSION = 11;
 
 /**
  * The oldest release that can share a cluster with this one. Anything that names no version of its own is

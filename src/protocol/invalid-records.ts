@@ -5,11 +5,17 @@ export class InvalidRecords extends KafkaError {
   /** The positions of these records in the batch; only the first ones, if there are many. */
   readonly indexes: readonly number[];
   /** The fault of each of them. */
-  readonly fault: string;
+  readonly faults: readonly string[];
 
-  constructor(code: ErrorName, indexes: readonly number[], fault: string, count = indexes.length) {
+  constructor(
+    code: ErrorName,
+    indexes: readonly number[],
+    fault: string,
+    count = indexes.length,
+    faults = indexes.map(() => fault),
+  ) {
     super(code, `${fault} (record ${indexes[0]} of the batch, ${count} in all)`);
     this.indexes = indexes;
-    this.fault = fault;
+    this.faults = faults;
   }
 }

@@ -6,6 +6,7 @@
  *   `state.ts` is the table that they fold into.
  * - `queries.ts` and `matching.ts` find; `registering.ts`, `deleting.ts`, `settings.ts` and `compatibility.ts` decide;
  *   `formats/` knows the languages.
+ * - `topic-subjects.ts` serves the broker's validation of schema ids, which `serve.ts` connects.
  *
  * It is a client of its own cluster: may import `client/`, `transport/`, `protocol/` and `platform/`.
  */
@@ -19,9 +20,11 @@ import { REGISTRY_METRICS } from '../transport/registry-metrics.ts';
 import { RegistryError, refusals, TOO_LARGE } from './errors.ts';
 import { abridged, type SchemaLimits, TooExpensive } from './formats/effort.ts';
 import { InvalidSchema } from './formats/format.ts';
+import { loadFormat } from './formats/index.ts';
 import { RawText, type RegistryRoute, registryRoutes } from './routes.ts';
 import { DEFAULT_CONTEXT } from './schema.ts';
 import { SchemasTopic } from './schemas-topic.ts';
+import { type IsRegistered, isRegistered } from './topic-subjects.ts';
 
 const CONTENT_TYPE = 'application/vnd.schemaregistry.v1+json';
 const BODY_BYTES_MAX = 4 * 2 ** 20;
@@ -47,6 +50,18 @@ export class Registry {
   /** Reads what there is, so that the first request need not wait for it. */
   async load(): Promise<void> {
     await this.#topic.refresh().catch(() => {}); // the first request tells why
+  }
+
+  /** Resolves once `inMemory` knows every schema that was registered before the call. The topic must exist. */
+  async prepareValidation(): Promise<void> {
+    // The node that was asked for the topics may lag behind this one.
+    if (!(await this.#topic.refresh())) throw new Error('the topic _schemas is not known to every node yet');
+    for (const type of this.#topic.state.types()) await loadFormat(type);
+  }
+
+  /** Runs a check of schema ids within the work limit of one request. @throws TooExpensive */
+  inMemory<Result>(check: (isRegistered: IsRegistered) => Result): Result {
+    return this.#topic.peek((state) => check((rule, id) => isRegistered(state, rule, id)));
   }
 
   /** Answers a request. Paths may begin with `/contexts/{context}`. */

@@ -67,16 +67,21 @@ export class SchemasTopic {
     return this.#state;
   }
 
+  /** Looks in memory only. */
+  peek<T>(find: (state: RegistryState) => T): T {
+    return withLimits(this.#limits, () => find(this.#state));
+  }
+
   /** Looks in memory. What is not there is looked for once more in all that was written by now. */
   async read<T>(find: (state: RegistryState) => T): Promise<T> {
     const [state, nextOffset] = [this.#state, this.#nextOffset];
     try {
-      return withLimits(this.#limits, () => find(state));
+      return this.peek(find);
     } catch (error) {
       if (!(error instanceof RegistryError)) throw error;
       await this.refresh();
       if (this.#state === state && this.#nextOffset === nextOffset) throw error;
-      return withLimits(this.#limits, () => find(this.#state));
+      return this.peek(find);
     }
   }
 
@@ -102,16 +107,22 @@ export class SchemasTopic {
     return this.#state === state && this.#nextOffset === nextOffset ? found : this.read(find);
   }
 
-  /** Resolves once all that was written before the call is in `state`. @throws RegistryError when that is not to be had */
-  async refresh(): Promise<void> {
+  /**
+   * Resolves once all that was written before the call is in `state`; with false if the topic does not exist.
+   * @throws RegistryError if it is unavailable
+   */
+  async refresh(): Promise<boolean> {
     try {
-      if (!(await this.#open())) return;
+      // An attempt that is under way may have listed the topics before this one was created.
+      if (!(await this.#opening) && !(await this.#open())) return false;
       const [end] = await this.#admin.listOffsets([PARTITION], 'latest');
       const endOffset = end?.offset ?? 0;
       // Somebody deleted the topic and made it anew, or its end was lost.
       if (endOffset < this.#nextOffset)
         this.#startOver(`the topic ends at ${endOffset}, not at ${this.#nextOffset}`);
-      if (await this.#open()) await this.#untilRead(endOffset);
+      const exists = await this.#open();
+      if (exists) await this.#untilRead(endOffset);
+      return exists;
     } catch (error) {
       throw unavailable(error);
     }
@@ -132,7 +143,7 @@ export class SchemasTopic {
     let begun: Decision<T> | undefined;
     for (;;) {
       await this.refresh();
-      const decision = withLimits(this.#limits, () => decide(this.#state));
+      const decision = this.peek(decide);
       const { changes = [] } = decision;
       if (changes.length > 0 && !this.#reading) {
         await this.#create();

@@ -7,6 +7,7 @@ import { CLUSTER_SECRET } from '../security/principal.ts';
 import type { HttpRouter } from '../transport/http-router.ts';
 import type { HttpListenOptions } from '../transport/rpc-server.ts';
 import type { Registry } from './registry.ts';
+import type { IsRegistered } from './topic-subjects.ts';
 
 interface Topics {
   topicByName(name: string): object | undefined;
@@ -34,6 +35,7 @@ export interface RegistryHost {
   /** Where the node serves clients. */
   readonly port: number;
   readonly http: HttpRouter;
+  hasTopic(name: string): Promise<boolean>;
   listenForHttp(options: HttpListenOptions): Promise<Listener>;
   /** Judges callers by what they may do with the topic of the schemas. */
   readonly httpAccess: {
@@ -49,6 +51,13 @@ export interface RegistryHost {
       carryOut: () => Promise<HttpAnswer>,
       reword: (refusal: HttpAnswer) => HttpAnswer,
     ): Promise<HttpAnswer>;
+  };
+  /** The broker validates the schema ids of produced records against this. */
+  readonly schemaValidator: {
+    directory: {
+      inMemory<Result>(check: (isRegistered: IsRegistered) => Result): Result;
+      refresh(): Promise<void>;
+    };
   };
   readonly platform: Pick<Platform, 'network' | 'clock' | 'timers' | 'random' | 'logger' | 'meter'>;
   readonly store: { subscribe(listener: (before: Topics, after: Topics) => void): void };
@@ -66,12 +75,18 @@ const refused = (errorCode: number, message: string, headers = {}): HttpAnswer =
 const reworded = ({ status, body, headers }: HttpAnswer): HttpAnswer =>
   refused(status * 100 + 1, String(body).trim(), headers);
 
+const withoutSchemas = <Result>(check: (isRegistered: IsRegistered) => Result): Result => check(() => false);
+
 /** Returns the port of its own; undefined if it has none. Everything ends with the platform of the node. */
 export async function serveRegistry(node: RegistryHost): Promise<number | undefined> {
   const { acls, loginRequired, clusterSecret, tls } = node.config.security;
   if ((acls || loginRequired) && clusterSecret === undefined && tls.nodeSubject === undefined) {
-    const answer = refused(40301, 'The schema registry is closed: its nodes lack security.clusterSecret');
-    node.http.mount('registry', () => Promise.resolve(answer));
+    const message = 'The schema registry is closed: its nodes lack security.clusterSecret';
+    node.http.mount('registry', () => Promise.resolve(refused(40301, message)));
+    node.schemaValidator.directory = {
+      inMemory: withoutSchemas,
+      refresh: () => Promise.reject(new Error(message)),
+    };
     return undefined;
   }
   let loading: Promise<Registry> | undefined;
@@ -88,6 +103,17 @@ export async function serveRegistry(node: RegistryHost): Promise<number | undefi
     return refusal ? reworded(refusal) : carryOut();
   };
   node.http.mount('registry', answer);
+  // Until the first refresh, every id is unknown, and its batch waits for that refresh.
+  let validating: Registry | undefined;
+  node.schemaValidator.directory = {
+    inMemory: (check) => (validating ? validating.inMemory(check) : withoutSchemas(check)),
+    async refresh() {
+      if (!(await node.hasTopic(TOPIC))) return;
+      const created = await registry();
+      await created.prepareValidation();
+      validating = created;
+    },
+  };
   node.store.subscribe((_, topics) => {
     if (!loading && topics.topicByName(TOPIC)) void registry().then((created) => created.load());
   });

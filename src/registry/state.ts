@@ -3,6 +3,7 @@
 import { addTo } from '../client/grouping.ts';
 import { type SubjectConfig, storedConfig } from './config.ts';
 import { spend } from './formats/effort.ts';
+import type { SchemaType } from './formats/format.ts';
 import { type RegistryRecord, registeredSchema } from './records.ts';
 import {
   contextOf,
@@ -26,6 +27,9 @@ export class RegistryState {
   /** All versions that have an id, by context and id. */
   readonly #byId = new Map<string, Map<number, RegisteredSchema[]>>();
   readonly #byGuid = new Map<string, RegisteredSchema[]>();
+  /** The ids and guids in a list of `#subjects`, which is replaced when it changes. */
+  readonly #idsOf = new WeakMap<readonly RegisteredSchema[], ReadonlySet<number | string>>();
+  readonly #types = new Set<SchemaType>();
   readonly #lastIds = new Map<string, number>();
   readonly #configs = new Map<string, SubjectConfig>();
   readonly #modes = new Map<string, string>();
@@ -101,6 +105,25 @@ export class RegistryState {
     return [...(this.#byGuid.get(guid) ?? [])];
   }
 
+  /** Any version with this guid, or with this id in the default context. */
+  anyWith(id: number | string): RegisteredSchema | undefined {
+    return (typeof id === 'string' ? this.#byGuid.get(id) : this.#byId.get(DEFAULT_CONTEXT)?.get(id))?.[0];
+  }
+
+  /** True if a version of the subject has this id or guid. Takes constant time, because every produced batch asks. */
+  hasSchema(subject: string, id: number | string): boolean {
+    const versions = this.#subjects.get(subject);
+    if (!versions) return false;
+    const ids = this.#idsOf.get(versions) ?? new Set(versions.flatMap((each) => [each.id, each.guid]));
+    this.#idsOf.set(versions, ids);
+    return ids.has(id);
+  }
+
+  /** The languages that schemas were written in. */
+  types(): SchemaType[] {
+    return [...this.#types];
+  }
+
   contexts(): string[] {
     return [...new Set([DEFAULT_CONTEXT, ...this.#byId.keys()])].sort();
   }
@@ -172,6 +195,7 @@ export class RegistryState {
       addTo(byId, next.id, next);
       addTo(this.#byGuid, next.guid, next);
       this.#raiseLastId(context, next.id);
+      this.#types.add(next.type);
     }
     this.#byId.set(context, byId);
     if (versions.length > 0) this.#subjects.set(subject, versions);

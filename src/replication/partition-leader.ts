@@ -318,8 +318,11 @@ export class PartitionLeader implements ChangingPartition {
     return this.#answer(code, message, -1, -1);
   }
 
-  #refuseRecords({ code, message, indexes, fault }: InvalidRecords): ProducedPartition {
-    const recordErrors = indexes.map((batchIndex) => ({ batchIndex, batchIndexErrorMessage: fault }));
+  #refuseRecords({ code, message, indexes, faults }: InvalidRecords): ProducedPartition {
+    const recordErrors = indexes.map((batchIndex, at) => ({
+      batchIndex,
+      batchIndexErrorMessage: faults[at] ?? null,
+    }));
     return { ...this.#refuse(code, message), recordErrors };
   }
 

@@ -16,6 +16,7 @@ import { Logins } from '../broker/logins.ts';
 import { MetadataCatchUp } from '../broker/metadata-catch-up.ts';
 import { OffsetsLog } from '../broker/offsets-topic/log.ts';
 import { Refusals } from '../broker/refusals.ts';
+import { SchemaValidator } from '../broker/schema-validator.ts';
 import { writeMarkers } from '../broker/write-txn-markers.ts';
 import type { Controller } from '../controller/controller.ts';
 import type { GroupCoordinator } from '../coordinator/coordinator.ts';
@@ -80,6 +81,8 @@ export class OdradekNode {
   readonly http: HttpRouter;
   /** Knows what the callers of those routes may do. */
   readonly httpAccess: HttpAccess;
+  /** The schema registry connects itself to this. */
+  readonly schemaValidator: SchemaValidator;
   readonly #platform: Platform;
   readonly #logger: Logger;
   readonly #incarnationId: string;
@@ -169,6 +172,7 @@ export class OdradekNode {
     });
     const context = this.#brokerContext(access);
     this.#server = apiServer(context, { config, platform, raft: this.raft, peers: this.#peers });
+    this.schemaValidator = context.schemaValidator;
     this.httpAccess = new HttpAccess(context, platform.clock);
     this.http = new HttpRouter();
     const voteReturns = config.replaceWipedVoters ? 'automatically' : 'from an operator';
@@ -246,6 +250,12 @@ export class OdradekNode {
         onHttp: (request) => this.#probes.answer(request),
       });
     return { joined: this.#join() };
+  }
+
+  /** True if the topic exists, also if it was created a moment ago through another node. */
+  async hasTopic(name: string): Promise<boolean> {
+    await this.#catchUp.until((image) => image.topicByName(name) !== undefined);
+    return this.store.image.topicByName(name) !== undefined;
   }
 
   /** Opens a further port for plain HTTP, under the node's connection limits. It closes when the node stops. */
@@ -413,14 +423,16 @@ export class OdradekNode {
     const { random, meter } = this.#platform;
     const fetchSessions = new FetchSessionCache(random);
     meter?.onScrape((sample) => fetchSessions.sample(sample));
+    const decompression = new DecompressionLimiter({
+      ...this.#ports(),
+      bytesMax: this.config.limits.decompressedBytesMax,
+    });
     return {
       ...this.#ports(),
       fetchSessions,
       catchUp: this.#catchUp,
-      decompression: new DecompressionLimiter({
-        ...this.#ports(),
-        bytesMax: this.config.limits.decompressedBytesMax,
-      }),
+      decompression,
+      schemaValidator: new SchemaValidator({ ...this.#ports(), decompression }),
       slabs: this.logs.slabs,
       disk: this.#platform.disk,
       offsetsLog: new OffsetsLog(() => this.store.image, this.#platform.clock),

@@ -29,6 +29,8 @@ export interface SchemaFormat<Parsed = unknown> {
   resolved?(parsed: Parsed): string;
   /** The names of the top-level fields. */
   fieldNames?(parsed: Parsed): readonly string[];
+  /** The names that serializers derive a subject from under a record name strategy. */
+  recordNames?(parsed: Parsed): readonly string[];
   /** The binary form of the schema in base64, for clients that ask for `format=serialized`. Only Protobuf has one. */
   serialized?(parsed: Parsed): string;
   /** The reasons why a reader with one schema cannot read all that was written with another; none if it can. */

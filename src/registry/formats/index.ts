@@ -13,6 +13,8 @@ export async function loadFormat(type: SchemaType): Promise<void> {
   if (!formats.has(type)) formats.set(type, await LOADERS[type]());
 }
 
+export const hasFormat = (type: SchemaType): boolean => formats.has(type);
+
 export function formatOf(type: SchemaType): SchemaFormat {
   const format = formats.get(type);
   if (!format) throw new Error(`${type} is not loaded: await loadFormat first`);

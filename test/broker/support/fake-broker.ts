@@ -11,6 +11,7 @@ import { brokerRoutes } from '../../../src/broker/handlers.ts';
 import { Logins } from '../../../src/broker/logins.ts';
 import { OffsetsLog } from '../../../src/broker/offsets-topic/log.ts';
 import { Refusals } from '../../../src/broker/refusals.ts';
+import { SchemaValidator } from '../../../src/broker/schema-validator.ts';
 import { GroupCoordinator } from '../../../src/coordinator/coordinator.ts';
 import { TransactionCoordinator } from '../../../src/coordinator/transactions/coordinator.ts';
 import { MetadataImage } from '../../../src/metadata/image.ts';
@@ -123,6 +124,7 @@ export function resetWorld(): void {
     random: fakeRandom,
     logger,
   });
+  const decompression = new DecompressionLimiter({ bytesMax: 2 ** 20, clock: time });
   world.context = {
     nodeId: NODE,
     get config() {
@@ -145,7 +147,8 @@ export function resetWorld(): void {
       image: () => world.image,
     }),
     disk: { space: async () => world.space ?? Promise.reject(new Error('no answer')) },
-    decompression: new DecompressionLimiter({ bytesMax: 2 ** 20, clock: time }),
+    decompression,
+    schemaValidator: new SchemaValidator({ timers: time, decompression }),
     slabs: new Slabs(),
     fetchSessions: new FetchSessionCache(fakeRandom),
     offsetsLog: new OffsetsLog(() => world.image, time),

@@ -12,5 +12,7 @@ export const avro: SchemaFormat<AvroSchema> = {
   normalized: normalizedAvro,
   resolved: resolvedAvro,
   fieldNames: ({ type }) => (type.type === 'record' ? type.fields.map(({ name }) => name) : []),
+  recordNames: ({ type }) =>
+    (type.type === 'union' ? type.branches : [type]).flatMap((each) => ('name' in each ? [each.name] : [])),
   obstacles: avroObstacles,
 };

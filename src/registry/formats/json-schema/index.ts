@@ -28,5 +28,9 @@ export const jsonSchema: SchemaFormat<JsonSchema> = {
     const properties = isObject(json) ? json.get('properties') : undefined;
     return isObject(properties) ? [...properties.keys()] : [];
   },
+  recordNames({ json }) {
+    const title = isObject(json) ? json.get('title') : undefined;
+    return typeof title === 'string' ? [title] : [];
+  },
   obstacles: (reader, writer) => jsonSchemaObstacles(reader.shape, writer.shape),
 };

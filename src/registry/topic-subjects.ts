@@ -1,0 +1,49 @@
+/** Decides for the broker whether a schema belongs to the subject of a topic's keys or values. Pure. */
+
+import { RegistryError } from './errors.ts';
+import { spend } from './formats/effort.ts';
+import { InvalidSchema } from './formats/format.ts';
+import { formatOf, hasFormat } from './formats/index.ts';
+import { parse } from './reading-schemas.ts';
+import { DEFAULT_CONTEXT, type RegisteredSchema } from './schema.ts';
+import type { RegistryState } from './state.ts';
+
+/** Confluent's subject name strategies: `orders-value`, `shop.Order` and `orders-shop.Order`. */
+export interface SubjectRule {
+  readonly topic: string;
+  readonly part: 'key' | 'value';
+  readonly strategy: 'topic' | 'record' | 'topicRecord';
+}
+
+export type IsRegistered = (rule: SubjectRule, id: number | string) => boolean;
+
+/** A soft-deleted version counts: producers have cached its id, and consumers can still read it. */
+export function isRegistered(
+  state: RegistryState,
+  { topic, part, strategy }: SubjectRule,
+  id: number | string,
+): boolean {
+  const isUnder = (name: string): boolean => state.hasSchema(state.resolve(DEFAULT_CONTEXT, name), id);
+  if (strategy === 'topic') return isUnder(`${topic}-${part}`);
+  const schema = state.anyWith(id);
+  // The refresh that follows an unknown id loads the language.
+  const names = schema && hasFormat(schema.type) ? recordNames(state, schema) : [];
+  spend(names.length);
+  return names.some((name) => isUnder(strategy === 'record' ? name : `${topic}-${name}`));
+}
+
+const cache = new WeakMap<RegisteredSchema, readonly string[]>();
+
+function recordNames(state: RegistryState, schema: RegisteredSchema): readonly string[] {
+  try {
+    const names =
+      cache.get(schema) ??
+      formatOf(schema.type).recordNames?.(parse(state, schema.subject, schema, 'stored').parsed) ??
+      [];
+    cache.set(schema, names);
+    return names;
+  } catch (error) {
+    if (error instanceof InvalidSchema || error instanceof RegistryError) return [];
+    throw error;
+  }
+}
