@@ -16,6 +16,9 @@ export interface SchemaText {
   /** AVRO unless set. */
   readonly schemaType?: SchemaType;
   readonly references?: readonly SchemaReference[];
+  /** A new version without these inherits those of the latest version. */
+  readonly metadata?: { readonly properties?: Readonly<Record<string, string>> };
+  readonly ruleSet?: object;
   /** In the response to a lookup by id with a subject: the subject that has the schema, with its context. */
   readonly subject?: string;
 }
@@ -149,14 +152,34 @@ export class SchemaRegistry {
 
   /** The level of a subject, or of all. */
   async compatibility(subject?: string): Promise<string> {
-    const of = subject === undefined ? '' : `/${encodeURIComponent(subject)}?defaultToGlobal=true`;
-    const { compatibilityLevel } = await this.#ask<{ compatibilityLevel: string }>('GET', `/config${of}`);
-    return compatibilityLevel;
+    return (await this.config(subject)).compatibilityLevel;
   }
 
-  async setCompatibility(level: string, subject?: string): Promise<void> {
-    const of = subject === undefined ? '' : `/${encodeURIComponent(subject)}`;
-    await this.#ask('PUT', `/config${of}`, { compatibility: level });
+  setCompatibility(level: string, subject?: string): Promise<void> {
+    return this.setConfig({ compatibility: level }, subject);
+  }
+
+  /** The config in effect for a subject, a context, or the whole registry. */
+  config(
+    subject?: string,
+  ): Promise<{ readonly compatibilityLevel: string; readonly [field: string]: unknown }> {
+    return this.#ask('GET', `/config${scope(subject)}?defaultToGlobal=true`);
+  }
+
+  /** Changes the given fields of a config. `null` removes one. */
+  async setConfig(fields: Readonly<Record<string, unknown>>, subject?: string): Promise<void> {
+    await this.#ask('PUT', `/config${scope(subject)}`, fields);
+  }
+
+  /** The mode in effect, such as READWRITE. */
+  async mode(subject?: string): Promise<string> {
+    const { mode } = await this.#ask<{ mode: string }>('GET', `/mode${scope(subject)}?defaultToGlobal=true`);
+    return mode;
+  }
+
+  /** @param options `force` enters IMPORT although there are schemas */
+  async setMode(mode: string, subject?: string, { force = false }: { force?: boolean } = {}): Promise<void> {
+    await this.#ask('PUT', `/mode${scope(subject)}?force=${force}`, { mode });
   }
 
   /** Deletes a subject or one of its versions: softly, and for good when that was done before. Returns the versions. */
@@ -218,5 +241,9 @@ const inForm = (form: 'serialized' | undefined) => (form ? `?format=${form}` : '
 
 /** `:.team:` for the subject `:.team:orders-value`; empty for a subject that names no context. */
 const contextPrefix = (subject: string): string => /^:\.[^:]*:/.exec(subject)?.[0] ?? '';
+
+/** The end of the path to the settings of a subject or a context; empty for those of the registry. */
+const scope = (subject: string | undefined): string =>
+  subject === undefined ? '' : `/${encodeURIComponent(subject)}`;
 
 const path = (subject: string) => `/subjects/${encodeURIComponent(subject)}`;

@@ -63,3 +63,16 @@ test('a schema is registered, used, compared and taken away', async () => {
   expect((await odradek(['schemas', 'delete', subject])).said).toBe('Hid versions 1, 2 of orders-value.');
   expect(await odradek(['schemas', 'show', subject])).toMatchObject({ status: 1 });
 }, 90_000);
+
+test('config, mode and metadata are set and take effect', async () => {
+  const [first, second] = ['a', 'b'].map((name) => schemaFile(`${name}.avsc`, { name, type: 'int' }));
+  const schemas = (...args: (string | undefined)[]) => odradek(['schemas', ...args.map(String)]);
+  await schemas('config', 'grouped', '--set', 'compatibilityGroup=major', '--set', 'normalize=true');
+  const { said } = await schemas('config', 'grouped', '--set', 'normalize=', '--json');
+  expect(JSON.parse(said)).toEqual({ compatibility: 'BACKWARD', compatibilityGroup: 'major' });
+  expect((await schemas('config', '--set', 'normalise=true')).said).toContain('did you mean normalize?');
+  await schemas('register', 'grouped', first, '--metadata', 'major=1');
+  expect((await schemas('register', 'grouped', second, '--metadata', 'major=2')).status).toBe(0);
+  expect((await schemas('diff', 'grouped', '1')).said).toMatch(/\+ +"major": "2"/);
+  expect(await schemas('mode', 'grouped', '--set', 'READONLY')).toEqual({ status: 0, said: 'READONLY' });
+});

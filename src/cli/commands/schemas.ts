@@ -3,11 +3,12 @@ import { printable } from '../../platform/printable.ts';
 import type { SchemaType } from '../../registry/formats/format.ts';
 import type { SchemaRegistry, SchemaText } from '../../schema/registry-client.ts';
 import { lineDiff } from '../line-diff.ts';
-import { expandHome, integer, oneText } from '../options.ts';
+import { expandHome, integer, keyValues, oneText } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
 import { UsageError } from '../run.ts';
 import { indentedJson, readSchemaFile } from '../schema-file.ts';
 import { registryUrl } from '../schema-values.ts';
+import { schemaSettingsCommands } from './schema-settings.ts';
 
 interface Common {
   readonly bootstrap: string;
@@ -22,6 +23,7 @@ interface WithFile extends OfSubject {
   readonly file: string;
   readonly type: SchemaType | undefined;
   readonly reference: readonly string[];
+  readonly metadata: readonly string[];
 }
 
 interface Compared extends OfSubject {
@@ -31,10 +33,10 @@ interface Compared extends OfSubject {
 
 const TYPES: Readonly<Record<string, SchemaType>> = { avsc: 'AVRO', proto: 'PROTOBUF', json: 'JSON' };
 
-/** `odradek schemas register|list|show|check|diff|delete|compatibility`. */
+/** `odradek schemas register|list|show|check|diff|delete|compatibility|config|mode`. */
 export function schemasCommand(cli: Argv<Common>): Argv<Common> {
   return cli.command('schemas', 'Schemas of the registry that every node is', (schemas) =>
-    schemas
+    schemaSettingsCommands(schemas, registryOf)
       .command('list [subject]', 'List the subjects, or the versions of one', ofSubject(false), list)
       .command(
         'show <subject> [number]',
@@ -88,7 +90,10 @@ export function schemasCommand(cli: Argv<Common>): Argv<Common> {
             }),
         remove,
       )
-      .demandCommand(1, 'Name what to do: list, show, register, check, diff, compatibility or delete'),
+      .demandCommand(
+        1,
+        'Name what to do: list, show, register, check, diff, compatibility, config, mode or delete',
+      ),
   );
 }
 
@@ -117,6 +122,13 @@ const withFile = (command: Argv<Common>) =>
     .option('reference', {
       ...{ type: 'string', array: true, nargs: 1, default: [] as string[] },
       describe: 'A schema that this one uses: name=subject:version',
+    })
+    .option('metadata', {
+      type: 'string',
+      array: true,
+      nargs: 1,
+      default: [] as string[],
+      describe: 'A metadata property, key=value; those of the latest version if none is given',
     }) as unknown as Argv<WithFile>;
 
 /** The registry of the nodes to ask first. */
@@ -179,7 +191,7 @@ async function diff(options: Compared): Promise<void> {
     registry.version(options.subject, options.from),
     registry.version(options.subject, options.to),
   ]);
-  const lines = lineDiff(pretty(before), pretty(after));
+  const lines = lineDiff(withContract(before), withContract(after));
   if (options.json) sayJson({ from: before.version, to: after.version, lines });
   else say(lines.length === 0 ? 'no difference' : lines.join('\n'));
 }
@@ -210,7 +222,7 @@ async function remove(
     );
 }
 
-function schemaIn({ file, type, reference }: WithFile): SchemaText {
+function schemaIn({ file, type, reference, metadata }: WithFile): SchemaText {
   const schemaType = type ?? TYPES[file.toLowerCase().split('.').at(-1) ?? ''];
   if (!schemaType) throw new UsageError(`${file}: name its language with --type AVRO, JSON or PROTOBUF`);
   const references = reference.map((written) => {
@@ -219,7 +231,20 @@ function schemaIn({ file, type, reference }: WithFile): SchemaText {
     return { name, subject, version: Number(version) };
   });
   const schema = readSchemaFile(file, schemaType);
-  return { schema, schemaType, ...(references.length > 0 && { references }) };
+  return {
+    schema,
+    schemaType,
+    ...(references.length > 0 && { references }),
+    ...(metadata.length > 0 && { metadata: { properties: keyValues(metadata, '--metadata') } }),
+  };
+}
+
+/** Two versions can differ in their metadata or rules alone. */
+function withContract(version: SchemaText): string {
+  const { metadata, ruleSet } = version;
+  return (
+    pretty(version) + (metadata || ruleSet ? `\n${JSON.stringify({ metadata, ruleSet }, undefined, 2)}` : '')
+  );
 }
 
 /** A schema with a line for each of its parts. */

@@ -1,0 +1,110 @@
+import type { Argv } from 'yargs';
+import { asError } from '../../platform/as-error.ts';
+import { nearest } from '../../platform/nearest.ts';
+import { printable } from '../../platform/printable.ts';
+import type { SchemaRegistry } from '../../schema/registry-client.ts';
+import { keyValues, oneText } from '../options.ts';
+import { say, sayJson, table } from '../output.ts';
+import { UsageError } from '../run.ts';
+
+interface Common {
+  readonly bootstrap: string;
+  readonly json: boolean;
+}
+
+interface Scoped extends Common {
+  readonly subject: string | undefined;
+}
+
+type RegistryOf = (options: Common) => Promise<SchemaRegistry>;
+
+const TEXT_FIELDS = ['compatibility', 'compatibilityGroup', 'alias'];
+const JSON_FIELDS = [
+  ...['normalize', 'validateFields', 'validateNewSchemas'],
+  ...['defaultMetadata', 'overrideMetadata', 'defaultRuleSet', 'overrideRuleSet'],
+];
+const MODES = ['READWRITE', 'READONLY', 'READONLY_OVERRIDE', 'IMPORT'];
+
+/** `odradek schemas config|mode`. */
+export function schemaSettingsCommands(cli: Argv<Common>, registryOf: RegistryOf): Argv<Common> {
+  return cli
+    .command(
+      'config [subject]',
+      'Print or change the config of a subject, a context or the registry',
+      (command: Argv<Common>) =>
+        scoped(command)
+          .option('set', {
+            type: 'string',
+            array: true,
+            nargs: 1,
+            default: [] as string[],
+            describe: `field=value; an empty value removes the field. Fields: ${[...TEXT_FIELDS, ...JSON_FIELDS].join(', ')}`,
+          })
+          .example('$0 schemas config orders --set alias=orders-value', 'Give a subject a second name')
+          .example('$0 schemas config --set normalize=true', 'For all subjects'),
+      async (options) => config(await registryOf(options), options),
+    )
+    .command(
+      'mode [subject]',
+      'Print or change the mode of a subject, a context or the registry',
+      (command: Argv<Common>) =>
+        scoped(command)
+          .option('set', { type: 'string', nargs: 1, choices: MODES, describe: 'The new mode' })
+          .option('force', {
+            type: 'boolean',
+            default: false,
+            describe: 'Enter IMPORT although there are schemas',
+          })
+          .example('$0 schemas mode orders-value --set READONLY', 'Reject new versions'),
+      async (options) => mode(await registryOf(options), options),
+    );
+}
+
+const scoped = (command: Argv<Common>): Argv<Scoped> =>
+  command.positional('subject', {
+    type: 'string',
+    coerce: oneText('the subject'),
+    describe: 'A subject, or a context such as :.team:; the whole registry if left out',
+  });
+
+async function config(
+  registry: SchemaRegistry,
+  { subject, set, json }: Scoped & { readonly set: readonly string[] },
+): Promise<void> {
+  const changes = Object.entries(keyValues(set, '--set')).map(([field, text]) => [
+    field,
+    fieldValue(field, text),
+  ]);
+  if (changes.length > 0) await registry.setConfig(Object.fromEntries(changes), subject);
+  const { compatibilityLevel, ...others } = await registry.config(subject);
+  const inEffect = { compatibility: compatibilityLevel, ...others };
+  const rows = Object.entries(inEffect).map(([field, value]) => [
+    field,
+    typeof value === 'string' ? value : JSON.stringify(value),
+  ]);
+  if (json) sayJson(inEffect);
+  else say(table(['field', 'value'], rows));
+}
+
+/** The registry stores a field that it does not know, so a misspelt one would go unnoticed. */
+function fieldValue(field: string, text: string): unknown {
+  const known = [...TEXT_FIELDS, ...JSON_FIELDS];
+  if (!known.includes(field))
+    throw new UsageError(`--set: unknown field ${printable(field)}; did you mean ${nearest(field, known)}?`);
+  if (text === '') return null;
+  try {
+    return TEXT_FIELDS.includes(field) ? text : JSON.parse(text);
+  } catch (error) {
+    throw new UsageError(`--set ${field} requires true, false or a JSON object: ${asError(error).message}`);
+  }
+}
+
+async function mode(
+  registry: SchemaRegistry,
+  { subject, set, force, json }: Scoped & { readonly set: string | undefined; readonly force: boolean },
+): Promise<void> {
+  if (set !== undefined) await registry.setMode(set, subject, { force });
+  const inEffect = await registry.mode(subject);
+  if (json) sayJson({ subject: subject ?? null, mode: inEffect });
+  else say(printable(String(inEffect)));
+}
