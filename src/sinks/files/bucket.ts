@@ -1,5 +1,6 @@
 import { asError } from '../../platform/as-error.ts';
 import { SinkError } from '../errors.ts';
+import { AccessDenied } from './place.ts';
 
 /** The status with which a store refused, and the reason if no repetition helps. */
 export type Refusal = readonly [status: unknown, reason: string | undefined];
@@ -17,6 +18,8 @@ export const requestsAbout =
       const [status, reason] = refusalOf(asError(error));
       if (status === expected && expected !== undefined) return expected;
       if (reason === undefined) throw error;
-      throw new SinkError('STORE_REFUSES', `bucket ${bucket}: ${reason}`, { cause: error });
+      const message = `bucket ${bucket}: ${reason}`;
+      if (status === 403) throw new AccessDenied(message, { cause: error });
+      throw new SinkError('STORE_REFUSES', message, { cause: error });
     }
   };

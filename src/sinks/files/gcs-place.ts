@@ -1,5 +1,5 @@
 import { pipeline } from 'node:stream/promises';
-import type { Bucket, Storage } from '@google-cloud/storage';
+import type { Bucket, GetFilesOptions, Storage } from '@google-cloud/storage';
 import { type Refusal, requestsAbout } from './bucket.ts';
 import type { Metadata, Place } from './place.ts';
 import type { ScratchFile } from './scratch-file.ts';
@@ -38,6 +38,16 @@ export class GcsPlace implements Place {
     return Object.fromEntries(
       Object.entries(found[0].metadata ?? {}).map(([key, value]) => [key, String(value)]),
     );
+  }
+
+  async *list(directory: string): AsyncGenerator<string> {
+    let query: GetFilesOptions | null = { prefix: directory, autoPaginate: false };
+    while (query) {
+      const page: GetFilesOptions = query;
+      const [files, next] = await this.#ask(() => this.#bucket.getFiles(page));
+      for (const { name } of files) yield name;
+      query = next;
+    }
   }
 
   async close(): Promise<void> {}

@@ -1,5 +1,6 @@
 import * as z from 'zod';
 import { kindOf, peer } from '../kind.ts';
+import { checkExclusiveCreate } from './exclusive-create.ts';
 import { fileKeys, formatOf, previewOf } from './settings.ts';
 import { FileStore } from './store.ts';
 
@@ -18,7 +19,7 @@ const keys = {
 /** Files in a bucket of Google Cloud Storage. */
 export const gcs = kindOf({
   keys,
-  async open(settings) {
+  async open(settings, logger) {
     const { Storage } = await peer('@google-cloud/storage', () => import('@google-cloud/storage'));
     const { GcsPlace } = await import('./gcs-place.ts');
     const { endpoint } = settings;
@@ -31,6 +32,7 @@ export const gcs = kindOf({
     const format = await formatOf(settings);
     const place = new GcsPlace(storage, settings.bucket, format.contentType);
     await place.check();
+    await checkExclusiveCreate(place, settings.folder, logger);
     return new FileStore(place, format, settings);
   },
   preview: previewOf,

@@ -3,9 +3,10 @@ import http, { type IncomingMessage } from 'node:http';
 import https from 'node:https';
 import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
+import { asError } from '../../platform/as-error.ts';
 import { nodeRandom } from '../../platform/random.ts';
 import { SinkError } from '../errors.ts';
-import type { Metadata, Place } from './place.ts';
+import { AccessDenied, type Metadata, type Place } from './place.ts';
 import type { ScratchFile } from './scratch-file.ts';
 
 /** An attribute of a file, which has the metadata in JSON. */
@@ -13,7 +14,6 @@ const ATTRIBUTE = 'user.odradek';
 /** In front of a value in base64. */
 const BASE64 = '0s';
 const CREATED = 201;
-const ANSWER_MS_MAX = 60_000;
 /** The time for a whole file. */
 const UPLOAD_MS_MAX = 600_000;
 
@@ -21,6 +21,20 @@ interface Options {
   /** Of the name nodes; one of them is active. */
   readonly urls: readonly string[];
   readonly user: string | undefined;
+  /** A name node that has not responded after this time counts as unavailable. */
+  readonly nameNodeTimeoutMs: number;
+}
+
+interface NameNodeResponse {
+  readonly status: number;
+  readonly location: string | null;
+  readonly body: string;
+}
+
+interface Listing {
+  readonly FileStatuses: {
+    readonly FileStatus: readonly { readonly pathSuffix: string; readonly type: string }[];
+  };
 }
 
 /**
@@ -54,13 +68,13 @@ export class HdfsPlace implements Place {
     const renamed = await this.#ask('PUT', temporary, { op: 'RENAME', destination: `/${name}` });
     // With it goes all that processes left there which died before they came so far.
     await this.#ask('DELETE', folder, { op: 'DELETE', recursive: 'true' });
-    return ((await renamed.json()) as { readonly boolean: boolean }).boolean;
+    return (JSON.parse(renamed.body) as { readonly boolean: boolean }).boolean;
   }
 
   async metadata(name: string): Promise<Metadata | undefined> {
     const answer = await this.#ask('GET', name, { op: 'GETXATTRS', encoding: 'base64' }, 404);
     if (answer.status === 404) return undefined;
-    const { XAttrs } = (await answer.json()) as {
+    const { XAttrs } = JSON.parse(answer.body) as {
       readonly XAttrs: readonly { readonly name: string; readonly value: string }[];
     };
     const value = XAttrs.find((attribute) => attribute.name === ATTRIBUTE)?.value;
@@ -69,12 +83,21 @@ export class HdfsPlace implements Place {
       : JSON.parse(Buffer.from(value.slice(BASE64.length), 'base64').toString());
   }
 
+  async *list(directory: string): AsyncGenerator<string> {
+    const { status, body } = await this.#ask('GET', directory, { op: 'LISTSTATUS' }, 404);
+    if (status === 404) return;
+    for (const { pathSuffix, type } of (JSON.parse(body) as Listing).FileStatuses.FileStatus) {
+      if (type === 'DIRECTORY') yield* this.list(`${directory}${pathSuffix}/`);
+      else yield directory + pathSuffix;
+    }
+  }
+
   async close(): Promise<void> {}
 
   /** The name node says which data node takes the bytes. */
   async #upload(name: string, content: ScratchFile): Promise<void> {
-    const { headers } = await this.#ask('PUT', name, { op: 'CREATE', overwrite: 'false' }, 307);
-    const url = new URL(headers.get('location') ?? '');
+    const { location } = await this.#ask('PUT', name, { op: 'CREATE', overwrite: 'false' }, 307);
+    const url = new URL(location ?? '');
     // A data node says 100 Continue unasked, which `fetch` takes for an error.
     const upload = (url.protocol === 'https:' ? https : http).request(url, {
       method: 'PUT',
@@ -89,47 +112,70 @@ export class HdfsPlace implements Place {
     if (response.statusCode !== CREATED) throw errorOf(name, response.statusCode, answer);
   }
 
+  /** Tries each name node once, starting with the one that responded last. */
   async #ask(
     method: string,
     name: string,
     parameters: Readonly<Record<string, string>>,
     expected = 200,
-  ): Promise<Response> {
+  ): Promise<NameNodeResponse> {
     const { urls, user } = this.#options;
     const path = name.split('/').map(encodeURIComponent).join('/');
     const query = new URLSearchParams({
       ...parameters,
       ...(user === undefined ? {} : { 'user.name': user }),
     });
-    const url = `${urls[this.#active % urls.length]}/webhdfs/v1/${path}?${query}`;
+    const failures: string[] = [];
+    for (const url of [...urls.slice(this.#active), ...urls.slice(0, this.#active)]) {
+      const response = await this.#request(method, `${url}/webhdfs/v1/${path}?${query}`);
+      if (typeof response === 'string') {
+        failures.push(`${new URL(url).host}: ${response}`);
+        continue;
+      }
+      this.#active = urls.indexOf(url);
+      if (response.status < 300 || response.status === expected) return response;
+      throw errorOf(name, response.status, response.body);
+    }
+    throw new Error(`/${name}: no name node is available (${failures.join('; ')})`);
+  }
+
+  /** Returns the cause if this name node is unavailable or in standby. */
+  async #request(method: string, url: string): Promise<NameNodeResponse | string> {
+    const { nameNodeTimeoutMs } = this.#options;
+    const signal = AbortSignal.timeout(nameNodeTimeoutMs);
     try {
-      const answer = await fetch(url, {
-        method,
-        redirect: 'manual',
-        signal: AbortSignal.timeout(ANSWER_MS_MAX),
-      });
-      if (answer.ok || answer.status === expected) return answer;
-      throw errorOf(name, answer.status, await answer.text());
+      const response = await fetch(url, { method, redirect: 'manual', signal });
+      const { ok, status, headers } = response;
+      const body = await response.text();
+      const exception = ok ? undefined : exceptionIn(body);
+      if (exception?.exception === 'StandbyException') return 'it is in standby';
+      // A proxy in front of the name node responds without an exception.
+      if (status >= 500 && !exception) return `HTTP status ${status}`;
+      return { status, location: headers.get('location'), body };
     } catch (error) {
-      // It may have become the standby one; the next attempt asks another.
-      if (!(error instanceof SinkError)) this.#active++;
-      throw error;
+      if (signal.aborted) return `no response within nameNodeTimeoutMs (${nameNodeTimeoutMs})`;
+      return asError(asError(error).cause ?? error).message;
     }
   }
 }
 
-interface Refusal {
-  readonly RemoteException?: { readonly exception?: string; readonly message?: string };
+interface RemoteException {
+  readonly exception?: string;
+  readonly message?: string;
 }
 
-function errorOf(name: string, status: number | undefined, answer: string): Error {
-  let exception: Refusal['RemoteException'];
+function exceptionIn(body: string): RemoteException | undefined {
   try {
-    exception = (JSON.parse(answer) as Refusal).RemoteException;
+    return (JSON.parse(body) as { readonly RemoteException?: RemoteException }).RemoteException;
   } catch {
     // It is a page for people.
+    return undefined;
   }
+}
+
+function errorOf(name: string, status: number | undefined, body: string): Error {
+  const exception = exceptionIn(body);
   const message = `/${name}: ${exception?.message?.split('\n')[0] ?? `HTTP status ${status}`}`;
-  const isRefusal = status === 401 || exception?.exception === 'AccessControlException';
-  return isRefusal ? new SinkError('STORE_REFUSES', message) : new Error(message);
+  if (exception?.exception === 'AccessControlException') return new AccessDenied(message);
+  return status === 401 ? new SinkError('STORE_REFUSES', message) : new Error(message);
 }

@@ -1,5 +1,6 @@
 import * as z from 'zod';
 import { kindOf } from '../kind.ts';
+import { checkExclusiveCreate } from './exclusive-create.ts';
 import { HdfsPlace } from './hdfs-place.ts';
 import { fileKeys, formatOf, previewOf } from './settings.ts';
 import { FileStore } from './store.ts';
@@ -7,16 +8,23 @@ import { FileStore } from './store.ts';
 const keys = {
   url: z.string().min(1).describe('The HTTP address of the name node, or of each, with commas between'),
   user: z.string().optional().describe('The user that the files belong to'),
+  nameNodeTimeoutMs: z
+    .int()
+    .min(1)
+    .max(3_600_000)
+    .default(60_000)
+    .describe('How long a name node may take to respond before the sink tries the next one, in milliseconds'),
   ...fileKeys,
 };
 
 /** Files in HDFS, by WebHDFS. */
 export const hdfs = kindOf({
   keys,
-  async open(settings) {
+  async open(settings, logger) {
     const urls = settings.url.split(',').map((url) => url.trim().replace(/\/+$/, ''));
-    const place = new HdfsPlace({ urls, user: settings.user });
+    const place = new HdfsPlace({ urls, user: settings.user, nameNodeTimeoutMs: settings.nameNodeTimeoutMs });
     await place.check();
+    await checkExclusiveCreate(place, settings.folder, logger);
     return new FileStore(place, await formatOf(settings), settings);
   },
   preview: previewOf,

@@ -34,9 +34,12 @@ export function nameOf(folder: string, span: Span, { topic, partition, offset, t
   return folderOf(folder, topic) + [...folders, name].join('/');
 }
 
+/** A path below the configured `folder`. */
+export const pathIn = (folder: string, name: string): string =>
+  [...folder.split('/').filter(Boolean), name].join('/');
+
 /** The folder of a topic, with a slash at its end. */
-export const folderOf = (folder: string, topic: string): string =>
-  [...folder.split('/').filter(Boolean), topic, ''].join('/');
+export const folderOf = (folder: string, topic: string): string => pathIn(folder, `${topic}/`);
 
 /** Producers may have set any time, or none: such a record counts as a late one. */
 export const timeOf = (timestamp: number): number =>

@@ -1,5 +1,6 @@
 /** The part that each kind of place for files brings: S3, Google Cloud Storage, HDFS. */
 
+import { SinkError } from '../errors.ts';
 import type { ScratchFile } from './scratch-file.ts';
 
 export type Metadata = Readonly<Record<string, string>>;
@@ -12,5 +13,14 @@ export interface Place {
   create(name: string, content: ScratchFile, metadata: Metadata): Promise<boolean>;
   /** The metadata of a file; undefined where there is none of that name. */
   metadata(name: string): Promise<Metadata | undefined>;
+  /** The names of the files below a directory, whose name ends with a slash. They are fetched as they are consumed. */
+  list(directory: string): AsyncIterable<string>;
   close(): Promise<void>;
+}
+
+/** The principal lacks the permission for this path. */
+export class AccessDenied extends SinkError {
+  constructor(message: string, options?: ErrorOptions) {
+    super('STORE_REFUSES', message, options);
+  }
 }

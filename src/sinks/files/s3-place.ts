@@ -1,9 +1,19 @@
-import { HeadBucketCommand, HeadObjectCommand, PutObjectCommand, type S3Client } from '@aws-sdk/client-s3';
+import { crc32 } from 'node:zlib';
+import {
+  HeadBucketCommand,
+  HeadObjectCommand,
+  ListObjectsV2Command,
+  PutObjectCommand,
+  type S3Client,
+} from '@aws-sdk/client-s3';
 import { asError } from '../../platform/as-error.ts';
 import { SinkError } from '../errors.ts';
 import { type Refusal, requestsAbout } from './bucket.ts';
 import type { Metadata, Place } from './place.ts';
 import type { ScratchFile } from './scratch-file.ts';
+
+/** The names of directory buckets (S3 Express One Zone) and of their access points, as the SDK recognizes them. */
+const DIRECTORY_BUCKET = /--xa?-s3$/;
 
 /** A bucket of Amazon S3, or of another store that speaks its protocol and knows `If-None-Match`. */
 export class S3Place implements Place {
@@ -28,13 +38,17 @@ export class S3Place implements Place {
   }
 
   async create(name: string, content: ScratchFile, metadata: Metadata): Promise<boolean> {
+    // Directory buckets reject Content-MD5, and many other stores know no other checksum.
+    const checksum = DIRECTORY_BUCKET.test(this.#bucket)
+      ? { ChecksumCRC32: await crc32Of(content) }
+      : { ContentMD5: content.md5 };
     const Body = content.read();
     const put = new PutObjectCommand({
       Bucket: this.#bucket,
       Key: name,
       Body,
       ContentLength: content.bytes,
-      ContentMD5: content.md5,
+      ...checksum,
       ContentType: this.#contentType,
       Metadata: { ...metadata },
       IfNoneMatch: '*',
@@ -53,9 +67,32 @@ export class S3Place implements Place {
     return found === 404 ? undefined : (found.Metadata ?? {});
   }
 
+  async *list(directory: string): AsyncGenerator<string> {
+    let token: string | undefined;
+    do {
+      const list = new ListObjectsV2Command({
+        Bucket: this.#bucket,
+        Prefix: directory,
+        ContinuationToken: token,
+      });
+      const page = await this.#ask(() => this.#client.send(list));
+      for (const { Key = '' } of page.Contents ?? []) yield Key;
+      token = page.NextContinuationToken;
+    } while (token);
+  }
+
   async close(): Promise<void> {
     this.#client.destroy();
   }
+}
+
+/** Big-endian, in base64. */
+async function crc32Of(content: ScratchFile): Promise<string> {
+  let sum = 0;
+  for await (const chunk of content.read()) sum = crc32(chunk, sum);
+  const bytes = Buffer.alloc(4);
+  bytes.writeUInt32BE(sum);
+  return bytes.toString('base64');
 }
 
 const REFUSALS: ReadonlyMap<number, string> = new Map([
@@ -63,7 +100,7 @@ const REFUSALS: ReadonlyMap<number, string> = new Map([
   [401, 'these credentials may not use it'],
   [403, 'these credentials may not use it'],
   [404, 'it does not exist'],
-  [501, 'this store can not create an object only if it is absent'],
+  [501, 'the store does not implement a header of the request, such as If-None-Match'],
 ]);
 
 function refusalOf(error: Error): Refusal {

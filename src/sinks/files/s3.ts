@@ -1,5 +1,6 @@
 import * as z from 'zod';
 import { kindOf, peer } from '../kind.ts';
+import { checkExclusiveCreate } from './exclusive-create.ts';
 import { fileKeys, formatOf, previewOf } from './settings.ts';
 import { FileStore } from './store.ts';
 
@@ -21,7 +22,7 @@ const keys = {
 /** Files in a bucket of Amazon S3, or of a store that speaks its protocol. */
 export const s3 = kindOf({
   keys,
-  async open(settings) {
+  async open(settings, logger) {
     const { S3Client } = await peer('@aws-sdk/client-s3', () => import('@aws-sdk/client-s3'));
     const { S3Place } = await import('./s3-place.ts');
     const { region, endpoint, forcePathStyle } = settings;
@@ -39,6 +40,7 @@ export const s3 = kindOf({
     const format = await formatOf(settings);
     const place = new S3Place(client, settings.bucket, format.contentType);
     await place.check();
+    await checkExclusiveCreate(place, settings.folder, logger);
     return new FileStore(place, format, settings);
   },
   preview: previewOf,

@@ -14,6 +14,8 @@ export class GcsServer {
   readonly objects = new Map<string, GcsObject>();
   /** In place of the usual answers. */
   status = 200;
+  /** Some emulators overwrite an object despite `ifGenerationMatch`. */
+  ignoresPreconditions = false;
   readonly #server: Server;
 
   constructor() {
@@ -47,13 +49,20 @@ export class GcsServer {
     query: URLSearchParams,
     body: Buffer,
   ): [number, object] {
-    if (method === 'GET' && name === '') return [200, { kind: 'storage#objects' }];
+    if (method === 'GET' && name === '') {
+      const names = [...this.objects.keys()].filter((each) => each.startsWith(query.get('prefix') ?? ''));
+      // One object per page.
+      const at = Number(query.get('pageToken'));
+      const next = at + 1 < names.length ? { nextPageToken: String(at + 1) } : {};
+      return [200, { items: names.slice(at, at + 1).map((each) => ({ name: each })), ...next }];
+    }
     if (method === 'GET') {
       const found = this.objects.get(name);
       return found ? [200, found.resource] : refused(404);
     }
     const created = query.get('name') ?? '';
-    if (query.get('ifGenerationMatch') === '0' && this.objects.has(created)) return refused(412);
+    const isConditional = query.get('ifGenerationMatch') === '0' && !this.ignoresPreconditions;
+    if (isConditional && this.objects.has(created)) return refused(412);
     const object = partsOf(body, headers['content-type'] ?? '');
     if (createHash('md5').update(object.bytes).digest('base64') !== object.resource.md5Hash)
       return refused(400);

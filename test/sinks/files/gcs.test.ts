@@ -36,6 +36,7 @@ test('Google Cloud Storage: a file is created only if it is absent', async () =>
   }
   expect(ends).toEqual([{ stored: 2 }, { stored: 2, isOvertaken: true }]);
   expect(Array.from(server.objects.values(), ({ bytes }) => bytes.toString())).toEqual([
+    '\n',
     '{"n":0}\n{"n":1}\n',
   ]);
 });
@@ -49,4 +50,12 @@ test('Google Cloud Storage: what can never succeed is a clear error, the rest is
   await expect(open()).rejects.toMatchObject({ code: 'STORE_REFUSES' });
   server.status = 503;
   await expect(open()).rejects.toMatchObject({ code: 503 });
+});
+
+test('Google Cloud Storage: an emulator that ignores ifGenerationMatch is rejected at start', async () => {
+  server.ignoresPreconditions = true;
+  await expect(open()).rejects.toMatchObject({
+    code: 'STORE_REFUSES',
+    message: expect.stringContaining('ifGenerationMatch'),
+  });
 });

@@ -41,6 +41,10 @@ export class MemoryPlace implements Place {
     return this.files.get(name)?.metadata;
   }
 
+  async *list(directory: string): AsyncGenerator<string> {
+    yield* [...this.files.keys()].filter((name) => name.startsWith(directory)).sort();
+  }
+
   async close(): Promise<void> {}
 
   /** The names, without the folders above the topic's, and the texts. */
