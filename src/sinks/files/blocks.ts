@@ -7,24 +7,23 @@ const free: Buffer[] = [];
 const waiting: ((block: Buffer) => void)[] = [];
 let made = 0;
 
-/** Hands the parts on in larger blocks. The memory of a block is used again once `write` has settled. */
+/** Hands the parts on in larger blocks of UTF-8. The memory of a block is used again once `write` has settled. */
 export async function joined(
-  parts: readonly Uint8Array[],
+  parts: readonly string[],
   write: (block: Uint8Array) => Promise<void>,
 ): Promise<void> {
   const block = await taken();
   let used = 0;
   try {
     for (const part of parts) {
-      if (used + part.length > BLOCK_BYTES) {
+      // A UTF-16 code unit takes at most three bytes.
+      const bytesMax = 3 * part.length;
+      if (used + bytesMax > BLOCK_BYTES) {
         if (used > 0) await write(block.subarray(0, used));
         used = 0;
       }
-      if (part.length > BLOCK_BYTES) await write(part);
-      else {
-        block.set(part, used);
-        used += part.length;
-      }
+      if (bytesMax > BLOCK_BYTES) await write(Buffer.from(part));
+      else used += block.write(part, used);
     }
     if (used > 0) await write(block.subarray(0, used));
   } finally {

@@ -2,6 +2,7 @@
 
 import { SinkError } from '../errors.ts';
 import type { SinkPartition } from '../store.ts';
+import type { Directory } from './format.ts';
 import type { Metadata } from './place.ts';
 
 export interface Contents {
@@ -11,12 +12,19 @@ export interface Contents {
   readonly next: number;
 }
 
-export const metadataOf = ({ group, topicId, next }: Contents): Metadata => ({
+export const metadataOf = (
+  { group, topicId, next }: Contents,
+  valueTypes: Directory['valueTypes'],
+): Metadata => ({
   // S3 takes nothing but ASCII.
   'odradek-group': encodeURIComponent(group),
   'odradek-topic-id': topicId,
   'odradek-next-offset': String(next),
+  'odradek-value-types': valueTypes,
 });
+
+/** Files of releases without the value types are legacy. */
+export const hasLogicalTypes = (metadata: Metadata): boolean => metadata['odradek-value-types'] === 'logical';
 
 /** @throws SinkError `STORE_REFUSES` for a file that no sink of this group has written */
 export function contentsOf(name: string, metadata: Metadata, group: string): Contents {

@@ -40,6 +40,11 @@ export class GcsPlace implements Place {
     );
   }
 
+  async tail(name: string, length: number): Promise<Buffer> {
+    const [bytes] = await this.#ask(() => this.#bucket.file(name).download({ end: -length }));
+    return bytes.subarray(-length);
+  }
+
   async *list(directory: string): AsyncGenerator<string> {
     let query: GetFilesOptions | null = { prefix: directory, autoPaginate: false };
     while (query) {

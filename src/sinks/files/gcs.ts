@@ -1,7 +1,7 @@
 import * as z from 'zod';
 import { kindOf, peer } from '../kind.ts';
-import { checkExclusiveCreate } from './exclusive-create.ts';
-import { fileKeys, formatOf, previewOf } from './settings.ts';
+import { contentTypeOf } from './directory.ts';
+import { fileKeys, previewOf } from './settings.ts';
 import { FileStore } from './store.ts';
 
 /** Without an answer, the sink tries again. */
@@ -29,11 +29,9 @@ export const gcs = kindOf({
       retryOptions: { autoRetry: false },
       timeout: ANSWER_MS_MAX,
     });
-    const format = await formatOf(settings);
-    const place = new GcsPlace(storage, settings.bucket, format.contentType);
+    const place = new GcsPlace(storage, settings.bucket, contentTypeOf(settings));
     await place.check();
-    await checkExclusiveCreate(place, settings.folder, logger);
-    return new FileStore(place, format, settings);
+    return FileStore.open(place, settings, logger);
   },
   preview: previewOf,
 });

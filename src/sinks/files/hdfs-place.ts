@@ -28,7 +28,7 @@ interface Options {
 interface NameNodeResponse {
   readonly status: number;
   readonly location: string | null;
-  readonly body: string;
+  readonly body: Buffer;
 }
 
 interface Listing {
@@ -68,13 +68,13 @@ export class HdfsPlace implements Place {
     const renamed = await this.#ask('PUT', temporary, { op: 'RENAME', destination: `/${name}` });
     // With it goes all that processes left there which died before they came so far.
     await this.#ask('DELETE', folder, { op: 'DELETE', recursive: 'true' });
-    return (JSON.parse(renamed.body) as { readonly boolean: boolean }).boolean;
+    return (JSON.parse(renamed.body.toString()) as { readonly boolean: boolean }).boolean;
   }
 
   async metadata(name: string): Promise<Metadata | undefined> {
     const answer = await this.#ask('GET', name, { op: 'GETXATTRS', encoding: 'base64' }, 404);
     if (answer.status === 404) return undefined;
-    const { XAttrs } = JSON.parse(answer.body) as {
+    const { XAttrs } = JSON.parse(answer.body.toString()) as {
       readonly XAttrs: readonly { readonly name: string; readonly value: string }[];
     };
     const value = XAttrs.find((attribute) => attribute.name === ATTRIBUTE)?.value;
@@ -83,10 +83,24 @@ export class HdfsPlace implements Place {
       : JSON.parse(Buffer.from(value.slice(BASE64.length), 'base64').toString());
   }
 
+  async tail(name: string, length: number): Promise<Buffer> {
+    const { body } = await this.#ask('GET', name, { op: 'GETFILESTATUS' });
+    const { FileStatus } = JSON.parse(body.toString()) as {
+      readonly FileStatus: { readonly length: number };
+    };
+    const offset = String(Math.max(0, FileStatus.length - length));
+    // A name node redirects to a data node, and HttpFS responds itself.
+    const opened = await this.#ask('GET', name, { op: 'OPEN', offset }, 307);
+    if (!opened.location) return opened.body;
+    const response = await fetch(opened.location, { signal: AbortSignal.timeout(UPLOAD_MS_MAX) });
+    if (!response.ok) throw errorOf(name, response.status, await response.text());
+    return Buffer.from(await response.arrayBuffer());
+  }
+
   async *list(directory: string): AsyncGenerator<string> {
     const { status, body } = await this.#ask('GET', directory, { op: 'LISTSTATUS' }, 404);
     if (status === 404) return;
-    for (const { pathSuffix, type } of (JSON.parse(body) as Listing).FileStatuses.FileStatus) {
+    for (const { pathSuffix, type } of (JSON.parse(body.toString()) as Listing).FileStatuses.FileStatus) {
       if (type === 'DIRECTORY') yield* this.list(`${directory}${pathSuffix}/`);
       else yield directory + pathSuffix;
     }
@@ -134,7 +148,7 @@ export class HdfsPlace implements Place {
       }
       this.#active = urls.indexOf(url);
       if (response.status < 300 || response.status === expected) return response;
-      throw errorOf(name, response.status, response.body);
+      throw errorOf(name, response.status, response.body.toString());
     }
     throw new Error(`/${name}: no name node is available (${failures.join('; ')})`);
   }
@@ -146,8 +160,8 @@ export class HdfsPlace implements Place {
     try {
       const response = await fetch(url, { method, redirect: 'manual', signal });
       const { ok, status, headers } = response;
-      const body = await response.text();
-      const exception = ok ? undefined : exceptionIn(body);
+      const body = Buffer.from(await response.arrayBuffer());
+      const exception = ok ? undefined : exceptionIn(body.toString());
       if (exception?.exception === 'StandbyException') return 'it is in standby';
       // A proxy in front of the name node responds without an exception.
       if (status >= 500 && !exception) return `HTTP status ${status}`;

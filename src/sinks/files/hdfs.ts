@@ -1,8 +1,7 @@
 import * as z from 'zod';
 import { kindOf } from '../kind.ts';
-import { checkExclusiveCreate } from './exclusive-create.ts';
 import { HdfsPlace } from './hdfs-place.ts';
-import { fileKeys, formatOf, previewOf } from './settings.ts';
+import { fileKeys, previewOf } from './settings.ts';
 import { FileStore } from './store.ts';
 
 const keys = {
@@ -24,8 +23,7 @@ export const hdfs = kindOf({
     const urls = settings.url.split(',').map((url) => url.trim().replace(/\/+$/, ''));
     const place = new HdfsPlace({ urls, user: settings.user, nameNodeTimeoutMs: settings.nameNodeTimeoutMs });
     await place.check();
-    await checkExclusiveCreate(place, settings.folder, logger);
-    return new FileStore(place, await formatOf(settings), settings);
+    return FileStore.open(place, settings, logger);
   },
   preview: previewOf,
 });

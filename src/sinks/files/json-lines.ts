@@ -1,40 +1,30 @@
-import type { CommonSettings } from '../settings.ts';
-import type { SinkRecord } from '../store.ts';
+import { printJson } from '../../values/json.ts';
+import type { SinkRecord, SinkValue } from '../store.ts';
 import { joined } from './blocks.ts';
-import type { FileWriter, Format } from './format.ts';
+import { envelopeOf } from './envelope.ts';
+import type { Content, FileWriter, Format } from './format.ts';
 import { type Compression, packed } from './packing.ts';
-import { headersOf, jsonOf } from './plain.ts';
 
-const NEWLINE = Buffer.from('\n');
-
-export interface Content {
-  readonly values: CommonSettings['values'];
-  /** The value alone, or the record around it as well. */
-  readonly content: 'value' | 'record';
-}
-
-/** A record a line, in JSON. */
-export function jsonLines(settings: Content, compression: Compression): Format {
+/** One record per line, in JSON. A row is the line without its end. A tombstone alone has none. */
+export function jsonLines(settings: Content, compression: Compression): Format<string | undefined> {
   return {
-    ending: { none: '.jsonl', gzip: '.jsonl.gz', zstd: '.jsonl.zst' }[compression],
-    contentType: { none: 'application/x-ndjson', gzip: 'application/gzip', zstd: 'application/zstd' }[
-      compression
-    ],
-    async begin(): Promise<FileWriter> {
+    rowOf: (record) => lineOf(record, settings),
+    async begin(): Promise<FileWriter<string | undefined>> {
       const file = await packed(compression);
       let isEmpty = true;
       return {
         get bytes() {
           return file.bytes;
         },
-        async append(records) {
+        async append(rows) {
           await joined(
-            records.flatMap((record) => lineOf(record, settings) ?? []),
+            rows.flatMap((line) => (line === undefined ? [] : [line, '\n'])),
             (block) => {
               isEmpty = false;
               return file.append(block);
             },
           );
+          return rows.length;
         },
         async end() {
           if (!isEmpty) return file.end();
@@ -47,25 +37,14 @@ export function jsonLines(settings: Content, compression: Compression): Format {
   };
 }
 
-export const linesOf = (records: readonly SinkRecord[], content: Content): Buffer =>
-  Buffer.concat(records.flatMap((record) => lineOf(record, content) ?? []));
-
-/** The parts of a line. A tombstone has no value, so that no line stands for it alone. */
-function lineOf(record: SinkRecord, { values, content }: Content): readonly Uint8Array[] | undefined {
-  const isAlone = content === 'value';
-  if (isAlone && record.value === null) return undefined;
-  const value = textOf(record, values);
-  if (isAlone) return [value, NEWLINE];
-  const { partition, offset, timestamp, key, source } = record;
-  const around = jsonOf({ partition, offset, timestamp, key, headers: headersOf(source.headers) });
-  return [Buffer.from(`${around.slice(0, -1)},"value":`), value, Buffer.from('}\n')];
+function lineOf(record: SinkRecord, { keys, content }: Content): string | undefined {
+  const value = record.typedValue ? oneLineOf(record.typedValue) : 'null';
+  if (content === 'value') return value.trim() === 'null' ? undefined : value;
+  return `${printJson(envelopeOf(record, keys)).slice(0, -1)},"value":${value}}`;
 }
 
-/** JSON stays as it was written, but for line breaks in it: numbers keep all of their digits. */
-function textOf({ value, source }: SinkRecord, values: Content['values']): Uint8Array {
-  if (values !== 'json' || !source.value) return Buffer.from(jsonOf(value));
-  const { buffer, byteOffset, length } = source.value;
-  // Buffer's search is several times as fast.
-  const text = Buffer.from(buffer, byteOffset, length);
-  return text.includes(NEWLINE) ? Buffer.from(jsonOf(value)) : text;
+/** JSON stays as it was written unless it has line breaks. Hadoop and Spark also end a line at a carriage return. */
+function oneLineOf(typed: SinkValue): string {
+  const { json } = typed;
+  return json === undefined || json.includes('\n') || json.includes('\r') ? printJson(typed.value) : json;
 }

@@ -34,6 +34,12 @@ export function nameOf(folder: string, span: Span, { topic, partition, offset, t
   return folderOf(folder, topic) + [...folders, name].join('/');
 }
 
+/** The columns that readers take from the path of a file. */
+export function partitionKeysOf(folder: string, span: Span): string[] {
+  const configured = folder.split('/').flatMap((part) => /^[^=]+(?==)/.exec(part) ?? []);
+  return [...configured, ...{ none: [], day: ['day'], hour: ['day', 'hour'] }[span]];
+}
+
 /** A path below the configured `folder`. */
 export const pathIn = (folder: string, name: string): string =>
   [...folder.split('/').filter(Boolean), name].join('/');

@@ -1,115 +1,112 @@
 import { deserialize, serialize } from 'node:v8';
 import type * as Library from 'hyparquet-writer';
-import type { SchemaId } from '../../schema/wire-format.ts';
-import type { SinkRecord } from '../store.ts';
-import { type Columns, fitted, type Row, widen } from './columns.ts';
-import type { DeclaredColumns } from './declared-columns.ts';
+import type { Cell } from './cells.ts';
+import { elementsOf } from './column-types.ts';
 import type { FileWriter, Format } from './format.ts';
-import type { Content } from './json-lines.ts';
 import { type Compression, compressorOf } from './packing.ts';
-import { headersOf } from './plain.ts';
+import type { Rows } from './rows.ts';
 import { ScratchFile } from './scratch-file.ts';
+import { type Column, type Row, Table } from './table.ts';
 
 /** The rows of a group are in memory while they are written. */
 const GROUP_BYTES = 8_388_608;
+const GROUP_CELLS = 1_000_000;
 const CODECS = { none: 'UNCOMPRESSED', gzip: 'GZIP', zstd: 'ZSTD' } as const;
+/** Parquet has no file without columns, and objects without fields are rows too. */
+const PLACEHOLDER: Column = { name: 'value', type: { kind: 'null' }, convert: () => null };
 
 /** One file at a time is made of its rows, however many are due. */
 let turn: Promise<unknown> = Promise.resolve();
 
+interface Settings {
+  readonly compression: Compression;
+  readonly fileBytes: number;
+  readonly inferredColumnsMax: number;
+}
+
+/** The size of a record, and its cells in the order of the columns. */
+type Spooled = readonly [bytes: number, cells: readonly (Cell | undefined)[]];
+
 /**
- * Parquet, with a column for each field of the values. Rows wait in a scratch file until all are known, and the columns with them;
- * then they are read again, group by group.
+ * Parquet. Rows wait in a scratch file until all are known, and the columns with them; then they are read again, group by
+ * group. Files and groups end at a row, never at the end of a batch, because the rows of a file determine its inferred types.
  */
-export function parquet(
-  library: typeof Library,
-  { content }: Content,
-  compression: Compression,
-  declared: DeclaredColumns | undefined,
-): Format {
+export function parquet(library: typeof Library, rows: Rows, settings: Settings): Format<Row | undefined> {
   return {
-    ending: '.parquet',
-    contentType: 'application/vnd.apache.parquet',
-    async begin(): Promise<FileWriter> {
-      const rows = await ScratchFile.create();
-      const columns: Columns = new Map(content === 'record' ? AROUND : []);
-      const seen = new Set<SchemaId>();
-      let isEmpty = true;
+    ...rows,
+    async begin(): Promise<FileWriter<Row | undefined>> {
+      const spool = await ScratchFile.create();
+      const table = new Table(settings.inferredColumnsMax);
+      let bytes = 0;
       return {
         get bytes() {
-          return rows.bytes;
+          return bytes;
         },
-        async append(records) {
-          const added = records.map((record) => rowOf(record, content)).filter((row) => row !== undefined);
-          if (added.length === 0) return;
-          if (content === 'value') await declared?.addTo(columns, seen, records);
-          for (const row of added) widen(columns, row);
-          await rows.append(framed(added));
-          isEmpty = false;
+        async append(offered) {
+          const added: Spooled[] = [];
+          let taken = 0;
+          for (const row of offered) {
+            if (bytes >= settings.fileBytes) break;
+            if (row) {
+              const cells = table.add(row);
+              if (!cells) break;
+              added.push([row.bytes, cells]);
+              bytes += row.bytes;
+            }
+            taken++;
+          }
+          if (added.length > 0) await spool.append(framed(added));
+          return taken;
         },
         async end() {
-          if (isEmpty || columns.size === 0) {
-            await rows.close();
+          if (bytes === 0) {
+            await spool.close();
             return undefined;
           }
-          const file = turn.then(() => written(library, rows, columns, compression));
+          const { columns } = table;
+          const file = turn.then(() =>
+            written(library, spool, columns.length > 0 ? columns : [PLACEHOLDER], settings.compression),
+          );
           turn = file.catch(() => {});
           return file;
         },
-        drop: () => rows.close(),
+        drop: () => spool.close(),
       };
     },
   };
 }
 
-const AROUND = [
-  ['partition', 'INT64'],
-  ['offset', 'INT64'],
-  ['timestamp', 'TIMESTAMP'],
-  ['key', 'STRING'],
-  ['headers', 'STRING'],
-  ['value', 'STRING'],
-] as const;
-
-function rowOf(record: SinkRecord, content: Content['content']): Row | undefined {
-  const { partition, offset, timestamp, key, value, source } = record;
-  if (content === 'record')
-    return { partition, offset, timestamp, key, headers: headersOf(source.headers), value };
-  if (value === null) return undefined;
-  return typeof value === 'object' && !Array.isArray(value) && !(value instanceof Uint8Array)
-    ? (value as Row)
-    : { value };
-}
-
 const LENGTH_BYTES = 4;
 
-function framed(rows: readonly Row[]): Buffer {
+function framed(rows: readonly Spooled[]): Buffer {
   const bytes = serialize(rows);
   const length = Buffer.alloc(LENGTH_BYTES);
   length.writeUInt32LE(bytes.length);
   return Buffer.concat([length, bytes]);
 }
 
-/** The rows again, in groups of about `GROUP_BYTES`. */
-async function* groupsIn(rows: ScratchFile): AsyncGenerator<Row[]> {
-  let group: Row[] = [];
+async function* groupsIn(spool: ScratchFile, rowsMax: number): AsyncGenerator<Spooled[1][]> {
+  let group: Spooled[1][] = [];
   let groupBytes = 0;
-  for (let at = 0; at < rows.bytes; ) {
-    const length = (await rows.readAt(at, LENGTH_BYTES)).readUInt32LE();
-    group.push(...(deserialize(await rows.readAt(at + LENGTH_BYTES, length)) as Row[]));
-    groupBytes += length;
+  for (let at = 0; at < spool.bytes; ) {
+    const length = (await spool.readAt(at, LENGTH_BYTES)).readUInt32LE();
+    for (const [bytes, cells] of deserialize(await spool.readAt(at + LENGTH_BYTES, length)) as Spooled[]) {
+      group.push(cells);
+      groupBytes += bytes;
+      if (groupBytes < GROUP_BYTES && group.length < rowsMax) continue;
+      yield group;
+      group = [];
+      groupBytes = 0;
+    }
     at += LENGTH_BYTES + length;
-    if (groupBytes < GROUP_BYTES && at < rows.bytes) continue;
-    yield group;
-    group = [];
-    groupBytes = 0;
   }
+  if (group.length > 0) yield group;
 }
 
 async function written(
-  { ByteWriter, ParquetWriter, schemaFromColumnData }: typeof Library,
-  rows: ScratchFile,
-  columns: Columns,
+  { ByteWriter, ParquetWriter }: typeof Library,
+  spool: ScratchFile,
+  columns: readonly Column[],
   compression: Compression,
 ): Promise<ScratchFile> {
   const file = await ScratchFile.create();
@@ -119,23 +116,23 @@ async function written(
     Object.assign(writer, { index: 0 });
   };
   Object.assign(writer, { flush, finish: flush });
-  const declared = Array.from(columns, ([name, type]) => ({ name, type, data: [], nullable: true }));
+  const elements = columns.flatMap(({ name, type }) => elementsOf(name, type));
   const compress = await compressorOf(compression);
   const parquet = new ParquetWriter({
     writer,
-    schema: schemaFromColumnData({ columnData: declared }),
+    schema: [{ name: 'root', num_children: columns.length }, ...elements],
     codec: CODECS[compression],
     compressors: { GZIP: compress, ZSTD: compress },
     createdBy: 'odradek',
   });
-  for await (const group of groupsIn(rows)) {
-    const columnData = Array.from(columns, ([name, type]) => ({
+  for await (const group of groupsIn(spool, GROUP_CELLS / elements.length)) {
+    const columnData = columns.map(({ name, convert }, index) => ({
       name,
-      data: group.map((row) => (Object.hasOwn(row, name) ? fitted(row[name], type) : null)),
+      data: group.map((cells) => convert(cells[index])),
     }));
     await parquet.write({ columnData, rowGroupSize: group.length });
   }
   await parquet.finish();
-  await rows.close();
+  await spool.close();
   return file;
 }

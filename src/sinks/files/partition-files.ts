@@ -1,14 +1,15 @@
 /** The files of one partition: one is being filled, and the one before may still be on its way to its place. */
 
 import { nodeClock } from '../../platform/clock.ts';
-import type { SinkPartition, SinkRecord, Written } from '../store.ts';
+import { ValueError } from '../../values/errors.ts';
+import type { RejectedRecord, SinkPartition, SinkRecord, Written } from '../store.ts';
 import { announcedIn, announcementOf, contentsOf, metadataOf } from './contents.ts';
-import type { FileWriter, Format } from './format.ts';
+import type { Directory, FileWriter, Format } from './format.ts';
 import { endOf, folderOf, nameOf, type Span, timeOf } from './names.ts';
 import type { Place } from './place.ts';
 import type { ScratchFile } from './scratch-file.ts';
 
-export interface FileSettings {
+interface FileSettings {
   readonly group: string;
   readonly folder: string;
   readonly timeFolders: Span;
@@ -40,7 +41,7 @@ interface Sending {
 export class PartitionFiles {
   readonly #partition: SinkPartition;
   readonly #place: Place;
-  readonly #format: Format;
+  readonly #directory: Directory;
   readonly #settings: FileSettings;
   /** The name, without its ending, that an earlier owner of the partition was about to write to. */
   #announced: string | undefined;
@@ -51,10 +52,10 @@ export class PartitionFiles {
   /** The offset behind the last record that was taken. */
   #next = 0;
 
-  constructor(partition: SinkPartition, place: Place, format: Format, settings: FileSettings) {
+  constructor(partition: SinkPartition, place: Place, directory: Directory, settings: FileSettings) {
     this.#partition = partition;
     this.#place = place;
-    this.#format = format;
+    this.#directory = directory;
     this.#settings = settings;
   }
 
@@ -70,32 +71,40 @@ export class PartitionFiles {
     const { group, folder } = this.#settings;
     const found = metadata && contentsOf(name, metadata, group);
     if (found?.topicId === this.#partition.topicId) return found.next;
-    const { ending } = this.#format;
+    const { ending } = this.#directory;
     const isOfThisConfig = name.startsWith(folderOf(folder, this.#partition.topic)) && name.endsWith(ending);
     if (isOfThisConfig) this.#announced = name.slice(0, -ending.length);
     return undefined;
   }
 
-  write(records: readonly SinkRecord[]): Promise<Written> {
-    return this.#unlessOvertaken(async () => {
+  async write(records: readonly SinkRecord[]): Promise<Written> {
+    const { format } = this.#directory;
+    // After a failure, records come again that are in the file already.
+    const fresh = records.filter(({ offset }) => offset >= this.#next);
+    await format.prepare?.(fresh);
+    const { rows, rejected } = rowsOf(format, fresh);
+    const last = rejected.at(-1);
+    const written = await this.#unlessOvertaken(async () => {
       if (this.#sending?.isSettled) await this.#sent();
-      // After a failure, records come again that are in the file already.
-      let rest = records.filter(({ offset }) => offset >= this.#next);
-      while (rest[0]) {
-        this.#open ??= await this.#begin(rest[0]);
-        const { writer, spanEndsAt } = this.#open;
-        const later = rest.findIndex(({ timestamp }) => timeOf(timestamp) >= spanEndsAt);
-        const fitting = later < 0 ? rest : rest.slice(0, later);
-        const last = fitting.at(-1);
-        if (last) {
-          await writer.append(fitting);
-          this.#next = last.offset + 1;
-        }
-        rest = rest.slice(fitting.length);
-        if (rest.length > 0) await this.#end();
-      }
-      if (this.#open && this.#isDue(this.#open)) await this.#end();
+      await this.#append(fresh.slice(0, rows.length), rows);
+      // A file must not reach past a rejected record: after a crash, the sink would continue without its dead letter.
+      if (last || (this.#open && this.#isDue(this.#open))) await this.#end();
+      if (last) await this.#sent();
     });
+    return last && !written.isOvertaken ? { stored: last.source.offset + 1, rejected } : written;
+  }
+
+  async #append(records: readonly SinkRecord[], rows: readonly unknown[]): Promise<void> {
+    for (let at = 0, first = records[0]; first; first = records[at]) {
+      this.#open ??= await this.#begin(first);
+      const { writer, spanEndsAt } = this.#open;
+      const later = records.slice(at).findIndex(({ timestamp }) => timeOf(timestamp) >= spanEndsAt);
+      const taken = await writer.append(rows.slice(at, later < 0 ? undefined : at + later));
+      at += taken;
+      const last = taken > 0 ? records[at - 1] : undefined;
+      if (last) this.#next = last.offset + 1;
+      if (at < records.length) await this.#end();
+    }
   }
 
   /** Resolves once everything is stored. */
@@ -137,7 +146,7 @@ export class PartitionFiles {
     return {
       name,
       first: record.offset,
-      writer: await this.#format.begin(),
+      writer: await this.#directory.format.begin(),
       dueAtMs: nodeClock.monotonicMs() + fileMs,
       spanEndsAt: endOf(timeFolders, record.timestamp),
     };
@@ -183,11 +192,13 @@ export class PartitionFiles {
   async #send({ name, first, next, content }: Sending): Promise<number> {
     const { topicId } = this.#partition;
     const { group } = this.#settings;
+    const { ending, valueTypes } = this.#directory;
     // A topic that was deleted and made again may have left a file of this name.
-    for (const each of [name, `${name}+${topicId}`].map((without) => without + this.#format.ending)) {
+    for (const each of [name, `${name}+${topicId}`].map((without) => without + ending)) {
       // This fails where the partition is another process's by now.
       await this.#partition.commit(first, announcementOf(each));
-      if (await this.#place.create(each, content, metadataOf({ group, topicId, next }))) return next;
+      if (await this.#place.create(each, content, metadataOf({ group, topicId, next }, valueTypes)))
+        return next;
       const metadata = await this.#place.metadata(each);
       if (!metadata) throw new Error(`${each} was there, and is gone`);
       const found = contentsOf(each, metadata, group);
@@ -195,6 +206,23 @@ export class PartitionFiles {
     }
     throw new Error(`${name} is there, of another topic`);
   }
+}
+
+/** The rows up to the first record that is rejected, and the run of rejected records that starts there. */
+function rowsOf(format: Format, records: readonly SinkRecord[]) {
+  const rows: unknown[] = [];
+  const rejected: RejectedRecord[] = [];
+  for (const record of records) {
+    try {
+      const row = format.rowOf(record);
+      if (rejected.length > 0) break;
+      rows.push(row);
+    } catch (error) {
+      if (!(error instanceof ValueError)) throw error;
+      rejected.push({ source: record.source, reason: error.message });
+    }
+  }
+  return { rows, rejected };
 }
 
 /** Another process has created the file: reading goes on behind its last record. */

@@ -13,6 +13,8 @@ export interface Place {
   create(name: string, content: ScratchFile, metadata: Metadata): Promise<boolean>;
   /** The metadata of a file; undefined where there is none of that name. */
   metadata(name: string): Promise<Metadata | undefined>;
+  /** The last bytes of a file. */
+  tail(name: string, length: number): Promise<Buffer>;
   /** The names of the files below a directory, whose name ends with a slash. They are fetched as they are consumed. */
   list(directory: string): AsyncIterable<string>;
   close(): Promise<void>;

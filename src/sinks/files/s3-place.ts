@@ -1,5 +1,6 @@
 import { crc32 } from 'node:zlib';
 import {
+  GetObjectCommand,
   HeadBucketCommand,
   HeadObjectCommand,
   ListObjectsV2Command,
@@ -65,6 +66,12 @@ export class S3Place implements Place {
     const head = new HeadObjectCommand({ Bucket: this.#bucket, Key: name });
     const found = await this.#ask(() => this.#client.send(head), 404);
     return found === 404 ? undefined : (found.Metadata ?? {});
+  }
+
+  async tail(name: string, length: number): Promise<Buffer> {
+    const get = new GetObjectCommand({ Bucket: this.#bucket, Key: name, Range: `bytes=-${length}` });
+    const { Body } = await this.#ask(() => this.#client.send(get));
+    return Buffer.from((await Body?.transformToByteArray()) ?? []).subarray(-length);
   }
 
   async *list(directory: string): AsyncGenerator<string> {

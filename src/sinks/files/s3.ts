@@ -1,7 +1,7 @@
 import * as z from 'zod';
 import { kindOf, peer } from '../kind.ts';
-import { checkExclusiveCreate } from './exclusive-create.ts';
-import { fileKeys, formatOf, previewOf } from './settings.ts';
+import { contentTypeOf } from './directory.ts';
+import { fileKeys, previewOf } from './settings.ts';
 import { FileStore } from './store.ts';
 
 const CONNECT_MS_MAX = 10_000;
@@ -35,13 +35,13 @@ export const s3 = kindOf({
       // The MD5 of a file goes with it. Other stores do not know the newer sums.
       requestChecksumCalculation: 'WHEN_REQUIRED',
       responseChecksumValidation: 'WHEN_REQUIRED',
+      // Without a logger, the SDK prints a warning for every failed upload, also for the expected 412.
+      logger: { debug() {}, info() {}, warn() {}, error() {} },
       requestHandler: { connectionTimeout: CONNECT_MS_MAX, socketTimeout: SILENCE_MS_MAX },
     });
-    const format = await formatOf(settings);
-    const place = new S3Place(client, settings.bucket, format.contentType);
+    const place = new S3Place(client, settings.bucket, contentTypeOf(settings));
     await place.check();
-    await checkExclusiveCreate(place, settings.folder, logger);
-    return new FileStore(place, format, settings);
+    return FileStore.open(place, settings, logger);
   },
   preview: previewOf,
 });

@@ -1,10 +1,8 @@
 import * as z from 'zod';
-import { SchemaRegistry } from '../../schema/registry-client.ts';
-import { peer } from '../kind.ts';
+import { ValueError } from '../../values/errors.ts';
 import type { CommonSettings } from '../settings.ts';
 import type { SinkRecord } from '../store.ts';
-import type { Format } from './format.ts';
-import { jsonLines, linesOf } from './json-lines.ts';
+import { jsonLines } from './json-lines.ts';
 import { nameOf } from './names.ts';
 import { COMPRESSIONS } from './packing.ts';
 
@@ -23,6 +21,17 @@ export const fileKeys = {
     .enum(['value', 'record'])
     .default('value')
     .describe('The value alone, or with its key, partition, offset, timestamp and headers'),
+  valueTypes: z
+    .enum(['auto', 'logical', 'legacy'])
+    .default('auto')
+    .describe(
+      'How typed values are written; `auto` continues as the first file of the topic, and is `logical` without one',
+    ),
+  inferredColumnsMax: z
+    .int()
+    .min(1)
+    .default(1_000)
+    .describe('The most Parquet columns of one file that no schema declares; a record with more is rejected'),
   compression: z
     .enum(COMPRESSIONS)
     .default('gzip')
@@ -40,25 +49,20 @@ export const fileKeys = {
     .describe('A file is stored when its first record was read so long ago, in milliseconds'),
 };
 
-type AllKeys = z.infer<z.ZodObject<typeof fileKeys>> & CommonSettings;
+export type FileSinkSettings = z.infer<z.ZodObject<typeof fileKeys>> & CommonSettings;
 
-export async function formatOf(settings: AllKeys): Promise<Format> {
-  const { format, compression, values, registry } = settings;
-  if (format === 'json') return jsonLines(settings, compression);
-  const library = await peer('hyparquet-writer', () => import('hyparquet-writer'));
-  const { parquet } = await import('./parquet.ts');
-  const { DeclaredColumns } = await import('./declared-columns.ts');
-  const declared =
-    values === 'schema' && registry ? new DeclaredColumns(new SchemaRegistry({ url: registry })) : undefined;
-  return parquet(library, settings, compression, declared);
-}
-
-/** Each line behind the folder that it would get to. */
-export function previewOf(settings: AllKeys, records: readonly SinkRecord[]): string {
+/** Each record as a line of JSON with logical types, after the directory that it would go to. */
+export function previewOf(settings: FileSinkSettings, records: readonly SinkRecord[]): string {
+  const format = jsonLines(settings, 'none');
   const texts = records.map((record) => {
-    const line = linesOf([record], settings).toString();
     const name = nameOf(settings.folder, settings.timeFolders, record);
-    return line && `${name.slice(0, name.lastIndexOf('/'))}: ${line}`;
+    try {
+      const line = format.rowOf(record);
+      return line === undefined ? '' : `${name.slice(0, name.lastIndexOf('/'))}: ${line}\n`;
+    } catch (error) {
+      if (!(error instanceof ValueError)) throw error;
+      return `rejected: ${error.message}\n`;
+    }
   });
   return texts.join('');
 }

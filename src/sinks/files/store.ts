@@ -3,33 +3,45 @@
  * gets its place, whole, and only if no process has written these records before (`partition-files.ts`).
  */
 
+import type { Logger } from '../../platform/ports.ts';
 import type { SinkPartition, SinkRecord, Store, Written } from '../store.ts';
-import type { Format } from './format.ts';
-import { type FileSettings, PartitionFiles } from './partition-files.ts';
+import { directoryOf, parquetLibrary } from './directory.ts';
+import { checkExclusiveCreate } from './exclusive-create.ts';
+import type { Directory } from './format.ts';
+import { PartitionFiles } from './partition-files.ts';
 import type { Place } from './place.ts';
+import type { FileSinkSettings } from './settings.ts';
 
 export class FileStore implements Store {
   readonly #place: Place;
-  readonly #format: Format;
-  readonly #settings: FileSettings;
+  readonly #settings: FileSinkSettings;
+  readonly #logger: Logger;
   readonly #files = new Map<string, PartitionFiles>();
+  readonly #directories = new Map<string, Promise<Directory>>();
 
-  constructor(place: Place, format: Format, settings: FileSettings) {
+  constructor(place: Place, settings: FileSinkSettings, logger: Logger) {
     this.#place = place;
-    this.#format = format;
     this.#settings = settings;
+    this.#logger = logger;
   }
 
-  position(partition: SinkPartition): Promise<number | undefined> {
-    return this.#filesOf(partition).position();
+  /** @throws SinkError if a package is missing, or the store cannot deliver exactly once */
+  static async open(place: Place, settings: FileSinkSettings, logger: Logger): Promise<FileStore> {
+    if (settings.format === 'parquet') await parquetLibrary();
+    await checkExclusiveCreate(place, settings.folder, logger);
+    return new FileStore(place, settings, logger);
   }
 
-  write(partition: SinkPartition, records: readonly SinkRecord[]): Promise<Written> {
-    return this.#filesOf(partition).write(records);
+  async position(partition: SinkPartition): Promise<number | undefined> {
+    return (await this.#filesOf(partition)).position();
   }
 
-  finish(partition: SinkPartition): Promise<Written> {
-    return this.#filesOf(partition).finish();
+  async write(partition: SinkPartition, records: readonly SinkRecord[]): Promise<Written> {
+    return (await this.#filesOf(partition)).write(records);
+  }
+
+  async finish(partition: SinkPartition): Promise<Written> {
+    return (await this.#filesOf(partition)).finish();
   }
 
   async drop(partition: SinkPartition): Promise<void> {
@@ -43,13 +55,24 @@ export class FileStore implements Store {
     await this.#place.close();
   }
 
-  #filesOf(partition: SinkPartition): PartitionFiles {
+  async #filesOf(partition: SinkPartition): Promise<PartitionFiles> {
+    const directory = await this.#directoryOf(partition.topic);
     const key = keyOf(partition);
     // After `drop`, a partition may go on without asking for its position again.
     const files =
-      this.#files.get(key) ?? new PartitionFiles(partition, this.#place, this.#format, this.#settings);
+      this.#files.get(key) ?? new PartitionFiles(partition, this.#place, directory, this.#settings);
     this.#files.set(key, files);
     return files;
+  }
+
+  #directoryOf(topic: string): Promise<Directory> {
+    let directory = this.#directories.get(topic);
+    if (!directory) {
+      directory = directoryOf(this.#place, topic, this.#settings, this.#logger);
+      this.#directories.set(topic, directory);
+      directory.catch(() => this.#directories.delete(topic));
+    }
+    return directory;
   }
 }
 

@@ -1,45 +1,48 @@
-import { buffer } from 'node:stream/consumers';
 import { gunzipSync } from 'node:zlib';
 import { expect, test } from 'vitest';
-import { type Content, jsonLines } from '../../../src/sinks/files/json-lines.ts';
-import type { Compression } from '../../../src/sinks/files/packing.ts';
-import type { SinkRecord } from '../../../src/sinks/store.ts';
-import { recordOf } from './support.ts';
+import { sinkRecord } from '../records.ts';
+import { archived, jsonRecords } from './support.ts';
 
-async function textOf(records: readonly SinkRecord[], content: Content, compression: Compression = 'none') {
-  const writer = await jsonLines(content, compression).begin();
-  for (const record of records) await writer.append([record]);
-  const file = await writer.end();
-  const bytes = file && (await buffer(file.read()));
-  await file?.close();
-  return bytes && (compression === 'gzip' ? gunzipSync(bytes) : bytes).toString();
-}
-
-const written = (json: string): SinkRecord => {
-  const record = recordOf(0, 5, JSON.parse(json));
-  return { ...record, source: { ...record.source, value: Buffer.from(json) } };
-};
-
-test('JSON stays as it was written, but for line breaks in it', async () => {
-  const records = [written('{"id":12345678901234567890}'), written('{\n  "a": "ä"\n}'), recordOf(2, 0, null)];
-  const lines = '{"id":12345678901234567890}\n{"a":"ä"}\n';
-  expect(await textOf(records, { values: 'json', content: 'value' })).toBe(lines);
-  expect(await textOf(records, { values: 'json', content: 'value' }, 'gzip')).toBe(lines);
+test('JSON stays as it was written, and keeps every digit where its line breaks are removed', async () => {
+  const records = jsonRecords(
+    '{"id": 12345678901234567890}',
+    '{\n  "ä": 12345678901234567890\n}',
+    '{"a":\r1.10}',
+    null,
+    ' null',
+  );
+  const lines = '{"id": 12345678901234567890}\n{"ä":12345678901234567890}\n{"a":1.10}\n';
+  expect(Object.values((await archived([records])).place.texts)).toEqual([lines]);
+  const { place } = await archived([records], { compression: 'gzip' });
+  expect(Array.from(place.files.values(), ({ bytes }) => gunzipSync(bytes).toString())).toEqual([lines]);
 });
 
-test('the record around the value is there when it is asked for', async () => {
-  const record = written('{"a":1}');
-  const headers = [{ key: 'trace', value: Buffer.from('ä') }];
-  const whole = { ...record, key: 'ada', source: { ...record.source, headers } };
-  expect(await textOf([whole], { values: 'json', content: 'record' })).toBe(
-    '{"partition":0,"offset":0,"timestamp":5,"key":"ada","headers":[{"key":"trace","value":"ä"}],"value":{"a":1}}\n',
-  );
+test('content: record keeps text, binary and absent keys and headers', async () => {
+  const binary = Uint8Array.of(0xff, 0);
+  const headers = [
+    { key: 'trace', value: Buffer.from('ä') },
+    { key: 'trace', value: binary },
+    { key: 'none', value: null },
+  ];
+  const records = [
+    sinkRecord({ key: 'ada', value: '{"a":1}', timestamp: 5, headers }),
+    sinkRecord({ offset: 1, key: binary, value: null }),
+  ];
+  const { place } = await archived([records], { content: 'record' });
+  expect(Object.values(place.texts)[0]?.split('\n')).toEqual([
+    '{"partition":0,"offset":0,"timestamp":5,"key":"ada","headers":[{"key":"trace","value":"ä"},' +
+      '{"key":"trace","value":null,"valueBase64":"/wA="},{"key":"none","value":null}],"value":{"a":1}}',
+    '{"partition":0,"offset":1,"timestamp":0,"key":null,"keyBase64":"/wA=","headers":[],"value":null}',
+    '',
+  ]);
 });
 
-test('bytes are in base64, and large integers are texts', async () => {
-  const value = { bytes: Buffer.from('ab'), plain: new Uint8Array([97]), large: 2n ** 60n, list: [1n] };
-  const record = { ...recordOf(0), value };
-  expect(await textOf([record], { values: 'schema', content: 'value' })).toBe(
-    '{"bytes":"YWI=","plain":"YQ==","large":"1152921504606846976","list":["1"]}\n',
+test('a JSON key keeps every digit, and a key that is not written rejects nothing', async () => {
+  const records = ['{"id":9007199254740993}', '{'].map((key, offset) =>
+    sinkRecord({ offset, key, value: '1' }, { keys: 'json' }),
   );
+  const { place, rejected } = await archived([records], { content: 'record', keys: 'json' });
+  expect(Object.values(place.texts)).toEqual([expect.stringContaining('"key":{"id":9007199254740993}')]);
+  expect(rejected).toEqual({ 1: expect.stringContaining('keys') });
+  expect((await archived([records], { keys: 'json' })).rejected).toEqual({});
 });

@@ -1,85 +1,165 @@
-import { buffer } from 'node:stream/consumers';
 import { parquetMetadata, parquetReadObjects, parquetSchema } from 'hyparquet';
 import { compressors } from 'hyparquet-compressors';
-import * as library from 'hyparquet-writer';
 import { beforeAll, expect, test } from 'vitest';
 import { silentLogger } from '../../../src/client/cluster/rpc.ts';
 import { nodeCodecs } from '../../../src/protocol/codecs/native.ts';
 import { setCodecLoader } from '../../../src/protocol/compression.ts';
-import type { DeclaredColumns } from '../../../src/sinks/files/declared-columns.ts';
-import type { Compression } from '../../../src/sinks/files/packing.ts';
-import { parquet } from '../../../src/sinks/files/parquet.ts';
 import type { SinkRecord } from '../../../src/sinks/store.ts';
-import { recordOf } from './support.ts';
+import { archived, type Config, jsonRecords } from './support.ts';
+import { avro, avroRecord, jsonSchema, typedRecord } from './typed-records.ts';
 
 beforeAll(() => setCodecLoader(nodeCodecs(silentLogger)));
 
-async function fileOf(
-  batches: readonly (readonly SinkRecord[])[],
-  {
-    content = 'value',
-    compression = 'gzip',
-    declared,
-  }: { content?: 'value' | 'record'; compression?: Compression; declared?: DeclaredColumns } = {},
-): Promise<ArrayBuffer | undefined> {
-  const writer = await parquet(library, { values: 'json', content }, compression, declared).begin();
-  for (const batch of batches) await writer.append(batch);
-  const file = await writer.end();
-  const bytes = file && (await buffer(file.read()));
-  await file?.close();
-  return bytes && new Uint8Array(bytes).buffer;
+async function filesOf(records: readonly SinkRecord[], config: Config = {}) {
+  const { place, rejected } = await archived([records], { format: 'parquet', ...config });
+  const files = Array.from(place.files.values(), ({ bytes }) => new Uint8Array(bytes).buffer);
+  return { files, file: files[0] as ArrayBuffer, rejected };
 }
 
 const columnsOf = (file: ArrayBuffer) =>
-  parquetSchema(parquetMetadata(file)).children.map(({ element: { name, type, converted_type } }) => [
-    name,
-    converted_type ?? type,
-  ]);
+  Object.fromEntries(
+    parquetSchema(parquetMetadata(file)).children.map(({ element }) => [
+      element.name,
+      element.converted_type ?? element.logical_type?.type ?? element.type ?? 'STRUCT',
+    ]),
+  );
 
-const values = (...all: unknown[]) => [all.map((value, offset) => recordOf(offset, 0, value))];
+const rowsOf = (file: ArrayBuffer) => parquetReadObjects({ file, compressors });
 
 test.each(['gzip', 'zstd', 'none'] as const)(
-  'Parquet: every value comes back in a column of its type (%s)',
+  'JSON fields get the type of their values (%s)',
   async (compression) => {
-    const rows: readonly object[] = [
-      { id: 1, price: 2, name: 'ä', isOpen: true, tags: ['a'], mixed: 1 },
-      { id: 2, price: 2.5, name: null, isOpen: false, tags: [], mixed: 'x', constructor: 'late' },
-    ];
-    const file = (await fileOf(values(...rows, null), { compression })) as ArrayBuffer;
-    expect(columnsOf(file)).toEqual([
-      ['id', 'INT64'],
-      ['price', 'DOUBLE'],
-      ['name', 'UTF8'],
-      ['isOpen', 'BOOLEAN'],
-      ['tags', 'UTF8'],
-      ['mixed', 'UTF8'],
-      ['constructor', 'UTF8'],
+    const records = jsonRecords(
+      '{"id":1,"price":2,"name":"ä","isOpen":true,"tags":["a"],"mixed":1}',
+      '{"id":9007199254740993,"price":2.5,"name":null,"isOpen":false,"tags":[1e400],"mixed":"x","constructor":"late"}',
+      null,
+    );
+    const { file } = await filesOf(records, { compression });
+    expect(Object.values(columnsOf(file))).toEqual([
+      'INT64',
+      'DOUBLE',
+      'UTF8',
+      'BOOLEAN',
+      'UTF8',
+      'UTF8',
+      'UTF8',
     ]);
-    expect(await parquetReadObjects({ file, compressors })).toEqual([
+    expect(await rowsOf(file)).toEqual([
       { id: 1n, price: 2, name: 'ä', isOpen: true, tags: '["a"]', mixed: '1', constructor: null },
-      { id: 2n, price: 2.5, name: null, isOpen: false, tags: '[]', mixed: 'x', constructor: 'late' },
+      {
+        id: 9007199254740993n,
+        price: 2.5,
+        name: null,
+        isOpen: false,
+        tags: '[1e400]',
+        mixed: 'x',
+        constructor: 'late',
+      },
     ]);
   },
 );
 
-test('Parquet: the record around the value has columns as well', async () => {
-  const file = (await fileOf(values({ a: 1 }, null), { content: 'record' })) as ArrayBuffer;
-  const around = { partition: 0n, timestamp: new Date(0), key: null, headers: '[]' };
-  expect(await parquetReadObjects({ file, compressors })).toEqual([
-    { ...around, offset: 0n, value: '{"a":1}' },
-    { ...around, offset: 1n, value: null },
+test.each([
+  [['-9223372036854775808', '9223372036854775807'], 'INT64'],
+  [['2.0'], 'DOUBLE'],
+  [['1e300', '1'], 'DOUBLE'],
+  [['18446744073709551615'], 'DECIMAL'],
+  [['12345678901234567000'], 'DECIMAL'],
+  [['9007199254740993', '0.5'], 'DECIMAL'],
+  [['0.1234567890123456789012'], 'DECIMAL'],
+  [['9007199254740993', '1e-30'], 'UTF8'],
+  [['1e400'], 'UTF8'],
+  [['null'], 'NULL'],
+])('the JSON values %j get the column type %s', async (values, type) => {
+  const { file } = await filesOf(jsonRecords(...values.map((value) => `{"n":${value}}`)));
+  expect(columnsOf(file)).toEqual({ n: type });
+});
+
+test('tombstones alone leave no file, and empty objects are rows', async () => {
+  expect((await filesOf(jsonRecords(null, null))).files).toEqual([]);
+  expect(await rowsOf((await filesOf(jsonRecords('{}', '{}'))).file)).toHaveLength(2);
+});
+
+test('row groups have a bounded size', async () => {
+  const { file } = await filesOf(jsonRecords(...Array(20).fill(`{"text":"${'x'.repeat(1e6)}"}`)));
+  expect(parquetMetadata(file).row_groups.map(({ num_rows }) => num_rows)).toEqual([9n, 9n, 2n]);
+});
+
+test('a value that its declared column cannot hold is rejected with the name of the field', async () => {
+  const lines = { type: 'array', items: { type: 'object', properties: { price: { type: 'number' } } } };
+  const codec = jsonSchema({ type: 'object', properties: { id: { type: 'integer' }, lines } });
+  const values = [
+    '{"id":18446744073709551616}',
+    '{"id":1}',
+    '{"lines":[{"price":1},{"price":9007199254740993}]}',
+    '{"id":true}',
+    '{"note":"\\ud800"}',
+    '{"id":2}',
+  ];
+  const { files, rejected } = await filesOf(
+    values.map((value, offset) => typedRecord(codec, Buffer.from(value), offset)),
+  );
+  expect(rejected).toEqual({
+    0: expect.stringMatching(/^id: 18446744073709551616 does not fit .* int64/),
+    2: expect.stringMatching(/^lines\[1\]\.price: 9007199254740993 .* rounded/),
+    3: expect.stringMatching(/^id: true/),
+    4: expect.stringMatching(/^note: .* lone surrogate/),
+  });
+  expect((await Promise.all(files.map(rowsOf))).flat().map(({ id }) => id)).toEqual([1n, 2n]);
+});
+
+test('interleaved versions of a schema share a file, unless a field changes its type', async () => {
+  const version = (id: unknown, fields: Record<string, unknown>) =>
+    avro(avroRecord('Order', { id, to: avroRecord('Address', fields) }));
+  const first = version('int', { zip: 'string' });
+  const second = version('long', { zip: 'string', constructor: 'string' });
+  const third = version('string', { zip: 'string' });
+  const { files } = await filesOf([
+    typedRecord(first, '{"id":1,"to":{"zip":"01"}}', 0),
+    typedRecord(second, '{"id":2,"to":{"zip":"02","constructor":"c"}}', 1),
+    typedRecord(first, '{"id":3,"to":{"zip":"03"}}', 2),
+    typedRecord(third, '{"id":"4","to":{"zip":"04"}}', 3),
+  ]);
+  expect(
+    JSON.parse(
+      JSON.stringify(await Promise.all(files.map(rowsOf)), (_, v) => (typeof v === 'bigint' ? Number(v) : v)),
+    ),
+  ).toEqual([
+    [
+      { id: 1, to: { zip: '01', constructor: null } },
+      { id: 2, to: { zip: '02', constructor: 'c' } },
+      { id: 3, to: { zip: '03', constructor: null } },
+    ],
+    [{ id: '4', to: { zip: '04' } }],
   ]);
 });
 
-test('Parquet: a large file has groups of rows of a bounded size', async () => {
-  const text = 'x'.repeat(1_000);
-  const batches = Array.from({ length: 20 }, (_, batch) =>
-    Array.from({ length: 1_000 }, (_, row) => recordOf(batch * 1_000 + row, 0, { text, row })),
-  );
-  const file = (await fileOf(batches)) as ArrayBuffer;
-  expect(parquetMetadata(file).row_groups.map(({ num_rows }) => num_rows)).toEqual([9_000n, 9_000n, 2_000n]);
+test('recursive, empty and exponentially large records are JSON', async () => {
+  let large: object = avroRecord('L0', { a: ['null', 'int'] });
+  for (let level = 1; level < 40; level++)
+    large = avroRecord(`L${level}`, { a: ['null', large], b: ['null', `L${level - 1}`] });
+  const codec = avro(avroRecord('Node', { next: ['null', 'Node'], empty: avroRecord('Empty', {}), large }));
+  const inner = '{"next":null,"empty":{},"large":{"a":null,"b":null}}';
+  const { file } = await filesOf([typedRecord(codec, `{"next":${inner},"empty":{},"large":{}}`)]);
+  expect(await rowsOf(file)).toEqual([{ next: inner, empty: '{}', large: '{"a":null,"b":null}' }]);
 });
 
-test('Parquet: nothing but tombstones leaves no file', async () => {
-  expect(await fileOf(values(null, null))).toBeUndefined();
+test('a file has at most inferredColumnsMax undeclared columns', async () => {
+  const records = jsonRecords('{"a":1}', '{"b":1}', '{"c":1}', '{"a":1,"b":1,"c":1}');
+  const { files, rejected } = await filesOf(records, { inferredColumnsMax: 2 });
+  expect(files.map((file) => Object.keys(columnsOf(file)))).toEqual([['a', 'b'], ['c']]);
+  expect(rejected).toEqual({ 3: 'the value has 3 undeclared fields, and inferredColumnsMax is 2' });
+});
+
+test('only fields named like a partition key of the path are renamed', async () => {
+  const records = jsonRecords('{"Day":1,"day_":2,"hour":3,"env":4,"days":5}');
+  const names = async (config: Config) => Object.keys(columnsOf((await filesOf(records, config)).file));
+  expect(await names({})).toEqual(['Day', 'day_', 'hour', 'env', 'days']);
+  expect(await names({ timeFolders: 'day', folder: 'a/env=prod' })).toEqual([
+    'Day_',
+    'day__',
+    'hour',
+    'env_',
+    'days',
+  ]);
 });

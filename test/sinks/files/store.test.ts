@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { sinkRecord } from '../records.ts';
 import { at, Group, MemoryPlace, recordOf, recordsOf, storeOn } from './support.ts';
 
 const name = (offset: number) => `orders/orders+0+${String(offset).padStart(20, '0')}.jsonl`;
@@ -157,4 +158,19 @@ test('a folder of another group is refused', async () => {
     code: 'STORE_REFUSES',
     message: expect.stringContaining('of the group ärchive'),
   });
+});
+
+test('a file ends before a rejected record, so that a crash cannot lose the dead letter', async () => {
+  const [place, group] = [new MemoryPlace(), new Group()];
+  const config = { content: 'record', keys: 'json' } as const;
+  const records = ['1', 'bad', 'bad', '2', 'bad'].map((key, offset) =>
+    sinkRecord({ offset, key, value: '{}' }, config),
+  );
+  place.failures = 1;
+  const [dead, partition] = [storeOn(place, config), group.partition()];
+  await expect(dead.write(partition, records)).rejects.toThrow('away');
+  const { stored, rejected = [] } = await dead.write(partition, records);
+  expect([stored, rejected.map(({ source }) => source.offset)]).toEqual([3, [1, 2]]);
+  expect(Object.values(place.texts)).toEqual([expect.stringMatching(/^\{"partition":0,"offset":0,.*\n$/)]);
+  expect(await storeOn(place, config).position(group.partition())).toBe(1);
 });

@@ -1,14 +1,16 @@
 import { buffer } from 'node:stream/consumers';
-import { gunzipSync } from 'node:zlib';
-import { jsonLines } from '../../../src/sinks/files/json-lines.ts';
-import type { FileSettings } from '../../../src/sinks/files/partition-files.ts';
+import { silentLogger } from '../../../src/client/cluster/rpc.ts';
+import type { Logger } from '../../../src/platform/ports.ts';
 import type { Metadata, Place } from '../../../src/sinks/files/place.ts';
 import type { ScratchFile } from '../../../src/sinks/files/scratch-file.ts';
+import { type FileSinkSettings, fileKeys } from '../../../src/sinks/files/settings.ts';
 import { FileStore } from '../../../src/sinks/files/store.ts';
+import { checkedSettings } from '../../../src/sinks/settings.ts';
 import type { SinkPartition, SinkRecord } from '../../../src/sinks/store.ts';
+import { sinkRecord } from '../records.ts';
 
 interface StoredFile {
-  readonly text: string;
+  readonly bytes: Buffer;
   readonly metadata: Metadata;
 }
 
@@ -29,9 +31,7 @@ export class MemoryPlace implements Place {
       throw new Error('the place is away');
     }
     if (this.files.has(name)) return false;
-    const bytes = await buffer(content.read());
-    const text = name.endsWith('.gz') ? gunzipSync(bytes).toString() : bytes.toString();
-    this.files.set(name, { text, metadata });
+    this.files.set(name, { bytes: await buffer(content.read()), metadata });
     if (!this.losesAnswer) return true;
     this.losesAnswer = false;
     throw new Error('the connection ended');
@@ -39,6 +39,10 @@ export class MemoryPlace implements Place {
 
   async metadata(name: string): Promise<Metadata | undefined> {
     return this.files.get(name)?.metadata;
+  }
+
+  async tail(name: string, length: number): Promise<Buffer> {
+    return this.files.get(name)?.bytes.subarray(-length) ?? Buffer.alloc(0);
   }
 
   async *list(directory: string): AsyncGenerator<string> {
@@ -50,7 +54,7 @@ export class MemoryPlace implements Place {
   /** The names, without the folders above the topic's, and the texts. */
   get texts(): Record<string, string> {
     return Object.fromEntries(
-      Array.from(this.files, ([name, { text }]) => [name.replace(/^topics\//, ''), text]),
+      Array.from(this.files, ([name, { bytes }]) => [name.replace(/^topics\//, ''), bytes.toString()]),
     );
   }
 }
@@ -79,37 +83,52 @@ export class Group {
 
 export const at = (time: string): number => Date.parse(`2026-12-24T${time}Z`);
 
-export function recordOf(
-  offset: number,
-  timestamp = at('08:00:00'),
-  value: unknown = { n: offset },
-): SinkRecord {
-  const bytes = value === null ? null : Buffer.from(JSON.stringify(value));
-  const source = {
-    topic: 'orders',
-    partition: 0,
-    offset,
-    timestamp,
-    key: null,
-    value: bytes,
-    headers: [],
-    leaderEpoch: 0,
-  };
-  return { ...source, value, source };
-}
+export const recordOf = (offset: number, timestamp = at('08:00:00')): SinkRecord =>
+  sinkRecord({ offset, timestamp, value: `{"n":${offset}}` });
+
+export const jsonRecords = (...values: (string | null)[]): SinkRecord[] =>
+  values.map((value, offset) => sinkRecord({ offset, value }));
 
 export const recordsOf = (from: number, to: number, timestamp?: number): SinkRecord[] =>
   Array.from({ length: to - from }, (_, index) => recordOf(from + index, timestamp));
 
-/** A process with a sink: files of JSON lines, the value alone. */
-export function storeOn(place: Place, settings: Partial<FileSettings> = {}): FileStore {
-  const format = jsonLines({ values: 'json', content: 'value' }, 'none');
-  const common = {
+export type Config = Partial<FileSinkSettings>;
+
+export const settingsOf = (config: Config): FileSinkSettings =>
+  checkedSettings(fileKeys, {
+    topics: 'orders',
     group: 'archive',
-    folder: 'topics',
     timeFolders: 'none',
-    fileBytes: 1e6,
-    fileMs: 1e6,
-  } as const;
-  return new FileStore(place, format, { ...common, ...settings });
+    compression: 'none',
+    ...config,
+  });
+
+/** A process with a sink. By default it writes uncompressed JSON lines with the value alone. */
+export const storeOn = (place: Place, config: Config = {}, logger: Logger = silentLogger): FileStore =>
+  new FileStore(place, settingsOf(config), logger);
+
+interface Archived {
+  readonly place: MemoryPlace;
+  /** The reasons by offset. */
+  readonly rejected: Record<number, string>;
+}
+
+/** Writes batches as a sink with a dead-letter topic does, and shuts down. */
+export async function archived(
+  batches: readonly (readonly SinkRecord[])[],
+  config: Config = {},
+  place = new MemoryPlace(),
+  logger: Logger = silentLogger,
+): Promise<Archived> {
+  const [store, partition] = [storeOn(place, config, logger), new Group().partition()];
+  const rejected: Record<number, string> = {};
+  for (let rest of batches)
+    while (rest.length > 0) {
+      const written = await store.write(partition, rest);
+      for (const { source, reason } of written.rejected ?? []) rejected[source.offset] = reason;
+      rest = written.rejected?.length ? rest.filter(({ offset }) => offset >= written.stored) : [];
+    }
+  await store.finish(partition);
+  await store.close();
+  return { place, rejected };
 }
