@@ -15,18 +15,29 @@ interface Reason {
   readonly caused_by?: Reason;
 }
 
-/** Settings that no record of this index could meet, among errors that otherwise tell of one record. */
-const WRONG_INDEX = /invalid_index_name|op_type of create|no write index/;
+/**
+ * These have the status of a bad document, but concern the whole index. The patterns match from the start of the error, because
+ * that of a bad document quotes its values.
+ */
+const WRONG_INDEX =
+  /^(invalid_index_name_exception|illegal_argument_exception: (only write ops with an op_type of create|no write index|Document ID is not supported))/;
+/** An operator, a lifecycle policy or free disk space ends these states. */
+const UNAVAILABLE_INDEX =
+  /^(index_closed_exception|cluster_block_exception|(validation|illegal_argument)_exception: (\[\w+\] Reason: )?Validation Failed: .*(maximum( \w+)? shards open|total shards))/;
+
+/** The document has the same version already, or a higher one. */
+export const isConflict = ({ status }: Answer): boolean => status === 409;
 
 /**
  * Returns undefined once the document is there, and a text where it never will be. An error tells that it may be taken later, a
  * `SinkError` that no other document would be taken either.
  */
-export function verdictOf({ status, error }: Answer): undefined | string | Error {
-  // 409: this version, or a later one, is there already. To delete what is not there is 404, and no error.
-  if (!error || status === 409) return undefined;
+export function verdictOf(answer: Answer): undefined | string | Error {
+  const { status, error } = answer;
+  // To delete what is not there is 404, and no error.
+  if (!error || isConflict(answer)) return undefined;
   const reason = reasonOf(error);
-  if (status === 429 || status >= 500) return new Error(reason);
+  if (status === 429 || status >= 500 || UNAVAILABLE_INDEX.test(reason)) return new Error(reason);
   if ((status === 400 && !WRONG_INDEX.test(reason)) || status === 413) return reason;
   return new SinkError('STORE_REFUSES', reason);
 }
@@ -46,7 +57,8 @@ export function failureOf(error: unknown): Error {
   const status = statusOf(error);
   const { message } = asError(error);
   const told = status === undefined ? message : `the store answers ${status}: ${message}`;
-  const isRefused = status !== undefined && status < 500 && status !== 429;
+  const isRefused =
+    status !== undefined && status < 500 && ![408, 429].includes(status) && !UNAVAILABLE_INDEX.test(message);
   // An unknown CA, another host's certificate, or one out of date; and what signs requests to Amazon is not installed.
   return isRefused || /certificate|altnames|Missing '@aws-sdk/i.test(message)
     ? new SinkError('STORE_REFUSES', told)

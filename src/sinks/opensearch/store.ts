@@ -1,17 +1,25 @@
 import type { Client } from '@opensearch-project/opensearch';
 import { addTo } from '../../client/grouping.ts';
+import type { Logger, Meter } from '../../platform/ports.ts';
 import { SinkError } from '../errors.ts';
+import { SINK_METRICS } from '../metrics.ts';
 import type { RejectedRecord, SinkPartition, SinkRecord, Store, Written } from '../store.ts';
-import { failureOf, verdictOf } from './answers.ts';
+import { failureOf, isConflict, verdictOf } from './answers.ts';
 import { Bulk } from './bulk.ts';
 import { type Operation, operationOf, type Target } from './operations.ts';
 
 /** A search returns no more. */
 const FOUND_MAX = 10_000;
 
+interface Ports {
+  readonly client: Client;
+  readonly logger: Logger;
+  readonly meter: Meter;
+}
+
 /** A document has the same id whenever its record comes, so that it is there once. */
 export class OpenSearchStore implements Store {
-  readonly #client: Client;
+  readonly #ports: Ports;
   readonly #bulk: Bulk;
   readonly #target: Target;
   readonly #batchRecords: number;
@@ -20,14 +28,15 @@ export class OpenSearchStore implements Store {
   /** How many records in a row were new to the data stream. */
   readonly #new = new Map<string, number>();
 
-  constructor(client: Client, { batchRecords, ...target }: Target & { readonly batchRecords: number }) {
-    this.#client = client;
-    this.#bulk = new Bulk(client);
+  constructor(ports: Ports, { batchRecords, ...target }: Target & { readonly batchRecords: number }) {
+    this.#ports = ports;
+    this.#bulk = new Bulk(ports.client);
     this.#target = target;
     this.#batchRecords = batchRecords;
   }
 
   async write(partition: SinkPartition, records: readonly SinkRecord[]): Promise<Written> {
+    await this.#target.documents.prepare(records);
     const key = keyOf(partition);
     const taken = this.#taken.get(key) ?? new Set();
     this.#taken.set(key, taken);
@@ -43,14 +52,26 @@ export class OpenSearchStore implements Store {
     }
     if (this.#target.mode === 'stream') await this.#findTaken(key, operations, taken);
 
-    const failures: Error[] = [];
+    const failed = new Map<Operation, Error>();
+    const conflicts = new Map<Operation, string | undefined>();
+    const applied: Operation[] = [];
     const rest = operations.filter(({ record }) => !taken.has(record.offset));
-    await this.#bulk.send(rest, ({ record }, answer) => {
+    await this.#bulk.send(rest, (operation, answer) => {
       const verdict = answer instanceof Error ? answer : verdictOf(answer);
-      if (verdict === undefined) taken.add(record.offset);
-      else if (verdict instanceof Error) failures.push(verdict);
-      else rejected.push({ source: record.source, reason: verdict });
+      if (verdict instanceof Error) failed.set(operation, verdict);
+      else if (verdict !== undefined) rejected.push({ source: operation.record.source, reason: verdict });
+      else if (answer instanceof Error || !isConflict(answer)) applied.push(operation);
+      else conflicts.set(operation, answer.error?.reason);
     });
+    const superseded = supersededAmong([...failed.keys(), ...conflicts.keys()], applied);
+    for (const { record } of [...applied, ...conflicts.keys(), ...superseded]) taken.add(record.offset);
+    for (const operation of superseded) {
+      failed.delete(operation);
+      conflicts.delete(operation);
+    }
+    // In the other modes, a conflict means that this very record is stored.
+    if (this.#target.mode === 'upsert') this.#report(conflicts);
+    const failures = [...failed.values()];
     const [failure] = failures;
     if (failure) {
       this.#new.delete(key);
@@ -70,7 +91,19 @@ export class OpenSearchStore implements Store {
   }
 
   close(): Promise<void> {
-    return this.#client.close();
+    return this.#ports.client.close();
+  }
+
+  #report(conflicts: ReadonlyMap<Operation, string | undefined>): void {
+    const [first] = conflicts;
+    if (!first) return;
+    const [{ record, index, id }, reason] = first;
+    const { topic, partition, offset } = record;
+    this.#ports.meter.counter(SINK_METRICS.conflicts, topic).add(conflicts.size);
+    this.#ports.logger.warn(
+      { topic, partition, offset, index, id, records: conflicts.size, reason },
+      'Records were skipped because of a version conflict. This is expected after a restart. If the topic was re-created or keys moved between partitions, write to a new index',
+    );
   }
 
   /**
@@ -85,12 +118,12 @@ export class OpenSearchStore implements Store {
     const before = taken.size;
     try {
       for (const [index, sought] of streams) {
-        await this.#client.indices.refresh({ index, ignore_unavailable: true });
+        await this.#ports.client.indices.refresh({ index, ignore_unavailable: true });
         for (let start = 0; start < sought.length; start += FOUND_MAX) {
           const offsets = new Map(
             sought.slice(start, start + FOUND_MAX).map(({ id, record }) => [id, record.offset]),
           );
-          const { body } = await this.#client.search({
+          const { body } = await this.#ports.client.search({
             index,
             ignore_unavailable: true,
             size: FOUND_MAX,
@@ -105,6 +138,19 @@ export class OpenSearchStore implements Store {
     }
     this.#new.set(key, taken.size > before ? 0 : known + operations.length);
   }
+}
+
+/**
+ * The operations whose document a later record of the batch has replaced or deleted. Requests run in parallel, so their conflicts
+ * mean nothing. A retry could even restore a deleted document, whose version the store forgets after `index.gc_deletes`.
+ */
+function supersededAmong(operations: readonly Operation[], applied: readonly Operation[]): Operation[] {
+  if (operations.length === 0) return [];
+  const documentOf = ({ index, id }: Operation) => `${index}/${id}`;
+  const latest = new Map<string, number>();
+  for (const each of applied)
+    latest.set(documentOf(each), Math.max(each.record.offset, latest.get(documentOf(each)) ?? -1));
+  return operations.filter((each) => each.record.offset < (latest.get(documentOf(each)) ?? -1));
 }
 
 const keyOf = ({ topicId, partition }: SinkPartition): string => `${topicId}/${partition}`;

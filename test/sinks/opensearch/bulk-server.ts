@@ -26,6 +26,7 @@ export class BulkServer {
   readonly older: string[] = [];
   /** Answers to whole requests, in place of the usual ones. */
   status = 200;
+  error: object = { type: 'refused' };
   bytesMax = Number.POSITIVE_INFINITY;
   /** The answer to one document, where it is not the usual one. */
   answer: (id: string, document: string) => Item | undefined = () => undefined;
@@ -57,7 +58,7 @@ export class BulkServer {
 
   #answer({ url = '', headers }: IncomingMessage, body: string): [number, object] {
     this.logins.push(headers.authorization);
-    const refused = (status: number): [number, object] => [status, { error: { type: 'refused' }, status }];
+    const refused = (status: number): [number, object] => [status, { error: this.error, status }];
     if (this.status !== 200) return refused(this.status);
     if (url.includes('_search'))
       return [200, { hits: { hits: this.older.filter((id) => body.includes(id)).map((_id) => ({ _id })) } }];

@@ -5,9 +5,12 @@ import { inspect } from 'node:util';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { makeCertificate } from '../../../src/cli/cluster/certificates.ts';
 import { silentLogger } from '../../../src/client/cluster/rpc.ts';
-import { openSearch } from '../../../src/sinks/opensearch/index.ts';
+import type { Meter } from '../../../src/platform/ports.ts';
+import { silentMeter } from '../../../src/platform/silent-meter.ts';
+import { awsServiceOf, openSearch } from '../../../src/sinks/opensearch/index.ts';
 import { checkedSettings } from '../../../src/sinks/settings.ts';
 import type { SinkPartition, SinkRecord, Store } from '../../../src/sinks/store.ts';
+import { sinkRecord } from '../records.ts';
 import { BulkServer } from './bulk-server.ts';
 
 const partition = { topic: 'Orders', partition: 0, topicId: 'id', metadata: null } as SinkPartition;
@@ -16,20 +19,20 @@ const noon = Date.UTC(2026, 11, 24, 12);
 const settingsOf = (more: object) =>
   checkedSettings(openSearch.keys, { topics: 'Orders', group: 'g', ...more });
 
-function recordAt(offset: number, value: string | null, key: string | null = null): SinkRecord {
-  const bytes = (given: string | null) => (given === null ? null : Buffer.from(given));
-  const place = { topic: 'Orders', partition: 0, offset, timestamp: noon };
-  const source = { ...place, key: bytes(key), value: bytes(value), headers: [] };
-  return { ...place, key, value: value === null ? null : JSON.parse(value), source } as unknown as SinkRecord;
-}
+const recordAt = (offset: number, value: string | null, key: string | null = null): SinkRecord =>
+  sinkRecord({ topic: 'Orders', offset, timestamp: noon, key, value });
 
 describe('documents', () => {
   let server: BulkServer;
   let url: string;
   const stores: Store[] = [];
+  const warn = vi.fn();
+  const count = vi.fn();
+  const meter: Meter = { ...silentMeter, counter: ({ name }) => ({ add: (amount) => count(name, amount) }) };
 
   beforeEach(async () => {
     server = new BulkServer();
+    vi.clearAllMocks();
     url = `http://${await server.start()}`;
   });
   afterEach(async () => {
@@ -38,7 +41,7 @@ describe('documents', () => {
   });
 
   async function open(more: object = {}): Promise<Store> {
-    const store = await openSearch.open(settingsOf({ url, ...more }), silentLogger);
+    const store = await openSearch.open(settingsOf({ url, ...more }), { ...silentLogger, warn }, meter);
     stores.push(store);
     return store;
   }
@@ -150,6 +153,7 @@ describe('documents', () => {
     [403, 'security_exception'],
     [404, 'index_not_found_exception'],
     [400, 'invalid_index_name_exception'],
+    [400, 'illegal_argument_exception: Document ID is not supported in create/index operation request'],
   ])('that no one may write end the sink: %i %s', async (status, type) => {
     const store = await open();
     server.answer = () => ({ status, error: { type, reason: 'because' } });
@@ -163,6 +167,91 @@ describe('documents', () => {
     await expect(store.write(partition, [recordAt(0, '{}')])).rejects.toThrow(/not taken.* 503/);
   });
 
+  test.each([
+    [400, 'index_closed_exception', 'closed'],
+    [403, 'cluster_block_exception', 'index [orders] blocked by: [FORBIDDEN/8/index write (api)];'],
+    [
+      400,
+      'validation_exception',
+      'Validation Failed: 1: this action would add [2] total shards, but this cluster currently has [12]/[1] maximum shards open;',
+    ],
+    [
+      400,
+      'illegal_argument_exception',
+      'Validation Failed: 1: this action would add [2] shards, but this cluster currently has [999]/[1000] maximum normal shards open;',
+    ],
+  ])('are retried while their index is unavailable: %i %s', async (status, type, reason) => {
+    const store = await open();
+    const write = () => store.write(partition, [recordAt(0, '{}')]);
+    const retriable = { name: 'Error', message: expect.stringContaining(type) };
+    server.answer = () => ({ status, error: { type, reason } });
+    await expect(write()).rejects.toMatchObject(retriable);
+    server.answer = () => undefined;
+    Object.assign(server, { status, error: { type, reason, root_cause: [{ type, reason }] } });
+    await expect(write()).rejects.toMatchObject(retriable);
+    server.status = 200;
+    expect(await write()).toEqual({ stored: 1, rejected: [] });
+  });
+
+  test('cannot stop the sink with a value that reads like an error of the index', async () => {
+    const store = await open();
+    const reason =
+      "failed to parse field [n]. Preview of field's value: 'no write index, maximum shards open'";
+    server.answer = () => ({ status: 400, error: { type: 'mapper_parsing_exception', reason } });
+    expect((await store.write(partition, [recordAt(0, '{}')])).rejected).toHaveLength(1);
+  });
+
+  test('that an upsert skips for their version are logged and counted', async () => {
+    const store = await open({ mode: 'upsert' });
+    await store.write(partition, [recordAt(90, '{"n":1}', 'a')]);
+    expect(warn).not.toHaveBeenCalled();
+    await store.write({ ...partition, topicId: 're-created' }, [
+      recordAt(0, '{}', 'a'),
+      recordAt(1, null, 'a'),
+    ]);
+    expect(count.mock.calls).toEqual([['odradek_sink_version_conflicts_total', 2]]);
+    expect(warn.mock.calls).toMatchObject([
+      [{ id: 'a', offset: 0, records: 2 }, expect.stringContaining('conflict')],
+    ]);
+  });
+
+  test.each([409, 429])(
+    'that a later tombstone of the batch deleted are neither retried nor reported (%i)',
+    async (status) => {
+      const store = await open({ mode: 'upsert' });
+      server.answer = (_, document) =>
+        document ? { status, error: { type: 'any', reason: 'any' } } : undefined;
+      const records = [recordAt(0, '{}', 'a'), recordAt(1, null, 'a')];
+      expect(await store.write(partition, records)).toEqual({ stored: 2, rejected: [] });
+      expect(warn).not.toHaveBeenCalled();
+    },
+  );
+
+  test('in indexes by date cannot follow their key, which a warning says at start', async () => {
+    await open({ index: 'i-{date}' });
+    await open({ index: 'i-{topic}', mode: 'upsert' });
+    expect(warn).not.toHaveBeenCalled();
+    await open({ index: 'i-{date}', mode: 'upsert' });
+    expect(warn).toHaveBeenCalledExactlyOnceWith({ index: 'i-{date}' }, expect.stringContaining('tombstone'));
+  });
+
+  test('have every digit of their key as id, or are rejected', async () => {
+    const store = await open({ mode: 'upsert', keys: 'json' });
+    const keys = [
+      '9007199254740992',
+      '9007199254740993',
+      '{ "id": 1152921504606846976 }',
+      '1.0',
+      '"\\ud800"',
+      '{',
+    ];
+    const records = keys.map((key, offset) => sinkRecord({ offset, key, value: '{}' }, { keys: 'json' }));
+    const { rejected = [] } = await store.write(partition, records);
+    const ids = ['9007199254740992', '9007199254740993', '{"id":1152921504606846976}', '1'];
+    expect([...server.documents.keys()]).toEqual(ids.map((id) => `orders/${id}`));
+    expect(rejected.map(({ source }) => source.offset)).toEqual([4, 5]);
+  });
+
   test('need a login that the store knows', async () => {
     await open({ username: 'ann', password: 'secret' });
     const store = await open({ apiKey: 'a2V5' });
@@ -170,7 +259,9 @@ describe('documents', () => {
     // With these, nothing outside of this process is asked for credentials.
     vi.stubEnv('AWS_ACCESS_KEY_ID', 'AKID').stubEnv('AWS_SECRET_ACCESS_KEY', 'secret');
     vi.stubEnv('AWS_PROFILE', '').stubEnv('AWS_EC2_METADATA_DISABLED', 'true');
+    await open({ awsRegion: 'eu-central-1', awsService: 'aoss' });
     await open({ awsRegion: 'eu-central-1' }).finally(() => vi.unstubAllEnvs());
+    expect(server.logins.at(-2)).toContain('/eu-central-1/aoss/');
     expect(server.logins.at(-1)).toMatch(/^AWS4-HMAC-SHA256 Credential=AKID\/\d+\/eu-central-1\/es\//);
     server.status = 503;
     const error = await store.write(partition, [recordAt(0, '{}')]).catch((thrown: unknown) => thrown);
@@ -201,9 +292,27 @@ test('the certificate of a store is checked against the CA that is named', async
   }
 });
 
-test('a dry run shows the lines of the bulk request', () => {
+test('OpenSearch Serverless requires a region, and has no data streams', async () => {
+  const open = (more: object) =>
+    openSearch.open(settingsOf({ url: 'http://127.0.0.1:1', awsService: 'aoss', ...more }), silentLogger);
+  await expect(open({})).rejects.toMatchObject({
+    code: 'INVALID_CONFIG',
+    message: expect.stringContaining('awsRegion'),
+  });
+  await expect(open({ awsRegion: 'r', mode: 'stream' })).rejects.toMatchObject({ code: 'INVALID_CONFIG' });
+});
+
+test.each([
+  ['https://abc.eu-west-1.aoss.amazonaws.com', 'aoss'],
+  ['https://abc.aoss.eu-west-1.on.aws', 'aoss'],
+  ['https://search-aoss-abc.eu-west-1.es.amazonaws.com/.aoss.', 'es'],
+])('%s is signed for %s', (url, service) => {
+  expect(awsServiceOf([url])).toBe(service);
+});
+
+test('a dry run shows the lines of the bulk request', async () => {
   const settings = settingsOf({ url: 'http://127.0.0.1:9200', mode: 'upsert' });
-  expect(openSearch.preview(settings, [recordAt(7, '{"n":1}', 'a'), recordAt(8, '{}')])).toBe(
+  expect(await openSearch.preview(settings, [recordAt(7, '{"n":1}', 'a'), recordAt(8, '{}')])).toBe(
     '{"index":{"_index":"orders","_id":"a","version":7,"version_type":"external"}}\n{"n":1}\n' +
       'rejected: it has no key to name its document\n',
   );

@@ -1,0 +1,99 @@
+/** Directories and indexes that a released sink started. */
+
+import { parquetMetadata } from 'hyparquet';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { openSearch } from '../../../src/sinks/opensearch/index.ts';
+import { checkedSettings } from '../../../src/sinks/settings.ts';
+import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
+import { CASES, type CaseName, crashed, decoded, formsOf, released, sourcesOf } from './released.ts';
+import { archived, type Config, type MemoryPlace, settingsOf, storeOn } from './support.ts';
+
+let cluster: TestCluster;
+let registry: string;
+beforeAll(async () => {
+  cluster = await startCluster();
+  registry = `${cluster.nodes[0]?.url.replace('ws:', 'http:')}/registry`;
+});
+afterAll(() => cluster?.stop());
+
+const NAMES = Object.keys(CASES) as CaseName[];
+const configOf = (name: CaseName, more: Config): Config => ({
+  ...formsOf(name),
+  registry,
+  timeFolders: 'hour',
+  ...more,
+});
+const recordsOf = async (name: CaseName, from: number) =>
+  decoded(settingsOf(configOf(name, {})), await sourcesOf(name, registry, from));
+
+const columnsOf = ({ files }: MemoryPlace) =>
+  Array.from(files.values(), ({ bytes }) =>
+    parquetMetadata(new Uint8Array(bytes).buffer)
+      .schema.slice(1)
+      .map(({ name, type, converted_type }) => `${name} ${converted_type ?? type}`)
+      .sort(),
+  );
+
+describe.each(NAMES.filter((name) => name !== 'longIds'))('%s', (name) => {
+  test.each([
+    ['json', 'value'],
+    ['json', 'record'],
+    ['parquet', 'value'],
+    ['parquet', 'record'],
+  ] as const)(
+    'the sink recovers after the last file, and writes the same form (%s, %s)',
+    async (format, content) => {
+      const { place, group } = crashed(name, `${format} ${content}`);
+      const config = configOf(name, { format, content });
+      expect(await storeOn(place, config).position(group.partition())).toBe(1);
+      await archived([await recordsOf(name, 1)], config, place);
+      const [before, after] =
+        format === 'parquet'
+          ? columnsOf(place)
+          : Object.values(place.texts).map((text) => ({ ...JSON.parse(text), offset: 0 }));
+      expect(after).toEqual(before);
+    },
+  );
+});
+
+test('a directory keeps its value types across restarts, unless valueTypes names others', async () => {
+  const prices = async (place: MemoryPlace | undefined, ...runs: NonNullable<Config['valueTypes']>[]) => {
+    let last = place;
+    for (const [offset, valueTypes] of runs.entries())
+      last = (await archived([await recordsOf('avro', offset + 1)], configOf('avro', { valueTypes }), last))
+        .place;
+    return Object.values(last?.texts ?? {}).map((text) => JSON.parse(text).price);
+  };
+  const old = () => crashed('avro', 'json value').place;
+  expect(await prices(undefined, 'auto', 'auto')).toEqual(['19.99', '19.99']);
+  expect(await prices(undefined, 'legacy', 'auto')).toEqual(['B88=', 'B88=']);
+  expect(await prices(old(), 'logical')).toEqual(['B88=', '19.99']);
+  // The released files have expired.
+  const { place } = await archived([await recordsOf('avro', 9)], configOf('avro', {}), old());
+  place.files.delete(released().avro['json value'].name);
+  expect(await prices(place, 'auto')).toEqual(['B88=', 'B88=']);
+});
+
+async function bulkOf(name: CaseName, more: object = {}): Promise<string[]> {
+  const config = { topics: 'orders', group: 'g', url: 'http://127.0.0.1:1', mode: 'upsert', registry };
+  const settings = checkedSettings(openSearch.keys, { ...config, ...formsOf(name), ...more });
+  return (await openSearch.preview(settings, await recordsOf(name, 0))).split('\n');
+}
+
+test.each(['protobuf', 'jsonSchema', 'json'] as const)(
+  'OpenSearch gets the same id and document (%s)',
+  async (name) => {
+    expect(await bulkOf(name)).toEqual(released()[name].bulk.split('\n'));
+  },
+);
+
+test('OpenSearch gets the same id and field types for Avro, with decimals and floats as they were written', async () => {
+  const [action, document = ''] = released().avro.bulk.split('\n');
+  const readable = document.replace('B88=', '19.99').replace('0.10000000149011612', '0.1');
+  expect(await bulkOf('avro')).toEqual([action, readable, '']);
+});
+
+test('OpenSearch gets ISO times and the standard JSON of Protobuf with valueTypes: logical', async () => {
+  const [, document] = await bulkOf('protobuf', { valueTypes: 'logical' });
+  expect(document).toContain('"state":"PAID","at":"2026-12-24T08:00:00.500Z"');
+});
