@@ -73,7 +73,10 @@ function leafOf(
   if (value instanceof TimeValue && !isReadable(value))
     throw misfit(value, 'timestamp', path, 'readers fail beyond 292,000 years from 1970');
   const result = conformScalar(value, type, false);
-  if (result instanceof Mismatch) throw misfit(value, describeType(type), path, result.detail);
+  if (result instanceof Mismatch) {
+    const hint = value instanceof TimeValue && value.unit === 'nanos' ? '; see nanosAs' : '';
+    throw misfit(value, describeType(type), path, result.detail + hint);
+  }
   if (result instanceof Decimal) return result.unscaled;
   if (result instanceof TimeValue) {
     const isInt32 = result.kind === 'date' || (result.kind === 'time' && result.unit === 'millis');

@@ -45,7 +45,7 @@ export const PRECISION_MAX = 38;
 const NODES_MAX = 1_000;
 
 /** @param root the record that has the column, which is recursive if the column contains it */
-export function columnTypeOf(declared: Type, root?: RecordType): ColumnType {
+export function columnTypeOf(declared: Type, nanosAs: 'nanos' | 'micros', root?: RecordType): ColumnType {
   let nodes = 0;
   const enclosing = new Set(root && [root]);
   const visit = (optional: Type): ColumnType => {
@@ -53,7 +53,7 @@ export function columnTypeOf(declared: Type, root?: RecordType): ColumnType {
     if (++nodes > NODES_MAX) return JSON_TEXT;
     if (type.kind === 'array') return { kind: 'list', items: visit(type.items) };
     if (type.kind === 'map') return { kind: 'map', items: visit(type.values) };
-    if (type.kind !== 'record') return leafTypeOf(type);
+    if (type.kind !== 'record') return leafTypeOf(type, nanosAs);
     const isOpen = type.isOpen ?? false;
     const isTaken = isOpen && type.fields.some(({ name }) => name === UNDECLARED);
     // Parquet has neither recursive nor empty groups.
@@ -67,7 +67,7 @@ export function columnTypeOf(declared: Type, root?: RecordType): ColumnType {
   return nodes > NODES_MAX ? JSON_TEXT : type;
 }
 
-function leafTypeOf(type: Type): LeafType {
+function leafTypeOf(type: Type, nanosAs: TimeUnit): LeafType {
   switch (type.kind) {
     case 'boolean':
     case 'bytes':
@@ -95,7 +95,7 @@ function leafTypeOf(type: Type): LeafType {
     case 'time':
     case 'timestamp':
     case 'local-timestamp':
-      return { kind: type.kind, unit: type.unit };
+      return { kind: type.kind, unit: type.unit === 'nanos' ? nanosAs : type.unit };
     default:
       return JSON_TEXT;
   }

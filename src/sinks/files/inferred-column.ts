@@ -34,6 +34,8 @@ export class InferredColumn {
   /** The most digits before and after the decimal point. */
   #wholeDigits = 0;
   #scale = 0;
+  /** Safe integers are the common case, so their digits are counted only at the end. */
+  #largestInteger = 0;
 
   expect(hint: Hint): void {
     this.#hints.add(hint);
@@ -52,12 +54,16 @@ export class InferredColumn {
 
   #addNumber(value: number | bigint | NumberLiteral): void {
     this.#kinds.add('number');
+    if (typeof value === 'number' && Number.isSafeInteger(value)) {
+      this.#largestInteger = Math.max(this.#largestInteger, Math.abs(value));
+      return;
+    }
     const text = String(value);
     const isNegative = text.startsWith('-');
     if (typeof value === 'number' && Number.isFinite(value) && !text.includes('e')) {
-      // The common case needs no bigint.
+      // A plain fraction needs no bigint.
       const point = text.indexOf('.');
-      this.#isInt64 &&= Number.isSafeInteger(value);
+      this.#isInt64 = false;
       this.#widen(
         (point < 0 ? text.length : point) - Number(isNegative),
         point < 0 ? 0 : text.length - point - 1,
@@ -84,7 +90,8 @@ export class InferredColumn {
     if (this.#hints.has('double')) return DOUBLE;
     if (this.#isInt64) return this.#hints.has('timestamp') ? TIMESTAMP_MILLIS : INT64;
     if (this.#isDouble) return DOUBLE;
-    const isDecimal = this.#wholeDigits + this.#scale <= PRECISION_MAX;
+    const isDecimal =
+      Math.max(this.#wholeDigits, String(this.#largestInteger).length) + this.#scale <= PRECISION_MAX;
     return isDecimal ? { kind: 'decimal', precision: PRECISION_MAX, scale: this.#scale } : STRING;
   }
 }

@@ -24,6 +24,7 @@ export interface RowSettings extends Content {
   readonly folder: string;
   readonly timeFolders: Span;
   readonly inferredColumnsMax: number;
+  readonly nanosAs: 'nanos' | 'micros';
 }
 
 /** A tombstone alone has no row. */
@@ -31,6 +32,8 @@ export type Rows = Omit<Format<Row | undefined>, 'begin'>;
 
 type Columns = ReadonlyMap<string, ColumnType>;
 
+const CACHED_NAMES_MAX = 10_000;
+const CACHED_NAME_LENGTH_MAX = 200;
 const NO_COLUMNS: Columns = new Map();
 
 export function logicalRows(settings: RowSettings): Rows {
@@ -42,7 +45,7 @@ export function logicalRows(settings: RowSettings): Rows {
     for (const [field, value] of fields) {
       const name = nameOf(field);
       const type = declared.get(name);
-      cells.set(name, type ? cellOf(value, type, field) : inferredCellOf(value, encodable(field, '')));
+      cells.set(name, type ? cellOf(value, type, field) : inferredCellOf(value, field));
     }
     return checkedRow(record, declared, cells, settings.inferredColumnsMax);
   };
@@ -57,7 +60,7 @@ export function logicalRows(settings: RowSettings): Rows {
       if (record.typedValue === null || record.typedValue.value === null) return undefined;
       const { value } = record.typedValue;
       const type = withoutNull(record.typedValue.type);
-      const declared = ofType.get(record.typedValue.type) ?? named(columnsOf(type));
+      const declared = ofType.get(record.typedValue.type) ?? named(columnsOf(type, settings));
       ofType.set(record.typedValue.type, declared);
       const isSpread = isFields(value) && (type.kind === 'record' || type.kind === 'any');
       return rowOf(record, isSpread ? value : new Map([['value', value]]), declared);
@@ -84,10 +87,10 @@ export function checkedRow(
   return { declared, cells, bytes: 1 + (source.key?.length ?? 0) + (source.value?.length ?? 0) };
 }
 
-function columnsOf(type: Type): Columns {
+function columnsOf(type: Type, { nanosAs }: RowSettings): Columns {
   if (type.kind === 'any') return NO_COLUMNS;
-  if (type.kind !== 'record') return new Map([['value', columnTypeOf(type)]]);
-  return new Map(type.fields.map((field) => [field.name, columnTypeOf(field.type, type)]));
+  if (type.kind !== 'record') return new Map([['value', columnTypeOf(type, nanosAs)]]);
+  return new Map(type.fields.map((field) => [field.name, columnTypeOf(field.type, nanosAs, type)]));
 }
 
 /**
@@ -97,7 +100,15 @@ function columnsOf(type: Type): Columns {
 function columnNamer(partitionKeys: readonly string[]): (field: string) => string {
   const stem = (name: string) => name.toLowerCase().replace(/(?<!_)_+$/, '');
   const reserved = new Set(partitionKeys.map(stem));
-  return (field) => (reserved.has(stem(field)) ? `${field}_` : field);
+  const names = new Map<string, string>();
+  return (field) => {
+    let name = names.get(field);
+    if (name === undefined) {
+      name = reserved.has(stem(encodable(field, ''))) ? `${field}_` : field;
+      if (names.size < CACHED_NAMES_MAX && field.length <= CACHED_NAME_LENGTH_MAX) names.set(field, name);
+    }
+    return name;
+  };
 }
 
 const COLUMN_OF_FORM = { text: STRING, bytes: BYTES, json: JSON_TEXT, schema: JSON_TEXT };

@@ -27,6 +27,12 @@ export const fileKeys = {
     .describe(
       'How typed values are written; `auto` continues as the first file of the topic, and is `logical` without one',
     ),
+  nanosAs: z
+    .enum(['nanos', 'micros'])
+    .default('nanos')
+    .describe(
+      'The Parquet unit of timestamps in nanoseconds: `nanos` spans 1677 to 2262, and `micros` rejects finer digits',
+    ),
   inferredColumnsMax: z
     .int()
     .min(1)

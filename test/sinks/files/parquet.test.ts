@@ -4,7 +4,10 @@ import { beforeAll, expect, test } from 'vitest';
 import { silentLogger } from '../../../src/client/cluster/rpc.ts';
 import { nodeCodecs } from '../../../src/protocol/codecs/native.ts';
 import { setCodecLoader } from '../../../src/protocol/compression.ts';
+import { protobufCodec } from '../../../src/schema/protobuf/codec.ts';
+import { Decoder, READERS } from '../../../src/sinks/decoding.ts';
 import type { SinkRecord } from '../../../src/sinks/store.ts';
+import { served } from '../../schema/protobuf/support.ts';
 import { archived, type Config, jsonRecords } from './support.ts';
 import { avro, avroRecord, jsonSchema, typedRecord } from './typed-records.ts';
 
@@ -162,4 +165,28 @@ test('only fields named like a partition key of the path are renamed', async () 
     'env_',
     'days',
   ]);
+});
+
+test('nanosAs chooses between the range and the precision of Protobuf timestamps', async () => {
+  const codec = protobufCodec(
+    served(
+      'syntax = "proto3"; import "google/protobuf/timestamp.proto"; message M { google.protobuf.Timestamp at = 1; }',
+    ),
+  );
+  const records = ['0001-01-01T00:00:00Z', '2026-12-24T08:00:00.123456789Z'].map((at, offset) =>
+    typedRecord(codec, `{"at":"${at}"}`, offset),
+  );
+  expect((await filesOf(records)).rejected).toEqual({
+    0: expect.stringMatching(/^at: .*out of range; see nanosAs/),
+  });
+  expect((await filesOf(records, { nanosAs: 'micros' })).rejected).toEqual({
+    1: expect.stringMatching(/^at: .*digits/),
+  });
+});
+
+test('unwrap: debezium writes the row, and no row for a delete', async () => {
+  const decoder = new Decoder(READERS.json, READERS.json, 'debezium');
+  const events = jsonRecords('{"op":"c","after":{"id":1}}', '{"op":"d","before":{"id":1}}');
+  const records = events.map(({ source }) => decoder.decodeLoaded(source) as SinkRecord);
+  expect(await rowsOf((await filesOf(records, { unwrap: 'debezium' })).file)).toEqual([{ id: 1n }]);
 });
