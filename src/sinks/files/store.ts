@@ -13,6 +13,7 @@ import type { Place } from './place.ts';
 import type { FileSinkSettings } from './settings.ts';
 
 export class FileStore implements Store {
+  readonly forwardsJson: boolean;
   readonly #place: Place;
   readonly #settings: FileSinkSettings;
   readonly #logger: Logger;
@@ -20,6 +21,7 @@ export class FileStore implements Store {
   readonly #directories = new Map<string, Promise<Directory>>();
 
   constructor(place: Place, settings: FileSinkSettings, logger: Logger) {
+    this.forwardsJson = settings.format === 'json';
     this.#place = place;
     this.#settings = settings;
     this.#logger = logger;

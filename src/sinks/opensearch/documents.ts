@@ -80,7 +80,9 @@ export class Documents {
     const json = typed.json?.trim().replaceAll('\n', ' ') ?? this.#printed(typed, record);
     if (json === 'null') return undefined;
     if (!json.startsWith('{')) throw new ValueError('', 'its value is no map of fields');
-    if (time === undefined || (isFields(typed.value) && typed.value.has('@timestamp'))) return json;
+    if (time === undefined) return json;
+    // The search saves parsing most documents. An escape could spell the name too.
+    if (/@timestamp|\\u/.test(json) && isFields(typed.value) && typed.value.has('@timestamp')) return json;
     const rest = json.slice(1).trimStart();
     return `{"@timestamp":"${time}"${rest === '}' ? '' : ','}${rest}`;
   }

@@ -19,6 +19,7 @@ interface Ports {
 
 /** A document has the same id whenever its record comes, so that it is there once. */
 export class OpenSearchStore implements Store {
+  readonly forwardsJson = true;
   readonly #ports: Ports;
   readonly #bulk: Bulk;
   readonly #target: Target;
