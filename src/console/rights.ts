@@ -31,5 +31,5 @@ export const onSomeTopic = new Feed(async (): Promise<ReadonlySet<Operation>> =>
 /** These ask `onSomeTopic`, which the page has to keep fresh. */
 export const mayCreateTopics = (): boolean =>
   may('create') || onSomeTopic.value.value?.has('create') === true;
-export const mayWriteInTransactions = (): boolean =>
+export const mayWriteToSomeTopic = (): boolean =>
   may('idempotentWrite') || onSomeTopic.value.value?.has('write') === true;

@@ -7,6 +7,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { freeBasePort } from '../../src/cli/cluster/free-ports.ts';
 import { LocalCluster } from '../../src/cli/cluster/local-cluster.ts';
 import { Odradek } from '../../src/client/node.ts';
+import { protobuf, SchemaRegistry } from '../../src/schema/index.ts';
 import { chromium, complaintsOf, launch } from '../browser/support/chromium.ts';
 
 const NODES = 3;
@@ -251,11 +252,88 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
 
     await open('topics/trips');
     await page.getByRole('button', { name: 'Produce' }).click();
-    await dialog.getByLabel('Value is').selectOption("JSON, in the topic's latest schema");
     await dialog.getByRole('textbox', { name: 'Value', exact: true }).fill('{"id":7,"city":"Lviv"}');
     await dialog.getByRole('button', { name: 'Send' }).click();
     await page.getByText('{"id":7,"city":"Lviv"}').waitFor();
     expect(complaints.filter((each) => !each.includes('404'))).toEqual([]);
+  });
+
+  /** The first records of partition 0, as bytes. */
+  async function recordsOf(topic: string, count: number) {
+    await using consumer = client.consumer({ from: 'earliest' });
+    await consumer.assign([{ topic, partition: 0 }]);
+    const records = [];
+    while (records.length < count) records.push(...(await consumer.poll(1_000)));
+    const hex = (bytes: Uint8Array | null) => bytes && Buffer.from(bytes).toString('hex');
+    return records.map(({ key, value, headers }) => ({
+      key: hex(key),
+      value: hex(value),
+      headers: headers.map((header) => [header.key, hex(header.value)]),
+    }));
+  }
+
+  test('sends the exact bytes of a record again, to another topic', async () => {
+    for (const name of ['dead', 'retry']) await client.admin().createTopic({ name, partitions: 1 });
+    await using producer = client.producer();
+    const headers = [
+      ['id', Uint8Array.of(0, 0xff)],
+      ['stack', 'a\nb: c'],
+      ['id', null],
+    ] as const;
+    await producer.send({ topic: 'dead', key: '', value: 'one\r\ntwo', headers });
+    await open('topics/dead/records?record=0-0');
+    const dialog = page.getByRole('dialog');
+    await dialog.getByRole('button', { name: 'Send again' }).click();
+    await dialog.getByLabel('Topic').fill('retyr');
+    await dialog.getByRole('button', { name: 'Send' }).click();
+    await dialog.getByRole('alert').getByText('retyr').first().waitFor();
+    await dialog.getByLabel('Topic').fill('retry');
+    await dialog.getByRole('button', { name: 'Send' }).click();
+    await page.getByText('Written to partition 0 of retry').waitFor();
+    expect(await recordsOf('retry', 1)).toEqual(await recordsOf('dead', 1));
+  });
+
+  test('produces, shows and edits keys and values by their schemas, and marks other records', async () => {
+    const topic = 'payments';
+    await client.admin().createTopic({ name: topic, partitions: 1 });
+    const registry = new SchemaRegistry({ url: `${cluster.consoleUrl}registry` });
+    await registry.register('payments-key', { schema: '"long"' });
+    const schema = `syntax = "proto3"; package shop;
+      import "confluent/type/decimal.proto"; import "google/protobuf/timestamp.proto";
+      message Other {} message Payment { confluent.type.Decimal total = 1; google.protobuf.Timestamp paid_at = 2; }`;
+    const value = protobuf({ registry, schema, message: 'shop.Payment', idIn: 'header' });
+    await client.producer({ value }).send({ topic, value: { total: '19.99', paidAt: new Date(0) } });
+    await using producer = client.producer();
+    await producer.send({ topic, value: 'plain' });
+    await open(`topics/${topic}`);
+    const rows = page.getByRole('table', { name: 'Records' }).locator('tbody tr');
+    await rows.getByText('{"total":"19.99","paidAt":"1970-01-01T00:00:00Z"}').waitFor();
+    await rows.filter({ hasText: 'plain' }).getByText('not decoded').waitFor();
+
+    const dialog = page.getByRole('dialog');
+    const text = dialog.getByRole('textbox', { name: 'Value', exact: true });
+    await page.getByRole('button', { name: 'Produce' }).click();
+    await dialog.getByRole('textbox', { name: 'Key', exact: true }).fill('9007199254740993');
+    await dialog.getByLabel('Message type of the value').fill('shop.Payment');
+    await text.fill('{"totl":1}');
+    await dialog.getByRole('button', { name: 'Send' }).click();
+    await dialog.getByRole('alert').getByText('the nearest is "total"').waitFor();
+    expect(await barriers()).toEqual([]);
+    await text.fill('{"total":5.10}');
+    await dialog.getByRole('button', { name: 'Send' }).click();
+    await rows.filter({ hasText: '9007199254740993' }).getByText('{"total":"5.10"}').waitFor();
+
+    await open(`topics/${topic}/records?record=0-0`);
+    await dialog.getByText('Protobuf shop.Payment').waitFor();
+    await dialog.getByRole('link', { name: 'payments-value version 1' }).waitFor();
+    expect(await barriers()).toEqual([]);
+    await dialog.getByRole('button', { name: 'Send again' }).click();
+    await text.fill('{"total":"0.5"}');
+    await dialog.getByRole('button', { name: 'Send' }).click();
+    await rows.getByText('{"total":"0.5"}').waitFor();
+    const [first, , , edited] = await recordsOf(topic, 4);
+    expect(edited).toEqual({ key: null, value: '0a070a010510011801', headers: first?.headers });
+    expect(complaints).toEqual([]);
   });
 
   test('aborts a transaction, plans a move, adds a user and logs in', async () => {

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import { csv, type ExportedRecord, jsonLines } from '../../src/console/records/export.ts';
+import { decode } from '../../src/console/records/decode.ts';
+import { csv, type ExportedRecord, exported, jsonLines } from '../../src/console/records/export.ts';
 
 const record = (value: string | null, headers: ExportedRecord['headers'] = {}): ExportedRecord => ({
   ...{ partition: 0, offset: 7, timestamp: 0, key: null, value, headers },
@@ -39,4 +40,16 @@ test('commas, quotes and line breaks are within quotes', () => {
 
 test('a line of JSON for each record', () => {
   expect(jsonLines([record('a\nb'), record(null)]).split('\n')).toHaveLength(3);
+});
+
+test('keeps every header of one name, and says which texts are hex', () => {
+  const headers = [Uint8Array.of(0x61), Uint8Array.of(0xff), null].map((value) => ({ key: 'h', value }));
+  const place = { partition: 0, offset: 7, timestamp: 0 };
+  expect(exported({ ...place, headers }, decode(null), decode(Uint8Array.of(0)))).toEqual({
+    ...place,
+    key: null,
+    value: '00',
+    headers: { h: ['a', 'ff', null] },
+    hex: ['value', 'headers.h[1]'],
+  });
 });

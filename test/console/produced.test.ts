@@ -1,3 +1,4 @@
+import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { bytesOf, headersIn, headersText } from '../../src/console/records/produced.ts';
 import { inputTime, numberIn, readingFrom } from '../../src/console/records/start.ts';
@@ -9,15 +10,35 @@ test('a value is typed as text, hex or null', () => {
   for (const wrong of ['f', '0x00', 'zz']) expect(() => bytesOf(wrong, 'hex')).toThrow('pairs');
 });
 
-test('headers are lines, and come back as they were', () => {
-  const text = 'trace: a:b\nalone\nempty: ';
-  expect(headersIn(`${text}\n\n`)).toEqual([
+test('headers are lines of text, hex or JSON strings', () => {
+  const text = 'trace: a:b\nalone\nempty: \netag: "x"\nid (hex): 00ff\nstack (json): "a\\r\\nb"\n"a: b": c';
+  const headers = headersIn(`${text}\n\n`);
+  expect(headers.map(({ key, value }) => [key, value && Buffer.from(value).toString('latin1')])).toEqual([
     ['trace', 'a:b'],
     ['alone', null],
     ['empty', ''],
+    ['etag', '"x"'],
+    ['id', '\x00\xff'],
+    ['stack', 'a\r\nb'],
+    ['a: b', 'c'],
   ]);
-  const bytes = (value: string | null) => (value === null ? null : new TextEncoder().encode(value));
-  expect(headersText(headersIn(text).map(([key, value]) => ({ key, value: bytes(value) })))).toBe(text);
+  expect(headersText(headers)).toBe(text);
+  expect(() => headersIn('id (hex): 0')).toThrow('Header id: Hex is pairs');
+});
+
+test('any headers come back with the same bytes', () => {
+  const text = fc.string({ unit: fc.constantFrom(...'a:"\\ \t\r\n\0\u2028\ufeffä', ' (hex)', ' (json)') });
+  const value = fc.oneof(
+    fc.constant(null),
+    fc.uint8Array(),
+    text.map((each) => new TextEncoder().encode(each)),
+  );
+  fc.assert(
+    fc.property(fc.array(fc.record({ key: text, value })), (headers) => {
+      expect(headersIn(headersText(headers))).toEqual(headers);
+    }),
+    { seed: 1, numRuns: 500 },
+  );
 });
 
 test('the address of the page says where reading begins', () => {

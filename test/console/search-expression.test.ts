@@ -1,12 +1,14 @@
 import { expect, test } from 'vitest';
 import { type Searchable, searchFor } from '../../src/console/records/search-expression.ts';
 
-const value = { origin: 'ATL', delay: 40, city: { name: 'New York' }, note: null };
+import { parseJson } from '../../src/values/json.ts';
+
+const value = `{"origin":"ATL","delay":40,"city":{"name":"New York"},"note":null,"id":9007199254740993,"at":"2024-01-01T00:00:00.5Z"}`;
 const record: Searchable = {
   ...{ partition: 3, offset: 1200, timestamp: 1_700_000_000_000 },
   key: () => 'ATL-7',
-  value: () => JSON.stringify(value),
-  json: () => value,
+  value: () => value,
+  parsed: (part) => parseJson(part === 'key' ? '{"gate":7}' : value),
   headers: () => [
     ['trace', '7f00'],
     ['source', 'gate'],
@@ -30,6 +32,18 @@ test('a word may name its place, and compare', () => {
   ])
     expect(finds(found), found).toBe(true);
   for (const missed of ['key=atl', 'value.delay>40', 'value.none=1', 'value.toString:a', 'headers.source:7f'])
+    expect(finds(missed), missed).toBe(false);
+});
+
+test('compares numbers with every digit, times as times, and the fields of a key', () => {
+  for (const found of [
+    'value.id=9007199254740993',
+    'value.id>9007199254740992',
+    'value.at>2024-01-01T00:00:00Z',
+    'key.gate=7',
+  ])
+    expect(finds(found), found).toBe(true);
+  for (const missed of ['value.id=9007199254740992', 'value.at<2024-01-01T01:00:00+01:00', 'key.gate=8'])
     expect(finds(missed), missed).toBe(false);
 });
 

@@ -1,5 +1,14 @@
 /** Shows the bytes of keys, values and headers as what they most likely are. */
-import { decode as readMessagePack } from '@msgpack/msgpack';
+import {
+  decodeTimestampToTimeSpec,
+  EXT_TIMESTAMP,
+  ExtensionCodec,
+  decode as readMessagePack,
+} from '@msgpack/msgpack';
+import type { Decoded as BySchema } from '../../schema/typed.ts';
+import { parseJson, printJson } from '../../values/json.ts';
+import { NANOS_PER, TimeValue } from '../../values/times.ts';
+import type { Value } from '../../values/value.ts';
 
 /** `auto` finds the format by itself. */
 export const FORMATS = ['auto', 'json', 'text', 'msgpack', 'hex'] as const;
@@ -9,8 +18,11 @@ export interface Decoded {
   /** The format that fits the bytes; `null` and `empty` where there are none. */
   readonly format: Exclude<Format, 'auto'> | 'schema' | 'null' | 'empty';
   readonly text: string;
-  /** What JSON or MessagePack holds. */
-  readonly value?: unknown;
+  /** Set for JSON, MessagePack and schemas. */
+  readonly value?: Value;
+  readonly schema?: BySchema;
+  /** Why the bytes are not shown by their schema, although they should have one. */
+  readonly problem?: string;
 }
 
 const strict = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
@@ -20,15 +32,16 @@ const lenient = new TextDecoder('utf-8', { ignoreBOM: true });
 const CONTROL = /[\0-\x08\x0b\x0c\x0e-\x1f]/;
 const HEX_ROW_BYTES = 16;
 
-/** Returns the value of bytes that begin with the id of a known schema, and undefined for others. */
-export type BySchema = (bytes: Uint8Array) => unknown;
+export const ofSchema = (schema: BySchema): Decoded => ({
+  format: 'schema',
+  text: printJson(schema.value),
+  value: schema.value,
+  schema,
+});
 
-export function decode(bytes: Uint8Array | null, as: Format = 'auto', bySchema?: BySchema): Decoded {
+export function decode(bytes: Uint8Array | null, as: Format = 'auto'): Decoded {
   if (bytes === null) return { format: 'null', text: 'null' };
   if (bytes.length === 0) return { format: 'empty', text: '' };
-  const written = as === 'auto' && bytes[0] === 0 ? bySchema?.(bytes) : undefined;
-  if (written !== undefined)
-    return { format: 'schema', text: JSON.stringify(written, plain), value: written };
   if (as === 'hex') return { format: 'hex', text: hexOf(bytes) };
   if (as === 'text') return { format: 'text', text: lenient.decode(bytes) };
   const text = as === 'msgpack' ? undefined : textOf(bytes);
@@ -50,7 +63,7 @@ export function textOf(bytes: Uint8Array): string | undefined {
 function jsonOf(text: string): Decoded | undefined {
   if (!/^\s*[[{]/.test(text)) return undefined;
   try {
-    return { format: 'json', text, value: JSON.parse(text) };
+    return { format: 'json', text, value: parseJson(text) };
   } catch {
     return undefined;
   }
@@ -62,17 +75,34 @@ function messagePackOf(bytes: Uint8Array, as: Format): Decoded | undefined {
   const isMapOrList = (first >= 0x80 && first < 0xa0) || (first >= 0xdc && first <= 0xdf);
   if (as !== 'msgpack' && !isMapOrList) return undefined;
   try {
-    const value = readMessagePack(bytes, { useBigInt64: true });
-    return { format: 'msgpack', text: JSON.stringify(value, plain), value };
+    const value = valueOfObject(readMessagePack(bytes, { useBigInt64: true, extensionCodec }));
+    return { format: 'msgpack', text: printJson(value), value };
   } catch {
     return undefined;
   }
 }
 
-/** JSON has neither 64 bits nor bytes: both become text. */
-export function plain(_: string, value: unknown): unknown {
-  if (typeof value === 'bigint') return value.toString();
-  return value instanceof Uint8Array ? hexOf(value) : value;
+/** The library's own timestamps are `Date`s, which drop nanoseconds. */
+const extensionCodec = new ExtensionCodec();
+extensionCodec.register({
+  type: EXT_TIMESTAMP,
+  encode: () => null,
+  decode(data) {
+    const { sec, nsec } = decodeTimestampToTimeSpec(data);
+    return new TimeValue('timestamp', BigInt(sec) * NANOS_PER.seconds + BigInt(nsec), 'nanos');
+  },
+});
+
+function valueOfObject(object: unknown): Value {
+  if (
+    typeof object !== 'object' ||
+    object === null ||
+    object instanceof Uint8Array ||
+    object instanceof TimeValue
+  )
+    return object as Value;
+  if (Array.isArray(object)) return object.map(valueOfObject);
+  return new Map(Object.entries(object).map(([name, each]) => [name, valueOfObject(each)]));
 }
 
 export const hexOf = (bytes: Uint8Array): string =>

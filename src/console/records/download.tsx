@@ -1,11 +1,10 @@
 import type { ReadonlySignal } from '@preact/signals';
 import { useState } from 'preact/hooks';
 import { tell } from '../ui/notice.tsx';
-import { decode } from './decode.ts';
-import { csv, type ExportedRecord, jsonLines } from './export.ts';
+import { csv, type ExportedRecord, exported, jsonLines } from './export.ts';
 import { readOne } from './reading.ts';
 import type { Row } from './row.ts';
-import { valueBySchema } from './schema-values.ts';
+import { decodePart } from './schema-values.ts';
 
 interface Props {
   readonly rows: ReadonlySignal<readonly Row[]>;
@@ -19,8 +18,8 @@ export function Download({ rows, topic }: Props) {
     setBusy(true);
     const records: ExportedRecord[] = [];
     for (const row of rows.peek()) {
-      const record = row.isWhole ? row : await readOne({ ...row, topic });
-      if (record) records.push(exported(record, topic));
+      const record = row.isWhole ? row : await readOne(row);
+      if (record) records.push(exported(record, decodePart(record, 'key'), decodePart(record, 'value')));
     }
     if (kind === 'csv') save(csv(records), `${topic}.csv`, 'text/csv');
     else save(jsonLines(records), `${topic}.jsonl`, 'application/jsonl');
@@ -45,17 +44,6 @@ export function Download({ rows, topic }: Props) {
       <option value="csv">CSV</option>
     </select>
   );
-}
-
-function exported(
-  row: Pick<Row, 'partition' | 'offset' | 'timestamp' | 'key' | 'value' | 'headers'>,
-  topic: string,
-): ExportedRecord {
-  const text = (bytes: Uint8Array | null) =>
-    bytes && decode(bytes, 'auto', (value) => valueBySchema(value, topic)).text;
-  const { partition, offset, timestamp } = row;
-  const headers = Object.fromEntries(row.headers.map(({ key, value }) => [key, text(value)]));
-  return { partition, offset, timestamp, key: text(row.key), value: text(row.value), headers };
 }
 
 export function save(content: string | Uint8Array, name: string, type: string): void {

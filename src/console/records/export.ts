@@ -1,12 +1,46 @@
 /** Records as files: JSON lines for programs, CSV for spreadsheets. */
 
+import type { ConsumerRecord } from '../../client/index.ts';
+import { type Decoded, decode } from './decode.ts';
+
+type Text = string | null;
+
 export interface ExportedRecord {
   readonly partition: number;
   readonly offset: number;
   readonly timestamp: number;
-  readonly key: string | null;
-  readonly value: string | null;
-  readonly headers: Readonly<Record<string, string | null>>;
+  readonly key: Text;
+  readonly value: Text;
+  /** A name that occurs several times has a list of values. */
+  readonly headers: Readonly<Record<string, Text | readonly Text[]>>;
+  /** Which texts stand for binary data, such as `value` and `headers.trace`. Absent if none does. */
+  readonly hex?: readonly string[];
+}
+
+export function exported(
+  record: Pick<ConsumerRecord<unknown, unknown>, 'partition' | 'offset' | 'timestamp' | 'headers'>,
+  key: Decoded,
+  value: Decoded,
+): ExportedRecord {
+  const hex: string[] = [];
+  const textOf = ({ format, text }: Decoded, name: string): Text => {
+    if (format === 'hex') hex.push(name);
+    return format === 'null' ? null : text;
+  };
+  const { partition, offset, timestamp } = record;
+  const parts = { partition, offset, timestamp, key: textOf(key, 'key'), value: textOf(value, 'value') };
+  const byName = new Map<string, Decoded[]>();
+  for (const header of record.headers) {
+    const values = byName.get(header.key) ?? [];
+    values.push(decode(header.value));
+    byName.set(header.key, values);
+  }
+  const headers = [...byName].map(([name, values]) => {
+    const isOne = values.length === 1;
+    const texts = values.map((each, at) => textOf(each, `headers.${name}${isOne ? '' : `[${at}]`}`));
+    return [name, isOne ? texts[0] : texts];
+  });
+  return { ...parts, headers: Object.fromEntries(headers), ...(hex.length > 0 && { hex }) };
 }
 
 export const jsonLines = (records: readonly ExportedRecord[]): string =>

@@ -1,67 +1,86 @@
-import { useState } from 'preact/hooks';
-import type { ConsumerRecord } from '../../client/index.ts';
-import { theClient } from '../session.ts';
+import { useEffect, useId, useMemo, useState } from 'preact/hooks';
+import type { SchemaVersion } from '../../schema/registry-client.ts';
+import { useFeeds } from '../feed.ts';
+import { topics } from '../feeds.ts';
+import { LANGUAGES, schemas, subjectNames } from '../schemas/schemas.ts';
+import { admin, theClient } from '../session.ts';
 import { count } from '../text/format.ts';
 import { Dialog, Field, Form } from '../ui/dialog.tsx';
 import { tell } from '../ui/notice.tsx';
-import { hexOf, textOf } from './decode.ts';
-import { bytesOf, headersIn, headersText, KINDS, type Kind } from './produced.ts';
-import { schemaSerde } from './schema-values.ts';
+import { draftOf, encodePart, isUnchanged, type PartDraft } from './draft.ts';
+import { headersIn, headersText, type Kind } from './produced.ts';
+import { hasSubject, PARTS, type Part, type RecordBytes, subjectOf } from './schema-values.ts';
 
 interface Props {
   readonly topic: string;
   readonly close: () => void;
   /** The record that is sent again, perhaps changed. */
-  readonly like?: ConsumerRecord<Uint8Array, Uint8Array>;
+  readonly like?: RecordBytes;
 }
 
 const TITLES: Readonly<Record<Kind, string>> = {
-  ...{
-    text: 'Text or JSON',
-    hex: 'Hex',
-    null: 'Null (a tombstone)',
-    schema: "JSON, in the topic's latest schema",
-  },
+  same: "JSON, in the record's schema",
+  schema: "JSON, in the topic's latest schema",
+  text: 'Text or JSON',
+  hex: 'Hex',
+  null: 'Null (a tombstone)',
 };
+const LABELS = { key: 'Key', value: 'Value' } as const;
 const DELIVERY_TIMEOUT_MS = 15_000;
 
-const kindOf = (bytes: Uint8Array | null | undefined): Kind =>
-  bytes === null ? 'null' : bytes && textOf(bytes) === undefined ? 'hex' : 'text';
-const shown = (bytes: Uint8Array | null | undefined): string =>
-  bytes ? (textOf(bytes) ?? hexOf(bytes)) : '';
-
-export function ProduceDialog({ topic, close, like }: Props) {
-  const [key, setKey] = useState(shown(like?.key));
-  const [keyKind, setKeyKind] = useState<Kind>(like ? kindOf(like.key) : 'text');
-  const [value, setValue] = useState(shown(like?.value));
-  const [kind, setKind] = useState<Kind>(like ? kindOf(like.value) : 'text');
+export function ProduceDialog({ topic: from, close, like }: Props) {
+  const [topic, setTopic] = useState(from);
+  const editors = { key: useEditor('key', topic, like), value: useEditor('value', topic, like) };
   const [headers, setHeaders] = useState(headersText(like?.headers ?? []));
   const [partition, setPartition] = useState('');
+  // The subjects decide whether the record needs a schema, so sending waits for them.
+  const [isReady, setReady] = useState(false);
+  useEffect(() => void subjectNames.refresh().then(() => setReady(true)), []);
   const send = async () => {
+    // A producer might create a topic whose name is misspelt.
+    if (topic !== from) await admin().describeTopics([topic]);
+    const record: { -readonly [Name in keyof RecordBytes]: RecordBytes[Name] } = {
+      topic,
+      key: like?.key ?? null,
+      value: like?.value ?? null,
+      headers: headersIn(headers),
+    };
+    for (const part of PARTS) {
+      const { draft, original } = editors[part];
+      if (isUnchanged(draft, original)) continue;
+      const encoded = await encodePart(draft, part, record, like).catch((cause: Error) => {
+        throw new Error(`${LABELS[part]}: ${cause.message}`, { cause });
+      });
+      record[part] = encoded.bytes;
+      record.headers = encoded.headers;
+    }
     await using producer = theClient().producer({ lingerMs: 0, deliveryTimeoutMs: DELIVERY_TIMEOUT_MS });
     const sent = await producer.send({
-      topic,
-      // An empty field stands for no key.
-      key: key === '' ? null : bytesOf(key, keyKind),
-      value: kind === 'schema' ? await bySchema(value, topic) : bytesOf(value, kind),
-      headers: headersIn(headers),
+      ...record,
       ...(partition !== '' && { partition: Number(partition) }),
     });
-    tell(`Written to partition ${sent.partition} at offset ${count(sent.offset)}`);
+    const where = topic === from ? '' : ` of ${topic}`;
+    tell(`Written to partition ${sent.partition}${where} at offset ${count(sent.offset)}`);
     close();
   };
+  const { key, value } = editors;
+  const failure = subjectNames.error.value;
   return (
-    <Dialog title={`Produce to ${topic}`} close={close} isWide>
-      <Form submit={send} action="Send">
+    <Dialog title={like ? 'Send again' : `Produce to ${topic}`} close={close} isWide>
+      <Form submit={send} action="Send" isReady={isReady}>
+        {like && <p>Whatever you do not edit is sent with exactly the same bytes.</p>}
+        {failure && !like && (
+          <p class="warning">Whether the topic has a schema is unknown: {failure.message}</p>
+        )}
         <div class="fields">
+          {like && <TopicField value={topic} change={setTopic} />}
+          <KindFields editor={key} />
           <Field label="Key" hint="Empty for none">
-            <input value={key} onInput={({ currentTarget }) => setKey(currentTarget.value)} />
-          </Field>
-          <Field label="Key is">
-            <select value={keyKind} onChange={({ currentTarget }) => setKeyKind(currentTarget.value as Kind)}>
-              <option value="text">{TITLES.text}</option>
-              <option value="hex">{TITLES.hex}</option>
-            </select>
+            <input
+              spellcheck={false}
+              value={key.draft.text}
+              onInput={({ currentTarget }) => key.change({ text: currentTarget.value })}
+            />
           </Field>
           <Field label="Partition" hint="Empty: as the key says">
             <input
@@ -72,26 +91,37 @@ export function ProduceDialog({ topic, close, like }: Props) {
             />
           </Field>
         </div>
-        <Field label="Value is">
-          <select value={kind} onChange={({ currentTarget }) => setKind(currentTarget.value as Kind)}>
-            {KINDS.map((each) => (
-              <option key={each} value={each}>
-                {TITLES[each]}
-              </option>
-            ))}
-          </select>
-        </Field>
-        {kind !== 'null' && (
-          <Field label="Value">
+        <Warning editor={key} />
+        <div class="fields">
+          <KindFields editor={value} />
+        </div>
+        {value.draft.kind !== 'null' && (
+          <Field
+            label="Value"
+            hint={
+              value.draft.text.includes('\r')
+                ? 'Editing it turns carriage returns into line feeds'
+                : undefined
+            }
+          >
             <textarea
-              {...{ rows: 9, autofocus: true, spellcheck: false, value }}
-              onInput={({ currentTarget }) => setValue(currentTarget.value)}
+              rows={7}
+              autofocus
+              spellcheck={false}
+              value={value.draft.text}
+              onInput={({ currentTarget }) => value.change({ text: currentTarget.value })}
             />
           </Field>
         )}
-        <Field label="Headers" hint="name: value, one a line">
+        <Warning editor={value} />
+        <Field
+          label="Headers"
+          hint={'One per line: name: text, or name (hex): 00ff, or name (json): "two\\nlines"'}
+        >
           <textarea
-            {...{ rows: 2, spellcheck: false, value: headers }}
+            rows={Math.min(6, Math.max(2, like?.headers.length ?? 0))}
+            spellcheck={false}
+            value={headers}
             onInput={({ currentTarget }) => setHeaders(currentTarget.value)}
           />
         </Field>
@@ -100,10 +130,100 @@ export function ProduceDialog({ topic, close, like }: Props) {
   );
 }
 
-async function bySchema(json: string, topic: string): Promise<Uint8Array> {
-  const serde = await schemaSerde();
-  // The first call learns the language, and the second one loads the schema for it.
-  await serde.prepare?.(topic);
-  await serde.prepare?.(topic);
-  return serde.serialize(JSON.parse(json), topic) as Uint8Array;
+interface Editor {
+  readonly part: Part;
+  readonly draft: PartDraft;
+  readonly original: PartDraft | undefined;
+  /** The subject of the topic, if it exists. */
+  readonly subject: string | undefined;
+  change(edit: Partial<PartDraft>): void;
 }
+
+/** Until the user chooses a kind, a new record follows the schema of the topic. */
+function useEditor(part: Part, topic: string, like: RecordBytes | undefined): Editor {
+  const original = useMemo(() => like && draftOf(like, part), [like]);
+  const [edits, setEdits] = useState<Partial<PartDraft>>({});
+  const subject = hasSubject(topic, part) ? subjectOf(topic, part) : undefined;
+  const initial: PartDraft = original ?? { kind: subject ? 'schema' : 'text', text: '', message: '' };
+  const change = (edit: Partial<PartDraft>) => setEdits((before) => ({ ...before, ...edit }));
+  return { part, draft: { ...initial, ...edits }, original, subject, change };
+}
+
+function KindFields({ editor: { part, draft, original, subject, change } }: { readonly editor: Editor }) {
+  const [latest, setLatest] = useState<SchemaVersion>();
+  useEffect(() => {
+    // Sending reports what is wrong with the subject.
+    if (subject)
+      void schemas()
+        .then((registry) => registry.version(subject))
+        .then(setLatest, () => {});
+  }, [subject]);
+  const used = draft.kind === 'schema' && latest?.subject === subject ? latest : undefined;
+  const kinds = (Object.keys(TITLES) as Kind[]).filter(
+    (kind) => (kind !== 'same' || original?.kind === 'same') && (kind !== 'null' || part === 'value'),
+  );
+  return (
+    <>
+      <Field
+        label={`${LABELS[part]} is`}
+        hint={used && `${LANGUAGES[used.schemaType ?? 'AVRO']}, ${used.subject} version ${used.version}`}
+      >
+        <select
+          value={draft.kind}
+          onChange={({ currentTarget }) => change({ kind: currentTarget.value as Kind })}
+        >
+          {kinds.map((kind) => (
+            <option key={kind} value={kind}>
+              {TITLES[kind]}
+            </option>
+          ))}
+        </select>
+      </Field>
+      {used?.schemaType === 'PROTOBUF' && (
+        <Field label={`Message type of the ${part}`} hint="Its full name; empty for the first in the file">
+          <input
+            spellcheck={false}
+            value={draft.message}
+            onInput={({ currentTarget }) => change({ message: currentTarget.value })}
+          />
+        </Field>
+      )}
+    </>
+  );
+}
+
+function Warning({ editor: { part, draft, subject } }: { readonly editor: Editor }) {
+  if (!subject || draft.kind !== 'text' || (part === 'key' && draft.text === '')) return null;
+  return (
+    <p class="warning">
+      Consumers that use the schema of {subject} cannot read a {part} in plain text.
+    </p>
+  );
+}
+
+function TopicField({ value, change }: { readonly value: string; readonly change: (value: string) => void }) {
+  useFeeds(topics);
+  const listId = useId();
+  const similar = (topics.value.value ?? [])
+    .filter(({ name }) => name.includes(value))
+    .slice(0, SUGGESTIONS_MAX);
+  return (
+    <>
+      <Field label="Topic">
+        <input
+          required
+          list={listId}
+          value={value}
+          onInput={({ currentTarget }) => change(currentTarget.value)}
+        />
+      </Field>
+      <datalist id={listId}>
+        {similar.map(({ name }) => (
+          <option key={name} value={name} />
+        ))}
+      </datalist>
+    </>
+  );
+}
+
+const SUGGESTIONS_MAX = 50;

@@ -1,29 +1,58 @@
-/** Reads what somebody typed as the parts of a record. */
-import { textOf } from './decode.ts';
+/** The parts of a record as text that can be edited, and back. What is not edited keeps its bytes. */
+import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
+import { parseJson, printJson } from '../../values/json.ts';
+import { hexOf, textOf } from './decode.ts';
 
-/** The ways in which a value can be written down. */
-export const KINDS = ['text', 'schema', 'hex', 'null'] as const;
-export type Kind = (typeof KINDS)[number];
+/** How a key or value is written down. `schema` is the latest one of the topic, and `same` that of the original record. */
+export type Kind = 'same' | 'schema' | 'text' | 'hex' | 'null';
 
-/** @throws Error for hex that is none */
-export function bytesOf(text: string, kind: Kind): Uint8Array | null {
+/** @throws Error for invalid hex */
+export function bytesOf(text: string, kind: 'text' | 'hex' | 'null'): Uint8Array | null {
   if (kind === 'null') return null;
-  if (kind !== 'hex') return new TextEncoder().encode(text);
+  if (kind === 'text') return new TextEncoder().encode(text);
   const digits = text.replaceAll(/\s/g, '');
-  if (!/^([\da-f]{2})*$/i.test(digits)) throw new Error('Hex is pairs of the digits 0 to 9 and a to f');
+  if (!/^[\da-f]*$/i.test(digits) || digits.length % 2 !== 0)
+    throw new Error('Hex is pairs of the digits 0 to 9 and a to f');
   return Uint8Array.from(digits.match(/../g) ?? [], (pair) => Number.parseInt(pair, 16));
 }
 
-/** Reads lines of `name: value`; a name alone has no value. */
-export function headersIn(text: string): [name: string, value: string | null][] {
+const HEADER = /^(?:\s*("(?:[^"\\]|\\.)*")|([^:]*?))(?: \((hex|json)\))?(?::\s?(.*))?$/s;
+
+/**
+ * Reads lines of `name: value`; a name alone has no value. `name (hex): 00ff` is binary, and `name (json): "a\nb"` is a JSON
+ * string. A name may be a JSON string too.
+ * @throws Error for invalid hex or JSON
+ */
+export function headersIn(text: string): RecordHeader[] {
   const lines = text.split('\n').filter((line) => line.trim() !== '');
   return lines.map((line) => {
-    const [, name = line, value] = /^(.*?):\s?(.*)$/.exec(line) ?? [];
-    return [name.trim(), value ?? null];
+    const [, quoted, name = '', encoding, value] = HEADER.exec(line) ?? [];
+    try {
+      const key = quoted === undefined ? name.trim() : stringIn(quoted);
+      if (value === undefined) return { key, value: null };
+      return {
+        key,
+        value: bytesOf(encoding === 'json' ? stringIn(value) : value, encoding === 'hex' ? 'hex' : 'text'),
+      };
+    } catch (cause) {
+      throw new Error(`Header ${quoted ?? name}: ${(cause as Error).message}`, { cause });
+    }
   });
 }
 
-export const headersText = (
-  headers: readonly { readonly key: string; readonly value: Uint8Array | null }[],
-): string =>
-  headers.map(({ key, value }) => (value === null ? key : `${key}: ${textOf(value) ?? ''}`)).join('\n');
+function stringIn(json: string): string {
+  const value = parseJson(json);
+  if (typeof value !== 'string') throw new Error('a JSON string is in double quotes');
+  return value;
+}
+
+/** `headersIn` reads the same headers from it. */
+export const headersText = (headers: readonly RecordHeader[]): string => headers.map(headerLine).join('\n');
+
+function headerLine({ key, value }: RecordHeader): string {
+  const name = /^[^\s\p{C}:"]+$/u.test(key) ? key : printJson(key);
+  if (value === null) return name;
+  const text = textOf(value);
+  if (text === undefined) return `${name} (hex): ${hexOf(value)}`;
+  return /[\r\n]/.test(text) ? `${name} (json): ${printJson(text)}` : `${name}: ${text}`;
+}

@@ -4,7 +4,7 @@ import { offsetsOf, type Place } from '../../cli/consume/start-position.ts';
 import type { ConsumerRecord, KafkaError, TopicPartition } from '../../client/index.ts';
 import { admin, theClient } from '../session.ts';
 import { type Row, rowOf, SearchedRecord } from './row.ts';
-import { hasSchema, loadSchemas } from './schema-values.ts';
+import { loadSchemas } from './schema-values.ts';
 import type { Matches } from './search-expression.ts';
 
 export interface Wanted {
@@ -115,9 +115,7 @@ export class Reading {
     let isAtEnd = total === 0;
     while (!signal.aborted && (isLive || !isAtEnd)) {
       const records = await consumer.poll(POLL_MS, { signal });
-      const written: (Uint8Array | null)[] = [];
-      for (const { key, value } of records) if (hasSchema(value) || hasSchema(key)) written.push(key, value);
-      if (written.length > 0) await loadSchemas(written, partitions[0]?.topic ?? '');
+      await loadSchemas(records);
       for (const [at, record] of records.entries()) {
         if (at % RECORDS_PER_LOOK === 0) await this.#letOthersWork();
         if (signal.aborted) return;
@@ -206,6 +204,6 @@ export async function readOne(
   consumer.seek(place);
   const [record] = await consumer.poll(ONE_TIMEOUT_MS);
   if (!record || record.offset !== place.offset) return undefined;
-  await loadSchemas([record.key, record.value], place.topic);
+  await loadSchemas([record]);
   return record;
 }

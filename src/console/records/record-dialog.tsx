@@ -1,5 +1,8 @@
+import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { ConsumerRecord } from '../../client/index.ts';
+import { useFeeds } from '../feed.ts';
+import { mayWriteToSomeTopic, onSomeTopic } from '../rights.ts';
 import { bytes, count, time } from '../text/format.ts';
 import { Dialog } from '../ui/dialog.tsx';
 import { Failure } from '../ui/failure.tsx';
@@ -10,13 +13,14 @@ import { save } from './download.tsx';
 import { prettyJson } from './pretty-json.ts';
 import { ProduceDialog } from './produce-dialog.tsx';
 import { readOne } from './reading.ts';
-import { valueBySchema } from './schema-values.ts';
+import { SchemaName } from './schema-name.tsx';
+import { decodePart, type Part, subjectOf } from './schema-values.ts';
 
 type Fetched = ConsumerRecord<Uint8Array, Uint8Array>;
 
 interface Props {
   readonly place: { readonly topic: string; readonly partition: number; readonly offset: number };
-  /** The user may send the record again. */
+  /** The user may write to the topic of the record. */
   readonly mayWrite: boolean;
   readonly close: () => void;
 }
@@ -31,6 +35,12 @@ export function RecordDialog({ place, mayWrite, close }: Props) {
     readOne(place).then((record) => setFound({ record }), setError);
   }, []);
   if (isAgain && found?.record) return <ProduceDialog topic={topic} like={found.record} close={close} />;
+  const again = (
+    <button type="button" onClick={() => setAgain(true)}>
+      <Icon name="send" />
+      Send again…
+    </button>
+  );
   return (
     <Dialog title={`${topic}, partition ${partition}, offset ${count(offset)}`} close={close} isWide>
       <div class="record">
@@ -44,20 +54,15 @@ export function RecordDialog({ place, mayWrite, close }: Props) {
             <p class="facts">
               {time(found.record.timestamp)} · {bytes(found.record.value?.length ?? 0)}
             </p>
-            <Part title="Key" content={found.record.key} topic={topic} />
-            <Part title="Value" content={found.record.value} topic={topic} />
+            <Content record={found.record} part="key" />
+            <Content record={found.record} part="value" />
             {found.record.headers.length > 0 && <Headers headers={found.record.headers} />}
             <footer>
               <button type="button" onClick={() => void copy(location.href, 'the link')}>
                 <Icon name="link" />
                 Copy link
               </button>
-              {mayWrite && (
-                <button type="button" onClick={() => setAgain(true)}>
-                  <Icon name="send" />
-                  Send again…
-                </button>
-              )}
+              {mayWrite ? again : <IfWriter>{again}</IfWriter>}
             </footer>
           </>
         )}
@@ -66,23 +71,27 @@ export function RecordDialog({ place, mayWrite, close }: Props) {
   );
 }
 
+/** A record can be sent to another topic than its own. */
+function IfWriter({ children }: { readonly children: VNode }) {
+  useFeeds(onSomeTopic);
+  return mayWriteToSomeTopic() ? children : null;
+}
+
 /** Longer texts take the browser too long to lay out; they can be saved. */
 const SHOWN_MAX = 200_000;
 
-interface PartProps {
-  readonly title: string;
-  readonly content: Uint8Array | null;
-  readonly topic: string;
-}
-
-function Part({ title, content, topic }: PartProps) {
+function Content({ record, part }: { readonly record: Fetched; readonly part: Part }) {
   const [format, setFormat] = useState<Format>('auto');
-  const decoded = decode(content, format, (value) => valueBySchema(value, topic));
-  if (content === null || content.length === 0)
+  const { topic, [part]: content } = record;
+  const title = part === 'key' ? 'Key' : 'Value';
+  const decoded = decodePart(record, part, format);
+  const problem = decoded.problem && <p class="warning">Not decoded. {decoded.problem}</p>;
+  if (content === null || decoded.format === 'empty')
     return (
       <section>
         <h3>{title}</h3>
         <p class="facts">{content === null ? 'null' : 'empty'}</p>
+        {problem}
       </section>
     );
   const text =
@@ -94,9 +103,14 @@ function Part({ title, content, topic }: PartProps) {
   return (
     <section>
       <h3>
-        {title} <small>{decoded.format === 'schema' ? 'by its schema' : decoded.format}</small>
+        {title}{' '}
+        {decoded.schema ? (
+          <SchemaName schema={decoded.schema} hint={subjectOf(topic, part)} />
+        ) : (
+          <small>{decoded.format}</small>
+        )}
         <select
-          aria-label={`Format of the ${title.toLowerCase()}`}
+          aria-label={`Format of the ${part}`}
           value={format}
           onChange={({ currentTarget }) => setFormat(currentTarget.value as Format)}
         >
@@ -107,20 +121,21 @@ function Part({ title, content, topic }: PartProps) {
         <button
           type="button"
           class="quiet"
-          aria-label={`Copy the ${title.toLowerCase()}`}
-          onClick={() => void copy(text, `the ${title.toLowerCase()}`)}
+          aria-label={`Copy the ${part}`}
+          onClick={() => void copy(text, `the ${part}`)}
         >
           <Icon name="copy" />
         </button>
         <button
           type="button"
           class="quiet"
-          aria-label={`Download the ${title.toLowerCase()}`}
+          aria-label={`Download the ${part}`}
           onClick={() => save(content, `${topic}.bin`, 'application/octet-stream')}
         >
           <Icon name="download" />
         </button>
       </h3>
+      {problem}
       {/* biome-ignore lint/a11y/noNoninteractiveTabindex: whatever scrolls has to be reached by the keyboard */}
       <pre tabIndex={0} dir="auto">
         {text.slice(0, SHOWN_MAX)}
@@ -141,12 +156,20 @@ function Headers({ headers }: { readonly headers: Fetched['headers'] }) {
             <dt>
               <bdi>{key}</bdi>
             </dt>
-            <dd>
-              <bdi>{decode(value).text}</bdi>
-            </dd>
+            <HeaderValue bytes={value} />
           </div>
         ))}
       </dl>
     </section>
+  );
+}
+
+function HeaderValue({ bytes: value }: { readonly bytes: Uint8Array | null }) {
+  const { format, text } = decode(value);
+  return (
+    <dd>
+      {value !== null && <bdi>{text}</bdi>}{' '}
+      {format !== 'text' && format !== 'json' && <small>{format}</small>}
+    </dd>
   );
 }

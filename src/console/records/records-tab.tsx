@@ -1,6 +1,8 @@
 import { useEffect, useMemo, useState } from 'preact/hooks';
+import { useFeeds } from '../feed.ts';
 import { go, place } from '../navigation.ts';
 import { linkTo } from '../route.ts';
+import { subjectNames } from '../schemas/schemas.ts';
 import { bytes, count, shortCount } from '../text/format.ts';
 import type { TabProps } from '../topics/tab-props.ts';
 import { Failure } from '../ui/failure.tsx';
@@ -52,7 +54,8 @@ export function RecordsTab({ topic, may }: TabProps) {
     return new Reading({ partitions, matches: searchFor(q), ...readingFrom(start, number) });
   }, [topic.name, topic.partitions.length, start, number, partition, q]);
   useEffect(() => () => reading.stop(), [reading]);
-  const columns = useMemo(() => recordColumns(topic.name, format), [topic.name, format]);
+  const columns = useMemo(() => recordColumns(format), [format]);
+  useFeeds(subjectNames);
   const [shownPartition, shownOffset] = record?.split('-').map(Number) ?? [];
   return (
     <section class="panel records">

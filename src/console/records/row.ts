@@ -1,14 +1,15 @@
 import type { ConsumerRecord } from '../../client/index.ts';
-import { decode, plain, textOf } from './decode.ts';
+import type { Value } from '../../values/value.ts';
+import type { Decoded } from './decode.ts';
 import type { Needle } from './needle.ts';
-import { hasSchema, valueBySchema } from './schema-values.ts';
-import type { Searchable } from './search-expression.ts';
+import { decodePart, type Part, schemaIdOf } from './schema-values.ts';
+import { type Searchable, searchedText } from './search-expression.ts';
 
 type Fetched = ConsumerRecord<Uint8Array, Uint8Array>;
 
 /** A record in a list, with the beginning of its value alone where that is long. */
 export interface Row
-  extends Pick<Fetched, 'partition' | 'offset' | 'timestamp' | 'key' | 'value' | 'headers'> {
+  extends Pick<Fetched, 'topic' | 'partition' | 'offset' | 'timestamp' | 'key' | 'value' | 'headers'> {
   readonly isWhole: boolean;
   readonly valueBytes: number;
 }
@@ -19,10 +20,14 @@ const KEPT_BYTES_MAX = 4_096;
 const KEPT_WITH_SCHEMA_BYTES_MAX = 65_536;
 
 /** Copies what a list shows, because the record's own bytes hold on to all that was fetched with them. */
-export function rowOf({ partition, offset, timestamp, key, value, headers }: Fetched): Row {
-  const bytesMax = hasSchema(value) ? KEPT_WITH_SCHEMA_BYTES_MAX : KEPT_BYTES_MAX;
+export function rowOf(record: Fetched): Row {
+  const { topic, partition, offset, timestamp, key, value, headers } = record;
+  const bytesMax = schemaIdOf(record, 'value') === undefined ? KEPT_BYTES_MAX : KEPT_WITH_SCHEMA_BYTES_MAX;
   return {
-    ...{ partition, offset, timestamp },
+    topic,
+    partition,
+    offset,
+    timestamp,
     key: key?.slice(0, KEPT_BYTES_MAX) ?? null,
     value: value?.slice(0, bytesMax) ?? null,
     headers: headers.map((header) => ({ key: header.key, value: header.value?.slice() ?? null })),
@@ -32,16 +37,13 @@ export function rowOf({ partition, offset, timestamp, key, value, headers }: Fet
 }
 
 const lenient = new TextDecoder();
-/** Values with a schema begin with a zero, and maps and lists of MessagePack beyond ASCII. */
-const isText = (bytes: Uint8Array) => bytes[0] !== 0 && (bytes[0] ?? 0x20) < 0x80;
 const NOTHING = new Uint8Array(0);
 
 /** A record for the search, which makes each text once, and only if some word asks for it. */
 export class SearchedRecord implements Searchable {
   readonly #record: Fetched;
-  #key: string | undefined;
-  #value: string | undefined;
-  #json: { readonly value: unknown } | undefined;
+  readonly #decoded: { key?: Decoded; value?: Decoded } = {};
+  readonly #texts: { key?: string; value?: string } = {};
 
   constructor(record: Fetched) {
     this.#record = record;
@@ -60,36 +62,40 @@ export class SearchedRecord implements Searchable {
   }
 
   key(): string {
-    this.#key ??= lenient.decode(this.#record.key ?? NOTHING);
-    return this.#key;
+    return this.#text('key');
   }
 
   value(): string {
-    this.#value ??= this.#valueText();
-    return this.#value;
+    return this.#text('value');
   }
 
-  has(part: 'key' | 'value', needle: Needle): boolean {
+  has(part: Part, needle: Needle): boolean {
     const bytes = this.#record[part];
     if (bytes === null) return false;
-    return part === 'key' || isText(bytes) ? needle.isInBytes(bytes) : needle.isIn(this.value());
+    return this.#isText(part) ? needle.isInBytes(bytes) : needle.isIn(this.#text(part));
   }
 
-  json(): unknown {
-    const { value, topic } = this.#record;
-    this.#json ??= { value: decode(value, 'auto', (bytes) => valueBySchema(bytes, topic)).value };
-    return this.#json.value;
+  parsed(part: Part): Value | undefined {
+    this.#decoded[part] ??= decodePart(this.#record, part);
+    return this.#decoded[part].value;
   }
 
   headers(): readonly (readonly [string, string])[] {
     return this.#record.headers.map(({ key, value }) => [key, lenient.decode(value ?? NOTHING)] as const);
   }
 
+  /** Maps and lists of MessagePack begin with a byte beyond ASCII. */
+  #isText(part: Part): boolean {
+    return (this.#record[part]?.[0] ?? 0) < 0x80 && schemaIdOf(this.#record, part) === undefined;
+  }
+
   /** Text is searched as it is, and binary values as they are shown. */
-  #valueText(): string {
-    const bytes = this.#record.value ?? NOTHING;
-    if (isText(bytes)) return lenient.decode(bytes);
-    const value = this.json();
-    return value === undefined ? (textOf(bytes) ?? lenient.decode(bytes)) : JSON.stringify(value, plain);
+  #text(part: Part): string {
+    const known = this.#texts[part];
+    if (known !== undefined) return known;
+    const value = this.#isText(part) ? undefined : this.parsed(part);
+    const text = value === undefined ? lenient.decode(this.#record[part] ?? NOTHING) : searchedText(value);
+    this.#texts[part] = text;
+    return text;
   }
 }

@@ -1,15 +1,28 @@
-/** Decodes values that begin with the id of a schema, which the registry of the node knows. */
-import type { Deserializer, Serde } from '../../client/index.ts';
+/** Decodes and encodes keys and values by the schemas that the registry of the node knows. */
+import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
+import type { TypedSchemas } from '../../schema/typed.ts';
+import { idIn, type Origin, type SchemaId, tagIn } from '../../schema/wire-format.ts';
+import { subjectNames } from '../schemas/schemas.ts';
 import { registry, theClient } from '../session.ts';
+import { type Decoded, decode, type Format, ofSchema } from './decode.ts';
 
-const PREFIX_BYTES = 5;
 const SCHEMA_NOT_FOUND = 40403;
 
+export type Part = 'key' | 'value';
+export const PARTS: readonly Part[] = ['key', 'value'];
+
+export interface RecordBytes {
+  readonly topic: string;
+  readonly key: Uint8Array | null;
+  readonly value: Uint8Array | null;
+  readonly headers: readonly RecordHeader[];
+}
+
 interface Schemas {
-  serde: Promise<Serde<unknown>> | undefined;
-  reader: Deserializer<unknown> | undefined;
-  /** The ids that were looked up, and whether there is such a schema: any binary value may begin like that. */
-  readonly known: Map<number, boolean>;
+  loading: Promise<TypedSchemas> | undefined;
+  typed: TypedSchemas | undefined;
+  /** Why a schema could not be loaded, by `lookupKey`. */
+  readonly failures: Map<string, Error & { readonly errorCode?: number }>;
 }
 
 /** Each login looks them up as itself. */
@@ -17,57 +30,95 @@ const byClient = new WeakMap<object, Schemas>();
 
 function schemas(): Schemas {
   const client = theClient();
-  const found = byClient.get(client) ?? { serde: undefined, reader: undefined, known: new Map() };
+  const found = byClient.get(client) ?? { loading: undefined, typed: undefined, failures: new Map() };
   byClient.set(client, found);
   return found;
 }
 
-/** The parsers of three languages are loaded once a value needs them. */
-export function schemaSerde(): Promise<Serde<unknown>> {
+/** The parsers of three languages are loaded once a record needs them. */
+export function typedSchemas(): Promise<TypedSchemas> {
   const own = schemas();
-  own.serde ??= load().catch((error: unknown) => {
-    own.serde = undefined;
-    throw error;
-  });
-  return own.serde;
+  own.loading ??= Promise.all([import('../../schema/typed.ts'), registry()]).then(
+    ([{ TypedSchemas }, options]) => {
+      own.typed = new TypedSchemas(options);
+      return own.typed;
+    },
+    (error: unknown) => {
+      own.loading = undefined;
+      throw error;
+    },
+  );
+  return own.loading;
 }
 
-async function load(): Promise<Serde<unknown>> {
-  const [{ anySchema }, options] = await Promise.all([import('../../schema/any.ts'), registry()]);
-  return anySchema({ registry: options });
+export const subjectOf = (topic: string, part: Part): string => `${topic}-${part}`;
+
+/** False until `subjectNames` has loaded. */
+export const hasSubject = (topic: string, part: Part): boolean =>
+  subjectNames.value.value?.has(subjectOf(topic, part)) === true;
+
+export const originOf = ({ topic, headers }: RecordBytes, part: Part): Origin => ({
+  topic,
+  headers,
+  isKey: part === 'key',
+});
+
+/** The id that a key or value appears to name: any binary value may begin like one with a schema. */
+export function schemaIdOf(record: RecordBytes, part: Part): SchemaId | undefined {
+  const bytes = record[part];
+  const tag = bytes && tagIn(bytes, record.headers, part === 'key');
+  return tag ? idIn(tag) : undefined;
 }
 
-const idOf = (bytes: Uint8Array) =>
-  new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength).getUint32(1);
+const lookupKey = (topic: string, part: Part, id: SchemaId): string => `${subjectOf(topic, part)} ${id}`;
 
-export const hasSchema = (bytes: Uint8Array | null): bytes is Uint8Array =>
-  bytes !== null && bytes.length >= PREFIX_BYTES && bytes[0] === 0;
-
-/** Loads the schemas of these values, so that `valueBySchema` knows them. */
-export async function loadSchemas(values: Iterable<Uint8Array | null>, topic: string): Promise<void> {
-  const own = schemas();
-  for (const bytes of values) {
-    if (!hasSchema(bytes) || own.known.has(idOf(bytes))) continue;
-    try {
-      own.reader ??= await schemaSerde();
-      // The first call learns the language, and the second one loads the schema for it.
-      await own.reader.prepareFor?.(bytes, topic);
-      await own.reader.prepareFor?.(bytes, topic);
-      own.known.set(idOf(bytes), true);
-    } catch (error) {
-      const { errorCode } = error as { readonly errorCode?: number };
-      if (errorCode === SCHEMA_NOT_FOUND) own.known.set(idOf(bytes), false);
+/** Loads the schemas of records of one topic, so that `decodePart` knows them. */
+export async function loadSchemas(records: Iterable<RecordBytes>): Promise<void> {
+  const { failures } = schemas();
+  const seen = { key: new Set<SchemaId>(), value: new Set<SchemaId>() };
+  for (const record of records) {
+    for (const part of PARTS) {
+      const id = schemaIdOf(record, part);
+      if (id === undefined || seen[part].has(id)) continue;
+      seen[part].add(id);
+      const key = lookupKey(record.topic, part, id);
+      if (failures.get(key)?.errorCode === SCHEMA_NOT_FOUND) continue;
+      try {
+        await (await typedSchemas()).prepareFor(record[part] as Uint8Array, originOf(record, part));
+        failures.delete(key);
+      } catch (error) {
+        failures.set(key, error as Error);
+      }
     }
   }
 }
 
-/** Undefined for values without a known schema, and for those that are not what their schema says. */
-export function valueBySchema(bytes: Uint8Array, topic: string): unknown {
-  const { known, reader } = schemas();
-  if (!hasSchema(bytes) || !known.get(idOf(bytes))) return undefined;
+/** Decodes by the schema if there is one. Otherwise it detects the format, and says why a schema was expected. */
+export function decodePart(record: RecordBytes, part: Part, as: Format = 'auto'): Decoded {
+  const bytes = record[part];
+  const result = as === 'auto' && bytes !== null ? bySchema(record, part, bytes) : undefined;
+  if (typeof result === 'object') return result;
+  return result === undefined ? decode(bytes, as) : { ...decode(bytes, as), problem: result };
+}
+
+/** Returns the problem as a string, and undefined for bytes that are not meant to have a schema. */
+function bySchema(record: RecordBytes, part: Part, bytes: Uint8Array): Decoded | string | undefined {
+  const { topic } = record;
+  const id = schemaIdOf(record, part);
+  if (id === undefined) {
+    if (!hasSubject(topic, part)) return undefined;
+    return `The ${part} has no schema id, although the subject ${subjectOf(topic, part)} exists.`;
+  }
+  const { typed, failures } = schemas();
+  const failure = failures.get(lookupKey(topic, part, id));
+  if (failure?.errorCode === SCHEMA_NOT_FOUND)
+    return hasSubject(topic, part) || typeof id === 'string'
+      ? `The registry has no schema ${id}.`
+      : undefined;
+  if (failure || !typed) return `Schema ${id} could not be loaded: ${failure?.message}`;
   try {
-    return reader?.deserialize(bytes, topic);
-  } catch {
-    return undefined;
+    return ofSchema(typed.decode(bytes, originOf(record, part)));
+  } catch (error) {
+    return `The ${part} does not match schema ${id}: ${(error as Error).message}`;
   }
 }

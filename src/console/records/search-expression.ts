@@ -5,6 +5,10 @@
  *     late "New York" -cancelled key=ATL value.delay>30 headers.trace:7f partition=3
  */
 
+import { printJson, scalarText } from '../../values/json.ts';
+import { Decimal } from '../../values/numbers.ts';
+import { TimeValue } from '../../values/times.ts';
+import { Branch, bare, isFields, isList, type Value } from '../../values/value.ts';
 import { Needle } from './needle.ts';
 
 /** A record as the search sees it; its texts are made only when they are asked for. */
@@ -14,8 +18,8 @@ export interface Searchable {
   readonly timestamp: number;
   readonly key: () => string;
   readonly value: () => string;
-  /** The value as JSON, MessagePack or by its schema. */
-  readonly json: () => unknown;
+  /** The key or value as JSON, MessagePack or by its schema. */
+  readonly parsed: (part: 'key' | 'value') => Value | undefined;
   readonly headers: () => readonly (readonly [name: string, value: string])[];
   /** Returns whether a text is in the key or the value. */
   readonly has: (part: 'key' | 'value', needle: Needle) => boolean;
@@ -37,8 +41,8 @@ export function searchFor(expression: string): Matches | undefined {
     const found = TERM.exec(text);
     if (!found) break;
     at = TERM.lastIndex;
-    const [, minus, field, path = '', operator = ':', quoted, bare = ''] = found;
-    const wanted = quoted?.replaceAll(/\\(.)/g, '$1') ?? bare;
+    const [, minus, field, path = '', operator = ':', quoted, word = ''] = found;
+    const wanted = quoted?.replaceAll(/\\(.)/g, '$1') ?? word;
     const term = field ? compared(field, path.slice(1), operator, wanted) : anywhere(wanted);
     terms.push(minus ? (record) => !term(record) : term);
   }
@@ -60,31 +64,34 @@ function compared(field: string, path: string, operator: string, wanted: string)
     return (record) => record.has(field, needle);
   }
   const compare = comparison(operator, wanted);
-  if (field === 'key') return (record) => compare(record.key());
   if (field === 'headers')
     return (record) =>
       record.headers().some(([name, value]) => (path === '' || name === path) && compare(value));
-  if (field === 'value') {
-    if (path === '') return (record) => compare(record.value());
+  if (field === 'key' || field === 'value') {
+    if (path === '') return (record) => compare(record[field]());
     const steps = path.split('.');
     return (record) => {
-      const found = steps.reduce<unknown>(valueIn, record.json());
-      return found !== undefined && compare(textOf(found));
+      const found = steps.reduce(valueIn, record.parsed(field));
+      return found !== undefined && compare(searchedText(found));
     };
   }
   return (record) => compare(String(record[field as 'partition' | 'offset' | 'timestamp']));
 }
 
-function valueIn(within: unknown, name: string): unknown {
-  return typeof within === 'object' && within !== null && Object.hasOwn(within, name)
-    ? (within as Record<string, unknown>)[name]
-    : undefined;
+/** A path may name the branch of a union as it is shown, or leave it out. */
+function valueIn(within: Value | undefined, name: string): Value | undefined {
+  if (within instanceof Branch) return within.name === name ? within.value : valueIn(within.value, name);
+  if (isFields(within)) return within.get(name);
+  return isList(within) && /^\d+$/.test(name) ? within[Number(name)] : undefined;
 }
 
-const textOf = (value: unknown): string =>
-  typeof value === 'object' && value !== null ? JSON.stringify(value) : String(value);
+/** JSON, but without quotes around a scalar. */
+export function searchedText(given: Value): string {
+  const value = bare(given);
+  return isFields(value) || isList(value) ? printJson(given) : scalarText(value);
+}
 
-/** Numbers are compared as numbers, everything else as text. */
+/** Numbers and times are compared as such and with every digit, everything else as text. */
 function comparison(operator: string, wanted: string): (found: string) => boolean {
   if (operator === ':') {
     const needle = new Needle(wanted);
@@ -92,13 +99,27 @@ function comparison(operator: string, wanted: string): (found: string) => boolea
   }
   if (operator === '=') return (found) => found === wanted;
   if (operator === '!=') return (found) => found !== wanted;
-  const number = Number(wanted);
-  const order = (found: string): number => {
-    if (wanted !== '' && found !== '' && !Number.isNaN(number) && !Number.isNaN(Number(found)))
-      return Number(found) - number;
-    return found === wanted ? 0 : found < wanted ? -1 : 1;
-  };
+  const order = orderAgainst(wanted);
   if (operator === '<') return (found) => order(found) < 0;
   if (operator === '<=') return (found) => order(found) <= 0;
   return operator === '>' ? (found) => order(found) > 0 : (found) => order(found) >= 0;
+}
+
+function orderAgainst(wanted: string): (found: string) => number {
+  const number = wanted === '' ? Number.NaN : Number(wanted);
+  const time = TimeValue.parse(wanted);
+  return (found) => {
+    const difference = found === '' ? Number.NaN : Number(found) - number;
+    if (!Number.isNaN(difference)) return difference || exactOrder(found, wanted);
+    const foundTime = time && TimeValue.parse(found);
+    if (time && foundTime) return Number(foundTime.nanos - time.nanos);
+    return found === wanted ? 0 : found < wanted ? -1 : 1;
+  };
+}
+
+/** For numbers that are the same as doubles. */
+function exactOrder(found: string, wanted: string): number {
+  const [a, b] = [Decimal.parse(found), Decimal.parse(wanted)];
+  if (!a || !b) return 0;
+  return Number(a.unscaled * 10n ** BigInt(b.scale) - b.unscaled * 10n ** BigInt(a.scale));
 }

@@ -5,6 +5,14 @@ import { admin, registry } from '../session.ts';
 
 export const schemas = async () => new SchemaRegistry(await registry());
 
+export const LANGUAGES = { AVRO: 'Avro', JSON: 'JSON Schema', PROTOBUF: 'Protobuf' } as const;
+
+/** Says which topics have a schema. Asking for one subject would log a failed request for every topic without one. */
+export const subjectNames = new Feed(
+  async (): Promise<ReadonlySet<string>> => new Set(await (await schemas()).subjects()),
+  30_000,
+);
+
 const TOPIC = '_schemas';
 
 /** The topic of the schemas. Whoever may write to it may register them. */

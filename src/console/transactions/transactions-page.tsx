@@ -2,7 +2,7 @@ import { useEffect, useState } from 'preact/hooks';
 import type { TransactionDescription, TransactionListing } from '../../client/index.ts';
 import { Feed, restFor, useFeeds } from '../feed.ts';
 import { go, place } from '../navigation.ts';
-import { may, mayWriteInTransactions, onSomeTopic } from '../rights.ts';
+import { may, mayWriteToSomeTopic, onSomeTopic } from '../rights.ts';
 import { linkTo } from '../route.ts';
 import { admin } from '../session.ts';
 import { duration, time } from '../text/format.ts';
@@ -129,7 +129,7 @@ function Transaction({ id, close }: { readonly id: string; readonly close: () =>
           </div>
         </dl>
       )}
-      {found && isOpen(found.state) && mayWriteInTransactions() && (
+      {found && isOpen(found.state) && mayWriteToSomeTopic() && (
         <Form submit={abort} action="Abort" isDanger>
           <p>Aborting it drops its records, and shuts out the producer that began it.</p>
         </Form>

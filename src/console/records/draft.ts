@@ -1,0 +1,83 @@
+/** A record while it is being edited, and its bytes. */
+import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
+import type { SubjectEncoder } from '../../schema/typed.ts';
+import { headerName, type SchemaId, tagIn } from '../../schema/wire-format.ts';
+import { parseJson } from '../../values/json.ts';
+import { hexOf, textOf } from './decode.ts';
+import { prettyJson } from './pretty-json.ts';
+import { bytesOf, type Kind } from './produced.ts';
+import {
+  decodePart,
+  originOf,
+  type Part,
+  type RecordBytes,
+  subjectOf,
+  typedSchemas,
+} from './schema-values.ts';
+
+export interface PartDraft {
+  readonly kind: Kind;
+  readonly text: string;
+  /** The full name of a Protobuf message; empty for the first of the file. */
+  readonly message: string;
+}
+
+/** How the key or value of a record is offered for editing. */
+export function draftOf(record: RecordBytes, part: Part): PartDraft {
+  const bytes = record[part];
+  if (bytes === null) return { kind: part === 'key' ? 'text' : 'null', text: '', message: '' };
+  const { schema, text: json } = decodePart(record, part);
+  if (schema) {
+    const isMessage = schema.schemaType === 'PROTOBUF' && schema.type.kind === 'record';
+    return {
+      kind: 'same',
+      text: part === 'key' ? json : prettyJson(json),
+      message: isMessage ? schema.type.name : '',
+    };
+  }
+  const text = textOf(bytes);
+  // The input of the key would drop line breaks.
+  const isText = text !== undefined && !(part === 'key' && /[\r\n]/.test(text));
+  return { kind: isText ? 'text' : 'hex', text: isText ? text : hexOf(bytes), message: '' };
+}
+
+export const isUnchanged = (draft: PartDraft, original: PartDraft | undefined): boolean =>
+  draft.kind === original?.kind && draft.text === original.text;
+
+interface Encoded {
+  readonly bytes: Uint8Array | null;
+  readonly headers: readonly RecordHeader[];
+}
+
+/**
+ * Returns the bytes, and the headers of the record as they have to be with them.
+ * @param like the record that is sent again
+ */
+export async function encodePart(
+  { kind, text, message }: PartDraft,
+  part: Part,
+  { topic, headers }: Pick<RecordBytes, 'topic' | 'headers'>,
+  like: RecordBytes | undefined,
+): Promise<Encoded> {
+  if (part === 'key' && text === '') return { bytes: null, headers };
+  if (kind !== 'schema' && kind !== 'same') return { bytes: bytesOf(text, kind), headers };
+  const value = parseJson(text);
+  const schemas = await typedSchemas();
+  const isKey = part === 'key';
+  const original = kind === 'same' && like ? decodePart(like, part).schema : undefined;
+  const encoder: SubjectEncoder<SchemaId> =
+    original && like
+      ? await schemas.encoderById(original.schemaId, originOf(like, part), message || undefined)
+      : await schemas.encoder(subjectOf(topic, part), { isKey, message: message || undefined });
+  const bytes = encoder.encode(value);
+  // A schema id stays in the header if the original has it there. Otherwise such a header would override the new id.
+  const isInHeader = original && like && tagIn(new Uint8Array(0), like.headers, isKey) !== undefined;
+  const added = isInHeader
+    ? [...encoder.headers, { key: headerName(isKey), value: encoder.tag }]
+    : encoder.headers;
+  const replaced = new Set([headerName(isKey), ...added.map(({ key }) => key)]);
+  return {
+    bytes: isInHeader ? bytes.subarray(encoder.tag.length) : bytes,
+    headers: [...headers.filter(({ key }) => !replaced.has(key)), ...added],
+  };
+}
