@@ -126,6 +126,19 @@ describe('the binary form', () => {
     expect(normalized(serialized(edition))).toBe(normalized(edition));
   });
 
+  test.each([
+    'syntax = "proto3"; message M { reserved "line1", "b"; int32 a = 1; }',
+    'edition = "2023"; message M { reserved line1, b; int32 a = 1; }',
+  ])('keeps reserved names, whose digits are no numbers: %s', (text) => {
+    expect(normalized(serialized(text))).toBe(normalized(text));
+  });
+
+  test('keeps the option imports and the visibility of edition 2024', () => {
+    const text =
+      'edition = "2024"; import option "rules.proto"; local message M { export enum E { A = 0; } } ';
+    expect(canonical(serialized(text)).replace(/\s+/g, ' ')).toBe(text);
+  });
+
   test('keeps the features of editions', () => {
     const text = `edition = "2023"; option features = { field_presence: IMPLICIT };
       message M { M m = 1 [features.message_encoding = DELIMITED]; }`;

@@ -37,7 +37,8 @@ export function checkNames(file: ProtoFile, references: Imports, types: Types): 
 
 /** The files whose types a file may use: its imports, and what those import publicly. */
 function visiblePaths(file: ProtoFile, references: Imports): ReadonlySet<string> {
-  const visible = new Set(file.imports.map(({ path }) => path));
+  // An `import option` provides no types, and clients do not need its file.
+  const visible = new Set(file.imports.filter(({ kind }) => kind !== 'option').map(({ path }) => path));
   for (const path of visible) {
     if (references.has(path) || builtInFile(path)) continue;
     throw new InvalidSchema(

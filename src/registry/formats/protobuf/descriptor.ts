@@ -14,6 +14,7 @@ export interface FileDescriptor {
   readonly dependency?: readonly string[];
   readonly publicDependency?: readonly number[];
   readonly weakDependency?: readonly number[];
+  readonly optionDependency?: readonly string[];
   readonly messageType?: readonly MessageDescriptor[];
   readonly enumType?: readonly EnumDescriptor[];
   readonly extension?: readonly FieldDescriptor[];
@@ -27,6 +28,7 @@ export interface Range {
 }
 export interface MessageDescriptor {
   readonly name: string;
+  readonly visibility?: string;
   readonly field?: readonly FieldDescriptor[];
   readonly nestedType?: readonly MessageDescriptor[];
   readonly enumType?: readonly EnumDescriptor[];
@@ -52,6 +54,7 @@ export interface FieldDescriptor {
 }
 export interface EnumDescriptor {
   readonly name: string;
+  readonly visibility?: string;
   readonly value?: readonly { readonly name: string; readonly number?: number; readonly options?: Options }[];
   readonly reservedRange?: readonly Range[];
   readonly reservedName?: readonly string[];

@@ -30,6 +30,10 @@ export const protobuf: SchemaFormat<ProtobufSchema> = {
   canonical: ({ file }) => writeProto(file),
   normalized: ({ file, types }) => writeProto(normalizeProto(file, types)),
   fieldNames: ({ file }) => file.messages.flatMap(({ fields }) => fields.map(({ name }) => name)),
+  recordNames: ({ types }) =>
+    [...types.values()]
+      .filter(({ isImported, isEnum }) => !isImported && !isEnum)
+      .map(({ fullName }) => fullName),
   serialized: ({ file, types }) => converted(() => writeDescriptor(file, types)),
   obstacles: protobufObstacles,
 };

@@ -15,6 +15,7 @@ import {
   type Enum,
   type Extension,
   type Field,
+  type Import,
   jsonName,
   type Message,
   type Option,
@@ -33,13 +34,15 @@ export function readDescriptor(base64: string): ProtoFile {
   return {
     syntax,
     package: file.package ?? '',
-    imports: (file.dependency ?? []).map((path, at) => ({
-      path,
-      kind: publics.has(at) ? 'public' : weaks.has(at) ? 'weak' : '',
-    })),
+    imports: [
+      ...(file.dependency ?? []).map(
+        (path, at): Import => ({ path, kind: publics.has(at) ? 'public' : weaks.has(at) ? 'weak' : '' }),
+      ),
+      ...(file.optionDependency ?? []).map((path): Import => ({ path, kind: 'option' })),
+    ],
     options: options(file.options, 'FileOptions'),
     messages: (file.messageType ?? []).map((each) => message(each, syntax)),
-    enums: (file.enumType ?? []).map(enumeration),
+    enums: (file.enumType ?? []).map((each) => enumeration(each, syntax)),
     extensions: extensions(file.extension, syntax),
     services: (file.service ?? []).map(service),
   };
@@ -69,6 +72,7 @@ function message(type: MessageDescriptor, syntax: Syntax): Message {
   const members = byOneof({ fields });
   return {
     name: type.name,
+    visibility: visibilityOf(type),
     fields,
     // The compiler makes up a oneof for each optional field of proto3.
     oneofs: oneofDecl
@@ -78,12 +82,12 @@ function message(type: MessageDescriptor, syntax: Syntax): Message {
       .filter((each) => !isMap(each) && !groups.has(each.name))
       .map((each) => message(each, syntax)),
     nestedNames: nestedType.map(({ name }) => name),
-    enums: (type.enumType ?? []).map(enumeration),
+    enums: (type.enumType ?? []).map((each) => enumeration(each, syntax)),
     extensions: extensions(type.extension, syntax),
     options: options(type.options, 'MessageOptions'),
     ranges: [
       ...ranges('reserved', type.reservedRange, 1),
-      ...(type.reservedName ?? []).map((name) => `reserved "${name}"`),
+      ...reservedNames(type.reservedName, syntax),
       ...ranges('extensions', type.extensionRange, 1),
     ],
   };
@@ -120,16 +124,17 @@ function field(field: FieldDescriptor, syntax: Syntax): Field {
 const typeName = ({ type, typeName }: FieldDescriptor): string =>
   typeName || (type ?? 'TYPE_DOUBLE').replace('TYPE_', '').toLowerCase();
 
+const visibilityOf = ({ visibility = '' }: MessageDescriptor | EnumDescriptor): string | undefined =>
+  /EXPORT|LOCAL/.exec(visibility)?.[0].toLowerCase();
+
 const shortName = ({ typeName = '' }: FieldDescriptor): string =>
   typeName.slice(typeName.lastIndexOf('.') + 1);
 
-const enumeration = (type: EnumDescriptor): Enum => ({
+const enumeration = (type: EnumDescriptor, syntax: Syntax): Enum => ({
   name: type.name,
+  visibility: visibilityOf(type),
   options: options(type.options, 'EnumOptions'),
-  ranges: [
-    ...ranges('reserved', type.reservedRange, 0),
-    ...(type.reservedName ?? []).map((name) => `reserved "${name}"`),
-  ],
+  ranges: [...ranges('reserved', type.reservedRange, 0), ...reservedNames(type.reservedName, syntax)],
   values: (type.value ?? []).map((value) => ({
     name: value.name,
     number: value.number ?? 0,
@@ -156,6 +161,10 @@ const service = (service: ServiceDescriptor): Service => ({
     options: options(method.options, 'MethodOptions'),
   })),
 });
+
+/** Editions write the names without quotes. */
+const reservedNames = (names: readonly string[] = [], syntax: Syntax): readonly string[] =>
+  names.map((name) => (syntax.startsWith('edition') ? `reserved ${name}` : `reserved "${name}"`));
 
 /** The largest number of a field. */
 const MAX = 536_870_911;

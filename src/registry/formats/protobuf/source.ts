@@ -60,7 +60,7 @@ export function readProto(text: string): ProtoFile {
         ?.head.slice(1)
         .join('') ?? '',
     imports: bodies(statements, 'import').map(({ head }): Import => {
-      const kind = head[1] === 'public' || head[1] === 'weak' ? head[1] : '';
+      const kind = head[1] === 'public' || head[1] === 'weak' || head[1] === 'option' ? head[1] : '';
       return { kind, path: unquoted(head.slice(kind === '' ? 1 : 2)) };
     }),
     options,
@@ -96,6 +96,9 @@ function readStatements(text: string): readonly Statement[] {
       let body: readonly Statement[] | undefined;
       if (tokens[next] === '{') {
         next++;
+        // `export message A` becomes `message A export`, so that the keyword always comes first.
+        if (head.length === 3 && (head[0] === 'export' || head[0] === 'local'))
+          head.push(head.shift() as string);
         body = block(depth + 1);
         if (head[0] !== 'enum' && countFields(body) > MAX_FIELDS) {
           throw new InvalidSchema(`${head[1]} has more than ${MAX_FIELDS} fields`);
@@ -160,7 +163,10 @@ const countFields = (statements: readonly Statement[]): number =>
 /** The parts that files and messages may both hold. */
 function scope(statements: readonly Statement[]) {
   return {
-    messages: bodies(statements, 'message').map(({ head, body }) => message(head[1] as string, body ?? [])),
+    messages: bodies(statements, 'message').map(({ head, body }) => ({
+      ...message(head[1] as string, body ?? []),
+      visibility: head[2],
+    })),
     enums: bodies(statements, 'enum').map(enumeration),
     extensions: bodies(statements, 'extend').map(
       ({ head, body }): Extension => ({ of: head.slice(1).join(''), fields: fieldsOf(body ?? []) }),
@@ -207,6 +213,7 @@ function integerOf(text = ''): number {
 function enumeration({ head, body = [] }: Statement): Enum {
   return {
     name: head[1] as string,
+    visibility: head[2],
     options: scope(body).options,
     ranges: rangesOf(body),
     values: body

@@ -13,14 +13,17 @@ export interface ProtoFile {
 
 export interface Import {
   readonly path: string;
-  readonly kind: '' | 'public' | 'weak';
+  readonly kind: '' | 'public' | 'weak' | 'option';
 }
 export interface Option {
   readonly name: string;
   readonly value: string;
 }
+/** `export` or `local`, since edition 2024. */
+type Visibility = string | undefined;
 export interface Message {
   readonly name: string;
+  readonly visibility?: Visibility;
   readonly fields: readonly Field[];
   /** Names and options; the fields are among those of the message. */
   readonly oneofs: readonly Oneof[];
@@ -53,6 +56,7 @@ export interface Field {
 }
 export interface Enum {
   readonly name: string;
+  readonly visibility?: Visibility;
   readonly values: readonly EnumValue[];
   readonly options: readonly Option[];
   readonly ranges: readonly string[];

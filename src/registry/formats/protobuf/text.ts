@@ -24,7 +24,7 @@ export function writeProto(file: ProtoFile): string {
         ]),
     ...(file.package === '' ? [] : [`package ${file.package};`]),
   ];
-  const imports = ['', 'weak', 'public'].flatMap((kind) =>
+  const imports = ['', 'weak', 'public', 'option'].flatMap((kind) =>
     file.imports
       .filter((each) => each.kind === kind)
       .map(({ path }) => `import ${kind === '' ? '' : `${kind} `}"${path}";`),
@@ -46,7 +46,8 @@ export function writeProto(file: ProtoFile): string {
     .join('');
 }
 
-const message = ({ name, ...parts }: Message): readonly string[] => block(`message ${name}`, content(parts));
+const message = ({ name, ...parts }: Message): readonly string[] =>
+  block(declaration(`message ${name}`, parts.visibility), content(parts));
 
 /** Writes the part between the braces of a message. */
 function content(parts: Omit<Message, 'name'>): readonly (readonly string[])[] {
@@ -119,8 +120,8 @@ function field({ label, type, name, number, group, options }: Field): readonly s
     : [`${words}${optionList(options)};`];
 }
 
-const enumeration = ({ name, ranges, options, values }: Enum): readonly string[] =>
-  block(`enum ${name}`, [
+const enumeration = ({ name, visibility, ranges, options, values }: Enum): readonly string[] =>
+  block(declaration(`enum ${name}`, visibility), [
     [
       ...ranges.map((range) => `${range};`),
       ...options.map(optionStatement),
@@ -139,6 +140,9 @@ const service = ({ name, options, methods }: Service): readonly string[] =>
       return options.length === 0 ? [`${rpc};`] : block(rpc, [options.map(optionStatement)]);
     }),
   ]);
+
+const declaration = (head: string, visibility: string | undefined): string =>
+  visibility ? `${visibility} ${head}` : head;
 
 const optionStatement = ({ name, value }: Option): string => `option ${name} = ${value};`;
 

@@ -62,6 +62,7 @@ export function writeDescriptor(file: ProtoFile, types: Types): string {
     const order = new Map(message.nestedNames.map((name, at) => [name, at]));
     return {
       name: message.name,
+      ...visibilityOf(message),
       field: message.fields.map((field) => ({
         ...fieldOf(field, scope),
         ...(field.oneof !== undefined && { oneofIndex: indexes.get(field.oneof) ?? 0 }),
@@ -104,14 +105,15 @@ export function writeDescriptor(file: ProtoFile, types: Types): string {
   };
 
   const isEdition = file.syntax.startsWith('edition');
-  const indexesOf = (kind: string): number[] =>
-    file.imports.flatMap((each, at) => (each.kind === kind ? at : []));
+  const imports = file.imports.filter(({ kind }) => kind !== 'option');
+  const indexesOf = (kind: string): number[] => imports.flatMap((each, at) => (each.kind === kind ? at : []));
   return encodeDescriptor({
     name: 'default',
     package: file.package,
     ...(isEdition && { syntax: 'editions', edition: `EDITION_${file.syntax.slice(8)}` }),
     ...(file.syntax === 'proto3' && { syntax: 'proto3' }),
-    dependency: file.imports.map(({ path }) => path),
+    dependency: imports.map(({ path }) => path),
+    optionDependency: file.imports.filter(({ kind }) => kind === 'option').map(({ path }) => path),
     publicDependency: indexesOf('public'),
     weakDependency: indexesOf('weak'),
     messageType: nested(file).map((each) => messageOf(each, file.package)),
@@ -135,8 +137,12 @@ export function writeDescriptor(file: ProtoFile, types: Types): string {
   });
 }
 
+const visibilityOf = ({ visibility }: Message | Enum): { readonly visibility?: string } =>
+  visibility ? { visibility: `VISIBILITY_${visibility.toUpperCase()}` } : {};
+
 const enumOf = (type: Enum): EnumDescriptor => ({
   name: type.name,
+  ...visibilityOf(type),
   value: type.values.map(({ name, number, options }) => ({
     name,
     number,
@@ -147,9 +153,12 @@ const enumOf = (type: Enum): EnumDescriptor => ({
   ...optionsOf(type.options, 'EnumOptions'),
 });
 
+/** A statement reserves either numbers or names, and names may contain digits. */
+const NAMES = /^reserved ["A-Za-z_]/;
+
 const rangesOf = (ranges: readonly string[], keyword: string, beyond: number): readonly Range[] =>
   ranges
-    .filter((range) => range.startsWith(keyword))
+    .filter((range) => range.startsWith(keyword) && !NAMES.test(range))
     .flatMap((range) => [...(range.split('[')[0] ?? '').matchAll(/(-?\d+)(?: to (-?\d+|max))?/g)])
     .map(([, start, end = start]) => ({
       start: Number(start),
@@ -157,7 +166,7 @@ const rangesOf = (ranges: readonly string[], keyword: string, beyond: number): r
     }));
 
 const namesOf = (ranges: readonly string[]): readonly string[] =>
-  ranges.flatMap((range) => [...range.matchAll(/"(\w+)"/g)].map(([, name]) => name as string));
+  ranges.filter((range) => NAMES.test(range)).flatMap((range) => range.match(/\w+/g)?.slice(1) ?? []);
 
 function optionsOf(options: readonly Option[], type: OptionsType): { readonly options?: Options } {
   const { fields } = descriptor[type];
