@@ -19,7 +19,6 @@ test('text stays text in spreadsheets: no formula runs, and no digit is lost', (
     '+1',
     '@SUM(A1)',
     '-1+cmd',
-    '\t=1',
     ' =1',
     '007',
     '1E5',
@@ -29,6 +28,11 @@ test('text stays text in spreadsheets: no formula runs, and no digit is lost', (
     expect(cell(text), text).toBe(`'${text}`);
   for (const text of ['-5', '3.25', 'a=b', '{"a":1}'.replaceAll('"', ''), 'שלום', ''])
     expect(cell(text)).toBe(text);
+});
+
+test('no formula runs in a spreadsheet that splits cells at semicolons or tabs', () => {
+  expect(cell('\t=1')).toBe("'\t'=1");
+  expect(cell('a;=1+1')).toBe("a;'=1+1");
 });
 
 test('commas, quotes and line breaks are within quotes', () => {

@@ -1,5 +1,6 @@
 /** Records as files: JSON lines for programs, CSV for spreadsheets. */
 
+import { escapeCell } from '../../cli/csv-cells.ts';
 import type { ConsumerRecord } from '../../client/index.ts';
 import { type Decoded, decode } from './decode.ts';
 
@@ -54,25 +55,11 @@ export function csv(records: readonly ExportedRecord[]): string {
     String(record.partition),
     String(record.offset),
     new Date(record.timestamp).toISOString(),
-    asText(record.key ?? ''),
-    asText(record.value ?? ''),
-    asText(Object.keys(record.headers).length === 0 ? '' : JSON.stringify(record.headers)),
+    escapeCell(record.key ?? ''),
+    escapeCell(record.value ?? ''),
+    escapeCell(Object.keys(record.headers).length === 0 ? '' : JSON.stringify(record.headers)),
   ]);
   return `\ufeff${[TITLES, ...rows].map((cells) => `${cells.map(quoted).join(',')}\r\n`).join('')}`;
 }
-
-/**
- * Spreadsheets run what begins like a formula, and change what looks like a number to them, such as `007` or `1E5`. An
- * apostrophe before it keeps it text.
- */
-function asText(cell: string): string {
-  const isFormula = /^[\s]*[=+\-@\t\r]/.test(cell) && !isPlainNumber(cell);
-  const isChanged = cell.trim() !== '' && !Number.isNaN(Number(cell)) && !isPlainNumber(cell);
-  return isFormula || isChanged ? `'${cell}` : cell;
-}
-
-/** Spreadsheets keep 15 digits. */
-const isPlainNumber = (cell: string): boolean =>
-  String(Number(cell)) === cell && cell.replace(/\D/g, '').length <= 15 && /^-?[\d.]+$/.test(cell);
 
 const quoted = (cell: string): string => (/[",\r\n]/.test(cell) ? `"${cell.replaceAll('"', '""')}"` : cell);
