@@ -91,7 +91,11 @@ export class Sink {
   async run(): Promise<void> {
     const { signal } = this.#stop;
     try {
-      const decoder = await Decoder.create(this.#settings, this.#acceptsPartialRows);
+      const decoder = await Decoder.create(
+        this.#settings,
+        this.#acceptsPartialRows,
+        this.#ports.store.forwardsJson,
+      );
       this.#consumer.subscribe(this.#settings.topics, {
         onAssigned: (partitions) => this.#begin(partitions),
         onRevoked: (partitions) => this.#end(partitions),

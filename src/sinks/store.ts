@@ -67,6 +67,8 @@ export interface Written {
  * throws has taken nothing, and comes again with the same records, unless the error is a `SinkError`, which ends the sink.
  */
 export interface Store {
+  /** It writes `SinkValue.json` unchanged, so `value` is parsed only on access, which may throw a ValueError. */
+  readonly forwardsJson?: boolean;
   /**
    * Where this partition goes on, for stores that keep that with their data. Undefined, or without this method: at the
    * committed offset of the group.
