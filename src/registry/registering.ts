@@ -199,7 +199,10 @@ class Draft {
 
   /** Finds the schema where no version can be added, so a difference in spelling is no reason to fail. */
   lookUp(candidates: readonly RegisteredSchema[]): RegisteredSchema | undefined {
-    return this.#find(candidates, [this.#contract, this.#sent], true);
+    const find = (parsed: ParsedSchema) => this.#find(candidates, [this.#contract, this.#sent], true, parsed);
+    const { type, parsed } = this.#parsed;
+    const former = formatOf(type).asFormerlyStored?.(parsed);
+    return find(this.#parsed) ?? (former === undefined ? undefined : find({ type, parsed: former }));
   }
 
   /** @throws InvalidSchema */
@@ -266,9 +269,10 @@ class Draft {
     candidates: readonly RegisteredSchema[],
     [first, second]: readonly Contract[],
     isLoose: boolean,
+    parsed = this.#parsed,
   ): RegisteredSchema | undefined {
     const find = (contract: Contract): RegisteredSchema | undefined => {
-      const sought = { subject: this.#subject, schema: this.#with(contract), parsed: this.#parsed, isLoose };
+      const sought = { subject: this.#subject, schema: this.#with(contract), parsed, isLoose };
       return findVersion(this.#state, sought, candidates);
     };
     const differs = second && (first?.metadata !== second.metadata || first?.ruleSet !== second.ruleSet);

@@ -83,6 +83,17 @@ test.each([
   expect(await register('s', schema, { schemaType })).toBe(55);
 });
 
+test('a Protobuf schema that was stored with its nested messages last is found, and registered with its indexes', async () => {
+  const { ask, register, store } = await startRegistry();
+  const schemaType = 'PROTOBUF';
+  const stored = 'syntax = "proto3";\n\nmessage M {\n  map<string, A> m = 1;\n\n  message A {}\n}\n';
+  const schema = 'syntax = "proto3"; message M { message A {} map<string, A> m = 1; }';
+  await store(schemaKey('s'), { id: 55, schemaType, schema: stored });
+  expect(await ask('POST /subjects/s', { schemaType, schema })).toMatchObject({ id: 55 });
+  expect(await register('s', schema, { schemaType })).toBe(56);
+  expect(await ask('POST /subjects/s', { schemaType, schema })).toMatchObject({ id: 56 });
+});
+
 test('a change of documentation, or of the order of JSON properties, is a new version', async () => {
   const { register } = await startRegistry();
   await register('s', A);

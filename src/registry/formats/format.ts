@@ -27,6 +27,8 @@ export interface SchemaFormat<Parsed = unknown> {
    * or define it. Only Avro has one: its libraries reorder attributes and write out references.
    */
   resolved?(parsed: Parsed): string;
+  /** The schema without what earlier releases and Confluent's registry do not store, so that a lookup finds it there. */
+  asFormerlyStored?(parsed: Parsed): Parsed;
   /** The names of the top-level fields. */
   fieldNames?(parsed: Parsed): readonly string[];
   /** The names that serializers derive a subject from under a record name strategy. */

@@ -8,7 +8,7 @@ import { protobufObstacles } from './compatibility.ts';
 import { normalizeProto } from './normalize.ts';
 import { readDescriptor } from './read-descriptor.ts';
 import { readProto } from './source.ts';
-import type { ProtoFile } from './syntax.ts';
+import type { Message, ProtoFile } from './syntax.ts';
 import { writeProto } from './text.ts';
 import { type Types, typesOf } from './types.ts';
 import { writeDescriptor } from './write-descriptor.ts';
@@ -34,9 +34,20 @@ export const protobuf: SchemaFormat<ProtobufSchema> = {
     [...types.values()]
       .filter(({ isImported, isEnum }) => !isImported && !isEnum)
       .map(({ fullName }) => fullName),
+  asFormerlyStored: ({ file, types }) => ({
+    file: { ...file, messages: file.messages.map(unordered) },
+    types,
+  }),
   serialized: ({ file, types }) => converted(() => writeDescriptor(file, types)),
   obstacles: protobufObstacles,
 };
+
+/** Forgets which nested messages were declared ahead of a map or group. */
+const unordered = (message: Message): Message => ({
+  ...message,
+  nestedNames: [],
+  messages: message.messages.map(unordered),
+});
 
 /** Parsing a character takes this many units of work, because protobufjs reads the text as well. */
 const CHARACTER_WORK = 2;
