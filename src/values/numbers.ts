@@ -148,7 +148,14 @@ export function floatOf(value: Numeric, bits: 32 | 64): number | undefined {
   if (!exact || !Number.isFinite(stored)) return undefined;
   const equals = (text: string) => Decimal.parse(text)?.withScale(exact.scale)?.unscaled === exact.unscaled;
   const digits = Math.min(PRECISION_MAX, significantDigits(exact));
-  return [String(shortest), String(stored), stored.toPrecision(digits)].some(equals) ? shortest : undefined;
+  // JavaScript rounds a tie up, and Python and Java to even: they print the float 3940122.25 as 3940122.2.
+  const tie = stored
+    .toExponential(digits)
+    .replace(/([02468]\.?)5e/, '$1e')
+    .replace('.e', 'e');
+  return [String(shortest), String(stored), stored.toPrecision(digits), tie].some(equals)
+    ? shortest
+    : undefined;
 }
 
 function significantDigits({ unscaled }: Decimal): number {

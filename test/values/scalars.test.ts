@@ -29,6 +29,7 @@ test('a float is accepted in its shortest text and in the text of a double', () 
   );
   expect(floatOf(new NumberLiteral('0.10000000000000001'), 64)).toBe(0.1);
   expect(floatOf(new NumberLiteral('1e-400'), 64)).toBeUndefined();
+  expect(Math.fround(floatOf(3940122.2, 32) ?? NaN)).toBe(3940122.25);
   expect(floatOf(0.123456789, 32)).toBeUndefined();
 });
 
