@@ -62,18 +62,26 @@ async function firstFile(place: Place, topic: string, { folder, format }: FileSi
 /** A Parquet file ends with its footer, the length of that in four bytes, and four magic bytes. */
 const TRAILER_BYTES = 8;
 
+/** A file that cannot be read must not stop the sink. S3 also denies reading one in an archive storage class. */
 async function doubleColumnsOf(place: Place, name: string, logger: Logger): Promise<string[]> {
-  const { parquetMetadata } = await import('hyparquet');
-  try {
-    const trailer = await place.tail(name, TRAILER_BYTES);
-    if (trailer.toString('latin1', 4) !== 'PAR1') return [];
-    const footer = await place.tail(name, trailer.readUInt32LE() + TRAILER_BYTES);
-    const { schema } = parquetMetadata(new Uint8Array(footer).buffer);
-    return schema.filter(({ type }) => type === 'DOUBLE').map((column) => column.name);
-  } catch (error) {
-    // S3 also denies reading an object that was moved to an archive storage class.
-    if (!(error instanceof AccessDenied)) throw error;
+  const { parquetMetadata, parquetSchema } = await import('hyparquet');
+  const unknown = (error: unknown): string[] => {
     logger.warn({ name, error }, 'The sink cannot read the columns of the first file in the directory');
     return [];
+  };
+  let footer: Buffer;
+  try {
+    footer = await place.tail(name, TRAILER_BYTES);
+    if (footer.toString('latin1', 4) === 'PAR1')
+      footer = await place.tail(name, footer.readUInt32LE() + TRAILER_BYTES);
+  } catch (error) {
+    if (error instanceof AccessDenied) return unknown(error);
+    throw error;
+  }
+  try {
+    const { children } = parquetSchema(parquetMetadata(new Uint8Array(footer).buffer));
+    return children.flatMap(({ element }) => (element.type === 'DOUBLE' ? [element.name] : []));
+  } catch (error) {
+    return unknown(error);
   }
 }

@@ -41,8 +41,9 @@ export class GcsPlace implements Place {
   }
 
   async tail(name: string, length: number): Promise<Buffer> {
-    const [bytes] = await this.#ask(() => this.#bucket.file(name).download({ end: -length }));
-    return bytes.subarray(-length);
+    // An empty object has no range.
+    const found = await this.#ask(() => this.#bucket.file(name).download({ end: -length }), 416);
+    return found === 416 ? Buffer.alloc(0) : found[0].subarray(-length);
   }
 
   async *list(directory: string): AsyncGenerator<string> {

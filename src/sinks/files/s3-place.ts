@@ -70,8 +70,10 @@ export class S3Place implements Place {
 
   async tail(name: string, length: number): Promise<Buffer> {
     const get = new GetObjectCommand({ Bucket: this.#bucket, Key: name, Range: `bytes=-${length}` });
-    const { Body } = await this.#ask(() => this.#client.send(get));
-    return Buffer.from((await Body?.transformToByteArray()) ?? []).subarray(-length);
+    // An empty object has no range.
+    const found = await this.#ask(() => this.#client.send(get), 416);
+    const bytes = found === 416 ? undefined : await found.Body?.transformToByteArray();
+    return Buffer.from(bytes ?? []).subarray(-length);
   }
 
   async *list(directory: string): AsyncGenerator<string> {

@@ -40,7 +40,8 @@ export class GcsServer {
       this.status === 200 && bucket === this.bucket
         ? this.#do(request, decodeURIComponent(name ?? ''), searchParams, body)
         : refused(this.status === 200 ? 404 : this.status);
-    response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify(answer));
+    const text = Buffer.isBuffer(answer) ? answer : JSON.stringify(answer);
+    response.writeHead(status, { 'content-type': 'application/json' }).end(text);
   }
 
   #do(
@@ -58,6 +59,11 @@ export class GcsServer {
     }
     if (method === 'GET') {
       const found = this.objects.get(name);
+      if (found && query.get('alt') === 'media')
+        return [
+          206,
+          found.bytes.subarray(Number(/^bytes=(-\d+)$/.exec(headers.range ?? '')?.[1] ?? found.bytes.length)),
+        ];
       return found ? [200, found.resource] : refused(404);
     }
     const created = query.get('name') ?? '';

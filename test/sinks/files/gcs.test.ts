@@ -2,8 +2,9 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { silentLogger } from '../../../src/client/cluster/rpc.ts';
 import { gcs } from '../../../src/sinks/files/gcs.ts';
 import { checkedSettings } from '../../../src/sinks/settings.ts';
+import { sinkRecord } from '../records.ts';
 import { GcsServer } from './gcs-server.ts';
-import { Group, recordsOf } from './support.ts';
+import { type Config, Group, recordsOf } from './support.ts';
 
 let server: GcsServer;
 let endpoint: string;
@@ -13,7 +14,7 @@ beforeEach(async () => {
 });
 afterEach(() => server.stop());
 
-const open = (bucket = server.bucket) => {
+const open = (bucket = server.bucket, more: Config = {}) => {
   const config = {
     topics: 'orders',
     group: 'archive',
@@ -21,6 +22,7 @@ const open = (bucket = server.bucket) => {
     timeFolders: 'none',
     bucket,
     endpoint,
+    ...more,
   };
   return gcs.open(checkedSettings(gcs.keys, config), silentLogger);
 };
@@ -58,4 +60,19 @@ test('Google Cloud Storage: an emulator that ignores ifGenerationMatch is reject
     code: 'STORE_REFUSES',
     message: expect.stringContaining('ifGenerationMatch'),
   });
+});
+
+test('Google Cloud Storage: the first Parquet file is found on a later page, and its columns are read', async () => {
+  const runs: [Config, string][] = [
+    [{ format: 'json' }, '{}'],
+    [{ format: 'parquet', valueTypes: 'legacy' }, '{"id":0.5}'],
+    [{ format: 'parquet' }, '{"id":9007199254740993}'],
+  ];
+  for (const [offset, [config, value]] of runs.entries()) {
+    const [store, partition] = [await open(server.bucket, config), new Group().partition()];
+    await store.write(partition, [sinkRecord({ offset, value })]);
+    await store.finish?.(partition);
+    await store.close();
+  }
+  expect([...server.objects.values()].at(-1)?.bytes.includes('id_exact')).toBe(true);
 });

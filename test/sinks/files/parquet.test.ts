@@ -8,6 +8,7 @@ import { protobufCodec } from '../../../src/schema/protobuf/codec.ts';
 import { Decoder, READERS } from '../../../src/sinks/decoding.ts';
 import type { SinkRecord } from '../../../src/sinks/store.ts';
 import { served } from '../../schema/protobuf/support.ts';
+import { sinkRecord } from '../records.ts';
 import { archived, type Config, jsonRecords } from './support.ts';
 import { avro, avroRecord, jsonSchema, typedRecord } from './typed-records.ts';
 
@@ -189,4 +190,14 @@ test('unwrap: debezium writes the row, and no row for a delete', async () => {
   const events = jsonRecords('{"op":"c","after":{"id":1}}', '{"op":"d","before":{"id":1}}');
   const records = events.map(({ source }) => decoder.decodeLoaded(source) as SinkRecord);
   expect(await rowsOf((await filesOf(records, { unwrap: 'debezium' })).file)).toEqual([{ id: 1n }]);
+});
+
+test('a tombstone between records with a schema does not end the file, and a field that is always null keeps its type', async () => {
+  const codec = avro(avroRecord('Order', { note: ['string', 'null'] }));
+  const [first, last] = [0, 2].map((offset) => typedRecord(codec, '{"note":null}', offset)) as [
+    SinkRecord,
+    SinkRecord,
+  ];
+  const { files } = await filesOf([first, sinkRecord({ offset: 1, value: null }), last]);
+  expect(files.map(columnsOf)).toEqual([{ note: 'UTF8' }]);
 });

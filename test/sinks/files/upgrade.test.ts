@@ -74,6 +74,16 @@ test('a directory keeps its value types across restarts, unless valueTypes names
   expect(await prices(place, 'auto')).toEqual(['B88=', 'B88=']);
 });
 
+test.each(['', 'PAR1 corrupt \x08\0\0\0PAR1'])(
+  'the unreadable first file %j does not stop the sink',
+  async (content) => {
+    const { place } = crashed('json', 'parquet value');
+    place.files.set(released().json['parquet value'].name, { bytes: Buffer.from(content), metadata: {} });
+    await archived([await recordsOf('json', 1)], configOf('json', { format: 'parquet' }), place);
+    expect(place.files.size).toBe(2);
+  },
+);
+
 async function bulkOf(name: CaseName, more: object = {}): Promise<string[]> {
   const config = { topics: 'orders', group: 'g', url: 'http://127.0.0.1:1', mode: 'upsert', registry };
   const settings = checkedSettings(openSearch.keys, { ...config, ...formsOf(name), ...more });
