@@ -12,7 +12,6 @@ import { place } from './navigation.ts';
 import { may } from './rights.ts';
 import { linkTo } from './route.ts';
 import { user } from './session.ts';
-import { TopicPage } from './topics/topic-page.tsx';
 import { TopicsPage } from './topics/topics-page.tsx';
 import { Icon, type IconName } from './ui/icons.tsx';
 import { later } from './ui/later.tsx';
@@ -33,7 +32,13 @@ interface Section {
 
 const SECTIONS: readonly [Section, ...Section[]] = [
   { title: 'Cluster', name: '', icon: 'cluster', page: ClusterPage },
-  { title: 'Topics', name: 'topics', icon: 'topics', page: TopicsPage, detail: TopicPage },
+  {
+    title: 'Topics',
+    name: 'topics',
+    icon: 'topics',
+    page: TopicsPage,
+    detail: later(() => import('./topics/topic-page.tsx').then((all) => all.TopicPage)),
+  },
   { title: 'Groups', name: 'groups', icon: 'groups', page: GroupsPage, detail: GroupPage },
   {
     title: 'Schemas',
