@@ -46,27 +46,23 @@ export function bytesAsJson(bytes: Uint8Array | null, format: BytesFormat = 'tex
   return new Map([[digits, asBuffer(bytes).toString(digits)]]);
 }
 
-/** A record's key, value and headers as `consume` and `log dump` show them in a row. */
-export function recordContent(
-  { key, value, headers }: Pick<RecordData, 'key' | 'value' | 'headers'>,
-  formats: { readonly key: BytesFormat; readonly value: BytesFormat } = { key: 'text', value: 'text' },
-): { readonly key: Value; readonly value: Value; readonly headers: Value } {
-  return {
-    key: bytesAsJson(key, formats.key),
-    value: bytesAsJson(value, formats.value),
-    headers: headers.map(
-      (header) =>
-        new Map([
-          ['key', header.key],
-          ['value', bytesAsJson(header.value)],
-        ]),
-    ),
-  };
-}
+export const headersAsJson = (headers: RecordData['headers']): Value =>
+  headers.map(
+    ({ key, value }) =>
+      new Map([
+        ['key', key],
+        ['value', bytesAsJson(value)],
+      ]),
+  );
 
-/** Prints an object whose members are values as one line of JSON. */
-export const printRow = (row: Readonly<Record<string, Value>>): string =>
-  printJson(new Map(Object.entries(row)));
+/** A record's key, value and headers as members of the JSON object that `consume` and `log dump` print. */
+export function contentMembers(
+  { key, value, headers }: Pick<RecordData, 'key' | 'value' | 'headers'>,
+  formats?: { readonly key: BytesFormat; readonly value: BytesFormat },
+): string {
+  const [keyJson, valueJson] = [bytesAsJson(key, formats?.key), bytesAsJson(value, formats?.value)];
+  return `"key":${printJson(keyJson)},"value":${printJson(valueJson)},"headers":${printJson(headersAsJson(headers))}`;
+}
 
 /** Whether a value has one of the forms that `bytesFromJson` reads. */
 export const isBytesJson = (value: Value): boolean =>

@@ -7,7 +7,7 @@ import { compactInteger, isNumeric } from '../../values/numbers.ts';
 import { TimeValue } from '../../values/times.ts';
 import { bare, type Fields, isFields, isList, type Value } from '../../values/value.ts';
 import { escapeCell, hasTooManyDigits } from '../csv-cells.ts';
-import { bytesAsJson, jsonIn, recordContent } from '../record-json.ts';
+import { bytesAsJson, headersAsJson, jsonIn } from '../record-json.ts';
 import type { BytesRecord, Content } from './consume-records.ts';
 import type { RecordFormatter } from './record-format.ts';
 
@@ -31,7 +31,7 @@ const TOKENS = new Map<string, { readonly title: string; of(record: BytesRecord)
   ],
   ['%k', { title: 'key', of: ({ key }) => contentValue(key) }],
   ['%v', { title: 'value', of: ({ value }) => contentValue(value) }],
-  ['%h', { title: 'headers', of: (record) => recordContent(record).headers }],
+  ['%h', { title: 'headers', of: ({ headers }) => headersAsJson(headers) }],
 ]);
 /** For values that are not objects. */
 const RECORD_COLUMNS = ['%p', '%o', '%T', '%k', '%v', '%h'];

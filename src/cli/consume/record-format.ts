@@ -1,7 +1,8 @@
 import { printableJson, printableLines } from '../../platform/printable.ts';
 import type { Decoded } from '../../schema/typed.ts';
+import { printJson } from '../../values/json.ts';
 import type { Value } from '../../values/value.ts';
-import { printRow, recordContent } from '../record-json.ts';
+import { contentMembers } from '../record-json.ts';
 import { UsageError } from '../run.ts';
 import type { BytesRecord } from './consume-records.ts';
 import { formatString } from './format-string.ts';
@@ -43,15 +44,10 @@ function jsonRows(records: readonly BytesRecord[]): Buffer {
 function jsonRow(record: BytesRecord): string {
   const { topic, partition, offset, timestamp } = record;
   const [key, value] = [record.key?.decoded, record.value?.decoded];
-  return printRow({
-    topic,
-    partition,
-    offset,
-    timestamp,
-    ...recordContent(record),
-    ...(key && { keySchema: schemaName(key) }),
-    ...(value && { valueSchema: schemaName(value) }),
-  });
+  return (
+    `{"topic":${printJson(topic)},"partition":${partition},"offset":${offset},"timestamp":${timestamp},${contentMembers(record)}` +
+    `${key ? `,"keySchema":${printJson(schemaName(key))}` : ''}${value ? `,"valueSchema":${printJson(schemaName(value))}` : ''}}`
+  );
 }
 
 /** What `produce --schemas` needs to encode the same bytes. */

@@ -12,7 +12,7 @@ import type { Disk } from '../../platform/ports.ts';
 import { COMPRESSION, loadCodec } from '../../protocol/compression.ts';
 import { ATTRIBUTE, lastOffsetOf, type RecordBatchHeader } from '../../protocol/record-batch.ts';
 import { BatchLimitError, iterateRecords } from '../../protocol/record-decoder.ts';
-import { type BytesFormat, printRow, recordContent } from '../record-json.ts';
+import { type BytesFormat, contentMembers } from '../record-json.ts';
 import type { JsonLines } from './json-lines.ts';
 import { fileName, listPartition, type PartitionFolder, withFiles } from './log-folder.ts';
 import { type OffsetRange, overlaps } from './offset-range.ts';
@@ -127,7 +127,7 @@ export class LogDump {
         const { offset, timestamp } = record;
         if (offset < range.from || offset >= range.to) continue;
         await this.#out.writeJson(
-          printRow({ type: 'record', offset, timestamp, ...recordContent(record, formats) }),
+          `{"type":"record","offset":${offset},"timestamp":${timestamp},${contentMembers(record, formats)}}`,
         );
       }
     } catch (error) {

@@ -47,7 +47,12 @@ export class InputReader {
   async *read(source: InputSource, valueType?: Type): Batches<InputRecord> {
     if (!hasRows(this.#options.input)) return yield* this.#lines(source);
     for await (const rows of await this.#rows(source, valueType))
-      yield rows.map((row) => ({ ...row, record: this.#recordOf(row) }));
+      yield rows.map((row) => ({
+        unit: row.unit,
+        number: row.number,
+        line: row.line,
+        record: this.#recordOf(row),
+      }));
   }
 
   async *#lines(source: InputSource): Batches<InputRecord> {

@@ -1,9 +1,10 @@
 /** Opens the input of `produce`: a file, which can be checked before anything is sent, or a stream. */
 
 import { createReadStream, fstatSync, mkdtempSync, openSync, rmSync, writeFileSync } from 'node:fs';
+import { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { addAbortSignal, pipeline } from 'node:stream';
+import { addAbortSignal, pipeline, type Readable } from 'node:stream';
 import { createGunzip } from 'node:zlib';
 import { expandHome } from '../options.ts';
 import { UsageError } from '../run.ts';
@@ -33,7 +34,7 @@ export async function openInput(
   // yargs passes "-" as an empty text.
   const fd = path === undefined || path === '' || path === '-' ? STDIN : openFile(path);
   if (fstatSync(fd).isFile()) return fileSource(fd, signal);
-  const read = () => addAbortSignal(signal, fd === STDIN ? process.stdin : createReadStream('', { fd }));
+  const read = () => addAbortSignal(signal, streamOf(fd));
   return needsFile ? fileSource(await temporaryCopy(read()), signal) : { signal, read };
 }
 
@@ -47,6 +48,12 @@ function openFile(path: string): number {
   }
   if (fstatSync(fd).isDirectory()) throw new UsageError(`${path} is a directory; name one file`);
   return fd;
+}
+
+function streamOf(fd: number): Readable {
+  if (fd === STDIN) return process.stdin;
+  // A file stream would block a thread on an idle pipe, and the process could not exit.
+  return fstatSync(fd).isFIFO() ? new Socket({ fd, writable: false }) : createReadStream('', { fd });
 }
 
 function fileSource(fd: number, signal: AbortSignal): InputSource {
@@ -77,8 +84,13 @@ export async function peek(
     head = Buffer.concat([head, next.value]);
   } while (!isEnough(head));
   async function* chunks(): Chunks {
-    if (head.length > 0) yield head;
-    yield* { [Symbol.asyncIterator]: () => iterator };
+    try {
+      if (head.length > 0) yield head;
+      yield* { [Symbol.asyncIterator]: () => iterator };
+    } finally {
+      // Closes the input also if the reader stops at the head.
+      await iterator.return?.();
+    }
   }
   return { head, chunks: chunks() };
 }

@@ -113,7 +113,7 @@ class Splitter {
         `${describePosition(position)} is not UTF-8 (name the encoding, such as --encoding windows-1252)`,
       );
     try {
-      return { ...position, record: parseJson(text) };
+      return { unit: 'row', number: position.number, line: position.line, record: parseJson(text) };
     } catch (cause) {
       throw new Error(`${describePosition(position)}: ${asError(cause).message}`, { cause });
     }

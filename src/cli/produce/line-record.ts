@@ -40,7 +40,7 @@ export interface Position {
   /** Counts from 1. */
   readonly number: number;
   /** The line on which a row of a CSV file begins. */
-  readonly line?: number;
+  readonly line?: number | undefined;
 }
 
 export interface Positioned<T> extends Position {

@@ -113,7 +113,7 @@ export class RecordEncoder {
         try {
           const record = this.#encode(each.record);
           this.#check(record);
-          return { ...each, record };
+          return { unit: each.unit, number: each.number, line: each.line, record };
         } catch (error) {
           throw errorAt(each, error);
         }
@@ -137,11 +137,13 @@ export class RecordEncoder {
 
   #encode(record: InputRecord): LineRecord {
     const { timestamp, partition } = record;
-    const headers = [...(record.headers ?? []), ...this.#fixedHeaders];
+    const headers = (record.headers ?? []).concat(this.#fixedHeaders);
+    const [key, value] = [this.#bytes(record, 'key', headers), this.#bytes(record, 'value', headers)];
+    if (headers.length === 0 && timestamp === undefined && partition === undefined) return { key, value };
     return {
-      key: this.#bytes(record, 'key', headers),
-      value: this.#bytes(record, 'value', headers),
-      ...(headers.length > 0 && { headers }),
+      key,
+      value,
+      headers,
       ...(timestamp !== undefined && { timestamp }),
       ...(partition !== undefined && { partition }),
     };
