@@ -51,6 +51,14 @@ test('a corrupt page is rejected with its column', async () => {
   );
 });
 
+test('a run of two billion levels without a value is rejected', async () => {
+  const bytes = fixture('v1');
+  const levels = bytes.indexOf(Buffer.from('020000000305', 'hex'));
+  expect(levels).toBeGreaterThan(0);
+  bytes.write('05000000feffffff0f', levels, 'hex');
+  await expect(read(bytes)).rejects.toThrow('column long: a page is truncated');
+});
+
 test('a file with a random corrupt byte has three rows, or is rejected as a Parquet file', async () => {
   const below = draw(1);
   for (let run = 0; run < Number(process.env.FUZZ_RUNS ?? 200); run++) {

@@ -4,23 +4,13 @@ import { crc32 } from 'node:zlib';
 import type { ColumnMetaData, DataReader, PageHeader, SchemaTree } from 'hyparquet';
 import { parquetHeader } from 'hyparquet/src/column.js';
 import { DEFAULT_PARSERS } from 'hyparquet/src/convert.js';
-import { decompressPage, readDataPage, readDataPageV2 } from 'hyparquet/src/datapage.js';
-import { readPlain } from 'hyparquet/src/plain.js';
 import { getMaxDefinitionLevel } from 'hyparquet/src/schema.js';
 import type { ColumnDecoder } from 'hyparquet/src/types.js';
 import { asError } from '../../../platform/as-error.ts';
 import type { Scalar } from '../../../values/value.ts';
 import { checkBlockBytes } from '../binary-blocks.ts';
-import { COMPRESSORS } from './compression.ts';
+import { dataPage, dictionaryValues, type Page, readerOf } from './page.ts';
 import { type Physical, scalarConverter } from './scalars.ts';
-
-/** Writers default to 20,000 rows in a page. Run-length encoding lets a few bytes claim any number. */
-const PAGE_VALUES_MAX = 20_000_000;
-
-const readerOf = (bytes: Uint8Array): DataReader => ({
-  view: new DataView(bytes.buffer, bytes.byteOffset, bytes.length),
-  offset: 0,
-});
 
 /** A cursor over the entries of a column. Each has a definition level, a repetition level and, unless it is null, a value. */
 export class ColumnCursor {
@@ -32,13 +22,7 @@ export class ColumnCursor {
   #dictionary: ArrayLike<Physical> = [];
   /** Entries in the pages that have not been read. */
   #unread: number;
-  #page = {
-    entries: 0,
-    isIndexed: false,
-    values: [] as ArrayLike<Physical>,
-    definitions: [] as number[],
-    repetitions: [] as number[],
-  };
+  #page: Page = { definitions: [], repetitions: [], values: [] };
   #entry = 0;
   #value = 0;
 
@@ -48,15 +32,7 @@ export class ColumnCursor {
     const { type, codec, path_in_schema: pathInSchema } = metadata;
     this.#bytes = bytes;
     this.#reader = readerOf(bytes);
-    this.#decoder = {
-      pathInSchema,
-      type,
-      element,
-      schemaPath,
-      codec,
-      parsers: DEFAULT_PARSERS,
-      compressors: COMPRESSORS,
-    };
+    this.#decoder = { pathInSchema, type, element, schemaPath, codec, parsers: DEFAULT_PARSERS };
     this.#convert = scalarConverter(element);
     this.#definitionMax = getMaxDefinitionLevel(schemaPath);
     this.#unread = Number(metadata.num_values);
@@ -66,16 +42,16 @@ export class ColumnCursor {
 
   get isDone(): boolean {
     try {
-      while (this.#entry >= this.#page.entries && this.#unread > 0) this.#readPage();
+      while (this.#entry >= this.#page.definitions.length && this.#unread > 0) this.#readPage();
     } catch (cause) {
       throw this.#error(asError(cause).message);
     }
-    return this.#entry >= this.#page.entries;
+    return this.#entry >= this.#page.definitions.length;
   }
 
   get definition(): number {
     if (this.isDone) throw this.#error('it has too few values');
-    return this.#page.definitions[this.#entry] ?? this.#definitionMax;
+    return this.#page.definitions[this.#entry] ?? 0;
   }
 
   /** 0 at the end, as at the start of a row. */
@@ -92,8 +68,7 @@ export class ColumnCursor {
   next(): Scalar {
     if (this.definition !== this.#definitionMax) throw this.#error('its levels contradict the schema');
     this.#entry++;
-    const stored = this.#page.values[this.#value++];
-    const value = this.#page.isIndexed ? this.#dictionary[Number(stored)] : stored;
+    const value = this.#page.values[this.#value++];
     if (value === undefined) throw this.#error('a value is missing');
     try {
       return this.#convert(value);
@@ -106,31 +81,12 @@ export class ColumnCursor {
     if (this.#reader.offset >= this.#bytes.length) throw new Error('it has too few pages');
     const header = parquetHeader(this.#reader);
     const bytes = this.#pageBytes(header);
-    const { type, element, codec } = this.#decoder;
-    const plain = () => decompressPage(bytes, header.uncompressed_page_size, codec, COMPRESSORS);
-    const {
-      dictionary_page_header: dictionary,
-      data_page_header: first,
-      data_page_header_v2: second,
-    } = header;
-    const { num_values: entries = 0, encoding } = dictionary ?? first ?? second ?? {};
-    if (!(entries >= 0 && entries <= PAGE_VALUES_MAX))
-      throw new Error(`a page has ${entries} values, and the limit is ${PAGE_VALUES_MAX}`);
-    // The copy ends the buffer where the page ends: hyparquet creates views without checking the length.
-    if (dictionary)
-      this.#dictionary = readPlain(readerOf(new Uint8Array(plain())), type, entries, element.type_length);
-    if (dictionary || entries === 0) return;
-    const page = first
-      ? readDataPage(new Uint8Array(plain()), first, this.#decoder)
-      : readDataPageV2(bytes, header, this.#decoder);
-    this.#page = {
-      entries,
-      isIndexed: encoding?.endsWith('_DICTIONARY') ?? false,
-      values: page.dataPage,
-      definitions: page.definitionLevels ?? [],
-      repetitions: page.repetitionLevels,
-    };
-    this.#unread -= entries;
+    if (header.type === 'DICTIONARY_PAGE') {
+      this.#dictionary = dictionaryValues(bytes, header, this.#decoder);
+      return;
+    }
+    this.#page = dataPage(bytes, header, this.#decoder, this.#dictionary);
+    this.#unread -= this.#page.definitions.length;
     this.#entry = 0;
     this.#value = 0;
   }
@@ -140,7 +96,7 @@ export class ColumnCursor {
     const start = this.#reader.offset;
     this.#reader.offset += checkBlockBytes(header.compressed_page_size);
     if (this.#reader.offset > this.#bytes.length) throw new Error('a page is truncated');
-    const bytes = this.#bytes.slice(start, this.#reader.offset);
+    const bytes = this.#bytes.subarray(start, this.#reader.offset);
     if (header.crc !== undefined && header.crc >>> 0 !== crc32(bytes))
       throw new Error('the checksum of a page is wrong');
     return bytes;
