@@ -1,11 +1,11 @@
 /** Decodes the keys and values of records into the typed value model. */
 
-import { bytes, type Deserializer, json, string, text } from '../client/node.ts';
+import { text } from '../client/node.ts';
 import { asError } from '../platform/as-error.ts';
 import { ValueError } from '../values/errors.ts';
-import { parseJson } from '../values/json.ts';
-import { ANY, type Type } from '../values/type.ts';
+import type { Type } from '../values/type.ts';
 import { deletedRow, rowAfter, UNAVAILABLE, unwrappedKey } from './debezium.ts';
+import { jsonValueOf } from './json-value.ts';
 import type { CommonSettings } from './settings.ts';
 import type { RejectedRecord, SinkRecord, SinkValue } from './store.ts';
 
@@ -17,22 +17,15 @@ export interface Reader {
   /** Loads the schema of these bytes. Returns undefined if there is nothing to wait for. */
   prepareFor?(bytes: Uint8Array, source: Source): Promise<void> | undefined;
   read(bytes: Uint8Array, source: Source): SinkValue;
-  readonly plain: Deserializer<unknown>;
 }
 
 const STRING: Type = { kind: 'string' };
 const BYTES: Type = { kind: 'bytes' };
 
 export const READERS: Readonly<Record<Exclude<Form, 'schema'>, Reader>> = {
-  text: { read: (given) => ({ value: text(given), type: STRING }), plain: string },
-  bytes: { read: (value) => ({ value, type: BYTES }), plain: bytes },
-  json: {
-    read(given) {
-      const source = text(given);
-      return { value: parseJson(source), type: ANY, json: source };
-    },
-    plain: json(),
-  },
+  text: { read: (given) => ({ value: text(given), type: STRING }) },
+  bytes: { read: (value) => ({ value, type: BYTES }) },
+  json: { read: (given) => jsonValueOf(text(given)) },
 };
 
 /** Checking the syntax natively, instead of building the value, saves a third of the CPU time of a JSON lines sink. */
@@ -99,12 +92,13 @@ export class Decoder {
   decodeLoaded(source: Source, keyFailure?: Error): SinkRecord | RejectedRecord {
     try {
       const value = source.value && this.#values.read(source.value, source);
-      const key = (): SinkValue | null => this.#key(source, value, keyFailure);
+      const typedKey = (): SinkValue | null => this.#key(source, value, keyFailure);
       const row = this.#unwraps && value ? rowAfter(value) : value;
       const unavailable = row?.unavailable?.[0];
       if (unavailable !== undefined && !this.#acceptsPartialRows)
         throw new ValueError(unavailable, UNAVAILABLE);
-      return new DecodedRecord(source, key, row, this.#keys, this.#values);
+      const { topic, partition, offset, timestamp } = source;
+      return { topic, partition, offset, timestamp, typedKey, typedValue: row, source };
     } catch (error) {
       return { source, reason: asError(error).message };
     }
@@ -123,64 +117,13 @@ export class Decoder {
   }
 }
 
-class DecodedRecord implements SinkRecord {
-  readonly topic: string;
-  readonly partition: number;
-  readonly offset: number;
-  readonly timestamp: number;
-  readonly source: Source;
-  readonly typedValue: SinkValue | null;
-  readonly typedKey: () => SinkValue | null;
-  readonly #keys: Reader;
-  readonly #values: Reader;
-
-  constructor(
-    source: Source,
-    key: SinkRecord['typedKey'],
-    value: SinkValue | null,
-    keys: Reader,
-    values: Reader,
-  ) {
-    this.topic = source.topic;
-    this.partition = source.partition;
-    this.offset = source.offset;
-    this.timestamp = source.timestamp;
-    this.source = source;
-    this.typedValue = value;
-    this.typedKey = key;
-    this.#keys = keys;
-    this.#values = values;
-  }
-
-  get key(): unknown {
-    const { key, topic, headers } = this.source;
-    return key && this.#keys.plain.deserialize(key, topic, headers);
-  }
-
-  get value(): unknown {
-    const { value, topic, headers } = this.source;
-    return value && this.#values.plain.deserialize(value, topic, headers);
-  }
-}
-
 async function readerOf(form: Form, registry: string, isKey: boolean): Promise<Reader> {
   if (form !== 'schema') return READERS[form];
   const { TypedSchemas } = await import('../schema/typed.ts');
-  const { anySchema } = await import('../schema/index.ts');
   const schemas = new TypedSchemas(registry);
-  const plain = anySchema({ registry, isKey });
-  const load = async (given: Uint8Array, { topic, headers }: Source): Promise<void> => {
-    await schemas.prepareFor(given, { topic, headers, isKey });
-    await plain.prepareFor?.(given, topic, headers);
-    await plain.prepareFor?.(given, topic, headers);
-  };
   return {
-    prepareFor: (given, source) =>
-      schemas
-        .prepareFor(given, { topic: source.topic, headers: source.headers, isKey })
-        ?.then(() => load(given, source)),
-    read: (given, { topic, headers }) => schemas.decode(given, { topic, headers, isKey }),
-    plain,
+    prepareFor: (bytes, { topic, headers }) => schemas.prepareFor(bytes, { topic, headers, isKey }),
+    read: (bytes, { topic, headers }) => schemas.decode(bytes, { topic, headers, isKey }),
   };
 }
 

@@ -16,7 +16,10 @@ export interface SinkPartition extends TopicPartition {
   commit(offset: number, metadata: string): Promise<void>;
 }
 
-/** A decoded key or value. Text and bytes have the types `string` and `bytes`, JSON without a schema has `ANY`. */
+/**
+ * A decoded key or value. Text and bytes have the types `string` and `bytes`, JSON without a schema has `ANY`.
+ * `value` may be a getter that computes it on each access: read it once, and do not spread the object.
+ */
 export interface SinkValue extends Typed {
   readonly schemaId?: Decoded['schemaId'];
   readonly schemaType?: Decoded['schemaType'];
@@ -40,9 +43,6 @@ export interface SinkRecord {
    * @throws ValueError if the key does not have the form that `keys` names
    */
   typedKey(): SinkValue | null;
-  /** The key and the value as plain JavaScript values, decoded on each access and without `unwrap`. */
-  readonly key: unknown;
-  readonly value: unknown;
   /** As it was read. Its bytes last until `write` has settled. */
   readonly source: ConsumerRecord<Uint8Array, Uint8Array>;
 }

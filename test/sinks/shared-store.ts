@@ -42,7 +42,7 @@ export class SharedStore implements Store {
   }
 
   async write(partition: SinkPartition, records: readonly SinkRecord[]): Promise<Written> {
-    const wrong = records.find(({ value }) => Number(value) < 0);
+    const wrong = records.find(({ typedValue }) => Number(typedValue?.value) < 0);
     const good = wrong ? records.filter(({ offset }) => offset < wrong.offset) : records;
     const held = [...(this.#held.get(keyOf(partition)) ?? []), ...good];
     if (!wrong && held.length < this.#data.holds) {
@@ -73,7 +73,7 @@ export class SharedStore implements Store {
     const isMine = await this.#data.change(() => {
       if (positions.get(key) !== before) return false;
       positions.set(key, stored);
-      values.push(...records.map(({ value }) => value));
+      values.push(...records.map(({ typedValue }) => typedValue?.value));
       return true;
     });
     if (!isMine) return { stored: (await this.position(partition)) ?? 0, isOvertaken: true };

@@ -24,7 +24,7 @@ class MemoryStore implements Store {
 
   async write({ partition }: SinkPartition, records: readonly SinkRecord[]): Promise<Written> {
     if (this.failures-- > 0) throw new Error('the store is away');
-    const wrong = records.find(({ value }) => this.refuses.includes(value));
+    const wrong = records.find(({ typedValue }) => this.refuses.includes(typedValue?.value));
     const good = wrong ? records.filter(({ offset }) => offset < wrong.offset) : records;
     const held = [...(this.#held.get(partition) ?? []), ...good];
     if (wrong || held.length >= this.holds) this.#store(held.splice(0));
@@ -47,7 +47,7 @@ class MemoryStore implements Store {
   async close(): Promise<void> {}
 
   #store(records: readonly SinkRecord[]): void {
-    this.values.push(...records.map(({ value }) => value));
+    this.values.push(...records.map(({ typedValue }) => typedValue?.value));
   }
 }
 
@@ -188,7 +188,7 @@ describe('a sink', () => {
     await client.producer({ value }).send({ topic, value: { cents: 350 } });
     const store = new MemoryStore();
     const { sink, done } = start(store, topic, { values: 'schema', registry });
-    await expect.poll(() => store.values, { timeout: 30_000 }).toEqual([{ cents: 350 }]);
+    await expect.poll(() => store.values, { timeout: 30_000 }).toEqual([new Map([['cents', 350]])]);
     sink.stop();
     await done;
   });

@@ -13,6 +13,9 @@ const SHAPES_MAX = 64;
 /** Within a transaction, each update of a row walks through all its earlier versions, so the time for one key is quadratic. */
 const UPSERTS_MAX = 1_000;
 
+// biome-ignore lint/suspicious/noControlCharactersInRegex: JSON escapes them
+const NEEDS_ESCAPES = /["\\\0-\x1f]/;
+
 export interface Batch {
   /** How many of the given records it has. */
   readonly count: number;
@@ -28,17 +31,16 @@ export interface Batch {
 
 /** Takes as many records as fit, up to one that the table cannot take as it is. */
 export function batchOf(records: readonly SinkRecord[], table: Table, settings: RowSettings): Batch {
-  const withDefault = table.columns.filter(({ hasDefault }) => hasDefault);
   const labels = table.columns.map(({ index }) => `,"c${index}":`);
   const countMax = settings.mode === 'upsert' ? UPSERTS_MAX : records.length;
-  const numbers = new Map<string, number>();
-  const shapes: Shape[] = [];
-  let json = '';
+  const shapes = new Shapes(table);
+  const texts: string[] = [];
+  let characters = 0;
   let count = 0;
   let first: Row | undefined;
-  const batch = (): Batch => ({ count, json: `[${json}]`, shapes, first });
+  const batch = (): Batch => ({ count, json: `[${texts.join()}]`, shapes: shapes.all, first });
   for (const record of records) {
-    if (count === countMax || json.length > CHARACTERS_MAX || shapes.length === SHAPES_MAX) break;
+    if (count === countMax || characters > CHARACTERS_MAX || shapes.all.length === SHAPES_MAX) break;
     let row: Row | undefined;
     try {
       row = rowOf(record, table, settings);
@@ -51,19 +53,45 @@ export function batchOf(records: readonly SinkRecord[], table: Table, settings: 
     count++;
     if (!row) continue;
     first ??= row;
-    const { action, literals, unchanged } = row;
-    const omitted = [...unchanged, ...withDefault.filter(({ index }) => literals[index] === undefined)];
-    const key = omitted.length === 0 ? action : action + omitted.map(({ index }) => index).join();
-    if (!numbers.has(key)) {
-      numbers.set(key, shapes.length);
-      shapes.push({ action, columns: table.columns.filter((column) => !omitted.includes(column)) });
-    }
-    json += `${json && ','}{"${SHAPE}":${numbers.get(key)}`;
-    for (let index = 0; index < literals.length; index++) {
-      const literal = literals[index];
-      if (typeof literal === 'string') json += labels[index] + JSON.stringify(literal);
-    }
-    json += '}';
+    const text = jsonOf(row, shapes.numberOf(row), labels);
+    texts.push(text);
+    characters += text.length;
   }
   return batch();
+}
+
+/** Joining makes one flat string. A concatenation would keep all its parts alive, which doubles the time of garbage collection. */
+function jsonOf({ literals }: Row, shape: number, labels: readonly string[]): string {
+  let text = `{"${SHAPE}":${shape}`;
+  for (let index = 0; index < literals.length; index++) {
+    const literal = literals[index];
+    if (typeof literal !== 'string') continue;
+    text += labels[index] + (NEEDS_ESCAPES.test(literal) ? JSON.stringify(literal) : `"${literal}"`);
+  }
+  return [text, '}'].join('');
+}
+
+class Shapes {
+  readonly all: Shape[] = [];
+  readonly #numbers = new Map<string, number>();
+  readonly #columns: readonly Column[];
+  readonly #withDefault: readonly Column[];
+
+  constructor({ columns }: Table) {
+    this.#columns = columns;
+    this.#withDefault = columns.filter(({ hasDefault }) => hasDefault);
+  }
+
+  /** A column with a default is omitted if the record lacks it, so that the default applies. */
+  numberOf({ action, literals, unchanged }: Row): number {
+    let key: string = action;
+    for (const { index } of this.#withDefault) if (literals[index] === undefined) key += `,${index}`;
+    for (const { index } of unchanged) key += `,${index}`;
+    const known = this.#numbers.get(key);
+    if (known !== undefined) return known;
+    const isOmitted = (column: Column): boolean =>
+      unchanged.includes(column) || (column.hasDefault && literals[column.index] === undefined);
+    this.#numbers.set(key, this.all.length);
+    return this.all.push({ action, columns: this.#columns.filter((column) => !isOmitted(column)) }) - 1;
+  }
 }

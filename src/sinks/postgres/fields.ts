@@ -41,8 +41,14 @@ export class RecordFields {
     return this.#type.kind === 'record' ? fieldsByName(this.#type).get(name)?.oneof : undefined;
   }
 
-  /** The value of a field in the form of its column: a Protobuf enum may be a number, and a oneof `{ case, value }`. */
+  /** The value of a field in the form of its column: a UUID may be 16 bytes, a Protobuf enum a number, and a oneof `{ case, value }`. */
   valueFor(column: Column, name: string, value: Value): Value {
+    if (
+      column.type.kind === 'bytea' &&
+      typeof value === 'string' &&
+      withoutNull(this.typeOf(name)).kind === 'uuid'
+    )
+      return Buffer.from(value.replaceAll('-', ''), 'hex');
     if (!this.#isProtobuf) return value;
     if (column.name === this.oneofOf(name) && column.name !== name)
       return new Map<string, Value>([

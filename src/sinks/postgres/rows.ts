@@ -28,7 +28,9 @@ const NONE: readonly never[] = [];
 /** The start of a JSON object or string, or the magic byte of a schema id. */
 const ENCODED_KEY = /^\s*[{"]|^\0/;
 
-export const isTombstone = ({ typedValue }: SinkRecord): boolean => !typedValue || typedValue.value === null;
+/** The JSON `null` counts as one. Its text is compared, because `value` may be computed on access. */
+export const isTombstone = ({ typedValue: given }: SinkRecord): boolean =>
+  !given || (given.json === undefined ? given.value === null : given.json.trim() === 'null');
 
 /** Undefined for a tombstone that has nothing to delete. @throws ValueError unless the table holds the record exactly */
 export function rowOf(record: SinkRecord, table: Table, settings: RowSettings): Row | undefined {

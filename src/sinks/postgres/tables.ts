@@ -82,7 +82,9 @@ export class Tables {
     if (origin !== 'planned') {
       const additions = definitions.map((definition) => `ADD COLUMN IF NOT EXISTS ${definition}`);
       await this.#database.query(`ALTER TABLE ${name} ${additions.join(', ')}`);
-      await this.reload(topic);
+      // The server's encoding may need more bytes for a name than UTF-8 does.
+      if ((await this.reload(topic)).fingerprint === table.fingerprint)
+        throw refusal(`the table ${name} did not get the columns ${definitions.join(', ')}`);
       return;
     }
     if (this.#settings.mode === 'upsert' && primaryKey.length === 0)
