@@ -66,8 +66,8 @@ export class Postgres {
   }
 
   /** Runs statements, and returns the rows of their results: a line each, with `|` between columns. @throws Error if one fails */
-  async sql(statements: string): Promise<string[]> {
-    const args = ['-X', '-q', '-A', '-t', '-v', 'ON_ERROR_STOP=1', '-f', '-', this.url];
+  async sql(statements: string, url = this.url): Promise<string[]> {
+    const args = ['-X', '-q', '-A', '-t', '-v', 'ON_ERROR_STOP=1', '-f', '-', url];
     const { status, stdout, stderr } = await run(program('psql'), args, statements);
     if (status !== 0) throw new Error(`${statements}: ${stderr}`);
     return stdout.split('\n').slice(0, -1);

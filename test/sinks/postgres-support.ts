@@ -42,7 +42,10 @@ export class TableWriter {
   async writeRecords(records: readonly SinkRecord[]): Promise<Map<number, string>> {
     const reasons = new Map<number, string>();
     for (let rest = records; rest.length > 0; ) {
-      const { stored, rejected = [] } = await this.#store.write(partition, rest);
+      const { stored, rejected = [] } = await this.#store.write(
+        { ...partition, topic: rest[0]?.topic ?? '' },
+        rest,
+      );
       for (const { source, reason } of rejected) reasons.set(source.offset, reason);
       rest = rest.filter(({ offset }) => offset >= stored);
     }
@@ -77,6 +80,7 @@ export function usePostgres() {
   });
   return {
     url: (): string => server.url,
+    psql: (text: string, url: string): Promise<string[]> => server.sql(text, url),
     /** The rows of the last statement, with `|` between columns. */
     async sql(text: string, values: unknown[] = []): Promise<string[]> {
       const result = [await client.query({ text, values, rowMode: 'array' })].flat().at(-1);

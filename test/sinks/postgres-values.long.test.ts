@@ -2,6 +2,7 @@
 import { beforeAll, describe, expect, test } from 'vitest';
 import { hasPostgres } from '../counterparts/postgres.ts';
 import { type Given, usePostgres } from './postgres-support.ts';
+import { sinkRecord } from './records.ts';
 
 const REJECTED = Symbol('rejected');
 const containing = (...parts: string[]): unknown[] => parts.map((part) => expect.stringContaining(part));
@@ -107,7 +108,7 @@ const CELLS: Record<string, Record<string, string | typeof REJECTED>> = {
 };
 
 describe.skipIf(!hasPostgres)('a PostgreSQL sink', () => {
-  const { sql, writer } = usePostgres();
+  const { sql, writer, url } = usePostgres();
   const columnsOf = (table: string) =>
     sql(
       `SELECT attname, atttypid::regtype FROM pg_attribute WHERE attrelid = '${table}'::regclass AND attnum > 0 ORDER BY attnum`,
@@ -267,6 +268,27 @@ describe.skipIf(!hasPostgres)('a PostgreSQL sink', () => {
         rejected: [],
         rows: ['1'],
       });
+  });
+
+  test('writes to a partitioned table and to a view, with no privilege but INSERT', async () => {
+    await sql(`CREATE TABLE parts (id int) PARTITION BY RANGE (id); CREATE TABLE low PARTITION OF parts FOR VALUES FROM (0) TO (9);
+      CREATE VIEW shown AS SELECT * FROM parts; CREATE ROLE inserter LOGIN`);
+    await writer({});
+    await sql('GRANT INSERT (id) ON parts, shown TO inserter; GRANT ALL ON odradek_positions TO inserter');
+    const asInserter = url().replace('postgres@', 'inserter@');
+    for (const table of ['parts', 'shown']) {
+      const reasons = await (await writer({ table, url: asInserter })).write('{"id":1}', '{"id":10}');
+      expect(reasons).toEqual(containing('no partition'));
+    }
+    expect(await sql('SELECT * FROM low')).toEqual(['1', '1']);
+    const forbidden = await writer({ table: 'low', url: asInserter });
+    await expect(forbidden.write('{"id":1}', '{"id":2}')).rejects.toMatchObject({ code: 'STORE_REFUSES' });
+  });
+
+  test('a topic whose name PostgreSQL would truncate names no table', async () => {
+    const table = await writer({});
+    const record = sinkRecord({ topic: 'a'.repeat(64), value: '{}' });
+    await expect(table.writeRecords([record])).rejects.toThrow('set table');
   });
 
   test('a tombstone finds a row by a UUID, a time and bytes', async () => {
