@@ -34,6 +34,8 @@ type Columns = ReadonlyMap<string, ColumnType>;
 
 const CACHED_NAMES_MAX = 10_000;
 const CACHED_NAME_LENGTH_MAX = 200;
+/** pyarrow adds these to every dataset, and fails if a file has one. */
+const ARROW_COLUMNS = ['__filename', '__fragment_index', '__batch_index', '__last_in_fragment'];
 const NO_COLUMNS: Columns = new Map();
 
 export function logicalRows(settings: RowSettings): Rows {
@@ -99,7 +101,7 @@ function columnsOf(type: Type, { nanosAs }: RowSettings): Columns {
  */
 function columnNamer(partitionKeys: readonly string[]): (field: string) => string {
   const stem = (name: string) => name.toLowerCase().replace(/(?<!_)_+$/, '');
-  const reserved = new Set(partitionKeys.map(stem));
+  const reserved = new Set([...partitionKeys, ...ARROW_COLUMNS].map(stem));
   const names = new Map<string, string>();
   return (field) => {
     let name = names.get(field);

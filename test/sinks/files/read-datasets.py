@@ -44,6 +44,6 @@ for name in os.listdir(sys.argv[1]):
     path = os.path.join(sys.argv[1], name)
     result[name] = {
         'pyarrow': described(lambda: ds.dataset(path, partitioning='hive').to_table(use_threads=False)),
-        'duckdb': described(lambda: database.read_parquet(f'{path}/**/*.parquet').to_arrow_table()),
+        'duckdb': described(lambda: database.sql(f"from '{path}/**/*.parquet'").to_arrow_table()),
     }
 json.dump(result, sys.stdout)

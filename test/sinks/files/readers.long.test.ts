@@ -105,7 +105,7 @@ describe.skipIf(!hasReaders)('pyarrow and DuckDB (needs python)', () => {
       price: { type: 'bytes', logicalType: 'decimal', precision: 6, scale: 2 },
       at: logical('long', 'timestamp-micros'),
       local: logical('long', 'local-timestamp-nanos'),
-      note: ['null', 'string'],
+      __filename: ['null', 'string'],
       lines: { type: 'array', items: avroRecord('Line', { count: 'int' }) },
     };
     const id = '123e4567-e89b-12d3-a456-426614174000';
@@ -134,14 +134,20 @@ describe.skipIf(!hasReaders)('pyarrow and DuckDB (needs python)', () => {
       price: 'decimal128(6, 2)',
       at: 'timestamp[us, tz=UTC]',
       local: 'timestamp[ns]',
-      note: 'string',
+      __filename_: 'string',
       lines: 'list<element: struct<count: int64>>',
       day: 'string',
       hour: 'int32',
     });
     for (const reader of ['pyarrow', 'duckdb'] as const) {
       expect(typed?.[reader].rows).toMatchObject([
-        { day_: 'date:86400000000000', hour_: 'time:2000000', id, price: 'decimal:-19.99' },
+        {
+          day: expect.stringMatching(/^(1970-01-01|date:0)$/),
+          day_: 'date:86400000000000',
+          hour_: 'time:2000000',
+          id,
+          price: 'decimal:-19.99',
+        },
       ]);
       expect(json?.[reader].rows).toMatchObject([
         {
