@@ -13,6 +13,8 @@ import { nodeCodecs } from '../../src/protocol/codecs/native.ts';
 import { loadCodec, setCodecLoader } from '../../src/protocol/compression.ts';
 import { Produce } from '../../src/protocol/messages/produce.ts';
 import { splitBatches } from '../../src/protocol/record-batch.ts';
+import { readRecord } from '../../src/registry/records.ts';
+import { RegistryState } from '../../src/registry/state.ts';
 import { RpcClient } from '../../src/transport/rpc-client.ts';
 import { produceOf } from '../server/support/kafka-listener.ts';
 
@@ -51,6 +53,13 @@ interface StoredData {
     readonly group: string;
     readonly groups: readonly object[];
     readonly topics: readonly string[];
+  };
+  /** A topic that validates its values, and the schema of its subject, since format 8. */
+  readonly schemas?: {
+    readonly topic: string;
+    readonly subject: string;
+    readonly schema: string;
+    readonly id: number;
   };
   /** In base64, by path: `node-1/node.json`. */
   readonly files: Readonly<Record<string, string>>;
@@ -149,6 +158,7 @@ describe.each(FORMATS)('%s', (name) => {
       ...(data.payments ? ['payments'] : []),
       ...(data.table ? ['table'] : []),
       ...(data.streams?.topics ?? []),
+      ...(data.schemas ? [data.schemas.topic, '_schemas'] : []),
     ];
     expect(names.sort()).toEqual([...written, ...others].sort());
     // A replica that does not open is copied anew, which no client would notice.
@@ -169,7 +179,18 @@ describe.each(FORMATS)('%s', (name) => {
     expect(offset).toBe((last ?? 0) + 1);
   });
 
-  const { payments, table, moving, rights, streams } = data;
+  const { payments, table, moving, rights, streams, schemas } = data;
+  if (schemas)
+    test('a topic still validates its values, and its subject has its schema', async () => {
+      const cluster = await reopened(data);
+      const { topic, subject, schema, id } = schemas;
+      const sent = cluster.client.producer().send({ topic, value: 'plain' });
+      await expect(cluster.world.settle(sent)).rejects.toThrow('confluent.value.schema.validation');
+      const state = new RegistryState();
+      for (const { key, value } of (await readAll(cluster, '_schemas', 1)).records)
+        state.apply(readRecord(key, value) ?? raise());
+      expect(state.versions(subject)).toMatchObject([{ id, text: schema }]);
+    });
   if (streams)
     test('an application of Kafka Streams keeps its topology and its tasks', async () => {
       const { world, client, image } = await reopened(data);

@@ -6,7 +6,7 @@
  *
  * Real processes write it: records of every codec, several segments, a log whose start was deleted, groups with members of
  * both protocols, an idempotent producer, transactions that were committed, aborted and left open, a compacted table, a
- * partition on its way to another node, a user with a right and a client with a quota, an application of Kafka Streams, and a metadata
+ * partition on its way to another node, a user with a right and a client with a quota, an application of Kafka Streams, a topic that validates schemas, and a metadata
  * snapshot with entries behind it. Two nodes are killed, with padding in the segments that they follow; one is stopped in order. It needs java, and the jars that the tests of
  * test/compat/ have fetched.
  */
@@ -18,12 +18,14 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { gzipSync } from 'node:zlib';
 import { Kafka } from 'kafkajs';
 import { Odradek } from '../../dist/client/node.js';
+import { SchemaRegistry } from '../../dist/schema/index.js';
 
 const [out] = process.argv.slice(2);
 const dir = mkdtempSync(join(tmpdir(), 'odradek-'));
 const env = {
   ...process.env,
   ODRADEK_SECURITY_ACLS: 'true',
+  ODRADEK_SECURITY_CLUSTER_SECRET: 'the registry is closed without a cluster secret',
   ODRADEK_SECURITY_SUPER_USERS: 'User:ANONYMOUS',
   ODRADEK_LIMITS_RAFT_SNAPSHOT_ENTRIES: '12',
   ODRADEK_LIMITS_DIRECT_BYTES_PER_SECOND_MIN: '1',
@@ -171,6 +173,11 @@ await admin.createAcls([
 await admin.alterQuotas({ clientId: 'reports' }, { consumer_byte_rate: 1_000_000 });
 const rights = { users: await admin.listUsers(), acls: await admin.listAcls(), quotas: await admin.describeQuotas() };
 
+const registry = `${bootstrap.split(',')[0].replace('ws:', 'http:')}/registry`;
+const schemas = { topic: 'validated', subject: 'validated-value', schema: '"string"' };
+await admin.createTopic({ name: schemas.topic, partitions: 1, configs: { 'confluent.value.schema.validation': 'true' } });
+schemas.id = await new SchemaRegistry({ url: registry }).register(schemas.subject, { schema: schemas.schema });
+
 const { clusterId } = await admin.describeCluster();
 const committed = await admin.fetchOffsets('readers');
 const classics = await admin.describeGroups(['classics']);
@@ -191,6 +198,6 @@ for (const id of [1, 2, 3]) {
     files[`node-${id}${path.slice(data.length)}`] = readFileSync(path, 'base64');
   }
 }
-writeFileSync(out, gzipSync(JSON.stringify({ writtenAtMs, clusterId, topics, committed, classics, payments, table, moving, rights, streams, files }), { level: 9 }));
+writeFileSync(out, gzipSync(JSON.stringify({ writtenAtMs, clusterId, topics, committed, classics, payments, table, moving, rights, streams, schemas, files }), { level: 9 }));
 rmSync(dir, { recursive: true });
 process.exit(0);
