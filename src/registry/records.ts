@@ -64,6 +64,37 @@ export function readRecord(key: string | null, value: string | null): RegistryRe
 const keyOf = (keytype: string, subject: string | null, magic: number, version?: number): string =>
   JSON.stringify({ keytype, subject, ...(version === undefined ? {} : { version }), magic });
 
+/**
+ * Other registries, and early releases of Confluent's, spell keys differently. A tombstone in our spelling would not
+ * compact their record away, and once the tombstone itself expired, the deleted schema or config would be back.
+ */
+export class KeySpellings {
+  /** The other spellings that have a value in the topic, oldest first, by our spelling. */
+  readonly #others = new Map<string, readonly string[]>();
+
+  note(written: string, { key, value }: RegistryRecord): void {
+    if (key.keytype !== 'SCHEMA' && key.keytype !== 'CONFIG' && key.keytype !== 'MODE') return;
+    const ours =
+      key.keytype === 'SCHEMA'
+        ? schemaTombstone(key.subject, key.version).key
+        : keyOf(key.keytype, key.subject ?? null, 0);
+    if (written === ours) return;
+    const others = (this.#others.get(ours) ?? []).filter((each) => each !== written);
+    if (value !== null) others.push(written);
+    if (others.length > 0) this.#others.set(ours, others.slice(-SPELLINGS_MAX));
+    else this.#others.delete(ours);
+  }
+
+  /** Repeats a tombstone in every spelling of its key. */
+  expand(change: Change): Change[] {
+    const others = change.value === null ? (this.#others.get(change.key) ?? []) : [];
+    return [...others.map((key) => ({ key, value: null })), change];
+  }
+}
+
+/** More than all registries together have used. */
+const SPELLINGS_MAX = 8;
+
 export function schemaRecord(registered: RegisteredSchema): Change {
   const { subject, version, id, type, text, references, metadata, ruleSet, isDeleted } = registered;
   const value = {

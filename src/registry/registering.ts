@@ -193,13 +193,12 @@ class Draft {
     const { defaultMetadata, overrideMetadata, defaultRuleSet, overrideRuleSet } = this.#config;
     // A version from before the defaults and overrides were set does not stand for one that has them.
     const mustBeComplete = defaultMetadata ?? overrideMetadata ?? defaultRuleSet ?? overrideRuleSet;
-    const contracts = mustBeComplete || this.#sent.text === '' ? [] : [this.#sent];
-    return this.#find(candidates, [...contracts, this.#contract], this.#isNormalized);
+    return this.#find(candidates, mustBeComplete === undefined, this.#isNormalized);
   }
 
   /** Finds the schema where no version can be added, so a difference in spelling is no reason to fail. */
   lookUp(candidates: readonly RegisteredSchema[]): RegisteredSchema | undefined {
-    const find = (parsed: ParsedSchema) => this.#find(candidates, [this.#contract, this.#sent], true, parsed);
+    const find = (parsed: ParsedSchema) => this.#find(candidates, true, true, parsed);
     const { type, parsed } = this.#parsed;
     const former = formatOf(type).asFormerlyStored?.(parsed);
     return find(this.#parsed) ?? (former === undefined ? undefined : find({ type, parsed: former }));
@@ -265,9 +264,10 @@ class Draft {
     };
   }
 
+  /** Tries the contract as it was sent, if `asSent` allows, and then the completed one. */
   #find(
     candidates: readonly RegisteredSchema[],
-    [first, second]: readonly Contract[],
+    asSent: boolean,
     isLoose: boolean,
     parsed = this.#parsed,
   ): RegisteredSchema | undefined {
@@ -275,8 +275,9 @@ class Draft {
       const sought = { subject: this.#subject, schema: this.#with(contract), parsed, isLoose };
       return findVersion(this.#state, sought, candidates);
     };
-    const differs = second && (first?.metadata !== second.metadata || first?.ruleSet !== second.ruleSet);
-    return (first && find(first)) ?? (differs ? find(second) : undefined);
+    const { text, metadata, ruleSet } = this.#sent;
+    const differs = metadata !== this.#contract.metadata || ruleSet !== this.#contract.ruleSet;
+    return (asSent && differs && text !== '' ? find(this.#sent) : undefined) ?? find(this.#contract);
   }
 
   #with({ metadata, ruleSet }: Contract): Schema & Contract {

@@ -12,7 +12,7 @@ import { KafkaError } from '../protocol/errors.ts';
 import { BatchLimitError } from '../protocol/record-decoder.ts';
 import { RegistryError, refusals } from './errors.ts';
 import { type SchemaLimits, withLimits } from './formats/effort.ts';
-import { readRecord } from './records.ts';
+import { KeySpellings, readRecord } from './records.ts';
 import type { Decision } from './registering.ts';
 import { RegistryState } from './state.ts';
 
@@ -41,6 +41,7 @@ export class SchemasTopic {
   readonly #producer: Producer<string, string>;
   readonly #admin: ReturnType<OdradekClient['admin']>;
   #state = new RegistryState();
+  #spellings = new KeySpellings();
   #reading: Consumer<string, string> | undefined;
   #opening: Promise<boolean> | undefined;
   /** The offset behind the last record that `#state` has. */
@@ -144,7 +145,7 @@ export class SchemasTopic {
     for (;;) {
       await this.refresh();
       const decision = this.peek(decide);
-      const { changes = [] } = decision;
+      const changes = decision.changes?.flatMap((change) => this.#spellings.expand(change)) ?? [];
       if (changes.length > 0 && !this.#reading) {
         await this.#create();
         continue;
@@ -186,6 +187,7 @@ export class SchemasTopic {
     await consumer.assign([PARTITION]);
     this.#reading = consumer;
     this.#state = new RegistryState();
+    this.#spellings = new KeySpellings();
     this.#nextOffset = 0;
     void this.#read(consumer);
     return true;
@@ -220,8 +222,10 @@ export class SchemasTopic {
       const skipped: number[] = [];
       for (const { key, value, offset } of await consumer.poll(POLL_MS)) {
         const record = readRecord(key, value);
-        if (record) this.#state.apply(record);
-        else skipped.push(offset);
+        if (record && key !== null) {
+          this.#state.apply(record);
+          this.#spellings.note(key, record);
+        } else skipped.push(offset);
       }
       if (skipped.length > 0)
         this.#logger.warn(

@@ -1,6 +1,7 @@
 /** Explicit versions, modes, and finding a schema that a subject already has. */
 
 import { expect, test } from 'vitest';
+import { string } from '../../src/client/index.ts';
 import { record, referring, startRegistry } from './rest.ts';
 
 const [A, B] = [record('R', 'a'), record('R', 'a', { name: 'b', type: 'int', default: 0 })];
@@ -196,4 +197,29 @@ test('every list is paged', async () => {
   expect(await second('/subjects/address/versions/1/referencedby')).toEqual([4]);
   expect(await ask('GET /contexts?contextPrefix=.b&limit=0')).toEqual(['.b']);
   expect(await ask('GET /subjects?offset=x')).toBe(400);
+});
+
+test('a permanent deletion also tombstones the keys that another registry spelled differently', async () => {
+  const { ask, store, cluster } = await startRegistry();
+  await store({ subject: 's', version: 1, magic: 0, keytype: 'SCHEMA' }, { id: 1, schema: A });
+  await store({ subject: 's', magic: 0, keytype: 'CONFIG' }, { compatibilityLevel: 'NONE' });
+  await ask('DELETE /subjects/s/versions/1');
+  expect(await ask('DELETE /subjects/s?permanent=true')).toEqual([1]);
+  const client = cluster.client();
+  const partition = { topic: '_schemas', partition: 0 };
+  const [end] = await client.admin().listOffsets([partition], 'latest');
+  const consumer = client.consumer({ key: string, value: string, from: 'earliest' });
+  await consumer.assign([partition]);
+  const compacted = new Map<string | null, string | null>();
+  while ((await consumer.position(partition)) < (end?.offset ?? 0))
+    for (const { key, value } of await consumer.poll(1000)) compacted.set(key, value);
+  expect([...compacted.values()].filter((value) => value !== null)).toEqual(['{"lastIds":{".":1}}']);
+});
+
+test('a lookup without metadata finds the version without it first', async () => {
+  const { ask, register } = await startRegistry();
+  await register('s', A);
+  expect(await register('s', A, { metadata: { properties: { owner: 'ada' } } })).toBe(2);
+  expect(await ask('POST /subjects/s', { schema: A })).toMatchObject({ id: 1 });
+  expect(await register('s', A)).toBe(1);
 });
