@@ -54,7 +54,8 @@ export function findSchemaIdFault(
   const [first] = invalid;
   if (!first) return undefined;
   const [indexes, faults] = [invalid.map(({ index }) => index), invalid.map(({ fault }) => fault.message)];
-  const error = new InvalidRecords('INVALID_RECORD', indexes, first.fault.message, undefined, faults);
+  const count = invalid.length < INVALID_RECORDS_MAX ? invalid.length : `at least ${INVALID_RECORDS_MAX}`;
+  const error = new InvalidRecords('INVALID_RECORD', indexes, first.fault.message, count, faults);
   return { reason: invalid.some(({ fault }) => fault.isUnknown) ? 'unknown_id' : 'missing_id', error };
 }
 

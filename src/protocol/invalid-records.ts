@@ -11,7 +11,7 @@ export class InvalidRecords extends KafkaError {
     code: ErrorName,
     indexes: readonly number[],
     fault: string,
-    count = indexes.length,
+    count: number | string = indexes.length,
     faults = indexes.map(() => fault),
   ) {
     super(code, `${fault} (record ${indexes[0]} of the batch, ${count} in all)`);

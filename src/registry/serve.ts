@@ -90,9 +90,13 @@ export async function serveRegistry(node: RegistryHost): Promise<number | undefi
     return undefined;
   }
   let loading: Promise<Registry> | undefined;
+  let created: Registry | undefined;
   // Most clusters have no schemas: their nodes start sooner without the parsers of three languages.
   const registry = () => {
-    loading ??= create(node);
+    loading ??= create(node).then((instance) => {
+      created = instance;
+      return instance;
+    });
     return loading;
   };
   const answer = async (sent: HttpRequest): Promise<HttpAnswer> => {
@@ -103,19 +107,14 @@ export async function serveRegistry(node: RegistryHost): Promise<number | undefi
     return refusal ? reworded(refusal) : carryOut();
   };
   node.http.mount('registry', answer);
-  // Until the first refresh, every id is unknown, and its batch waits for that refresh.
-  let validating: Registry | undefined;
   node.schemaValidator.directory = {
-    inMemory: (check) => (validating ? validating.inMemory(check) : withoutSchemas(check)),
+    inMemory: (check) => (created ? created.inMemory(check) : withoutSchemas(check)),
     async refresh() {
-      if (!(await node.hasTopic(TOPIC))) return;
-      const created = await registry();
-      await created.prepareValidation();
-      validating = created;
+      if (await node.hasTopic(TOPIC)) await (await registry()).prepareValidation();
     },
   };
   node.store.subscribe((_, topics) => {
-    if (!loading && topics.topicByName(TOPIC)) void registry().then((created) => created.load());
+    if (!loading && topics.topicByName(TOPIC)) void registry().then((instance) => instance.load());
   });
   return listen(node, answer);
 }

@@ -145,6 +145,19 @@ test('an alias leads to a subject of another context, and a soft-deleted version
   expect(await errorOf({ value })).toBe('NONE');
 });
 
+test('the check of a batch stops at 100 invalid records', async () => {
+  const { send } = await topicWith('many', VALUES);
+  const { recordErrors, errorMessage } = await send(
+    batchOf(Array.from({ length: 5000 }, (_, id) => ({ value: tagged(id) }))),
+  );
+  expect(recordErrors).toHaveLength(100);
+  expect(errorMessage).toContain('at least 100');
+  const metrics = await (
+    await fetch(`${cluster.leaderOf('many').url.replace('ws:', 'http:')}/metrics`)
+  ).text();
+  expect(metrics).toMatch(/^odradek_schema_validation_rejections_total\{reason="unknown_id"\} [1-9]/m);
+});
+
 test('a corrupt batch fails as corrupt, so that its producer retries', async () => {
   const { registry, send } = await topicWith('corrupt', VALUES);
   const batch = batchOf([{ value: tagged(await registry.register('corrupt-value', { schema: '"int"' })) }]);

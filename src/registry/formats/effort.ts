@@ -19,12 +19,14 @@ export class TooExpensive extends Error {
 
 let limits: SchemaLimits = { workMax: Number.POSITIVE_INFINITY };
 let spent = 0;
+let spareSpent = 0;
 
 /** Runs a synchronous job with its own budget. @throws TooExpensive */
 export function withLimits<Result>(jobLimits: SchemaLimits, job: () => Result): Result {
-  const outer = { limits, spent };
+  const outer = { limits, spent, spareSpent };
   limits = jobLimits;
   spent = 0;
+  spareSpent = 0;
   try {
     return job();
   } catch (cause) {
@@ -33,17 +35,23 @@ export function withLimits<Result>(jobLimits: SchemaLimits, job: () => Result): 
       throw new TooExpensive('the schema and its references are nested too deeply', { cause });
     throw cause;
   } finally {
-    ({ limits, spent } = outer);
+    ({ limits, spent, spareSpent } = outer);
   }
 }
 
-/** Runs an optional job on an extra budget of half the limit. Returns undefined if that is not enough. */
+/** Runs an optional job. All such jobs of a request share an extra half of its limit; undefined once that is spent. */
 export function withSpareWork<Result>(job: () => Result): Result | undefined {
+  const outerSpent = spent;
+  spent = limits.workMax / 2 + spareSpent;
+  const start = spent;
   try {
-    return withLimits({ ...limits, workMax: limits.workMax / 2 }, job);
+    return job();
   } catch (error) {
     if (error instanceof TooExpensive) return undefined;
     throw error;
+  } finally {
+    spareSpent += spent - start;
+    spent = outerSpent;
   }
 }
 
