@@ -3,7 +3,8 @@
 import { text } from '../client/node.ts';
 import { asError } from '../platform/as-error.ts';
 import { ValueError } from '../values/errors.ts';
-import type { Type } from '../values/type.ts';
+import { parseJson } from '../values/json.ts';
+import { ANY, type Type } from '../values/type.ts';
 import { deletedRow, rowAfter, UNAVAILABLE, unwrappedKey } from './debezium.ts';
 import { jsonValueOf } from './json-value.ts';
 import type { CommonSettings } from './settings.ts';
