@@ -3,7 +3,7 @@ import { parseJson } from '../../values/json.ts';
 import { type Fields, isFields, type Value } from '../../values/value.ts';
 import { asBuffer } from '../record-json.ts';
 
-export const JSON_ARRAY_ADVICE = 'use --input json-array for an array or for indented JSON';
+const JSON_ARRAY_ADVICE = 'use --input json-array for an array or for indented JSON';
 
 /** The object in a line of JSON. @throws Error naming the line */
 export function jsonRow(line: Uint8Array, number: number): Fields {
