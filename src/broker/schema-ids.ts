@@ -11,7 +11,7 @@ import type { RecordCursor } from '../protocol/record-cursor.ts';
 import { guidFromBytes } from '../protocol/uuid.ts';
 
 /** The subject that the schemas of a topic's keys or values must be registered under. */
-export interface SubjectRule {
+interface SubjectRule {
   readonly topic: string;
   readonly part: 'key' | 'value';
   readonly strategy: SubjectStrategy;

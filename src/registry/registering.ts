@@ -299,7 +299,7 @@ class Draft {
   }
 
   #fieldNames(): readonly string[] {
-    return formatOf(this.#parsed.type).fieldNames?.(this.#parsed.parsed) ?? [];
+    return formatOf(this.#parsed.type).fieldNames(this.#parsed.parsed);
   }
 }
 

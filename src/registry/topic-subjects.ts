@@ -38,8 +38,7 @@ function recordNames(state: RegistryState, schema: RegisteredSchema): readonly s
   try {
     const names =
       cache.get(schema) ??
-      formatOf(schema.type).recordNames?.(parse(state, schema.subject, schema, 'stored').parsed) ??
-      [];
+      formatOf(schema.type).recordNames(parse(state, schema.subject, schema, 'stored').parsed);
     cache.set(schema, names);
     return names;
   } catch (error) {

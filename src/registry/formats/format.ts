@@ -30,9 +30,9 @@ export interface SchemaFormat<Parsed = unknown> {
   /** The schema without what earlier releases and Confluent's registry do not store, so that a lookup finds it there. */
   asFormerlyStored?(parsed: Parsed): Parsed;
   /** The names of the top-level fields. */
-  fieldNames?(parsed: Parsed): readonly string[];
+  fieldNames(parsed: Parsed): readonly string[];
   /** The names that serializers derive a subject from under a record name strategy. */
-  recordNames?(parsed: Parsed): readonly string[];
+  recordNames(parsed: Parsed): readonly string[];
   /** The binary form of the schema in base64, for clients that ask for `format=serialized`. Only Protobuf has one. */
   serialized?(parsed: Parsed): string;
   /** The reasons why a reader with one schema cannot read all that was written with another; none if it can. */
