@@ -165,10 +165,11 @@ describe.skipIf(!hasPostgres)('a PostgreSQL sink', () => {
       { name: 'id', type: 'long' },
       { name: 'price', type: { type: 'bytes', logicalType: 'decimal', precision: 9, scale: 2 } },
       { name: 'at', type: { type: 'long', logicalType: 'timestamp-millis' } },
+      { name: 'days', type: { type: 'array', items: { type: 'int', logicalType: 'date' } } },
     ];
     const value = avro({ registry, schema: { type: 'record', name: 'Bill', fields } });
     await client.admin().createTopic({ name: 'bills' });
-    const bill = { id: 1, price: Uint8Array.of(0x30, 0x39), at: 1_700_000_000_123 };
+    const bill = { id: 1, price: Uint8Array.of(0x30, 0x39), at: 1_700_000_000_123, days: [1] };
     await client.producer({ value }).send({ topic: 'bills', value: bill });
     const config = {
       topics: 'bills',
@@ -180,8 +181,16 @@ describe.skipIf(!hasPostgres)('a PostgreSQL sink', () => {
     const running = await sink(client, { kind: 'postgres', ...config });
     const rows = () =>
       server.sql("SET timezone = 'UTC'; SELECT *, pg_typeof(price) FROM bills").catch(() => []);
-    await expect.poll(rows, { timeout: 30_000 }).toEqual(['1|123.45|2023-11-14 22:13:20.123+00|numeric']);
+    await expect
+      .poll(rows, { timeout: 30_000 })
+      .toEqual(['1|123.45|2023-11-14 22:13:20.123+00|["1970-01-02"]|numeric']);
     await running.stop();
+
+    // A JSON column that an earlier release created keeps its form.
+    await server.sql("CREATE TABLE earlier (days jsonb); COMMENT ON TABLE earlier IS 'Made by odradek sink'");
+    const continued = await sink(client, { kind: 'postgres', ...config, group: 'earlier', table: 'earlier' });
+    await expect.poll(() => server.sql('SELECT days FROM earlier'), { timeout: 30_000 }).toEqual(['[1]']);
+    await continued.stop();
     await cluster.stop();
   });
 });

@@ -35,6 +35,12 @@ const keys = {
       'For `upsert`: the columns that tell rows apart; those of the primary key of the table unless set',
     ),
   columns: names.optional().describe('The fields to write; all unless set'),
+  valueTypes: z
+    .enum(['auto', 'logical', 'legacy'])
+    .default('auto')
+    .describe(
+      'The form of Avro and Protobuf within JSON columns; `auto` is `legacy` only in columns that an earlier release created',
+    ),
 };
 
 /** Rows in tables of PostgreSQL, whose positions are committed with them. */

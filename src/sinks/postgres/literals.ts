@@ -53,7 +53,7 @@ export const checksModifier = ({ kind, element }: ColumnType): boolean =>
 const misfit = (value: Value, { sql }: ColumnType, path: string, detail: string): ValueError =>
   new ValueError(path, `${excerpt(value)} does not fit ${sql}${detail && `: ${detail}`}`);
 
-const isJson = ({ kind }: ColumnType): boolean => kind === 'json' || kind === 'jsonb';
+export const isJson = ({ kind }: ColumnType): boolean => kind === 'json' || kind === 'jsonb';
 
 const hexOf = (bytes: Uint8Array): string =>
   `\\x${Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('hex')}`;

@@ -4,14 +4,20 @@ import { ValueError } from '../../values/errors.ts';
 import { excerpt } from '../../values/json.ts';
 import { bare, type Value } from '../../values/value.ts';
 import { UNAVAILABLE } from '../debezium.ts';
+import type { LegacyValues } from '../files/legacy-values.ts';
 import type { CommonSettings } from '../settings.ts';
 import type { SinkRecord, SinkValue } from '../store.ts';
 import { isGuessable, newColumnType } from './column-types.ts';
 import { RecordFields, VALUE_COLUMN } from './fields.ts';
+import { legacyFieldsOf } from './legacy-json.ts';
 import { literalOf } from './literals.ts';
 import { type Column, columnNameFault, quoted, type Table, type TableSettings } from './table.ts';
 
-export type RowSettings = TableSettings & Pick<CommonSettings, 'keys' | 'unwrap'>;
+export type RowSettings = TableSettings &
+  Pick<CommonSettings, 'keys' | 'unwrap'> & {
+    /** Decodes the values of legacy columns. */
+    readonly legacy?: LegacyValues | undefined;
+  };
 
 export interface Row {
   /** `write` inserts or upserts. `update` and `delete-existing` reject the record if there is no such row. */
@@ -37,7 +43,7 @@ export function rowOf(record: SinkRecord, table: Table, settings: RowSettings): 
   const value = isTombstone(record) ? null : record.typedValue;
   if (!value && (settings.mode === 'insert' || table.origin === 'planned')) return undefined;
   const row = new RowBuilder(table, settings);
-  if (value) row.addValue(value);
+  if (value) row.addValue(value, record);
   if (table.primaryKey.length > 0) row.addKey(record);
   return row;
 }
@@ -55,13 +61,16 @@ class RowBuilder implements Row {
     this.#settings = settings;
   }
 
-  addValue(given: SinkValue): void {
+  addValue(given: SinkValue, record: SinkRecord): void {
+    const { legacy } = this.#settings;
+    const legacyFields = legacy && legacyFieldsOf(record, legacy);
     this.action = 'write';
     const fields = new RecordFields(given, VALUE_COLUMN);
     for (const [name, field] of fields.values) {
       const column = this.#table.byName.get(name) ?? this.#columnFor(fields, name, field);
       if (!column) continue;
-      const value = fields.valueFor(column, name, field);
+      const earlier = column.isLegacy ? legacyFields?.get(column.name) : undefined;
+      const value = earlier ?? fields.valueFor(column, name, field);
       if (this.#table.origin === 'sink') this.#checkGuess(column, name, bare(value));
       this.#set(column, name, value);
     }

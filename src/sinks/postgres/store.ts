@@ -1,4 +1,5 @@
 import type { Logger } from '../../platform/ports.ts';
+import { LegacyValues } from '../files/legacy-values.ts';
 import type { CommonSettings } from '../settings.ts';
 import type { RejectedRecord, SinkPartition, SinkRecord, Store, Written } from '../store.ts';
 import { type Batch, batchOf } from './batch.ts';
@@ -25,6 +26,7 @@ export class PostgresStore implements Store {
   readonly #tables: Tables;
   /** The most records of the next transaction: fewer around one that PostgreSQL rejects, until it is found. */
   readonly #sizes = new Map<string, number>();
+  #legacy: LegacyValues | undefined;
   #hasSkippedTombstone = false;
 
   constructor(database: Database, settings: PostgresSettings, logger: Logger) {
@@ -82,7 +84,10 @@ export class PostgresStore implements Store {
   async #step(partition: SinkPartition, records: readonly SinkRecord[]): Promise<Written | undefined> {
     const { topic } = partition;
     const table = await this.#tables.of(topic);
-    const batch = batchOf(records, table, this.#settings);
+    const batch = batchOf(records, table, {
+      ...this.#settings,
+      legacy: await this.#legacyFor(table, records),
+    });
     const { count, newColumns } = batch;
     let { rejected } = batch;
     try {
@@ -104,6 +109,16 @@ export class PostgresStore implements Store {
     // The table may have been changed for this very record.
     if (rejected && (await this.#hasChanged(topic, table))) rejected = undefined;
     return rejected && rejection(rejected);
+  }
+
+  /** Only a table with legacy columns pays for decoding twice. An unwrapped row has no legacy form. */
+  async #legacyFor({ columns }: Table, records: readonly SinkRecord[]): Promise<LegacyValues | undefined> {
+    const { values, unwrap, registry = '' } = this.#settings;
+    if (values !== 'schema' || unwrap || !columns.some(({ isLegacy }) => isLegacy)) return undefined;
+    this.#legacy ??= await LegacyValues.create(registry, 'value');
+    const legacy = this.#legacy;
+    await legacy.prepare(records);
+    return legacy;
   }
 
   async #hasChanged(topic: string, known: Table): Promise<boolean> {

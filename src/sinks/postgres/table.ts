@@ -9,6 +9,7 @@ export interface TableSettings {
   readonly mode: 'insert' | 'upsert';
   readonly primaryKey?: readonly string[] | undefined;
   readonly columns?: readonly string[] | undefined;
+  readonly valueTypes: 'auto' | 'logical' | 'legacy';
 }
 
 export interface Column {
@@ -20,6 +21,8 @@ export interface Column {
   readonly declared: string;
   /** PostgreSQL supplies a value if a record has none. */
   readonly hasDefault: boolean;
+  /** A JSON column that takes nested values in the form of earlier releases. */
+  readonly isLegacy?: boolean;
   /** `GENERATED ALWAYS`, as an identity or from an expression. */
   readonly generated?: 'identity' | 'expression' | undefined;
 }

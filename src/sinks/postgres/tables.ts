@@ -4,11 +4,14 @@ import { SinkError } from '../errors.ts';
 import { type CatalogType, columnTypeOf } from './column-types.ts';
 import { isDuplicate } from './create-table.ts';
 import type { Database } from './database.ts';
+import { isJson } from './literals.ts';
 import { fingerprintOf } from './statement.ts';
 import { type Column, identifierFault, quoted, type Table, type TableSettings } from './table.ts';
 
 /** A table with this comment gets further columns as records bring them. */
 const MADE_HERE = 'Made by odradek sink';
+/** Marks the JSON columns of such a table that were not created by an earlier release. */
+const LOGICAL = 'valueTypes: logical';
 
 /** One query, so that the fingerprint belongs to the columns. */
 const TABLE = `
@@ -16,6 +19,7 @@ const TABLE = `
     ${fingerprintOf('$1')} AS fingerprint,
     (SELECT COALESCE(json_agg(a ORDER BY a.attnum), '[]') FROM (
       SELECT attnum, attname AS name, atttypid::text AS oid, atttypmod AS modifier,
+        col_description(attrelid, attnum) AS comment,
         format_type(atttypid, atttypmod) AS declared, atthasdef OR attidentity <> '' AS "hasDefault",
         CASE WHEN attgenerated <> '' THEN 'expression' WHEN attidentity = 'a' THEN 'identity' END AS generated,
         EXISTS (SELECT FROM pg_constraint WHERE conrelid = c.oid AND contype = 'p' AND attnum = ANY (conkey)) AS "isKey"
@@ -41,6 +45,7 @@ interface CatalogColumn extends Pick<Column, 'name' | 'declared' | 'hasDefault'>
   readonly modifier: number;
   readonly generated: NonNullable<Column['generated']> | null;
   readonly isKey: boolean;
+  readonly comment: string | null;
 }
 
 interface CatalogTable extends Pick<Table, 'hasTriggers' | 'fingerprint'> {
@@ -79,9 +84,13 @@ export class Tables {
   async extend(topic: string, table: Table, columns: readonly Column[]): Promise<void> {
     const { name, origin, primaryKey } = table;
     const definitions = columns.map((column) => `${quoted(column.name)} ${column.declared}`);
+    const comments = columns
+      .filter(({ type }) => isJson(type) && this.#settings.valueTypes !== 'legacy')
+      .map((column) => `; COMMENT ON COLUMN ${name}.${quoted(column.name)} IS '${LOGICAL}'`)
+      .join('');
     if (origin !== 'planned') {
       const additions = definitions.map((definition) => `ADD COLUMN IF NOT EXISTS ${definition}`);
-      await this.#database.query(`ALTER TABLE ${name} ${additions.join(', ')}`);
+      await this.#database.query(`ALTER TABLE ${name} ${additions.join(', ')}${comments}`);
       // The server's encoding may need more bytes for a name than UTF-8 does.
       if ((await this.reload(topic)).fingerprint === table.fingerprint)
         throw refusal(`the table ${name} did not get the columns ${definitions.join(', ')}`);
@@ -91,7 +100,7 @@ export class Tables {
       throw refusal(`there is no table ${name}: create it, or name the columns of its key in primaryKey`);
     if (primaryKey.length > 0) definitions.push(`PRIMARY KEY (${primaryKey.map(quoted).join(', ')})`);
     // One transaction, so that no process sees the table without its comment.
-    const creation = `CREATE TABLE ${name} (${definitions.join(', ')}); COMMENT ON TABLE ${name} IS '${MADE_HERE}'`;
+    const creation = `CREATE TABLE ${name} (${definitions.join(', ')}); COMMENT ON TABLE ${name} IS '${MADE_HERE}'${comments}`;
     let duplicate: unknown;
     await this.#database.query(creation).catch((error: unknown) => {
       if (!isDuplicate(error)) throw error;
@@ -107,7 +116,7 @@ export class Tables {
   }
 
   async #existing(name: string, found: CatalogTable): Promise<Table> {
-    const { mode, columns: listed } = this.#settings;
+    const { mode, valueTypes, columns: listed } = this.#settings;
     const { hasTriggers, fingerprint } = found;
     const origin = found.comment === MADE_HERE ? 'sink' : 'foreign';
     const keys = found.columns.filter(({ isKey }) => isKey).map((column) => column.name);
@@ -119,14 +128,12 @@ export class Tables {
     );
     const catalog = await this.#types(own.map(({ oid }) => oid));
     const columns = own.map(
-      ({ name, declared, hasDefault, generated, oid, modifier }, index): Column => ({
-        name,
-        index,
-        type: columnTypeOf(catalog, oid, modifier),
-        declared,
-        hasDefault,
-        generated: generated ?? undefined,
-      }),
+      ({ name, declared, hasDefault, generated, oid, modifier, comment }, index): Column => {
+        const type = columnTypeOf(catalog, oid, modifier);
+        const isEarlier = origin === 'sink' && !comment?.includes(LOGICAL);
+        const isLegacy = isJson(type) && (valueTypes === 'auto' ? isEarlier : valueTypes === 'legacy');
+        return { name, index, type, declared, hasDefault, isLegacy, generated: generated ?? undefined };
+      },
     );
     const byName = new Map(columns.map((column) => [column.name, column]));
     const required = [...primaryKey, ...(origin === 'foreign' ? (listed ?? []) : [])];
