@@ -59,8 +59,9 @@ export function logicalRows(settings: RowSettings): Rows {
   const ofType = new WeakMap<Type, Columns>();
   return {
     rowOf(record) {
-      if (record.typedValue === null || record.typedValue.value === null) return undefined;
-      const { value } = record.typedValue;
+      // Each access may convert the value.
+      const value = record.typedValue?.value ?? null;
+      if (record.typedValue === null || value === null) return undefined;
       const type = withoutNull(record.typedValue.type);
       const declared = ofType.get(record.typedValue.type) ?? named(columnsOf(type, settings));
       ofType.set(record.typedValue.type, declared);
