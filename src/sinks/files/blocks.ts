@@ -2,28 +2,32 @@
 
 const BLOCK_BYTES = 1_048_576;
 const BLOCKS = 4;
+const LINE_FEED = 0x0a;
 
 const free: Buffer[] = [];
 const waiting: ((block: Buffer) => void)[] = [];
 let made = 0;
 
-/** Hands the parts on in larger blocks of UTF-8. The memory of a block is used again once `write` has settled. */
+/** Hands the lines on in larger blocks of UTF-8, each with its line feed. The memory of a block is used again once `write` has settled. */
 export async function joined(
-  parts: readonly string[],
+  lines: readonly string[],
   write: (block: Uint8Array) => Promise<void>,
 ): Promise<void> {
   const block = await taken();
   let used = 0;
   try {
-    for (const part of parts) {
+    for (const line of lines) {
       // A UTF-16 code unit takes at most three bytes.
-      const bytesMax = 3 * part.length;
+      const bytesMax = 3 * line.length + 1;
       if (used + bytesMax > BLOCK_BYTES) {
         if (used > 0) await write(block.subarray(0, used));
         used = 0;
       }
-      if (bytesMax > BLOCK_BYTES) await write(Buffer.from(part));
-      else used += block.write(part, used);
+      if (bytesMax > BLOCK_BYTES) await write(Buffer.from(`${line}\n`));
+      else {
+        used += block.write(line, used);
+        block[used++] = LINE_FEED;
+      }
     }
     if (used > 0) await write(block.subarray(0, used));
   } finally {

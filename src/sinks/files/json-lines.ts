@@ -18,7 +18,7 @@ export function jsonLines(settings: Content, compression: Compression): Format<s
         },
         async append(rows) {
           await joined(
-            rows.flatMap((line) => (line === undefined ? [] : [line, '\n'])),
+            rows.filter((line) => line !== undefined),
             (block) => {
               isEmpty = false;
               return file.append(block);
