@@ -1,6 +1,7 @@
 /** Debezium copies the changes of a table in PostgreSQL exactly once, while its worker and a partition's leader are killed. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type Consumer, json } from '../../src/client/node.ts';
+import { sink } from '../../src/sinks/index.ts';
 import { ConnectWorkers } from '../counterparts/connect.ts';
 import { documentedFile, documentedSettings } from '../counterparts/documented.ts';
 import { hasPostgres, Postgres } from '../counterparts/postgres.ts';
@@ -112,5 +113,19 @@ describe.skipIf(!hasJava || !hasPostgres)('Debezium (needs java, maven and Postg
     );
     const rows = [...table.values()].map(({ id, amount, note }) => `${id}|${amount}|${note ?? ''}`);
     expect(byId(rows)).toEqual(await postgres.sql('select * from orders order by id'));
+
+    const mirroring = await sink(cluster.client, {
+      kind: 'postgres',
+      topics: TOPIC,
+      group: 'mirror',
+      url: postgres.url,
+      table: 'mirror',
+      mode: 'upsert',
+      primaryKey: ['id'],
+      unwrap: 'debezium',
+    });
+    const mirrored = () => postgres.sql('select id, amount, note from mirror order by id');
+    await expect.poll(mirrored, { timeout: 60_000 }).toEqual(byId(rows));
+    await mirroring.stop();
   }, 300_000);
 });

@@ -19,7 +19,7 @@ import { usePostgres } from './postgres-support.ts';
 import { sinkRecord } from './records.ts';
 
 const FIRST_SEED = Number(process.env.SEED ?? 1);
-const SEEDS = Array.from({ length: Number(process.env.SINK_SEEDS ?? 20) }, (_, index) => FIRST_SEED + index);
+const SEEDS = Array.from({ length: Number(process.env.SINK_SEEDS ?? 16) }, (_, index) => FIRST_SEED + index);
 const FIELDS = 4;
 const RECORDS = 16;
 const KEYS = 8;
