@@ -1,4 +1,5 @@
 import * as z from 'zod';
+import { environment } from '../../platform/environment.ts';
 import { kindOf, peer } from '../kind.ts';
 import { Database } from './database.ts';
 import { previewLine } from './preview.ts';
@@ -49,7 +50,7 @@ export const postgres = kindOf({
   acceptsPartialRows: true,
   async open(settings, logger) {
     const { default: pg } = await peer('pg', () => import('pg'));
-    const pools = connectionsFor(settings.url, process.env).map((connection) => {
+    const pools = connectionsFor(settings.url, environment()).map((connection) => {
       const pool = new pg.Pool({
         ...connection,
         application_name: 'odradek sink',
