@@ -2,8 +2,8 @@
 
 import type { RecordHeader } from '../protocol/record-batch-builder.ts';
 import type { ConformOptions } from '../values/conform.ts';
-import type { Type } from '../values/type.ts';
-import type { Typed, Value } from '../values/value.ts';
+import type { Type, Typed } from '../values/type.ts';
+import type { Value } from '../values/value.ts';
 import type { Input } from './bytes.ts';
 import type { Origin } from './wire-format.ts';
 
@@ -17,7 +17,7 @@ export interface Codec {
   encoder(message?: string): Encoder;
 }
 
-export interface Encoder {
+interface Encoder {
   readonly type: Type;
   /** Follows the schema id. */
   readonly place: Uint8Array;

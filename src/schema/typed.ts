@@ -3,8 +3,8 @@
 import type { RecordHeader } from '../protocol/record-batch-builder.ts';
 import type { SchemaType } from '../registry/formats/format.ts';
 import type { ConformOptions } from '../values/conform.ts';
-import type { Type } from '../values/type.ts';
-import type { Typed, Value } from '../values/value.ts';
+import type { Type, Typed } from '../values/type.ts';
+import type { Value } from '../values/value.ts';
 import { avroCodec } from './avro/codec.ts';
 import { Input } from './bytes.ts';
 import { SchemaCache } from './cache.ts';

@@ -2,7 +2,7 @@
 
 import type { ConsumerRecord, TopicPartition } from '../client/node.ts';
 import type { Decoded } from '../schema/typed.ts';
-import type { Typed } from '../values/value.ts';
+import type { Typed } from '../values/type.ts';
 
 /** A partition of a topic that is there now: a later one of the same name has another id. */
 export interface SinkPartition extends TopicPartition {

@@ -68,6 +68,12 @@ export interface UnionBranch {
   readonly type: Type;
 }
 
+export interface Typed {
+  readonly value: Value;
+  /** What the schema declares, also for fields that are null. `ANY` without a schema. */
+  readonly type: Type;
+}
+
 export const ANY: Type = { kind: 'any' };
 
 export function nullable(type: Type): Type {

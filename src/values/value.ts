@@ -5,7 +5,6 @@
 
 import type { Decimal, NumberLiteral } from './numbers.ts';
 import type { Interval, TimeValue } from './times.ts';
-import type { Type } from './type.ts';
 
 export type Scalar =
   | null
@@ -35,12 +34,6 @@ export class Branch {
     this.name = name;
     this.value = value;
   }
-}
-
-export interface Typed {
-  readonly value: Value;
-  /** What the schema declares, also for fields that are null. `ANY` without a schema. */
-  readonly type: Type;
 }
 
 /** Deeper values are rejected, long before the stack overflows. */

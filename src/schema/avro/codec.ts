@@ -2,7 +2,7 @@
 
 import { parseAvro } from '../../registry/formats/avro/parse.ts';
 import { conform } from '../../values/conform.ts';
-import type { Typed } from '../../values/value.ts';
+import type { Typed } from '../../values/type.ts';
 import { type Input, Output } from '../bytes.ts';
 import type { Codec } from '../codec.ts';
 import type { WholeSchema } from '../serde.ts';

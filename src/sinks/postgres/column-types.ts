@@ -1,8 +1,9 @@
 /** The types of columns: those that PostgreSQL's catalog describes, and those that the sink chooses for new columns. */
 
 import { isNumeric } from '../../values/numbers.ts';
+import type { Typed } from '../../values/type.ts';
 import { type Type, withoutNull } from '../../values/type.ts';
-import { bare, type Typed } from '../../values/value.ts';
+import { bare } from '../../values/value.ts';
 
 /** A type without its domains. */
 export interface ColumnType {

@@ -4,7 +4,7 @@ import { protobufCodec } from '../../../src/schema/protobuf/codec.ts';
 import type { WholeSchema } from '../../../src/schema/serde.ts';
 import type { ConformOptions } from '../../../src/values/conform.ts';
 import { parseJson, printJson } from '../../../src/values/json.ts';
-import type { Typed } from '../../../src/values/value.ts';
+import type { Typed } from '../../../src/values/type.ts';
 
 /** A schema as the registry serves it. `imports` maps paths to sources, each after those that it imports. */
 export function served(source: string, imports: Readonly<Record<string, string>> = {}): WholeSchema {
