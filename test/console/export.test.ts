@@ -14,17 +14,7 @@ const cell = (value: string) =>
     .join(',');
 
 test('text stays text in spreadsheets: no formula runs, and no digit is lost', () => {
-  for (const text of [
-    '=1+1',
-    '+1',
-    '@SUM(A1)',
-    '-1+cmd',
-    ' =1',
-    '007',
-    '1E5',
-    '0x10',
-    '12345678901234567',
-  ])
+  for (const text of ['=1+1', '+1', '@SUM(A1)', '-1+cmd', ' =1', '007', '1E5', '0x10', '12345678901234567'])
     expect(cell(text), text).toBe(`'${text}`);
   for (const text of ['-5', '3.25', 'a=b', '{"a":1}'.replaceAll('"', ''), 'שלום', ''])
     expect(cell(text)).toBe(text);
