@@ -1,7 +1,7 @@
 import type { Serde } from '../client/index.ts';
 import { excerpt, parseJson, printJson } from '../values/json.ts';
 import { decimalOf, floatOf, type NumberLiteral } from '../values/numbers.ts';
-import { fromPlain, toPlain } from '../values/plain.ts';
+import { fromPlain, isOrdinary, toPlain } from '../values/plain.ts';
 import { validatorOf } from './json-schema/validator.ts';
 import type { SchemaReference } from './registry-client.ts';
 import { parsedSchema, type SchemaOptions, schemaSerde } from './serde.ts';
@@ -34,10 +34,8 @@ export function jsonSchema<T = unknown>({
       writer: (whole) => {
         const validate = validatorOf(whole, own !== undefined);
         return (given, output, at) => {
-          const value = fromPlain(given);
-          if (value === undefined) throw new TypeError(`a ${typeof given} has no JSON form`);
           // The schema judges the value that readers will see: without functions, and with dates as text.
-          const json = printJson(value, { numbers: 'bare' });
+          const json = jsonOf(given);
           const violation = validate(json);
           if (violation) throw new TypeError(`${violation.location}: ${violation.reason}`);
           return output.utf8(at, json);
@@ -45,12 +43,21 @@ export function jsonSchema<T = unknown>({
       },
       reader: () => (value) => {
         const json = decoder.decode(value.rest());
-        if (!MAYBE_INEXACT.test(json)) return JSON.parse(json) as T;
+        const parsed: unknown = JSON.parse(json);
+        const keepsFractions = options.strict || options.logicalTypes;
+        if (keepsFractions ? !MAYBE_INEXACT.test(json) : isOrdinary(parsed)) return parsed as T;
         return toPlain(parseJson(json), (literal) => numberOf(literal, options)) as T;
       },
     },
     options,
   );
+}
+
+function jsonOf(given: unknown): string {
+  if (given !== undefined && typeof given !== 'symbol' && isOrdinary(given)) return JSON.stringify(given);
+  const value = fromPlain(given);
+  if (value === undefined) throw new TypeError(`a ${typeof given} has no JSON form`);
+  return printJson(value, { numbers: 'bare' });
 }
 
 function numberOf(literal: NumberLiteral, { logicalTypes, strict }: SchemaOptions): unknown {

@@ -5,6 +5,21 @@ import { Decimal, NumberLiteral } from './numbers.ts';
 import { DEPTH_MAX, isFields, isList, type Value } from './value.ts';
 
 /**
+ * True if a value has only what JSON and JavaScript agree on, so that `JSON.stringify` is exact. Numbers beyond 2^53 do not
+ * count, because `JSON.parse` may have rounded them. The native functions are several times faster than ours.
+ */
+export function isOrdinary(value: unknown, depth = 0): boolean {
+  if (typeof value === 'number') return Math.abs(value) <= Number.MAX_SAFE_INTEGER;
+  if (typeof value !== 'object' || value === null)
+    return typeof value !== 'bigint' && typeof value !== 'function';
+  if (depth > DEPTH_MAX) return false;
+  if (Array.isArray(value)) return value.every((item) => isOrdinary(item, depth + 1));
+  if (Object.getPrototypeOf(value) !== Object.prototype) return false;
+  for (const key in value) if (!isOrdinary(value[key as keyof object], depth + 1)) return false;
+  return true;
+}
+
+/**
  * The value as `JSON.stringify` sees it, except that bigints and decimals keep their digits, a `Map` is an object and a
  * `Set` is a list. Undefined where JSON leaves the value out.
  * @throws ValueError for NaN and the infinities, which `JSON.stringify` turns into null
