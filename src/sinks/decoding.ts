@@ -32,12 +32,17 @@ export const READERS: Readonly<Record<Exclude<Form, 'schema'>, Reader>> = {
 /** Checking the syntax natively, instead of building the value, saves a third of the CPU time of a JSON lines sink. */
 class ForwardedJson implements SinkValue {
   readonly type = ANY;
-  readonly json: string;
+  readonly jsonBytes: Uint8Array;
   #value: SinkValue['value'] | undefined;
 
-  constructor(source: string) {
-    JSON.parse(source);
-    this.json = source;
+  constructor(source: Uint8Array) {
+    JSON.parse(text(source));
+    this.jsonBytes = source;
+  }
+
+  /** Not kept: the garbage collector would copy the strings of a whole batch. */
+  get json(): string {
+    return text(this.jsonBytes);
   }
 
   get value(): SinkValue['value'] {
@@ -46,7 +51,7 @@ class ForwardedJson implements SinkValue {
   }
 }
 
-const FORWARDED_JSON: Reader = { ...READERS.json, read: (given) => new ForwardedJson(text(given)) };
+const FORWARDED_JSON: Reader = { ...READERS.json, read: (given) => new ForwardedJson(given) };
 
 /** Decodes the records of a partition, and rejects those whose value cannot be decoded. */
 export class Decoder {

@@ -25,6 +25,8 @@ export interface SinkValue extends Typed {
   readonly schemaType?: Decoded['schemaType'];
   /** The JSON text that `value` was parsed from, for stores that write it unchanged. */
   readonly json?: string;
+  /** The same text in UTF-8, for a store that forwards it. */
+  readonly jsonBytes?: Uint8Array;
   /** Fields that a change event omits because they are unchanged. Only kinds with `acceptsPartialRows` get such values. */
   readonly unavailable?: readonly string[];
 }

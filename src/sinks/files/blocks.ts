@@ -8,9 +8,12 @@ const free: Buffer[] = [];
 const waiting: ((block: Buffer) => void)[] = [];
 let made = 0;
 
+/** Text, or its UTF-8. */
+export type Line = string | Uint8Array;
+
 /** Hands the lines on in larger blocks of UTF-8, each with its line feed. The memory of a block is used again once `write` has settled. */
 export async function joined(
-  lines: readonly string[],
+  lines: readonly Line[],
   write: (block: Uint8Array) => Promise<void>,
 ): Promise<void> {
   const block = await taken();
@@ -18,14 +21,15 @@ export async function joined(
   try {
     for (const line of lines) {
       // A UTF-16 code unit takes at most three bytes.
-      const bytesMax = 3 * line.length + 1;
+      const bytesMax = (typeof line === 'string' ? 3 : 1) * line.length + 1;
       if (used + bytesMax > BLOCK_BYTES) {
         if (used > 0) await write(block.subarray(0, used));
         used = 0;
       }
-      if (bytesMax > BLOCK_BYTES) await write(Buffer.from(`${line}\n`));
+      if (bytesMax > BLOCK_BYTES) await write(Buffer.concat([Buffer.from(line), Uint8Array.of(LINE_FEED)]));
       else {
-        used += block.write(line, used);
+        if (typeof line !== 'string') block.set(line, used);
+        used += typeof line === 'string' ? block.write(line, used) : line.length;
         block[used++] = LINE_FEED;
       }
     }

@@ -1,15 +1,19 @@
 import { printJson } from '../../values/json.ts';
 import type { SinkRecord, SinkValue } from '../store.ts';
-import { joined } from './blocks.ts';
+import { joined, type Line } from './blocks.ts';
 import { envelopeOf } from './envelope.ts';
 import type { Content, FileWriter, Format } from './format.ts';
 import { type Compression, packed } from './packing.ts';
 
+const LINE_FEED = 0x0a;
+const CARRIAGE_RETURN = 0x0d;
+const OPENING_BRACE = 0x7b;
+
 /** One record per line, in JSON. A row is the line without its end. A tombstone alone has none. */
-export function jsonLines(settings: Content, compression: Compression): Format<string | undefined> {
+export function jsonLines(settings: Content, compression: Compression): Format<Line | undefined> {
   return {
     rowOf: (record) => lineOf(record, settings),
-    async begin(): Promise<FileWriter<string | undefined>> {
+    async begin(): Promise<FileWriter<Line | undefined>> {
       const file = await packed(compression);
       let isEmpty = true;
       return {
@@ -37,7 +41,9 @@ export function jsonLines(settings: Content, compression: Compression): Format<s
   };
 }
 
-function lineOf(record: SinkRecord, { keys, content }: Content): string | undefined {
+function lineOf(record: SinkRecord, { keys, content }: Content): Line | undefined {
+  const bytes = record.typedValue?.jsonBytes;
+  if (content === 'value' && bytes && isObjectOnOneLine(bytes)) return bytes;
   const value = record.typedValue ? oneLineOf(record.typedValue) : 'null';
   if (content === 'value') return value.trim() === 'null' ? undefined : value;
   return `${printJson(envelopeOf(record, keys)).slice(0, -1)},"value":${value}}`;
@@ -47,4 +53,10 @@ function lineOf(record: SinkRecord, { keys, content }: Content): string | undefi
 function oneLineOf(typed: SinkValue): string {
   const { json } = typed;
   return json === undefined || json.includes('\n') || json.includes('\r') ? printJson(typed.value) : json;
+}
+
+function isObjectOnOneLine({ buffer, byteOffset, length }: Uint8Array): boolean {
+  // Buffer's search is several times as fast as that of Uint8Array.
+  const bytes = Buffer.from(buffer, byteOffset, length);
+  return bytes[0] === OPENING_BRACE && !bytes.includes(LINE_FEED) && !bytes.includes(CARRIAGE_RETURN);
 }

@@ -64,7 +64,7 @@ export function previewOf(settings: FileSinkSettings, records: readonly SinkReco
     const name = nameOf(settings.folder, settings.timeFolders, record);
     try {
       const line = format.rowOf(record);
-      return line === undefined ? '' : `${name.slice(0, name.lastIndexOf('/'))}: ${line}\n`;
+      return line === undefined ? '' : `${name.slice(0, name.lastIndexOf('/'))}: ${Buffer.from(line)}\n`;
     } catch (error) {
       if (!(error instanceof ValueError)) throw error;
       return `rejected: ${error.message}\n`;
