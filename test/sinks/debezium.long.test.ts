@@ -6,9 +6,11 @@
 import { readFileSync } from 'node:fs';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { Decoder, READERS } from '../../src/sinks/decoding.ts';
+import type { SinkRecord, SinkValue } from '../../src/sinks/store.ts';
 import { parseJson, printJson } from '../../src/values/json.ts';
 import type { Fields } from '../../src/values/value.ts';
 import { hasPostgres } from '../counterparts/postgres.ts';
+import { avro, avroRecord, encoded, typedRecord } from './files/typed-records.ts';
 import { type Given, usePostgres } from './postgres-support.ts';
 import { sinkRecord } from './records.ts';
 
@@ -110,6 +112,40 @@ describe.skipIf(!hasPostgres)('unwrap: debezium', () => {
     await sql(`DROP TABLE IF EXISTS mirror; CREATE TABLE mirror (id int PRIMARY KEY, cell ${type})`);
     const reasons = await (await writer(config)).write(`{"op":"u","after":{"id":1,"cell":${json}}}`);
     expect(reasons).toEqual([expect.stringMatching(`^cell: .*${remedy}`)]);
+  });
+
+  test("mirrors events in Avro, with the types of Connect's converter", async () => {
+    const connect = (type: string, name: string) => [
+      'null',
+      { type, 'connect.name': `io.debezium.time.${name}` },
+    ];
+    const row = avroRecord('shop.Value', {
+      id: 'int',
+      price: ['null', { type: 'bytes', logicalType: 'decimal', precision: 12, scale: 2 }],
+      free: ['null', avroRecord('io.debezium.data.VariableScaleDecimal', { scale: 'int', value: 'bytes' })],
+      day: connect('int', 'Date'),
+      ts: connect('long', 'MicroTimestamp'),
+      tz: connect('string', 'ZonedTimestamp'),
+    });
+    const codec = avro(
+      avroRecord('shop.Envelope', { before: ['null', row], after: ['null', 'shop.Value'], op: 'string' }),
+    );
+    const read = (bytes: Uint8Array) => typedRecord(codec, bytes).typedValue as SinkValue;
+    const decoder = new Decoder(READERS.json, { read }, 'debezium', true);
+    const cells = `"price":19.99,"free":{"scale":4,"value":"MDk="},"day":19782,"ts":1709214300123456,"tz":"2024-02-29T12:45:00Z"`;
+    const records = [
+      `{"op":"c","after":{"id":1,${cells}}}`,
+      '{"op":"c","after":{"id":2}}',
+      '{"op":"d","before":{"id":2}}',
+    ].map((json, offset) => {
+      const { source } = sinkRecord({ offset, value: encoded(codec, json) }, { values: 'bytes' });
+      return decoder.decodeLoaded(source) as SinkRecord;
+    });
+    await sql(`DROP TABLE IF EXISTS mirror; CREATE TABLE mirror (${COLUMNS})`);
+    expect(await (await writer(config)).writeRecords(records)).toEqual(new Map());
+    expect(await sql('SELECT id, price, free, day, ts, tz FROM mirror')).toEqual([
+      '1|19.99|1.2345|2024-02-29|2024-02-29 13:45:00.123456|2024-02-29 12:45:00+00',
+    ]);
   });
 
   test('a delete without a key is identified by the row before it', async () => {
