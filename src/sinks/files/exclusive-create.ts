@@ -3,33 +3,21 @@
 import type { Logger } from '../../platform/ports.ts';
 import { SinkError } from '../errors.ts';
 import { pathIn } from './names.ts';
-import { AccessDenied, type Place } from './place.ts';
+import { AccessDenied, type Metadata, type Place } from './place.ts';
 import { ScratchFile } from './scratch-file.ts';
 
-/** Hive, Spark and pyarrow skip names with a leading underscore. The file stays, so that the sink needs no permission to delete. */
+/** Hive, Spark and pyarrow skip names with a leading underscore. Other readers do not, so the file is removed again. */
 const PROBE = '_odradek-write-check';
 const KEY = 'odradek-check';
+/** Another sink that starts at the same time may remove the file between two attempts. */
+const ATTEMPTS_MAX = 8;
 
-/** Creates a probe file beside the directories of the topics, twice. @throws SinkError `STORE_REFUSES` */
+/** Creates a probe file beside the directories of the topics, until the store rejects that. @throws SinkError `STORE_REFUSES` */
 export async function checkExclusiveCreate(place: Place, folder: string, logger: Logger): Promise<void> {
   const name = pathIn(folder, PROBE);
-  const content = await ScratchFile.create();
-  const create = () => place.create(name, content, { [KEY]: '1' });
+  let metadata: Metadata | undefined;
   try {
-    await content.append(Buffer.from('\n'));
-    if ((await create()) && (await create()))
-      throw new SinkError(
-        'STORE_REFUSES',
-        `the store overwrote ${name} despite the precondition (If-None-Match in S3, ifGenerationMatch in GCS, rename in HDFS), so records could be lost or duplicated: upgrade the store, or use another one`,
-      );
-    const metadata = await place.metadata(name);
-    // In HDFS, another process that starts at the same time may remove the temporary file.
-    if (!metadata) throw new Error(`${name} was not created`);
-    if (!metadata[KEY])
-      throw new SinkError(
-        'STORE_REFUSES',
-        `the store did not keep the metadata of ${name}, which the sink needs for recovery: upgrade the store, or use another one`,
-      );
+    metadata = await metadataOnceRejected(place, name);
   } catch (error) {
     // A policy may allow writes to the directories of the topics only.
     if (!(error instanceof AccessDenied)) throw error;
@@ -37,6 +25,34 @@ export async function checkExclusiveCreate(place: Place, folder: string, logger:
       { name, error },
       'The sink may not write its probe file, and cannot check that the store rejects overwrites',
     );
+    return;
+  }
+  await place.remove(name).catch((error: unknown) => {
+    logger.warn({ name, error }, 'The sink could not remove its probe file; readers must skip it');
+  });
+  if (!metadata)
+    throw new SinkError(
+      'STORE_REFUSES',
+      `the store overwrote ${name} despite the precondition (If-None-Match in S3, ifGenerationMatch in GCS, rename in HDFS), so records could be lost or duplicated: upgrade the store, or use another one`,
+    );
+  if (!metadata[KEY])
+    throw new SinkError(
+      'STORE_REFUSES',
+      `the store did not keep the metadata of ${name}, which the sink needs for recovery: upgrade the store, or use another one`,
+    );
+}
+
+/** Undefined if the store never rejects a file that exists. */
+async function metadataOnceRejected(place: Place, name: string): Promise<Metadata | undefined> {
+  const content = await ScratchFile.create();
+  try {
+    await content.append(Buffer.from('\n'));
+    for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+      if (await place.create(name, content, { [KEY]: '1' })) continue;
+      const metadata = await place.metadata(name);
+      if (metadata) return metadata;
+    }
+    return undefined;
   } finally {
     await content.close();
   }

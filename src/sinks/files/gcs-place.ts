@@ -56,6 +56,10 @@ export class GcsPlace implements Place {
     }
   }
 
+  async remove(name: string): Promise<void> {
+    await this.#ask(() => this.#bucket.file(name).delete(), 404);
+  }
+
   async close(): Promise<void> {}
 }
 

@@ -106,6 +106,10 @@ export class HdfsPlace implements Place {
     }
   }
 
+  async remove(name: string): Promise<void> {
+    await this.#ask('DELETE', name, { op: 'DELETE' });
+  }
+
   async close(): Promise<void> {}
 
   /** The name node says which data node takes the bytes. */

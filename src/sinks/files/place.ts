@@ -17,6 +17,8 @@ export interface Place {
   tail(name: string, length: number): Promise<Buffer>;
   /** The names of the files below a directory, whose name ends with a slash. They are fetched as they are consumed. */
   list(directory: string): AsyncIterable<string>;
+  /** Removes a file, if it exists. */
+  remove(name: string): Promise<void>;
   close(): Promise<void>;
 }
 

@@ -1,5 +1,6 @@
 import { crc32 } from 'node:zlib';
 import {
+  DeleteObjectCommand,
   GetObjectCommand,
   HeadBucketCommand,
   HeadObjectCommand,
@@ -88,6 +89,13 @@ export class S3Place implements Place {
       for (const { Key = '' } of page.Contents ?? []) yield Key;
       token = page.NextContinuationToken;
     } while (token);
+  }
+
+  async remove(name: string): Promise<void> {
+    await this.#ask(
+      () => this.#client.send(new DeleteObjectCommand({ Bucket: this.#bucket, Key: name })),
+      404,
+    );
   }
 
   async close(): Promise<void> {

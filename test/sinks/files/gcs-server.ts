@@ -66,6 +66,7 @@ export class GcsServer {
         ];
       return found ? [200, found.resource] : refused(404);
     }
+    if (method === 'DELETE') return this.objects.delete(name) ? [200, {}] : refused(404);
     const created = query.get('name') ?? '';
     const isConditional = query.get('ifGenerationMatch') === '0' && !this.ignoresPreconditions;
     if (isConditional && this.objects.has(created)) return refused(412);

@@ -38,7 +38,6 @@ test('Google Cloud Storage: a file is created only if it is absent', async () =>
   }
   expect(ends).toEqual([{ stored: 2 }, { stored: 2, isOvertaken: true }]);
   expect(Array.from(server.objects.values(), ({ bytes }) => bytes.toString())).toEqual([
-    '\n',
     '{"n":0}\n{"n":1}\n',
   ]);
 });

@@ -15,7 +15,7 @@ afterEach(() => vi.unstubAllEnvs());
 const SESSION = `<CreateSessionResult><Credentials><SessionToken>t</SessionToken><SecretAccessKey>s</SecretAccessKey>
   <AccessKeyId>a</AccessKeyId><Expiration>2999-01-01T00:00:00Z</Expiration></Credentials></CreateSessionResult>`;
 
-type Quirk = 'overwrites' | 'drops metadata' | 'allows topics/orders/ only';
+type Quirk = 'overwrites' | 'drops metadata' | 'allows topics/orders/ only' | 'forbids deletes';
 
 /** Opens a sink on a minimal S3 server. `objects` has the headers with which each object was put. */
 async function open(bucket: string, quirk?: Quirk) {
@@ -26,6 +26,10 @@ async function open(bucket: string, quirk?: Quirk) {
     if (key === '') return response.end('<ListBucketResult></ListBucketResult>');
     if (quirk === 'allows topics/orders/ only' && !key.startsWith('topics/orders/'))
       return response.writeHead(403).end();
+    if (method === 'DELETE') {
+      if (quirk !== 'forbids deletes') objects.delete(key);
+      return response.writeHead(quirk === 'forbids deletes' ? 403 : 204).end();
+    }
     if (method === 'HEAD') {
       const metadata = Object.entries(objects.get(key) ?? {}).filter(([name]) =>
         name.startsWith('x-amz-meta-'),
@@ -73,4 +77,14 @@ test('a sink without permission for the probe file warns and runs', async () => 
   const { names, warn } = await open('archive', 'allows topics/orders/ only');
   expect(names).toEqual([expect.stringContaining('orders+0+')]);
   expect(warn).toHaveBeenCalledExactlyOnceWith(expect.anything(), expect.stringContaining('probe file'));
+});
+
+test('the probe file is removed, because programs that list the bucket would read it', async () => {
+  expect((await open('archive')).names).toEqual([expect.stringContaining('orders+0+')]);
+  const { names, warn } = await open('archive', 'forbids deletes');
+  expect(names).toHaveLength(2);
+  expect(warn).toHaveBeenCalledExactlyOnceWith(
+    expect.anything(),
+    expect.stringContaining('could not remove'),
+  );
 });

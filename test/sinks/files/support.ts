@@ -49,6 +49,10 @@ export class MemoryPlace implements Place {
     yield* [...this.files.keys()].filter((name) => name.startsWith(directory)).sort();
   }
 
+  async remove(name: string): Promise<void> {
+    this.files.delete(name);
+  }
+
   async close(): Promise<void> {}
 
   /** The names, without the folders above the topic's, and the texts. */
