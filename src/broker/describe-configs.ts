@@ -15,6 +15,9 @@ import { BROKER_RESOURCE, CLIENT_METRICS_RESOURCE, TOPIC_RESOURCE } from './conf
 import type { BrokerContext, ShownConfig } from './context.ts';
 import { serves } from './serves.ts';
 
+/** A message quotes the resource's name, whose escapes can exceed the 32,767 bytes of a string in the response. */
+const MESSAGE_LENGTH_MAX = 2_000;
+
 /** Kafka's ConfigType. */
 const CONFIG_TYPE = { boolean: 1, enum: 2, string: 2, int: 3, long: 5, double: 6, list: 7 } as const;
 
@@ -33,7 +36,7 @@ function describe(context: BrokerContext, resource: Resource, request: DescribeC
   const keys = new Set(configurationKeys);
   const answer = (code: ErrorName, errorMessage: string | null, configs: Entry[] = []): Result => ({
     errorCode: ERROR_CODE[code],
-    errorMessage,
+    errorMessage: errorMessage?.slice(0, MESSAGE_LENGTH_MAX) ?? null,
     resourceType,
     resourceName,
     configs: configs

@@ -3,6 +3,7 @@ import { gzipSync } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
 import { writeInt64 } from '../../../src/protocol/bytes.ts';
 import { COMPRESSION, codecOf, loadCompressor } from '../../../src/protocol/compression.ts';
+import { DescribeConfigs } from '../../../src/protocol/messages/describe-configs.ts';
 import { Produce } from '../../../src/protocol/messages/produce.ts';
 import { FIELD, readBatchHeader } from '../../../src/protocol/record-batch.ts';
 import golden from '../../protocol/golden/compressed-batches.json' with { type: 'json' };
@@ -98,4 +99,11 @@ test('a batch that decompresses to more than readers open is rejected permanentl
   const bomb = rawBatch(gzipSync(Buffer.alloc(65 * 2 ** 20), { level: 1 }), 1, COMPRESSION.gzip);
   // The corrupt batches above spent the node's budget. Until it has refilled, the error is retriable.
   await expect.poll(() => produce('t', [bomb])).toMatchObject({ error: 'MESSAGE_TOO_LARGE' });
+});
+
+test('an error message that quotes a long name still fits its response', async () => {
+  const resources = [{ resourceType: 2, resourceName: '\u0001'.repeat(9_000), configurationKeys: null }];
+  const request = { resources, includeSynonyms: false, includeDocumentation: false };
+  const { results } = await peer().call(DescribeConfigs, 4, request);
+  expect(results).toMatchObject([{ errorCode: 3 }]);
 });
