@@ -1,6 +1,6 @@
 /**
  * Turns the objects that programs send into typed values. They have the shapes of `@bufbuild/protobuf`, or the names and forms
- * of Protobuf's JSON mapping. What does not fit is passed on, because the encoder says why.
+ * of Protobuf's JSON mapping. A value that does not fit is forwarded, so that the encoder reports the cause.
  */
 
 import type { UnknownField } from '@bufbuild/protobuf';

@@ -37,7 +37,8 @@ export function nameOf(folder: string, span: Span, { topic, partition, offset, t
 /** The columns that readers take from the path of a file. */
 export function partitionKeysOf(folder: string, span: Span): string[] {
   const configured = folder.split('/').flatMap((part) => /^[^=]+(?==)/.exec(part) ?? []);
-  return [...configured, ...{ none: [], day: ['day'], hour: ['day', 'hour'] }[span]];
+  const timeKeys = { none: [], day: ['day'], hour: ['day', 'hour'] }[span];
+  return [...configured, ...timeKeys];
 }
 
 /** A path below the configured `folder`. */

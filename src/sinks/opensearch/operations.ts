@@ -40,7 +40,7 @@ export function operationOf(
     const document = documents.sourceOf(record, mode === 'stream' ? time : undefined);
     if (mode !== 'upsert') {
       if (document === undefined) return undefined;
-      // A topic that was made anew has the same offsets once more, but another id.
+      // A re-created topic reuses the same offsets, but has another id.
       const id = `${topicId}-${partition}-${offset}`;
       return { record, index, id, lines: linesOf({ create: { _index: index, _id: id } }, document) };
     }
