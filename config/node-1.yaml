@@ -1,40 +1,40 @@
-# Node 1 of the three-node cluster that `bin/cluster up` starts. Every key that is not here has a default;
-# ODRADEK_* variables (ODRADEK_LOG_LEVEL) and `bin/odradek start --config FILE --set key=value` override any of them.
+# Node 1 of the three-node cluster that `bin/cluster up` starts. Omitted keys use their defaults.
+# Override any key with an ODRADEK_* variable (ODRADEK_LOG_LEVEL) or with `bin/odradek start --config FILE --set key=value`.
 
-# Unique in the cluster. A node id is never given to another machine.
+# Must be unique in the cluster. Never reuse the id for a different node.
 nodeId: 1
 
-# All that this node must not lose. Wiping it makes the node a new one, which has to copy its replicas and regain its vote.
+# Holds all persistent state. If it is wiped, the node must copy its replicas again and rejoin the voter set.
 dataDir: data/node-1
 
-# One listener serves clients and peers (ws://) and health checks (http://: /healthz, /readyz).
+# The main listener serves Odradek clients and other nodes (ws://), and HTTP health checks (/healthz, /readyz).
 host: 127.0.0.1
 port: 7001
 
-# A second listener, for Kafka's own clients (kcat, librdkafka, kafkajs, Java). Leave the section out to have none.
+# The listener for Kafka clients (kcat, librdkafka, kafkajs, Java). Omit this section to disable it.
 kafka:
   port: 9091
 
-# The schema registry is at /registry of the port above. With this it also has a port of its own.
+# The schema registry is served at /registry on the main listener. Uncomment to serve it on a dedicated port too.
 # registry: { port: 8081 }
 
-# Further listeners, for clients that reach this node under another address, such as that of a proxy.
+# Additional listeners, for clients that reach this node at a different address, for example through a proxy.
 # listeners:
 #   external: { encoding: kafka, port: 9191, advertisedHost: kafka.example.org, advertisedPort: 9092 }
 
-# Replicas of a partition are spread over racks (failure domains) first.
+# The node's failure domain. The replicas of a partition are spread across racks.
 rack: rack-1
 
-# Where one machine runs several nodes (each uses about one core), give them its name: their replicas are kept apart.
+# Give nodes that share a machine the same value, so that a partition's replicas are placed on different machines.
 # machine: machine-a
 
-# The voters of the metadata quorum: the same list on every node. A first start waits until all of them are there.
+# The voters of the metadata quorum. Use the same list on every node. The cluster is created once all of them are running.
 voters:
   - 1@127.0.0.1:7001
   - 2@127.0.0.1:7002
   - 3@127.0.0.1:7003
 
-# What a topic gets when its creator does not say.
+# Defaults for topics that are created without these settings.
 topicDefaults:
   partitions: 1
   replicationFactor: 3

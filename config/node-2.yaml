@@ -1,31 +1,31 @@
-# Node 2 of the three-node cluster that `bin/cluster up` starts. Every key that is not here has a default;
-# ODRADEK_* variables (ODRADEK_LOG_LEVEL) and `bin/odradek start --config FILE --set key=value` override any of them.
+# Node 2 of the three-node cluster that `bin/cluster up` starts. Omitted keys use their defaults.
+# Override any key with an ODRADEK_* variable (ODRADEK_LOG_LEVEL) or with `bin/odradek start --config FILE --set key=value`.
 
-# Unique in the cluster. A node id is never given to another machine.
+# Must be unique in the cluster. Never reuse the id for a different node.
 nodeId: 2
 
-# All that this node must not lose. Wiping it makes the node a new one, which has to copy its replicas and regain its vote.
+# Holds all persistent state. If it is wiped, the node must copy its replicas again and rejoin the voter set.
 dataDir: data/node-2
 
-# One listener serves clients and peers (ws://) and health checks (http://: /healthz, /readyz).
+# The main listener serves Odradek clients and other nodes (ws://), and HTTP health checks (/healthz, /readyz).
 host: 127.0.0.1
 port: 7002
 kafka:
   port: 9092
 
-# Replicas of a partition are spread over racks (failure domains) first.
+# The node's failure domain. The replicas of a partition are spread across racks.
 rack: rack-2
 
-# Where one machine runs several nodes (each uses about one core), give them its name: their replicas are kept apart.
+# Give nodes that share a machine the same value, so that a partition's replicas are placed on different machines.
 # machine: machine-a
 
-# The voters of the metadata quorum: the same list on every node. A first start waits until all of them are there.
+# The voters of the metadata quorum. Use the same list on every node. The cluster is created once all of them are running.
 voters:
   - 1@127.0.0.1:7001
   - 2@127.0.0.1:7002
   - 3@127.0.0.1:7003
 
-# What a topic gets when its creator does not say.
+# Defaults for topics that are created without these settings.
 topicDefaults:
   partitions: 1
   replicationFactor: 3

@@ -1,4 +1,4 @@
-# An image of a node, and of the command line. From the repository's root:
+# The image runs an Odradek node or the CLI. Build and run it from the repository root:
 #
 #   docker build --file config/docker/Dockerfile --tag odradek .
 #   docker run --name odradek --publish 7001:7001 --publish 9091:9091 --volume odradek:/var/lib/odradek \
@@ -7,10 +7,10 @@
 #     --env ODRADEK_TOPIC_DEFAULTS_REPLICATION_FACTOR=1 odradek
 #   docker exec odradek odradek topics list
 #
-# Clients are told the advertised addresses. Published under other ports, the node needs ODRADEK_ADVERTISED_PORT and
-# ODRADEK_KAFKA_ADVERTISED_PORT, too. compose.yaml has three nodes, with a listener for clients from outside.
+# Clients connect to the advertised addresses. If you publish different ports, also set ODRADEK_ADVERTISED_PORT and
+# ODRADEK_KAFKA_ADVERTISED_PORT. See compose.yaml for three nodes with a listener for external clients.
 #
-# The image has the client libraries of all sinks: "docker run ... odradek sink postgres ...". Such a container runs no node, so
+# The image includes the client libraries for all sinks: "docker run ... odradek sink postgres ...". A sink container runs no node, so
 # give it --no-healthcheck. Nodes that share the host's network each need their own ODRADEK_HEALTH_PORT.
 ARG NODE_IMAGE=node:22-bookworm-slim
 
@@ -20,7 +20,7 @@ COPY package.json package-lock.json ./
 RUN npm ci --ignore-scripts --no-audit --no-fund --loglevel=error
 COPY esbuild.config.mjs esbuild.console.mjs esbuild.shared.mjs ./
 COPY src ./src
-# The sinks' client libraries are optional peers, which pruning removes. As dependencies they stay, in their locked versions.
+# npm prune would remove the sinks' client libraries, which are optional peers. Making them dependencies keeps their locked versions.
 RUN node esbuild.config.mjs && node esbuild.console.mjs \
  && node -e "const p = require('./package.json'); \
       for (const name of Object.keys(p.peerDependencies)) { p.dependencies[name] = p.devDependencies[name]; delete p.devDependencies[name]; } \
@@ -42,13 +42,13 @@ ENV NODE_ENV=production \
     ODRADEK_PORT=7001 \
     ODRADEK_HEALTH_PORT=7080 \
     ODRADEK_KAFKA_PORT=9091
-# By number, so that Kubernetes can tell that it is not root. It is "node" of the base image.
+# The base image's "node" user. The id is numeric so that Kubernetes can verify runAsNonRoot.
 USER 1000:1000
 VOLUME /var/lib/odradek
 EXPOSE 7001 9091
 # The health port serves plain HTTP, so the check also works with TLS and with required client certificates.
 HEALTHCHECK --interval=5s --timeout=3s --start-period=60s --retries=6 \
   CMD ["node", "-e", "fetch(`http://127.0.0.1:${process.env.ODRADEK_HEALTH_PORT}/healthz`).then(({ ok }) => process.exit(ok ? 0 : 1), () => process.exit(1))"]
-# Node.js is process 1, and stops gracefully on SIGTERM: no shell and no init in between.
+# Node.js runs as process 1, without a shell or init, so it receives SIGTERM directly and shuts down gracefully.
 ENTRYPOINT ["node", "/opt/odradek/bin/odradek"]
 CMD ["start"]

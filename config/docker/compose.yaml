@@ -1,11 +1,11 @@
 # Three nodes on one machine: docker compose --file config/docker/compose.yaml up
 #
-# From outside, Kafka's clients reach them at localhost:19091, localhost:19092 and localhost:19093. Odradek's own, and pages, reach
-# all of them by the first: new Odradek({ bootstrap: 'ws://localhost:7001', oneAddress: true }). Other containers of the network
-# use the nodes' names: node-1:9091, or ws://node-1:7001.
+# On the host, Kafka clients connect to localhost:19091, localhost:19092 and localhost:19093. Odradek clients, including browsers, reach
+# all nodes through node 1: new Odradek({ bootstrap: 'ws://localhost:7001', oneAddress: true }). Containers on the same network
+# use the service names: node-1:9091 or ws://node-1:7001.
 x-node: &node
   image: odradek
-  # The image is built here, by node-1 alone: parallel builds of one tag collide.
+  # Only node-1 builds the image, because parallel builds of the same tag conflict.
   pull_policy: never
   # A node exits on a disk error and relies on its supervisor to start it again.
   restart: unless-stopped

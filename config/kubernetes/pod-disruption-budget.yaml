@@ -1,4 +1,4 @@
-# Draining machines takes one node at a time: two of three keep the quorum and min.insync.replicas.
+# Evict at most one pod at a time, so that the other two maintain the quorum and satisfy min.insync.replicas.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

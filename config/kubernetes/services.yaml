@@ -1,5 +1,5 @@
-# One name per node, for each other and for clients that follow leaders. The names are there before the nodes are ready,
-# because nodes have to find each other to become so.
+# This headless service gives each node a DNS name for other nodes and clients. The names are published before the pods are ready,
+# because the nodes must reach each other to become ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -13,8 +13,8 @@ spec:
     - { name: ws, port: 7001, targetPort: ws }
     - { name: kafka, port: 9091, targetPort: kafka }
 ---
-# Where clients begin: any node that is ready (ws://odradek:7001, or odradek:9091 for Kafka's clients). An Ingress to the port ws, or
-# "kubectl port-forward service/odradek 7001", is enough for Odradek's clients from outside, with their option oneAddress.
+# The bootstrap service routes to any ready node (ws://odradek:7001, or odradek:9091 for Kafka clients). External Odradek clients
+# that set oneAddress need only an Ingress to the ws port, or "kubectl port-forward service/odradek 7001".
 apiVersion: v1
 kind: Service
 metadata:

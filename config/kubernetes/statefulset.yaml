@@ -1,5 +1,5 @@
 # Three nodes, each a voter: kubectl apply --filename config/kubernetes/
-# Needs Kubernetes 1.28 or newer, for the label pod-index. A pod's index is its node id: 0, 1 and 2.
+# Requires Kubernetes 1.28 or newer for the pod-index label. Each pod uses its index as its node id: 0, 1 or 2.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -8,7 +8,7 @@ metadata:
 spec:
   serviceName: odradek-nodes
   replicas: 3
-  # All at once: the first start waits for every voter. Updates still go one by one.
+  # Start the pods in parallel, because creating the cluster requires every voter. Updates still replace one pod at a time.
   podManagementPolicy: Parallel
   minReadySeconds: 5
   selector:
@@ -18,9 +18,9 @@ spec:
       labels: { app.kubernetes.io/name: odradek }
     spec:
       automountServiceAccountToken: false
-      # Kubernetes would set ODRADEK_PORT to the address of the service of this name.
+      # With service links, Kubernetes would overwrite ODRADEK_PORT with the address of the "odradek" service.
       enableServiceLinks: false
-      # Longer than limits.controlledShutdownTimeoutMs (10 s): a stopping node moves its leaders first.
+      # Must exceed limits.controlledShutdownTimeoutMs (10 s), so that the node can transfer leadership before it exits.
       terminationGracePeriodSeconds: 60
       securityContext:
         runAsNonRoot: true
@@ -31,7 +31,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       affinity:
         podAntiAffinity:
-          # Two nodes on one machine would die together. For a trial on a single machine, take this out.
+          # Keep the pods on separate machines, so that they do not fail together. Remove this rule for a single-machine trial.
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
@@ -59,15 +59,15 @@ spec:
               valueFrom: { fieldRef: { fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']" } }
             - name: ODRADEK_ADVERTISED_HOST
               value: $(POD_NAME).odradek-nodes.$(POD_NAMESPACE).svc
-            # The advertised names, so that a certificate needs only one name per node.
+            # List the voters by their advertised names, so that each node's certificate needs only one name.
             - name: ODRADEK_VOTERS
               value: 0@odradek-0.odradek-nodes.$(POD_NAMESPACE).svc:7001,1@odradek-1.odradek-nodes.$(POD_NAMESPACE).svc:7001,2@odradek-2.odradek-nodes.$(POD_NAMESPACE).svc:7001
             - name: ODRADEK_TOPIC_DEFAULTS_MIN_INSYNC_REPLICAS
               value: "2"
           volumeMounts:
             - { name: data, mountPath: /var/lib/odradek }
-          # An update goes on to the next pod once this one's replicas are in sync again. After the loss of its disk, that
-          # includes its vote in the metadata quorum.
+          # A rolling update proceeds to the next pod only when this pod's replicas are back in sync. After a disk replacement,
+          # the probe also waits until the node is a voter in the metadata quorum again.
           startupProbe:
             httpGet: { path: /insyncz, port: health }
             periodSeconds: 2
