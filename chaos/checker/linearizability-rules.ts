@@ -54,10 +54,15 @@ function registerCalls(commits: readonly Commit[], fetches: readonly FetchedOffs
   const relevant = commits.filter(({ outcome, offset }) => outcome === 'ok' || fetched.has(offset));
   return [
     ...relevant.map(({ startedAt, endedAt, outcome, offset }) => ({
-      ...{ startedAt, endedAt, isOpen: outcome === 'unknown', input: { committed: offset } },
+      startedAt,
+      endedAt,
+      isOpen: outcome === 'unknown',
+      input: { committed: offset },
     })),
     ...fetches.map(({ startedAt, endedAt, offset = NOTHING_COMMITTED }) => ({
-      ...{ startedAt, endedAt, input: { fetched: offset } },
+      startedAt,
+      endedAt,
+      input: { fetched: offset },
     })),
   ];
 }

@@ -38,7 +38,9 @@ async function readAll(workloads: Workloads, all: readonly TopicPartition[]): Pr
   const client = machine.client();
   const ends = await client.admin().listOffsets(all, 'latest');
   const consumer = client.consumer({
-    ...{ value: string, autoOffsetReset: 'earliest', isolationLevel: 'read_committed' },
+    value: string,
+    autoOffsetReset: 'earliest',
+    isolationLevel: 'read_committed',
   });
   await consumer.assign(all);
   let left = [...ends];

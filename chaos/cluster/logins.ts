@@ -11,7 +11,9 @@ const SECRET = 'known to the nodes alone';
 const OWNER = { username: 'owner', password: SECRET, mechanism: 'ODRADEK-CLUSTER-SECRET' } as const;
 
 export const SECURITY: NodeConfigInput['security'] = {
-  ...{ clusterSecret: SECRET, loginRequired: true, acls: true },
+  clusterSecret: SECRET,
+  loginRequired: true,
+  acls: true,
   // Nobody has this name, so every right comes from the list.
   superUsers: ['User:nobody'],
 };

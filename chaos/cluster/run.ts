@@ -131,7 +131,10 @@ async function run(world: SimWorld, plan: Plan): Promise<RunResult> {
   const image = () => watch.images.image;
   watchCrashes(world);
   const workloads = new Workloads({
-    ...{ world, cluster, image, recorder },
+    world,
+    cluster,
+    image,
+    recorder,
     topic: { name: TOPIC, partitions: PARTITIONS },
     mayHaveLost: (topic, partition) => watch.copies.isForgiven(topic, partition),
     sasl: hasLogins ? CLIENT : undefined,

@@ -98,8 +98,13 @@ export class BrokerSessionsWatch implements Invariant {
     if (known?.incarnation === incarnation && known.epoch === epoch) return known;
     const sinceMs = this.#time.of(member);
     const leadership: Leadership = {
-      ...{ incarnation, epoch, sinceMs, lookedMs: sinceMs },
-      ...{ heardMs: new Map(), waiting: new Map(), fenced: new Set() },
+      incarnation,
+      epoch,
+      sinceMs,
+      lookedMs: sinceMs,
+      heardMs: new Map(),
+      waiting: new Map(),
+      fenced: new Set(),
     };
     this.#leaderships.set(member.id, leadership);
     return leadership;

@@ -263,8 +263,17 @@ export class ReplicaWatch implements Invariant {
     let replica = ofNode.get(name);
     if (!replica) {
       replica = {
-        ...{ nodeId, name, syncedOffset: 0, startOffset: 0, highWatermark: 0, isLost: false, lostEpoch: -1 },
-        ...{ log: undefined, led: undefined, maximalIsr: undefined, durable: undefined },
+        nodeId,
+        name,
+        syncedOffset: 0,
+        startOffset: 0,
+        highWatermark: 0,
+        isLost: false,
+        lostEpoch: -1,
+        log: undefined,
+        led: undefined,
+        maximalIsr: undefined,
+        durable: undefined,
       };
       ofNode.set(name, replica);
     }

@@ -32,7 +32,8 @@ const repeating: fc.Arbitrary<Step[]> = fc
 
 const slowWriting = (ids: readonly number[], syncMs: number): Step[] =>
   ids.map((id) => ({
-    ...{ afterMs: 0, forMs: 20_000 },
+    afterMs: 0,
+    forMs: 20_000,
     fault: { kind: 'slowDisk', target: node(id), syncMs },
   }));
 
@@ -89,7 +90,8 @@ export const DWELLING = {
           [1000, 3000],
           [11_000, 13_000],
           fc.record({
-            ...{ kind: kind('killTogether'), target: fc.constantFrom(node(VOTERS + 1), node(VOTERS + 2)) },
+            kind: kind('killTogether'),
+            target: fc.constantFrom(node(VOTERS + 1), node(VOTERS + 2)),
             how: kind('power'),
           }),
         ),
@@ -108,7 +110,8 @@ export const DWELLING = {
             brief(
               3000,
               fc.record({
-                ...{ kind: kind('slowLink'), between: pair },
+                kind: kind('slowLink'),
+                between: pair,
                 delayMs: fc.integer({ min: 50, max: 700 }),
               }),
             ),
@@ -231,7 +234,8 @@ export const DWELLING = {
             .filter((other) => other !== id)
             .map(
               (other): Step => ({
-                ...{ afterMs: 0, forMs },
+                afterMs: 0,
+                forMs,
                 fault: { kind: 'kill', target: node(other), how: 'process' },
               }),
             ),
@@ -251,8 +255,11 @@ export const DWELLING = {
           [0, 1500],
           [200, 2500],
           fc.record({
-            ...{ kind: kind('shortWrite'), target: anyNode, log: kind('log') },
-            ...{ code: kind('ENOSPC'), times: fc.constantFrom(1, 3) },
+            kind: kind('shortWrite'),
+            target: anyNode,
+            log: kind('log'),
+            code: kind('ENOSPC'),
+            times: fc.constantFrom(1, 3),
           }),
         ),
         aStep(

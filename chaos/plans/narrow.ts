@@ -11,7 +11,9 @@ const ROUNDS = { minLength: 3, maxLength: 6, size: 'max' } as const;
 
 const othersOf = (id: number) => IDS.filter((other) => other !== id);
 const kill = (id: number, how: 'process' | 'power'): Fault => ({
-  ...{ kind: 'kill', target: { who: 'node', id }, how },
+  kind: 'kill',
+  target: { who: 'node', id },
+  how,
 });
 const always = (fault: Fault): Step => ({ afterMs: 0, forMs: 30_000, fault });
 const slowWrites = (id: number, syncMs: number) =>
@@ -33,8 +35,11 @@ export const NARROW = {
         brief(
           300,
           fc.record({
-            ...{ kind: kind('shortWrite'), target: aLeader, log: kind('log') },
-            ...{ code: kind('ENOSPC'), times: fc.constantFrom(1, 2) },
+            kind: kind('shortWrite'),
+            target: aLeader,
+            log: kind('log'),
+            code: kind('ENOSPC'),
+            times: fc.constantFrom(1, 2),
           }),
         ),
         { minLength: 8, maxLength: 16, size: 'max' },
@@ -61,7 +66,9 @@ export const NARROW = {
       .tuple(
         aVoter,
         fc.array(fc.tuple(fc.integer({ min: 1500, max: 2500 }), fc.integer({ min: 1, max: 300 })), {
-          ...{ minLength: 8, maxLength: 12, size: 'max' },
+          minLength: 8,
+          maxLength: 12,
+          size: 'max',
         }),
       )
       .map(([slow, times]): Step[] => [
@@ -77,7 +84,10 @@ export const NARROW = {
         [2000, 8000],
         [1, 1500],
         bitRot.params.map((params) => ({
-          ...{ kind: bitRot.kind, ...params, log: 'log', restart: 'power' },
+          kind: bitRot.kind,
+          ...params,
+          log: 'log',
+          restart: 'power',
           fromEnd: 1 + (params.fromEnd % 60),
         })) as fc.Arbitrary<Fault>,
       ),
@@ -141,18 +151,22 @@ export const NARROW = {
       .tuple(
         fc.shuffledSubarray([...IDS], { minLength: IDS.length }),
         fc.array(fc.tuple(fc.integer({ min: 0, max: 1000 }), fc.integer({ min: 300, max: 1300 })), {
-          ...{ minLength: 2, maxLength: 3, size: 'max' },
+          minLength: 2,
+          maxLength: 3,
+          size: 'max',
         }),
       )
       .map(([[follower = 1, leader = 2, controller = 3], rounds]): Step[] => [
         slowWrites(follower, 150),
         ...rounds.flatMap(([laterMs, backMs]): Step[] => [
           {
-            ...{ afterMs: 4500, forMs: 4000 + laterMs },
+            afterMs: 4500,
+            forMs: 4000 + laterMs,
             fault: { kind: 'cut', between: [follower, controller], isOneWay: false },
           },
           {
-            ...{ afterMs: 2500, forMs: 1500 + laterMs + backMs },
+            afterMs: 2500,
+            forMs: 1500 + laterMs + backMs,
             fault: { kind: 'lateRequests', between: [leader, controller], givesUpMs: 1100 },
           },
         ]),
@@ -204,7 +218,8 @@ export const NARROW = {
         [300, 1500],
         [1200, 3500],
         fc.record({
-          ...{ kind: kind('lateClients'), target: theController },
+          kind: kind('lateClients'),
+          target: theController,
           givesUpMs: fc.constantFrom(100, 500, 1100),
         }),
       ),
@@ -246,7 +261,8 @@ export const NARROW = {
               arbitrary: brief(
                 4000,
                 fc.record({
-                  ...{ kind: kind('isolate'), target: theController },
+                  kind: kind('isolate'),
+                  target: theController,
                   direction: fc.constantFrom('both', 'in', 'out'),
                 }),
               ),
@@ -257,7 +273,8 @@ export const NARROW = {
               arbitrary: brief(
                 3000,
                 fc.record({
-                  ...{ kind: kind('lateClients'), target: anyNode },
+                  kind: kind('lateClients'),
+                  target: anyNode,
                   givesUpMs: fc.constantFrom(100, 500, 1100),
                 }),
               ),
@@ -286,7 +303,9 @@ export const NARROW = {
   /** Coordinators are cut off from the other nodes, but not from the producers that ask them, for longer than an election takes. */
   lostDecisions: aPlan(
     fc.array(aStep([2300, 3200], [1700, 2100], fc.constant(cutOff('both'))), {
-      ...{ minLength: 8, maxLength: 9, size: 'max' },
+      minLength: 8,
+      maxLength: 9,
+      size: 'max',
     }),
   ).map(withOnly({ transactions: 50 })),
   /** Coordinators die while partitions with slow disks write the ends of transactions, so that their successors ask again. */
@@ -355,8 +374,10 @@ export const NARROW = {
         [500, 2500],
         [2000, 4000],
         fc.record({
-          ...{ kind: kind('powerWhilePaused'), target: theController },
-          ...{ afterMs: fc.integer({ min: 1, max: 100 }), downMs: fc.integer({ min: 1, max: 300 }) },
+          kind: kind('powerWhilePaused'),
+          target: theController,
+          afterMs: fc.integer({ min: 1, max: 100 }),
+          downMs: fc.integer({ min: 1, max: 300 }),
         }),
       ),
       ROUNDS,

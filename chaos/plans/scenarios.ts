@@ -94,7 +94,8 @@ export const SCENARIOS = {
           [0, 600],
           [1, 300],
           fc.record({
-            ...{ kind: kind('failSync'), code: kind('EIO') },
+            kind: kind('failSync'),
+            code: kind('EIO'),
             target: fc.oneof(anyNode, theController),
           }),
         ),
@@ -179,8 +180,11 @@ export const SCENARIOS = {
         [3000, 6000],
         [1, 500],
         bitRot.params.map((params) => ({
-          ...{ kind: bitRot.kind, ...params },
-          ...{ log: 'log', restart: 'none' as const, isOld: true },
+          kind: bitRot.kind,
+          ...params,
+          log: 'log',
+          restart: 'none' as const,
+          isOld: true,
         })),
       ),
       { minLength: 1, maxLength: 2 },
@@ -211,7 +215,8 @@ export const SCENARIOS = {
           fc.oneof(
             fc.record({ kind: kind('pause'), target: theController }),
             fc.record({
-              ...{ kind: kind('isolate'), target: theController },
+              kind: kind('isolate'),
+              target: theController,
               direction: fc.constantFrom('both', 'in', 'out'),
             }),
           ),

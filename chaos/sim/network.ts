@@ -147,7 +147,11 @@ export class SimNetwork implements PipeNetwork {
     if (!onHttp) throw new Error(`nothing answers HTTP at ${node}:${port}`);
     const { method = 'GET', url, headers = {}, body = new Uint8Array(0) } = request;
     return onHttp({
-      ...{ method, url, headers, remote: 'client:1', isEncrypted: false },
+      method,
+      url,
+      headers,
+      remote: 'client:1',
+      isEncrypted: false,
       readBody: async (bytesMax) => (body.length > bytesMax ? 413 : body),
     });
   }

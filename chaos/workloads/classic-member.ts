@@ -93,7 +93,11 @@ export class ClassicMember extends MemberProcess {
   async #join(): Promise<Place> {
     const { topic } = this.#context;
     const metadata = writeSubscription({
-      ...{ topics: [topic.name], userData: null, ownedPartitions: [], generationId: -1, rackId: null },
+      topics: [topic.name],
+      userData: null,
+      ownedPartitions: [],
+      generationId: -1,
+      rackId: null,
     });
     const joined = await this.#ask(JoinGroup, {
       ...this.#ids,
@@ -189,7 +193,10 @@ export class ClassicMember extends MemberProcess {
   ): Promise<KafkaError | ClientError | undefined> {
     const { image, topic } = this.#context;
     const partitions = offsets.map(({ partition: partitionIndex, offset: committedOffset }) => ({
-      ...{ partitionIndex, committedOffset, committedLeaderEpoch: -1, committedMetadata: null },
+      partitionIndex,
+      committedOffset,
+      committedLeaderEpoch: -1,
+      committedMetadata: null,
     }));
     const topics = [{ topicId: image().topicByName(topic.name)?.id ?? '', partitions }];
     const request = { ...this.#ids, generationIdOrMemberEpoch, topics };

@@ -34,8 +34,11 @@ export const compacted: WorkloadKind = {
   pausesMs: [0, 0, 0, 500],
   start: (context) => {
     const configs = {
-      ...{ 'cleanup.policy': 'compact', 'segment.bytes': '1024', 'min.insync.replicas': '2' },
-      ...{ 'min.cleanable.dirty.ratio': '0.2', 'delete.retention.ms': '500' },
+      'cleanup.policy': 'compact',
+      'segment.bytes': '1024',
+      'min.insync.replicas': '2',
+      'min.cleanable.dirty.ratio': '0.2',
+      'delete.retention.ms': '500',
     };
     const options = { name: NAME, partitions: 2, replicationFactor: 3, configs };
     return new SideTopic(context, options, (topic) => [new Compacted(context, topic)]);

@@ -60,7 +60,10 @@ export class Copier extends MemberProcess {
     this.#transactionalId = transactionalId;
     this.#client = client.client();
     this.#consumer = this.#client.consumer({
-      ...{ group: this.group, value: string, autoOffsetReset: 'earliest', autoCommit: false },
+      group: this.group,
+      value: string,
+      autoOffsetReset: 'earliest',
+      autoCommit: false,
       isolationLevel: 'read_committed',
       // The checks of liveness and hand-overs are written for the shortest session.
       sessionTimeoutMs: 6_000,
@@ -206,7 +209,10 @@ export class Copier extends MemberProcess {
       this.#recorder.add({ type: 'send', process, ...send, outcome, ...(isThere ? { offset } : {}) });
     }
     this.#recorder.add({
-      ...{ type: 'transaction', process, outcome, isAlone: true },
+      type: 'transaction',
+      process,
+      outcome,
+      isAlone: true,
       writes: sends.map(({ partition, value }) => ({ partition, value })),
       reads: records.map(({ value }) => value ?? ''),
     });

@@ -26,7 +26,10 @@ export class GroupMember extends MemberProcess {
     this.#pollMs = pauseMs;
     this.#nowMs = () => world.nowMs;
     this.#consumer = client.client().consumer({
-      ...{ group, value: string, autoOffsetReset: 'earliest', autoCommit: false },
+      group,
+      value: string,
+      autoOffsetReset: 'earliest',
+      autoCommit: false,
       // The checks of liveness and hand-overs are written for the shortest session.
       sessionTimeoutMs: 6_000,
       ...(instance === null ? {} : { groupInstanceId: instance }),

@@ -40,7 +40,11 @@ class Intruder implements Workload {
     const trick = random.pick(TRICKS);
     const { network: dialer, clock, timers } = this.#machine.machine.platform;
     const client = new RpcClient({
-      ...{ dialer, clock, timers, url: random.pick(cluster.bootstrap), requestTimeoutMs: TIMEOUT_MS },
+      dialer,
+      clock,
+      timers,
+      url: random.pick(cluster.bootstrap),
+      requestTimeoutMs: TIMEOUT_MS,
       clientId: trick === 'name of a node' ? 'node-2' : 'intruder',
       login: trick === 'wrong password' || trick === 'unknown user' ? this.#failedLogin(trick) : undefined,
     });

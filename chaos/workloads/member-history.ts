@@ -52,7 +52,11 @@ export class MemberHistory {
     const names = partitions.map(nameOf);
     this.#recorder.add({ type: 'reposition', reader: this.#who.member, partitions: names });
     this.#recorder.add({
-      ...{ type: 'assigned', ...this.#who, ...this.#instance, partitions: names, at: this.#nowMs() },
+      type: 'assigned',
+      ...this.#who,
+      ...this.#instance,
+      partitions: names,
+      at: this.#nowMs(),
       ...(generation === undefined ? {} : { generation }),
     });
   }

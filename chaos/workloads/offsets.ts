@@ -93,7 +93,10 @@ class OffsetClient {
       committedMetadata: null,
     };
     const request = {
-      ...{ groupId: GROUP, generationIdOrMemberEpoch: -1, memberId: '', groupInstanceId: null },
+      groupId: GROUP,
+      generationIdOrMemberEpoch: -1,
+      memberId: '',
+      groupInstanceId: null,
       topics: [{ topicId, partitions: [asked] }],
     };
     const startedAt = this.#context.world.nowMs;
@@ -104,9 +107,15 @@ class OffsetClient {
     const outcome: Outcome =
       error === undefined ? 'ok' : error.code === 'BROKER_NOT_AVAILABLE' ? 'failed' : 'unknown';
     this.#context.recorder.add({
-      ...{ type: 'commit', group: GROUP, member: this.#client.processName, isReset: true },
-      ...{ partition: this.#nameOf(partitionIndex), offset, outcome },
-      ...{ startedAt, endedAt: this.#context.world.nowMs },
+      type: 'commit',
+      group: GROUP,
+      member: this.#client.processName,
+      isReset: true,
+      partition: this.#nameOf(partitionIndex),
+      offset,
+      outcome,
+      startedAt,
+      endedAt: this.#context.world.nowMs,
     });
     return error;
   }
@@ -124,8 +133,12 @@ class OffsetClient {
     const error = errorIn(found) ?? errorIn(at);
     if (error !== undefined || at === undefined) return error;
     this.#context.recorder.add({
-      ...{ type: 'fetchedOffset', group: GROUP, process: this.#client.processName },
-      ...{ partition: this.#nameOf(partition), startedAt, endedAt: this.#context.world.nowMs },
+      type: 'fetchedOffset',
+      group: GROUP,
+      process: this.#client.processName,
+      partition: this.#nameOf(partition),
+      startedAt,
+      endedAt: this.#context.world.nowMs,
       ...(at.committedOffset < 0 ? {} : { offset: at.committedOffset }),
     });
     return undefined;

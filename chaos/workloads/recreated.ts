@@ -28,7 +28,8 @@ export const recreated: WorkloadKind = {
       new Producing(
         { ...context, pauseMs: SEND_MS },
         {
-          ...{ name: 'again-p', topic },
+          name: 'again-p',
+          topic,
           mayBeMissing: true,
           producer: { deliveryTimeoutMs: 15_000, maxBlockMs: 15_000 },
           partitionName: (partition) => lives.partitionName(partition),
@@ -38,7 +39,9 @@ export const recreated: WorkloadKind = {
       new Reading(
         { ...context, pauseMs: SEND_MS },
         {
-          ...{ name: 'again-r', topic, isRecorded: false },
+          name: 'again-r',
+          topic,
+          isRecorded: false,
           onError: async (error, consumer, client) => {
             if (!(error instanceof KafkaError) && !(error instanceof ClientError)) throw error;
             await client.sleep(LOOK_AGAIN_MS);
@@ -65,7 +68,9 @@ class Lives implements Workload {
     this.#context = context;
     const { recorder } = context;
     recorder.isWritten(NAME, ({ partition, offset, value }) => ({
-      ...{ partition: nameOf(this.#present, partition), offset, value: value ?? '' },
+      partition: nameOf(this.#present, partition),
+      offset,
+      value: value ?? '',
     }));
     recorder.began(() => this.#forgetThePast());
     const machine = context.machine('again-admin');

@@ -34,8 +34,13 @@ export class SingleRequests {
     if (known) return known;
     const { network, clock, timers } = this.#client.machine.platform;
     const link = new RpcLink({
-      ...{ dialer: network, clock, timers, url, clientId: this.#client.machine.name },
-      ...{ connectTimeoutMs: CONNECT_TIMEOUT_MS, responseBytesMax: RESPONSE_BYTES_MAX },
+      dialer: network,
+      clock,
+      timers,
+      url,
+      clientId: this.#client.machine.name,
+      connectTimeoutMs: CONNECT_TIMEOUT_MS,
+      responseBytesMax: RESPONSE_BYTES_MAX,
       login: this.#client.login(),
       onDisconnected: () => {},
     });

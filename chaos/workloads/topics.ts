@@ -94,8 +94,12 @@ class Administrator {
     const error = errorIn(found);
     if (error !== undefined && error.code !== 'UNKNOWN_TOPIC_OR_PARTITION') throw error;
     this.#context.recorder.add({
-      ...{ type: 'describedTopic', process: this.#client.processName, topic, isFinal },
-      ...{ startedAt, endedAt: this.#context.world.nowMs },
+      type: 'describedTopic',
+      process: this.#client.processName,
+      topic,
+      isFinal,
+      startedAt,
+      endedAt: this.#context.world.nowMs,
       ...(error === undefined && found ? { topicId: found.topicId } : {}),
     });
   }
@@ -125,7 +129,8 @@ class Administrator {
     const { world, recorder } = this.#context;
     const startedAt = world.nowMs;
     const { error, topicId } = await send().catch((thrown: unknown) => ({
-      ...{ error: kafkaErrorOf(thrown), topicId: undefined },
+      error: kafkaErrorOf(thrown),
+      topicId: undefined,
     }));
     const times: Times = { startedAt, endedAt: world.nowMs };
     const change = { type, process: this.#client.processName, topic, ...times };

@@ -26,10 +26,14 @@ export const transactions: WorkloadKind = {
   pausesMs: [0, 0, 0, 2000],
   start: (context) => {
     context.recorder.isStored(NAME, ({ topic, partition, offset, value }) => ({
-      ...{ partition: `${topic}-${partition} as stored`, offset, value: `${value} as stored` },
+      partition: `${topic}-${partition} as stored`,
+      offset,
+      value: `${value} as stored`,
     }));
     const options = {
-      ...{ name: NAME, partitions: PARTITIONS, replicationFactor: 3 },
+      name: NAME,
+      partitions: PARTITIONS,
+      replicationFactor: 3,
       configs: { 'min.insync.replicas': '2', 'segment.bytes': '1024' },
     };
     return new SideTopic(context, options, (topic) => [
@@ -51,7 +55,9 @@ class Copies implements Workload {
   constructor(context: WorkloadContext, topic: WorkTopic) {
     this.#context = context;
     this.#reading = new Reading(context, {
-      ...{ name: `${NAME}-r`, topic, isolationLevel: 'read_committed' },
+      name: `${NAME}-r`,
+      topic,
+      isolationLevel: 'read_committed',
       onRecords: (records, { processName }) => this.#onRecords(records, processName),
     });
   }

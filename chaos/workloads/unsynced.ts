@@ -35,7 +35,8 @@ export const unsynced: WorkloadKind = {
         new Producing(context, { name: 'unsynced-p', topic }),
         operator(context),
         new Reading(context, {
-          ...{ name: 'unsynced-r', topic },
+          name: 'unsynced-r',
+          topic,
           onRecords: (records, { processName }) => told.onRead(processName, records),
           onTruncated: (lost, { processName }) => told.onTruncated(processName, lost),
         }),

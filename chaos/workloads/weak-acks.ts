@@ -26,7 +26,9 @@ export const weakAcks: WorkloadKind = {
     const kept = new KeptByLeader(context);
     return new SideTopic(context, { name: NAME, partitions: 2, replicationFactor: 3 }, (topic) => [
       new Producing(context, {
-        ...{ name: 'weak-1', topic, producer: { acks: 1 } },
+        name: 'weak-1',
+        topic,
+        producer: { acks: 1 },
         onSend: (send) => kept.onSend(send),
         record: (send) => kept.onAnswer(send),
       }),

@@ -87,8 +87,14 @@ export class Workloads {
       const pauseMs = (name === intruder.name ? intrusionMs : pausesMs[name]) ?? 0;
       if (pauseMs === 0) continue;
       const context: WorkloadContext = {
-        ...{ world, cluster, image, mayHaveLost, pauseMs },
-        ...{ recorder: this.recorder, topic: this.topic, random: random.fork(name) },
+        world,
+        cluster,
+        image,
+        mayHaveLost,
+        pauseMs,
+        recorder: this.recorder,
+        topic: this.topic,
+        random: random.fork(name),
         machine: (machine) => this.machine(machine),
       };
       this.#running.set(name, start(context));

@@ -22,10 +22,16 @@ await sql('create table if not exists orders (id serial primary key, customer te
 const { host, port, user, password } = database;
 const connector = {
   'connector.class': 'io.debezium.connector.postgresql.PostgresConnector',
-  ...{ 'database.hostname': host, 'database.port': port, 'database.dbname': database.database },
-  ...{ 'database.user': user, 'database.password': password ?? '', 'plugin.name': 'pgoutput' },
-  ...{ 'table.include.list': 'public.orders', 'topic.prefix': 'shop' },
-  ...{ transforms: 'row', 'transforms.row.type': 'io.debezium.transforms.ExtractNewRecordState' },
+  'database.hostname': host,
+  'database.port': port,
+  'database.dbname': database.database,
+  'database.user': user,
+  'database.password': password ?? '',
+  'plugin.name': 'pgoutput',
+  'table.include.list': 'public.orders',
+  'topic.prefix': 'shop',
+  transforms: 'row',
+  'transforms.row.type': 'io.debezium.transforms.ExtractNewRecordState',
   'transforms.row.delete.tombstone.handling.mode': 'tombstone',
 };
 const request = { method: 'PUT', headers: { 'content-type': 'application/json' } };

@@ -79,7 +79,11 @@ function topicEntries(topic: TopicImage, defaults: MetadataImage['topicDefaults'
     const { name, default: fallback, brokerConfig = name } = definition;
     const common = defaults.get(name);
     return {
-      ...{ name, value, readOnly: false, configSource: source, isSensitive: false },
+      name,
+      value,
+      readOnly: false,
+      configSource: source,
+      isSensitive: false,
       // A default has the name of the broker config that sets it in Kafka.
       synonyms: [
         ...(source === CONFIG_SOURCE.topic ? [{ name, value, source }] : []),
@@ -131,20 +135,27 @@ interface Synonym {
 function dynamicEntry(name: string, synonyms: readonly Synonym[]): Entry {
   const { type = 'string', doc = null } = BROKER_CONFIGS.get(name) ?? {};
   return {
-    ...{
-      name,
-      value: synonyms[0]?.value ?? null,
-      configSource: synonyms[0]?.source ?? CONFIG_SOURCE.default,
-    },
-    ...{ readOnly: false, isSensitive: false, synonyms: [...synonyms] },
-    ...{ configType: CONFIG_TYPE[type], documentation: doc },
+    name,
+    value: synonyms[0]?.value ?? null,
+    configSource: synonyms[0]?.source ?? CONFIG_SOURCE.default,
+    readOnly: false,
+    isSensitive: false,
+    synonyms: [...synonyms],
+    configType: CONFIG_TYPE[type],
+    documentation: doc,
   };
 }
 
 function staticEntry({ name, value, isDefault, type, documentation }: ShownConfig): Entry {
   const source = isDefault ? CONFIG_SOURCE.default : CONFIG_SOURCE.staticBroker;
   return {
-    ...{ name, value, readOnly: true, configSource: source, isSensitive: false },
-    ...{ synonyms: [{ name, value, source }], configType: CONFIG_TYPE[type], documentation },
+    name,
+    value,
+    readOnly: true,
+    configSource: source,
+    isSensitive: false,
+    synonyms: [{ name, value, source }],
+    configType: CONFIG_TYPE[type],
+    documentation,
   };
 }

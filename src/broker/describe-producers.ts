@@ -16,7 +16,9 @@ export const describeProducers = serves(DescribeProducers, (context, request) =>
 
 function describe(context: BrokerContext, name: string, partitionIndex: number) {
   const refused = (code: ErrorName) => ({
-    ...{ partitionIndex, errorCode: ERROR_CODE[code], errorMessage: null },
+    partitionIndex,
+    errorCode: ERROR_CODE[code],
+    errorMessage: null,
     activeProducers: [],
   });
   const topic = topicAsked(context.image(), ZERO_UUID, name);

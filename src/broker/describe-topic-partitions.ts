@@ -47,7 +47,11 @@ export const describeTopicPartitions = serves(DescribeTopicPartitions, (context,
     const { id: topicId, name } = topic;
     const isInternal = topicId === OFFSETS_TOPIC_ID;
     topics.push({
-      ...{ errorCode: ERROR_CODE.NONE, name, topicId, isInternal, partitions },
+      errorCode: ERROR_CODE.NONE,
+      name,
+      topicId,
+      isInternal,
+      partitions,
       topicAuthorizedOperations: authorizedOperations(context, from, 'topic', name),
     });
     left -= partitions.length;

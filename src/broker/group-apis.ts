@@ -94,9 +94,14 @@ type Described = ConsumerGroupDescribeResponse['groups'][number];
 const HIDDEN_TOPICS = 'the group has topics that the caller may not describe';
 
 const refused = ({ groupId }: Described): Described => ({
-  ...{ groupId, errorCode: ERROR_CODE.TOPIC_AUTHORIZATION_FAILED },
+  groupId,
+  errorCode: ERROR_CODE.TOPIC_AUTHORIZATION_FAILED,
   errorMessage: HIDDEN_TOPICS,
-  ...{ groupState: '', groupEpoch: 0, assignmentEpoch: 0, assignorName: '', members: [] },
+  groupState: '',
+  groupEpoch: 0,
+  assignmentEpoch: 0,
+  assignorName: '',
+  members: [],
 });
 
 const withOperations = <Group extends { readonly errorCode: number; readonly groupId: string }>(

@@ -16,7 +16,8 @@ const KNOWN_FOR_MS = 60_000;
 const KNOWN_MAX = 1_000;
 
 const LOG_IN: HttpAnswer = {
-  ...{ status: 401, body: 'log in with a name and a password\n' },
+  status: 401,
+  body: 'log in with a name and a password\n',
   headers: { 'www-authenticate': 'Basic realm="odradek", charset="UTF-8"' },
 };
 
@@ -153,7 +154,12 @@ function senderOf({ remote, isEncrypted }: Sent): RequestContext {
     apiVersion: 0,
     reserveAnswer: (bytesMax) => bytesMax,
     caller: {
-      ...{ connectionId: 0, remote, isEncrypted, listener: 'http', encoding: 'kafka', closed: false },
+      connectionId: 0,
+      remote,
+      isEncrypted,
+      listener: 'http',
+      encoding: 'kafka',
+      closed: false,
       get principal() {
         return principal;
       },

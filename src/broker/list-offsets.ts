@@ -51,8 +51,11 @@ async function find(
 ): Promise<ListedOffset> {
   const { partitionIndex, currentLeaderEpoch, timestamp } = asked;
   const refused = (code: ErrorName): ListedOffset => ({
-    ...{ partitionIndex, errorCode: ERROR_CODE[code] },
-    ...{ timestamp: -1, offset: -1, leaderEpoch: -1 },
+    partitionIndex,
+    errorCode: ERROR_CODE[code],
+    timestamp: -1,
+    offset: -1,
+    leaderEpoch: -1,
   });
   const topic = topicAsked(context.image(), ZERO_UUID, name);
   if (!topic || partitionIndex < 0 || partitionIndex >= topic.partitions.length)

@@ -16,27 +16,57 @@ type Names<T> = { readonly [Name in keyof Required<T>]: unknown };
 
 const client: Names<OdradekOptions> = {
   ...CLUSTER_DEFAULTS,
-  ...{ bootstrap: 0, clientId: 0, connectTimeoutMs: 0, responseBytesMax: 0, logger: 0, sasl: 0 },
+  bootstrap: 0,
+  clientId: 0,
+  connectTimeoutMs: 0,
+  responseBytesMax: 0,
+  logger: 0,
+  sasl: 0,
   oneAddress: 0,
 };
 const producer: Names<ProducerOptions> = {
   ...producerSettings({}).limits,
-  ...{ acks: 0, idempotent: 0, compression: 0, compressionLevel: 0, partitioner: 0, key: 0, value: 0 },
+  acks: 0,
+  idempotent: 0,
+  compression: 0,
+  compressionLevel: 0,
+  partitioner: 0,
+  key: 0,
+  value: 0,
   transactionalId: 0,
 };
 const consumer: Names<ConsumerOptions> = {
   ...consumerSettings({}).limits,
-  ...{ group: 0, from: 0, autoOffsetReset: 0, autoCommit: 0, groupInstanceId: 0, rackId: 0, assignor: 0 },
-  ...{ key: 0, value: 0, isolationLevel: 0 },
+  group: 0,
+  from: 0,
+  autoOffsetReset: 0,
+  autoCommit: 0,
+  groupInstanceId: 0,
+  rackId: 0,
+  assignor: 0,
+  key: 0,
+  value: 0,
+  isolationLevel: 0,
   onDeserializationError: 0,
 };
 const admin: Names<AdminOptions> = { timeoutMs: 0, signal: 0 };
 const topic: Names<NewTopic> = {
-  ...{ name: 0, partitions: 0, replicationFactor: 0, configs: 0, ifNotExists: 0 },
+  name: 0,
+  partitions: 0,
+  replicationFactor: 0,
+  configs: 0,
+  ifNotExists: 0,
 };
 /** Includes the fields of a consumed record, which may be sent on as it is. */
 const record: Names<ProducerRecord<never, never> & ConsumerRecord<never, never>> = {
-  ...{ topic: 0, key: 0, value: 0, partition: 0, timestamp: 0, headers: 0, offset: 0, leaderEpoch: 0 },
+  topic: 0,
+  key: 0,
+  value: 0,
+  partition: 0,
+  timestamp: 0,
+  headers: 0,
+  offset: 0,
+  leaderEpoch: 0,
   expectedEndOffset: 0,
 };
 const NAMES = { client, producer, consumer, admin, topic, record };

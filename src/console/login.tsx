@@ -60,7 +60,9 @@ function LoginDialog({ close }: { readonly close: () => void }) {
         )}
         <Field label={isToken ? 'Token' : 'Password'} hint="The page forgets it when it is closed">
           <input
-            {...{ type: 'password', autocomplete: isToken ? 'off' : 'current-password', value: secret }}
+            type={'password'}
+            autocomplete={isToken ? 'off' : 'current-password'}
+            value={secret}
             onInput={({ currentTarget }) => setSecret(currentTarget.value)}
           />
         </Field>

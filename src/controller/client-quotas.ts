@@ -40,7 +40,11 @@ function alterOne(draft: Draft, { entity, ops }: Entry): void {
   if (changed.length === 0) return;
   draft.pushAll(
     changed.map(({ key, value, remove }) => ({
-      ...{ type: 'ClientQuota' as const, entity, key, value: remove ? 0 : value, isRemoved: remove },
+      type: 'ClientQuota' as const,
+      entity,
+      key,
+      value: remove ? 0 : value,
+      isRemoved: remove,
     })),
   );
   const quotas = changed.map(({ key, value, remove }) => `${key}=${remove ? '' : value}`);

@@ -171,7 +171,12 @@ export class LogDirectory {
       moveToTrash: (folder) => this.#moveToTrash(folder),
     };
     this.#cleaner = new Cleaner({
-      ...{ disk, timers, random, logger, events, startCompactionThread: o.startCompactionThread },
+      disk,
+      timers,
+      random,
+      logger,
+      events,
+      startCompactionThread: o.startCompactionThread,
       bytesPerSecondMax: () =>
         this.#cleanerTuning.compactionBytesPerSecondMax ?? limits.compactionBytesPerSecondMax,
       logs: () => this.#logs.values(),
@@ -179,7 +184,12 @@ export class LogDirectory {
       hasRoom: (bytes) => this.#context.freeSpace.hasRoomFor(bytes),
     });
     this.#scrubber = new Scrubber({
-      ...{ clock, timers, random, logger, events, intervalMs: limits.scrubIntervalMs },
+      clock,
+      timers,
+      random,
+      logger,
+      events,
+      intervalMs: limits.scrubIntervalMs,
       bytesPerSecondMax: limits.scrubBytesPerSecondMax,
       logs: () => this.#logs.values(),
     });

@@ -27,13 +27,19 @@ interface BrokerConfigDefinition {
 
 /** A number of bytes a second; without one there is no limit. */
 const rate = (doc: string): BrokerConfigDefinition => ({
-  ...{ type: 'long', default: String(LONG_MAX), doc, expects: 'bytes a second, 1 or more' },
+  type: 'long',
+  default: String(LONG_MAX),
+  doc,
+  expects: 'bytes a second, 1 or more',
   isValid: (value) => /^\d{1,19}$/.test(value) && BigInt(value) > 0n && BigInt(value) <= LONG_MAX,
 });
 
 /** A limit whose default is in the broker's own file. */
 const limit = (doc: string): BrokerConfigDefinition => ({
-  ...{ type: 'int', default: '', doc, expects: 'a whole number from 1 to 1000000' },
+  type: 'int',
+  default: '',
+  doc,
+  expects: 'a whole number from 1 to 1000000',
   isValid: (value) => /^\d{1,7}$/.test(value) && Number(value) >= 1 && Number(value) <= 1_000_000,
 });
 
@@ -68,7 +74,10 @@ const NO_BUFFER = 'Has no effect: the cleaner sizes its buffers itself.';
 
 /** The default of a topic config. All replicas of a partition have the same, so it cannot be one broker's own. */
 const topicDefault = ({ name, type, default: fallback }: TopicConfigDefinition): BrokerConfigDefinition => ({
-  ...{ type, default: fallback, only: 'all', expects: `what the topic config ${name} takes` },
+  type,
+  default: fallback,
+  only: 'all',
+  expects: `what the topic config ${name} takes`,
   doc: `The \`${name}\` of all topics that do not set it themselves.`,
   isValid: (value) => topicConfigProblem(name, value) === undefined,
 });
@@ -95,12 +104,10 @@ export const BROKER_CONFIGS: ReadonlyMap<string, BrokerConfigDefinition> = new M
   [
     CORDONED,
     {
-      ...{
-        type: 'list',
-        default: '',
-        only: 'one',
-        expects: '* or nothing, as a broker has one log directory',
-      },
+      type: 'list',
+      default: '',
+      only: 'one',
+      expects: '* or nothing, as a broker has one log directory',
       doc: 'With *, the broker gets no new replicas; it keeps those that it has.',
       isValid: (value) => value === '*' || value === '',
     },

@@ -82,7 +82,8 @@ export function quotaScopes(user: string, clientId: string): QuotaScope[] {
   const ofUser = (entityName: string | null) => ({ entityType: USER, entityName });
   const ofClient = (entityName: string | null) => ({ entityType: CLIENT_ID, entityName });
   const scope = (sharedBy: readonly string[], ...entity: QuotaEntityPart[]): QuotaScope => ({
-    ...{ entityKey: quotaEntityKey(entity), sharedBy: JSON.stringify(sharedBy) },
+    entityKey: quotaEntityKey(entity),
+    sharedBy: JSON.stringify(sharedBy),
   });
   const [both, userAlone, clientAlone] = [
     ['both', user, clientId],

@@ -28,8 +28,15 @@ export function offsetsTopicIn(image: MetadataImage): TopicImage | undefined {
     const chosen = [...brokers.slice(first), ...brokers.slice(0, first)].slice(0, REPLICAS_SHOWN);
     const isr = chosen.filter(({ fenced }) => !fenced).map(({ id }) => id);
     return {
-      ...{ topicId: OFFSETS_TOPIC_ID, partition, replicas: chosen.map(({ id }) => id), isr, elr: [] },
-      ...{ leader: isr[0] ?? NO_LEADER, leaderEpoch: -1, partitionEpoch: 0, reassignment: null },
+      topicId: OFFSETS_TOPIC_ID,
+      partition,
+      replicas: chosen.map(({ id }) => id),
+      isr,
+      elr: [],
+      leader: isr[0] ?? NO_LEADER,
+      leaderEpoch: -1,
+      partitionEpoch: 0,
+      reassignment: null,
     };
   });
   return { id: OFFSETS_TOPIC_ID, name: OFFSETS_TOPIC_NAME, partitions, configs: CONFIGS, config: CONFIG };

@@ -98,12 +98,15 @@ const SPELLINGS_MAX = 8;
 export function schemaRecord(registered: RegisteredSchema): Change {
   const { subject, version, id, type, text, references, metadata, ruleSet, isDeleted } = registered;
   const value = {
-    ...{ subject, version, id },
+    subject,
+    version,
+    id,
     ...(type === 'AVRO' ? {} : { schemaType: type }),
     ...(references.length === 0 ? {} : { references }),
     ...(metadata === undefined ? {} : { metadata }),
     ...(ruleSet === undefined ? {} : { ruleSet }),
-    ...{ schema: text, deleted: isDeleted },
+    schema: text,
+    deleted: isDeleted,
   };
   return { key: keyOf('SCHEMA', subject, 1, version), value: JSON.stringify(value) };
 }

@@ -119,7 +119,8 @@ async function toldAs(
 }
 
 const refusal = (errorCode: number, message: string, status: number): HttpAnswer => ({
-  ...{ status, contentType: CONTENT_TYPE },
+  status,
+  contentType: CONTENT_TYPE,
   body: JSON.stringify({ error_code: errorCode, message }),
 });
 

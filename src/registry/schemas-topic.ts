@@ -180,9 +180,13 @@ export class SchemasTopic {
     if (!topics.some(({ name }) => name === TOPIC)) return false;
     // Compaction drops what was aborted: nodes that had read it would know more than those that start later.
     const consumer = this.#client.consumer({
-      ...{ key: string, value: string, from: 'earliest', isolationLevel: 'read_committed' },
+      key: string,
+      value: string,
+      from: 'earliest',
+      isolationLevel: 'read_committed',
       // A start would otherwise fetch all of a large topic at once.
-      ...{ maxPartitionFetchBytes: FETCH_BYTES, prefetchBytesMax: 2 * FETCH_BYTES },
+      maxPartitionFetchBytes: FETCH_BYTES,
+      prefetchBytesMax: 2 * FETCH_BYTES,
     });
     await consumer.assign([PARTITION]);
     this.#reading = consumer;
@@ -199,7 +203,11 @@ export class SchemasTopic {
     const replicationFactor = Math.min(brokers.length, REPLICAS_MAX);
     const configs = { 'cleanup.policy': 'compact' };
     await this.#admin.createTopic({
-      ...{ name: TOPIC, partitions: 1, replicationFactor, configs, ifNotExists: true },
+      name: TOPIC,
+      partitions: 1,
+      replicationFactor,
+      configs,
+      ifNotExists: true,
     });
   }
 

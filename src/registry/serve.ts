@@ -68,7 +68,9 @@ const TOPIC = '_schemas';
 const WRITE = { operation: 'write', resourceType: 'topic', resource: TOPIC } as const;
 /** Refuses as the registry does. */
 const refused = (errorCode: number, message: string, headers = {}): HttpAnswer => ({
-  ...{ status: Number(String(errorCode).slice(0, 3)), contentType: 'application/json', headers },
+  status: Number(String(errorCode).slice(0, 3)),
+  contentType: 'application/json',
+  headers,
   body: JSON.stringify({ error_code: errorCode, message }),
 });
 

@@ -213,15 +213,16 @@ export class PartitionFollower {
     const isCut = action.kind === 'reset' || action.offset < logEndOffset;
     this.#host.logger[isCut ? 'warn' : 'debug'](
       {
-        ...{
-          topicId,
-          partition,
-          leaderId,
-          leaderEpoch,
-          offset: action.offset,
-          diverging: answer.divergingEpoch,
-        },
-        ...{ logStartOffset, logEndOffset, highWatermark, latestEpoch },
+        topicId,
+        partition,
+        leaderId,
+        leaderEpoch,
+        offset: action.offset,
+        diverging: answer.divergingEpoch,
+        logStartOffset,
+        logEndOffset,
+        highWatermark,
+        latestEpoch,
       },
       action.kind === 'reset'
         ? 'Starting over at the log start of the leader'

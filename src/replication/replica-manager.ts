@@ -105,7 +105,14 @@ export class ReplicaManager {
     });
     this.#isrUpdater = new IsrUpdater({ nodeId, brokerEpoch, alterPartition, clock, timers, logger });
     this.#host = {
-      ...{ nodeId, logs, clock, timers, logger, events, crash, limits: this.#limits },
+      nodeId,
+      logs,
+      clock,
+      timers,
+      logger,
+      events,
+      crash,
+      limits: this.#limits,
       copies: new CopyThrottle(options.copyBytesPerSecMax ?? (() => Number.POSITIVE_INFINITY)),
       isRegistered: () => this.#brokerEpoch >= 0 && !this.#closed,
       isFenced: () => this.#fenced,
@@ -372,7 +379,14 @@ export class ReplicaManager {
     if (existing) return existing;
     const { nodeId, clock, timers, logger, crash, fetchFrom } = this.#options;
     const fetcher = new ReplicaFetcher({
-      ...{ leaderId, nodeId, clock, timers, logger, crash, fetchFrom, limits: this.#limits },
+      leaderId,
+      nodeId,
+      clock,
+      timers,
+      logger,
+      crash,
+      fetchFrom,
+      limits: this.#limits,
       onFailure: () => this.#events.fetchFailures.add(),
       brokerEpoch: () => this.#brokerEpoch,
     });

@@ -201,7 +201,9 @@ export class SchemaRegistry {
       let response: Response;
       try {
         response = await fetch(`${url}${route}`, {
-          ...{ method, headers: this.#headers, signal: AbortSignal.timeout(TIMEOUT_MS) },
+          method,
+          headers: this.#headers,
+          signal: AbortSignal.timeout(TIMEOUT_MS),
           ...(body && { body: JSON.stringify(body) }),
         });
       } catch (error) {

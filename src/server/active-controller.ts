@@ -71,7 +71,11 @@ export class ActiveController {
       limits,
     });
     this.transactions = new TransactionCoordinator({
-      ...{ ...ports, log: this.controller, groups: this.coordinator, writeMarkers, limits },
+      ...ports,
+      log: this.controller,
+      groups: this.coordinator,
+      writeMarkers,
+      limits,
     });
   }
 

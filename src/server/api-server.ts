@@ -46,7 +46,14 @@ export function apiServer(context: BrokerContext, { config, platform, raft, peer
     return route(api, (body, from) => handler(context, body, from));
   };
   return new RpcServer({
-    ...{ nodeId, network, clock, timers, logger, meter, catalogueVersion, limits },
+    nodeId,
+    network,
+    clock,
+    timers,
+    logger,
+    meter,
+    catalogueVersion,
+    limits,
     features: FEATURES,
     connectionLimits: (address) => connectionLimitsIn(image(), nodeId, address),
     isPeer: isPeerId,

@@ -138,7 +138,8 @@ function keyOf(name: string, schema: JsonSchema, required: boolean): ConfigKey {
     required,
     description: schema.description ?? '',
     isSecret: schema.writeOnly ?? false,
-    ...{ min, max },
+    min,
+    max,
     choices: schema.type === 'boolean' ? ['true', 'false'] : (schema.enum ?? []).map(String),
   };
   const unit = name.endsWith('Ms') ? ' of milliseconds' : name.includes('Bytes') ? ' of bytes' : '';

@@ -126,7 +126,9 @@ const KAFKA_LISTENER = 'kafka';
 export function listenerConfigs(config: ListenerKeys): readonly ListenerConfig[] {
   const { kafka, listeners } = config;
   const create = (name: string, encoding: Encoding, portKey: string, keys: OwnKeys) => ({
-    ...{ name, encoding, portKey },
+    name,
+    encoding,
+    portKey,
     host: keys.host ?? config.host,
     port: keys.port ?? 0,
     advertisedHost: keys.advertisedHost ?? config.advertisedHost ?? keys.host ?? config.host,
@@ -136,8 +138,10 @@ export function listenerConfigs(config: ListenerKeys): readonly ListenerConfig[]
   });
   return [
     create(NODE_LISTENER, 'websocket', 'port', {
-      ...{ host: config.host, port: config.port },
-      ...{ advertisedHost: config.advertisedHost, advertisedPort: config.advertisedPort },
+      host: config.host,
+      port: config.port,
+      advertisedHost: config.advertisedHost,
+      advertisedPort: config.advertisedPort,
     }),
     ...(kafka.port === undefined ? [] : [create(KAFKA_LISTENER, 'kafka', 'kafka.port', kafka)]),
     ...Object.entries(listeners).map(([name, keys]) =>

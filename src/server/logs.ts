@@ -24,7 +24,13 @@ export function openLogs({ dataDir, limits }: NodeConfig, platform: Platform): P
   const { slabs, startDisk, startCompactionThread } = platform;
   return LogDirectory.open({
     disk: boundedDisk(timedDisk(disk, meter, 'partitions'), PARTITION_DISK_CALLS_MAX),
-    ...{ clock, timers, random, logger, crash, meter, slabs },
+    clock,
+    timers,
+    random,
+    logger,
+    crash,
+    meter,
+    slabs,
     ...(startDisk && { startDisk }),
     ...(startCompactionThread && { startCompactionThread }),
     dir: `${dataDir}/log`,

@@ -31,7 +31,9 @@ export async function createNode(config: NodeConfig): Promise<OdradekNode> {
   measureProcess(meter);
   measureDisk(meter, config.dataDir);
   const node = await OdradekNode.open(config, {
-    ...{ ...platform, meter, lockFolder },
+    ...platform,
+    meter,
+    lockFolder,
     startCompactionThread: () => startBackgroundThread(`${packageRoot}/dist/log/compaction/thread.js`),
   });
   node.http.add(...consoleRoutes(`${packageRoot}/dist/console`, () => node.store.image));

@@ -139,7 +139,11 @@ export class OdradekNode {
     this.#voterAddresses = new VoterAddresses({ raft: this.raft, image, logger: platform.logger });
     const access = new AccessControl(accessRules(config), image, platform.logger);
     this.#active = new ActiveController({
-      ...{ config, platform, raft: this.raft, image, access },
+      config,
+      platform,
+      raft: this.raft,
+      image,
+      access,
       writeMarkers: (leaderId, request, timeoutMs) =>
         leaderId === config.nodeId
           ? writeMarkers({ image, replicas: this.replicas }, request)
@@ -440,7 +444,8 @@ export class OdradekNode {
       audit: new Audit(this.#ports()),
       access,
       logins: new Logins({
-        ...{ ...this.#ports(), ...loginRules(this.config, this.#platform) },
+        ...this.#ports(),
+        ...loginRules(this.config, this.#platform),
         image: () => this.store.image,
       }),
       nodeId,

@@ -171,8 +171,11 @@ export class Sink {
       // A topic that was made again, or has got more partitions, is read from its start.
       else if (this.#settings.from === 'latest' && !this.#topics.has(topic)) this.#consumer.seekToEnd([at]);
       this.#owned.set(keyOf(at), {
-        ...{ ...at, read: offset ?? 0, stored: offset ?? 0 },
-        ...{ committed: group?.offset ?? -1, mark: isAfterDeadLetters ? mark : null },
+        ...at,
+        read: offset ?? 0,
+        stored: offset ?? 0,
+        committed: group?.offset ?? -1,
+        mark: isAfterDeadLetters ? mark : null,
       });
       logger.info({ topic, partition, offset }, 'The sink has a partition');
     }

@@ -247,7 +247,9 @@ class WsListener implements Listener {
     const answer =
       preflightAnswer({ method, headers }) ??
       (await onHttp({
-        ...{ method, url, headers },
+        method,
+        url,
+        headers,
         remote: `${request.socket.remoteAddress}:${request.socket.remotePort}`,
         isEncrypted: tlsOf(request.socket) !== undefined,
         readBody: (bytesMax) => readBody(request, bytesMax, this.#parts),

@@ -24,7 +24,10 @@ const { cluster } = await temporaryCluster(pages.origins);
 await cluster.up();
 const client = new Odradek({ bootstrap: cluster.bootstrap });
 await client.admin().createTopic({
-  ...{ name: TOPIC, partitions: PARTITIONS, replicationFactor: 3, configs: { 'min.insync.replicas': '2' } },
+  name: TOPIC,
+  partitions: PARTITIONS,
+  replicationFactor: 3,
+  configs: { 'min.insync.replicas': '2' },
 });
 pages.serve({ bootstrap: cluster.bootstrap, speed: 1 });
 

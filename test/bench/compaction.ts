@@ -26,12 +26,18 @@ const VALUE_BYTES = 100;
 const BATCH_RECORDS = 100;
 
 const logger: Logger = {
-  ...{ debug: () => {}, info: () => {}, warn: console.warn, error: console.error },
+  debug: () => {},
+  info: () => {},
+  warn: console.warn,
+  error: console.error,
   child: () => logger,
 };
 const config = {
   ...DEFAULT_LOG_CONFIG,
-  ...{ isCompacted: true, retentionMs: -1, segmentBytes: 64 * MB, flush: 'os' as const },
+  isCompacted: true,
+  retentionMs: -1,
+  segmentBytes: 64 * MB,
+  flush: 'os' as const,
 };
 const dir = mkdtempSync(join(tmpdir(), 'odradek-compaction-'));
 try {

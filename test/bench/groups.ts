@@ -77,7 +77,10 @@ async function commit(): Promise<{ perSecond: number; core: number }> {
   let offset = 0;
   const round = async (consumer: number) => {
     const partitions = Array.from({ length: PARTITIONS }, (_, partitionIndex) => ({
-      ...{ partitionIndex, committedOffset: offset++, committedLeaderEpoch: -1, committedMetadata: null },
+      partitionIndex,
+      committedOffset: offset++,
+      committedLeaderEpoch: -1,
+      committedMetadata: null,
     }));
     const ids = { groupId: `committing-${consumer}`, memberId: '', groupInstanceId: null };
     const topics = [{ topicId, partitions }];
@@ -127,12 +130,21 @@ async function beat() {
 async function settle(group: number) {
   const groupId = `beating-${group}`;
   const metadata = writeSubscription({
-    ...{ topics: ['read'], userData: null, ownedPartitions: [], generationId: -1, rackId: null },
+    topics: ['read'],
+    userData: null,
+    ownedPartitions: [],
+    generationId: -1,
+    rackId: null,
   });
   const join = (memberId: string) =>
     ask(group, JoinGroup, {
-      ...{ groupId, memberId, groupInstanceId: null, sessionTimeoutMs: 45_000, rebalanceTimeoutMs: 60_000 },
-      ...{ protocolType: 'consumer', protocols: [{ name: 'none', metadata }] },
+      groupId,
+      memberId,
+      groupInstanceId: null,
+      sessionTimeoutMs: 45_000,
+      rebalanceTimeoutMs: 60_000,
+      protocolType: 'consumer',
+      protocols: [{ name: 'none', metadata }],
     });
   return await Promise.all(
     Array.from({ length: MEMBERS }, async () => {

@@ -39,7 +39,9 @@ const readyMs = performance.now() - startedMs;
 const megabytes = ((await settledBytes()) - emptyBytes) / 1e6;
 const lookUp = () =>
   requestsAtPace({
-    ...{ port: node.port, perSecond: LOOKUPS_PER_S, seconds: LOOKUP_S },
+    port: node.port,
+    perSecond: LOOKUPS_PER_S,
+    seconds: LOOKUP_S,
     path: (n) => `${registryPath}/${1 + (n % SCHEMAS)}`,
   });
 // A server that has just started compiles its code first.

@@ -111,7 +111,9 @@ describe('DescribeTopicPartitions', () => {
 
 describe('DescribeQuorum for a client of Kafka', () => {
   const replica = (replicaId: number, logEndOffset: number, lastResponseMsAgo: number) => ({
-    ...{ replicaId, logEndOffset, lastResponseMsAgo },
+    replicaId,
+    logEndOffset,
+    lastResponseMsAgo,
     directoryId: OTHER,
   });
   const asked = (topicName: string) => ({ topics: [{ topicName, partitions: [{ partitionIndex: 0 }] }] });

@@ -87,7 +87,8 @@ describe('Metadata', () => {
     const listeners = [...record.listeners, external];
     world.image = world.image.apply([{ ...record, listeners }, ...broker(2, false).slice(1)], 2);
     const from = (apiVersion: number) => ({
-      ...{ ...CLIENT, apiVersion },
+      ...CLIENT,
+      apiVersion,
       caller: { ...CLIENT.caller, listener: 'external', encoding: 'kafka' as const },
     });
     world.context.brokerEpoch = () => 101;
@@ -180,8 +181,12 @@ describe('descriptions', () => {
 
   it('of log directories show the replicas here, all or those asked for', async () => {
     const row = (partitionIndex: number, offsetLag: number) => ({
-      ...{ partitionIndex, offsetLag, partitionSize: 4096, isFutureKey: false },
-      ...{ logStartOffset: 3, logEndOffset: 20 },
+      partitionIndex,
+      offsetLag,
+      partitionSize: 4096,
+      isFutureKey: false,
+      logStartOffset: 3,
+      logEndOffset: 20,
     });
     const every = await ask(DescribeLogDirs, { topics: null });
     const dir = { errorCode: 0, logDir: '/data/log' };

@@ -44,7 +44,11 @@ async function fetch(fetchOffset: number, { partition = PARTITION, maxBytes = 10
   const partitions = [{ partition, ...position, partitionMaxBytes: maxBytes }];
   const response = await ask(Fetch, {
     replicaState: { replicaId: -1, replicaEpoch: -1 },
-    ...{ maxWaitMs: 0, minBytes: 1, maxBytes, isolationLevel: 0, rackId: '' },
+    maxWaitMs: 0,
+    minBytes: 1,
+    maxBytes,
+    isolationLevel: 0,
+    rackId: '',
     topics: [{ topic: OFFSETS_TOPIC_NAME, topicId: ZERO_UUID, partitions }],
   });
   const [answer] = response.responses[0]?.partitions ?? [];
@@ -83,7 +87,10 @@ describe('__consumer_offsets', () => {
       logOffset: 0,
     };
     const record = commitRecord({
-      ...{ groupId: 'group-ü', topic: 'topic', partition: 3, committed },
+      groupId: 'group-ü',
+      topic: 'topic',
+      partition: 3,
+      committed,
       topicId: OFFSETS_TOPIC_ID,
     });
     const hex = (bytes: Uint8Array | null) => Buffer.from(bytes ?? []).toString('hex');
@@ -96,21 +103,33 @@ describe('__consumer_offsets', () => {
   it('has the state of a group, in the bytes of Apache Kafka 4.3.1, once it has committed', async () => {
     const groupId = 'polygenelubricants';
     const generation = (epoch: number): MetadataRecord => ({
-      ...{ type: 'Group', groupId, groupEpoch: epoch, assignmentEpoch: epoch, assignorName: 'range' },
-      ...{ emptySinceMs: -1, classic: { protocolType: 'consumer', protocolName: 'range', leaderId: 'm-1' } },
+      type: 'Group',
+      groupId,
+      groupEpoch: epoch,
+      assignmentEpoch: epoch,
+      assignorName: 'range',
+      emptySinceMs: -1,
+      classic: { protocolType: 'consumer', protocolName: 'range', leaderId: 'm-1' },
     });
     const protocols = [{ name: 'range', metadata: new Uint8Array([1, 2]) }];
     apply(generation(7), {
-      ...{ type: 'GroupMember', groupId, memberId: 'm-1', memberEpoch: 7, previousMemberEpoch: -1 },
-      ...{
-        instanceId: null,
-        rackId: null,
-        clientId: 'c',
-        clientHost: '/10.0.0.1',
-        subscribedTopicNames: ['t'],
-      },
-      ...{ rebalanceTimeoutMs: 60_000, sessionTimeoutMs: 45_000, serverAssignor: null },
-      ...{ assignedPartitions: [], partitionsPendingRevocation: [], subscribedTopicRegex: null },
+      type: 'GroupMember',
+      groupId,
+      memberId: 'm-1',
+      memberEpoch: 7,
+      previousMemberEpoch: -1,
+
+      instanceId: null,
+      rackId: null,
+      clientId: 'c',
+      clientHost: '/10.0.0.1',
+      subscribedTopicNames: ['t'],
+      rebalanceTimeoutMs: 60_000,
+      sessionTimeoutMs: 45_000,
+      serverAssignor: null,
+      assignedPartitions: [],
+      partitionsPendingRevocation: [],
+      subscribedTopicRegex: null,
       classic: { protocols, assignment: new Uint8Array([3]) },
     });
     const key = '00020012706f6c7967656e656c7562726963616e7473';
@@ -200,7 +219,11 @@ describe('__consumer_offsets', () => {
     };
     const answer = ask(Fetch, {
       replicaState: { replicaId: -1, replicaEpoch: -1 },
-      ...{ maxWaitMs: 10 * RENEWAL_MS, minBytes: 1, maxBytes: 1_000, isolationLevel: 0, rackId: '' },
+      maxWaitMs: 10 * RENEWAL_MS,
+      minBytes: 1,
+      maxBytes: 1_000,
+      isolationLevel: 0,
+      rackId: '',
       topics: [{ topicId: OFFSETS_TOPIC_ID, partitions }],
     });
     await world.time.pass(2 * RENEWAL_MS);

@@ -28,11 +28,20 @@ beforeEach(async () => {
   });
   world.image = world.image.apply(records, 2);
   const logins = new Logins({
-    ...{ clusterSecrets: [], connectionsMaxReauthMs: LIFETIME_MS },
-    ...{ random, clock, timers, logger: world.logger, image: () => world.image },
+    clusterSecrets: [],
+    connectionsMaxReauthMs: LIFETIME_MS,
+    random,
+    clock,
+    timers,
+    logger: world.logger,
+    image: () => world.image,
   });
   const server = new RpcServer({
-    ...{ network, clock, timers, logger, routes: brokerRoutes({ ...world.context, logins }) },
+    network,
+    clock,
+    timers,
+    logger,
+    routes: brokerRoutes({ ...world.context, logins }),
   });
   await server.listen({ host: '0.0.0.0', port: 1 });
 });
@@ -48,7 +57,12 @@ async function callsWith(login: Login) {
   const { network: dialer, clock, timers } = sim.node('client').platform;
   const seen = { answered: 0, failed: 0, connections: 0 };
   const client = new RpcClient({
-    ...{ dialer, clock, timers, url: 'ws://server:1', clientId: 'client', login },
+    dialer,
+    clock,
+    timers,
+    url: 'ws://server:1',
+    clientId: 'client',
+    login,
     onOpen: () => {
       seen.connections += 1;
     },

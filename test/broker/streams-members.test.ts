@@ -10,31 +10,38 @@ import { ask, CLIENT, EVERYBODY_MAY, resetWorld, world } from './support/fake-br
 
 /** Counts the records of the topic `t`, which has two partitions. */
 const REQUEST: StreamsGroupHeartbeatRequest = {
-  ...{
-    groupId: 'g',
-    memberId: 'a',
-    memberEpoch: 0,
-    endpointInformationEpoch: 0,
-    instanceId: null,
-    rackId: null,
-  },
-  ...{ rebalanceTimeoutMs: 60_000, activeTasks: [], standbyTasks: [], warmupTasks: [], processId: 'p' },
-  ...{
-    userEndpoint: null,
-    clientTags: [],
-    taskOffsets: null,
-    taskEndOffsets: null,
-    shutdownApplication: false,
-  },
+  groupId: 'g',
+  memberId: 'a',
+  memberEpoch: 0,
+  endpointInformationEpoch: 0,
+  instanceId: null,
+  rackId: null,
+  rebalanceTimeoutMs: 60_000,
+  activeTasks: [],
+  standbyTasks: [],
+  warmupTasks: [],
+  processId: 'p',
+
+  userEndpoint: null,
+  clientTags: [],
+  taskOffsets: null,
+  taskEndOffsets: null,
+  shutdownApplication: false,
   topology: {
     epoch: 0,
     subtopologies: [
       {
-        ...{ subtopologyId: '0', sourceTopics: ['t'], sourceTopicRegex: [], repartitionSinkTopics: [] },
-        ...{ repartitionSourceTopics: [], copartitionGroups: [] },
+        subtopologyId: '0',
+        sourceTopics: ['t'],
+        sourceTopicRegex: [],
+        repartitionSinkTopics: [],
+        repartitionSourceTopics: [],
+        copartitionGroups: [],
         stateChangelogTopics: [
           {
-            ...{ name: 'counts', partitions: 0, replicationFactor: 0 },
+            name: 'counts',
+            partitions: 0,
+            replicationFactor: 0,
             topicConfigs: [{ key: 'cleanup.policy', value: 'compact' }],
           },
         ],
@@ -46,7 +53,10 @@ const REQUEST: StreamsGroupHeartbeatRequest = {
 beforeEach(() => {
   resetWorld();
   vi.spyOn(world.context.coordinator, 'streamsHeartbeat').mockResolvedValue({
-    ...{ ...NOTHING_NEW, memberId: 'a', memberEpoch: 1, heartbeatIntervalMs: 100 },
+    ...NOTHING_NEW,
+    memberId: 'a',
+    memberEpoch: 1,
+    heartbeatIntervalMs: 100,
     status: [{ statusCode: STREAMS_STATUS.missingInternalTopics, statusDetail: 'counts' }],
   });
 });

@@ -106,7 +106,11 @@ describe('a transactional batch', () => {
 
 it('writes markers, each with an answer of its own', async () => {
   const marker = (producerId: number, producerEpoch: number) => ({
-    ...{ producerId, producerEpoch, transactionResult: true, coordinatorEpoch: 1, transactionVersion: 2 },
+    producerId,
+    producerEpoch,
+    transactionResult: true,
+    coordinatorEpoch: 1,
+    transactionVersion: 2,
     topics: [
       { name: 't', partitionIndexes: [0, 9] },
       { name: 'gone', partitionIndexes: [0] },

@@ -100,7 +100,10 @@ describe.skipIf(!chromium)('the client in a browser (needs chromium)', () => {
       ({ topic }) => {
         const { string } = globalThis.odradek;
         const member = globalThis.client.consumer({
-          ...{ group: topic, key: string, value: string, autoOffsetReset: 'earliest' as const },
+          group: topic,
+          key: string,
+          value: string,
+          autoOffsetReset: 'earliest' as const,
           sessionTimeoutMs: 6_000,
         });
         member.subscribe(topic);
@@ -188,7 +191,9 @@ describe.skipIf(!chromium)('the client in a browser (needs chromium)', () => {
       await producer.transaction((tx) => tx.sendMany(records('end')));
     }, asked);
     await using consumer = node.consumer({
-      ...{ value: string, autoOffsetReset: 'earliest', isolationLevel: 'read_committed' },
+      value: string,
+      autoOffsetReset: 'earliest',
+      isolationLevel: 'read_committed',
     });
     await consumer.assign(Array.from({ length: PARTITIONS }, (_, partition) => ({ topic, partition })));
     const values: (string | null)[] = [];
@@ -243,7 +248,9 @@ describe.skipIf(!chromium)('the client in a browser (needs chromium)', () => {
           await producer.close();
         }
         const consumer = client.consumer({
-          ...{ key: odradek.string, value: odradek.string, autoOffsetReset: 'earliest' as const },
+          key: odradek.string,
+          value: odradek.string,
+          autoOffsetReset: 'earliest' as const,
         });
         await consumer.assign(codecs.map((_, partition) => ({ topic, partition })));
         const values: string[] = [];

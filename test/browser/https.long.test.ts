@@ -43,8 +43,12 @@ describe.skipIf(!chromium || !hasOpenssl)('a page that came by https (needs chro
     issuer = await Issuer.start();
     const oauthBearer = { jwksEndpointUrl: issuer.url, expectedAudience: [AUDIENCE] };
     const security = {
-      ...{ tls, loginRequired: true, clusterSecret: 'known to the nodes alone', oauthBearer },
-      ...{ acls: true, superUsers: ['User:alice'] },
+      tls,
+      loginRequired: true,
+      clusterSecret: 'known to the nodes alone',
+      oauthBearer,
+      acls: true,
+      superUsers: ['User:alice'],
     };
     cluster = await startCluster({ nodes: 3, config: { security, allowedOrigins: [server.origin] } });
     const owner = { username: 'test', password: security.clusterSecret } as const;
@@ -78,7 +82,9 @@ describe.skipIf(!chromium || !hasOpenssl)('a page that came by https (needs chro
         });
         const missing = new Set(values);
         const consumer = client.consumer({
-          ...{ group: round, value: string, isolationLevel: 'read_committed' as const },
+          group: round,
+          value: string,
+          isolationLevel: 'read_committed' as const,
           autoOffsetReset: 'earliest' as const,
         });
         consumer.subscribe('orders');

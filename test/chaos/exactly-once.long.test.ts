@@ -50,7 +50,9 @@ async function restart(node: Awaited<ReturnType<typeof leaderOf>>): Promise<void
 test('the copy equals the original, whoever is killed', async () => {
   const producer = cluster.client.producer();
   const reader = cluster.client.consumer({
-    ...{ value: string, isolationLevel: 'read_committed', autoOffsetReset: 'earliest' },
+    value: string,
+    isolationLevel: 'read_committed',
+    autoOffsetReset: 'earliest',
   });
   await reader.assign(PARTITIONS.map((partition) => ({ topic: 'out', partition })));
   /** Each partition of the original has the numbers from 0 on, so the next one of its copy is the number of those before it. */

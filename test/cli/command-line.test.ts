@@ -58,7 +58,11 @@ test('the value of an option may begin with a dash', async () => {
   for (const dash of ['-', '--', '-x', '--json']) {
     const args = ['produce', 't', '--key-separator', dash, '--delimiter', dash, '--header-separator', dash];
     expect(await parse('odradek', [...args, '--acks', '1']), dash).toMatchObject({
-      ...{ keySeparator: dash, delimiter: dash, headerSeparator: dash, acks: '1', json: false },
+      keySeparator: dash,
+      delimiter: dash,
+      headerSeparator: dash,
+      acks: '1',
+      json: false,
     });
   }
   expect(await refused('odradek', 'produce t --key-separator')).toBe('--key-separator lacks its value');

@@ -2,7 +2,10 @@ import { expect, test } from 'vitest';
 import { votersLost } from '../../src/cli/health/lost-voters.ts';
 
 const replica = (replicaId: number, directoryId: string) => ({
-  ...{ replicaId, directoryId, logEndOffset: 7, lastResponseMsAgo: 100 },
+  replicaId,
+  directoryId,
+  logEndOffset: 7,
+  lastResponseMsAgo: 100,
 });
 
 test('a voter that came back with another disk is named', () => {

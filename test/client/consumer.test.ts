@@ -299,7 +299,9 @@ describe('positions that are gone', () => {
     'with the policy %s, a consumer goes on from where a truncated log parts, and tells of it',
     async (autoOffsetReset) => {
       const { fake, log, cluster, consumer, run, poll, committed } = setUp({
-        ...{ group: 'g', from: 'earliest', autoOffsetReset },
+        group: 'g',
+        from: 'earliest',
+        autoOffsetReset,
       });
       const truncations: object[] = [];
       cluster.events.on('truncated', (event) => truncations.push(event));

@@ -4,8 +4,12 @@ import { ERROR_CODE } from '../../src/protocol/errors.ts';
 
 test('a batch behind one that takes long is not refused in a tight loop', () => {
   const core = new SenderCore({
-    ...{ lingerMs: 0, batchBytes: 200, requestBytesMax: 1_000_000, deliveryTimeoutMs: 1_000 },
-    ...{ requestsInFlightMax: 5, idempotent: true },
+    lingerMs: 0,
+    batchBytes: 200,
+    requestBytesMax: 1_000_000,
+    deliveryTimeoutMs: 1_000,
+    requestsInFlightMax: 5,
+    idempotent: true,
   });
   core.setProducerId(1, 0);
   const delivery = { delivered: () => {}, failed: () => {} };

@@ -15,8 +15,12 @@ function append(core: SenderCore, number: number, atMs: number): void {
 /** A producer of one partition whose batches have one record each, at the times given. */
 function producerOf(createdAtMs: readonly number[]) {
   const core = new SenderCore({
-    ...{ lingerMs: 0, batchBytes: 200, requestBytesMax: 1_000_000, deliveryTimeoutMs: DELIVERY_TIMEOUT_MS },
-    ...{ requestsInFlightMax: 5, idempotent: true },
+    lingerMs: 0,
+    batchBytes: 200,
+    requestBytesMax: 1_000_000,
+    deliveryTimeoutMs: DELIVERY_TIMEOUT_MS,
+    requestsInFlightMax: 5,
+    idempotent: true,
   });
   core.setProducerId(1, 0);
   for (const [number, atMs] of createdAtMs.entries()) append(core, number, atMs);

@@ -8,8 +8,12 @@ const REFUSAL = { errorMessage: null, baseOffset: -1, logAppendTimeMs: -1 };
 /** One batch, sent to node 1, which does not answer before node 2 is named as the leader: it may be in the log. */
 function movedBatch() {
   const core = new SenderCore({
-    ...{ lingerMs: 0, batchBytes: 200, requestBytesMax: 1_000_000, deliveryTimeoutMs: 120_000 },
-    ...{ requestsInFlightMax: 5, idempotent: true },
+    lingerMs: 0,
+    batchBytes: 200,
+    requestBytesMax: 1_000_000,
+    deliveryTimeoutMs: 120_000,
+    requestsInFlightMax: 5,
+    idempotent: true,
   });
   core.setProducerId(1, 0);
   const delivery = { delivered: () => {}, failed: () => {} };

@@ -10,8 +10,14 @@ const record = { timestamp: 0, key: null, value: new Uint8Array(10) };
 
 test('within a transaction a hole in the sequence fails the batch, and only the next one has a new epoch', () => {
   const core = new SenderCore({
-    ...{ lingerMs: 0, batchBytes: 200, requestBytesMax: 1_000_000, deliveryTimeoutMs: 120_000 },
-    ...{ requestsInFlightMax: 5, idempotent: true, transactional: true, format: { transactional: true } },
+    lingerMs: 0,
+    batchBytes: 200,
+    requestBytesMax: 1_000_000,
+    deliveryTimeoutMs: 120_000,
+    requestsInFlightMax: 5,
+    idempotent: true,
+    transactional: true,
+    format: { transactional: true },
   });
   const send = (): { readonly work: ProduceWork; readonly header: object } => {
     core.accumulator.appendToNew('t', 0, record, delivery, 0, 10, 0, 0);

@@ -103,7 +103,8 @@ describe('a buffer that is used again at once', () => {
     // The field that does not exist is worth a warning.
     await fake.world.settle(logged.send({ topic: 't', value: '3', header: {} } as never));
     const options: ProducerOptions<string, string> = {
-      ...{ key: value, value },
+      key: value,
+      value,
       partitioner({ record }) {
         if (record.value === '6') void parted.send({ topic: 't', value: '5' });
         return 0;

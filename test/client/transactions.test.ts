@@ -13,7 +13,9 @@ afterAll(() => cluster.stop());
 /** Reads what is committed in a topic, up to the first record with the value `end`. */
 async function committed(topic: string): Promise<string[]> {
   const consumer = cluster.client().consumer({
-    ...{ value: string, from: 'earliest' as const, isolationLevel: 'read_committed' as const },
+    value: string,
+    from: 'earliest' as const,
+    isolationLevel: 'read_committed' as const,
   });
   await consumer.assign([0, 1].map((partition) => ({ topic, partition })));
   const values: string[] = [];

@@ -87,7 +87,10 @@ describe.skipIf(!hasJava || !hasPostgres)('Debezium (needs java, maven and Postg
     const { name, config } = JSON.parse(documentedFile('shop.json'));
     await workers.create(name, { ...config, 'database.port': `${postgres.port}` });
     reader = cluster.client.consumer({
-      ...{ key: json(), value: json(), isolationLevel: 'read_committed', autoOffsetReset: 'earliest' },
+      key: json(),
+      value: json(),
+      isolationLevel: 'read_committed',
+      autoOffsetReset: 'earliest',
     });
     const topics = async () => (await cluster.client.admin().listTopics()).map(({ name }) => name);
     await expect.poll(topics, { timeout: 120_000 }).toContain(TOPIC);

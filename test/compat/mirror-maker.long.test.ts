@@ -157,8 +157,10 @@ describe.skipIf(!hasJava)('MirrorMaker 2 (needs java and maven)', () => {
       ...wayIn,
       'from.bootstrap.servers': kafka.bootstrap,
       'to.bootstrap.servers': cluster.kafka,
-      ...{ 'from->to.topics': topicIn, 'from->to.groups': topicIn },
-      ...{ 'to->from.topics': topicOut, 'to->from.groups': topicOut },
+      'from->to.topics': topicIn,
+      'from->to.groups': topicIn,
+      'to->from.topics': topicOut,
+      'to->from.groups': topicOut,
       ...Object.fromEntries(often.map((key) => [`${key}.interval.seconds`, '1'])),
     };
     writeFileSync(file, propertiesOf(settings));

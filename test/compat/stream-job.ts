@@ -47,7 +47,10 @@ export class StreamJob {
     this.#cluster = cluster;
     this.#options = options;
     this.#reader = cluster.client.consumer({
-      ...{ key: string, value: string, isolationLevel: 'read_committed', autoOffsetReset: 'earliest' },
+      key: string,
+      value: string,
+      isolationLevel: 'read_committed',
+      autoOffsetReset: 'earliest',
     });
   }
 

@@ -65,8 +65,11 @@ async function addUser(name: string): Promise<void> {
 test.skipIf(!hasKcat).each(BY_PASSWORD)('kcat, by %s (needs kcat)', async (mechanism) => {
   const kcat = (password: string, args: readonly string[], input = '') => {
     const settings = {
-      ...{ 'security.protocol': 'SASL_SSL', 'ssl.ca.location': certificate.certFile },
-      ...{ 'sasl.mechanisms': mechanism, 'sasl.username': 'alice', 'sasl.password': password },
+      'security.protocol': 'SASL_SSL',
+      'ssl.ca.location': certificate.certFile,
+      'sasl.mechanisms': mechanism,
+      'sasl.username': 'alice',
+      'sasl.password': password,
     };
     const options = Object.entries(settings).flatMap(([name, value]) => ['-X', `${name}=${value}`]);
     return run('kcat', ['-b', cluster.node(1).kafkaAddress, ...options, ...args], input);

@@ -3,7 +3,12 @@ import { decode } from '../../src/console/records/decode.ts';
 import { csv, type ExportedRecord, exported, jsonLines } from '../../src/console/records/export.ts';
 
 const record = (value: string | null, headers: ExportedRecord['headers'] = {}): ExportedRecord => ({
-  ...{ partition: 0, offset: 7, timestamp: 0, key: null, value, headers },
+  partition: 0,
+  offset: 7,
+  timestamp: 0,
+  key: null,
+  value,
+  headers,
 });
 /** The cell of the value. */
 const cell = (value: string) =>

@@ -17,7 +17,11 @@ test('a single look tells no trend', () => {
 
 test('a group lags behind by what it has not committed', () => {
   const committed = (topic: string, partition: number, offset: number) => ({
-    ...{ topic, partition, offset, leaderEpoch: 0, metadata: null },
+    topic,
+    partition,
+    offset,
+    leaderEpoch: 0,
+    metadata: null,
   });
   const log = (endOffset: number) => ({ startOffset: 0, sizeBytes: 0, endOffset });
   const ends = { atMs: 0, topics: new Map([['a', [log(10), log(5)]]]) };

@@ -3,19 +3,37 @@ import { nodeRows } from '../../src/console/cluster/node-rows.ts';
 import { moveRows } from '../../src/console/moves/move-rows.ts';
 
 const dir = (usableBytes: number, ...sizes: number[]) => ({
-  ...{ path: '/', totalBytes: 100, usableBytes, isFull: false, isCordoned: false },
+  path: '/',
+  totalBytes: 100,
+  usableBytes,
+  isFull: false,
+  isCordoned: false,
   replicas: sizes.map((sizeBytes, partition) => ({
-    ...{ topic: 'orders', partition, sizeBytes, startOffset: 0, endOffset: sizeBytes },
+    topic: 'orders',
+    partition,
+    sizeBytes,
+    startOffset: 0,
+    endOffset: sizeBytes,
   })),
 });
 
 test('a node has its role, what it leads and holds, and its fullest disk', () => {
   const broker = (id: number, isFenced = false) => ({
-    ...{ id, isFenced, host: 'h', port: id, rack: null, machine: null },
+    id,
+    isFenced,
+    host: 'h',
+    port: id,
+    rack: null,
+    machine: null,
   });
   const partition = (leader: number | undefined) => ({
-    ...{ partition: 0, leader, leaderEpoch: 0, replicas: [1, 2], isr: [1, 2] },
-    ...{ offlineReplicas: [], eligibleLeaderReplicas: [] },
+    partition: 0,
+    leader,
+    leaderEpoch: 0,
+    replicas: [1, 2],
+    isr: [1, 2],
+    offlineReplicas: [],
+    eligibleLeaderReplicas: [],
   });
   const rows = nodeRows({
     cluster: { clusterId: 'c', controllerId: 2, brokers: [broker(3, true), broker(1), broker(2)] },

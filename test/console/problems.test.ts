@@ -2,22 +2,42 @@ import { expect, test } from 'vitest';
 import { type Findings, problemsOf } from '../../src/console/cluster/problems.ts';
 
 const broker = (id: number, isFenced = false) => ({
-  ...{ id, isFenced, host: '10.0.0.1', port: 7000 + id, rack: null, machine: null },
+  id,
+  isFenced,
+  host: '10.0.0.1',
+  port: 7000 + id,
+  rack: null,
+  machine: null,
 });
 const voter = (replicaId: number, { logEndOffset = 100, lastResponseMsAgo = 10 } = {}) => ({
-  ...{ replicaId, logEndOffset, lastResponseMsAgo, directoryId: `d${replicaId}` },
+  replicaId,
+  logEndOffset,
+  lastResponseMsAgo,
+  directoryId: `d${replicaId}`,
 });
 const topic = (name: string, leader: number | undefined, isr: readonly number[]) => ({
-  ...{ name, topicId: name, isInternal: false },
+  name,
+  topicId: name,
+  isInternal: false,
   partitions: [
     {
-      ...{ partition: 0, leader, leaderEpoch: 1, replicas: [1, 2, 3], isr },
-      ...{ offlineReplicas: [], eligibleLeaderReplicas: [] },
+      partition: 0,
+      leader,
+      leaderEpoch: 1,
+      replicas: [1, 2, 3],
+      isr,
+      offlineReplicas: [],
+      eligibleLeaderReplicas: [],
     },
   ],
 });
 const disk = (usableBytes: number, isFull = false) => ({
-  ...{ path: '/data', totalBytes: 1000, usableBytes, isFull, isCordoned: false, replicas: [] },
+  path: '/data',
+  totalBytes: 1000,
+  usableBytes,
+  isFull,
+  isCordoned: false,
+  replicas: [],
 });
 
 const HEALTHY: Findings = {

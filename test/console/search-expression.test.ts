@@ -5,7 +5,9 @@ import { parseJson } from '../../src/values/json.ts';
 
 const value = `{"origin":"ATL","delay":40,"city":{"name":"New York"},"note":null,"id":9007199254740993,"at":"2024-01-01T00:00:00.5Z"}`;
 const record: Searchable = {
-  ...{ partition: 3, offset: 1200, timestamp: 1_700_000_000_000 },
+  partition: 3,
+  offset: 1200,
+  timestamp: 1_700_000_000_000,
   key: () => 'ATL-7',
   value: () => value,
   parsed: (part) => parseJson(part === 'key' ? '{"gate":7}' : value),

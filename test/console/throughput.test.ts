@@ -2,7 +2,11 @@ import { expect, test } from 'vitest';
 import { logEnds, ratesBetween } from '../../src/console/cluster/throughput.ts';
 
 const log = (topic: string, partition: number, endOffset: number, sizeBytes: number) => ({
-  ...{ topic, partition, endOffset, sizeBytes, startOffset: 0 },
+  topic,
+  partition,
+  endOffset,
+  sizeBytes,
+  startOffset: 0,
 });
 const look = (atMs: number, ...brokers: readonly (readonly ReturnType<typeof log>[])[]) =>
   logEnds({

@@ -11,10 +11,17 @@ const topic = (
   name: string,
   { leader = 1 as number | undefined, isr = [1, 2], isInternal = false } = {},
 ) => ({
-  ...{ name, topicId: name, isInternal },
+  name,
+  topicId: name,
+  isInternal,
   partitions: [0, 1].map((partition) => ({
-    ...{ partition, leader, leaderEpoch: 0, replicas: [1, 2], isr },
-    ...{ offlineReplicas: [], eligibleLeaderReplicas: [] },
+    partition,
+    leader,
+    leaderEpoch: 0,
+    replicas: [1, 2],
+    isr,
+    offlineReplicas: [],
+    eligibleLeaderReplicas: [],
   })),
 });
 const TOPICS = [
@@ -56,7 +63,8 @@ test('names and configs that the cluster would refuse', () => {
   for (const name of ['..', 'a b', 'ä', 'x'.repeat(250)])
     expect(nameProblem(name), name).toBeTypeOf('string');
   expect(configsOf('\n retention.ms = 5 \ncleanup.policy=compact,delete')).toEqual({
-    ...{ 'retention.ms': '5', 'cleanup.policy': 'compact,delete' },
+    'retention.ms': '5',
+    'cleanup.policy': 'compact,delete',
   });
   expect(() => configsOf('retention.ms')).toThrow('"retention.ms" is not key=value');
 });

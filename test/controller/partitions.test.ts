@@ -266,7 +266,10 @@ describe('AlterPartition', () => {
     const led = h.image.sortedTopics().flatMap(({ partitions }) => partitions.filter((p) => p.leader === 1));
     const newIsrWithEpochs = [1, 2].map((brokerId) => ({ brokerId, brokerEpoch: -1 }));
     const partitions = led.map(({ partition, leaderEpoch, partitionEpoch }) => ({
-      ...{ partitionIndex: partition, leaderEpoch, partitionEpoch, newIsrWithEpochs },
+      partitionIndex: partition,
+      leaderEpoch,
+      partitionEpoch,
+      newIsrWithEpochs,
     }));
     const applied = vi.spyOn(MetadataImage.prototype, 'apply');
     const topics = [{ topicId: h.partition().topicId, partitions }];

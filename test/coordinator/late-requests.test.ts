@@ -87,8 +87,12 @@ test('a late commit does not undo a newer one', async () => {
 
 test('a late commit of a classic member does not undo a newer one, also when its coordinator is elected again', async () => {
   const request = {
-    ...{ groupId: 'g', memberId: '', groupInstanceId: null, protocolType: 'consumer' },
-    ...{ sessionTimeoutMs: 10_000, rebalanceTimeoutMs: 60_000 },
+    groupId: 'g',
+    memberId: '',
+    groupInstanceId: null,
+    protocolType: 'consumer',
+    sessionTimeoutMs: 10_000,
+    rebalanceTimeoutMs: 60_000,
     protocols: [{ name: 'range', metadata: new Uint8Array(0) }],
   };
   const client = { clientId: 'c', clientHost: 'h', connectionId: OLD, heedsTimeouts: false };

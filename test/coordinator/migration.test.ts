@@ -39,7 +39,12 @@ function beat(memberId: string, memberEpoch: number, instanceId: string | null =
   const { records, reply } = core.heartbeat(
     image,
     {
-      ...{ groupId: 'g', memberId, memberEpoch, instanceId, rackId: null, rebalanceTimeoutMs: 60_000 },
+      groupId: 'g',
+      memberId,
+      memberEpoch,
+      instanceId,
+      rackId: null,
+      rebalanceTimeoutMs: 60_000,
       subscribedTopicNames: joins ? ['t'] : null,
       serverAssignor: null,
       topicPartitions: joins ? [] : null,
@@ -60,8 +65,12 @@ function join(
   const subscription = { topics: ['t'], userData: null, ownedPartitions: [], generationId: -1, rackId: null };
   const metadata = writeSubscription(subscription);
   const request = {
-    ...{ groupId: 'g', memberId, groupInstanceId, protocolType: 'consumer' },
-    ...{ sessionTimeoutMs: 10_000, rebalanceTimeoutMs: 60_000 },
+    groupId: 'g',
+    memberId,
+    groupInstanceId,
+    protocolType: 'consumer',
+    sessionTimeoutMs: 10_000,
+    rebalanceTimeoutMs: 60_000,
     protocols: protocols.map((name) => ({ name, metadata })),
   };
   const joining = {
@@ -77,7 +86,10 @@ function join(
 }
 
 const named = (memberId: string, generationId: number) => ({
-  ...{ groupId: 'g', memberId, groupInstanceId: null, generationId },
+  groupId: 'g',
+  memberId,
+  groupInstanceId: null,
+  generationId,
 });
 
 describe('when the last member of the consumer protocol leaves', () => {

@@ -26,9 +26,20 @@ function groupOf({ protocolType, subscribed, pattern = null, emptySinceMs = -1 }
   const classic = protocolType === undefined ? null : { protocolType, protocolName: 'range', leaderId: 'a' };
   const epochs = { groupEpoch: 1, assignmentEpoch: 1 };
   const member: RecordOf<'GroupMember'> = {
-    ...{ type: 'GroupMember', groupId: 'g', memberId: 'a', memberEpoch: 1, previousMemberEpoch: 0 },
-    ...{ instanceId: null, rackId: null, clientId: '', clientHost: '', rebalanceTimeoutMs: 1 },
-    ...{ assignedPartitions: [], partitionsPendingRevocation: [], serverAssignor: null, sessionTimeoutMs: 1 },
+    type: 'GroupMember',
+    groupId: 'g',
+    memberId: 'a',
+    memberEpoch: 1,
+    previousMemberEpoch: 0,
+    instanceId: null,
+    rackId: null,
+    clientId: '',
+    clientHost: '',
+    rebalanceTimeoutMs: 1,
+    assignedPartitions: [],
+    partitionsPendingRevocation: [],
+    serverAssignor: null,
+    sessionTimeoutMs: 1,
     subscribedTopicNames: subscribed ?? [],
     subscribedTopicRegex: pattern,
     classic: classic && { protocols: [], assignment: new Uint8Array(0) },
@@ -46,7 +57,10 @@ function groupOf({ protocolType, subscribed, pattern = null, emptySinceMs = -1 }
     [
       ...Object.entries(TOPICS).map(([name, topicId]) => ({ type: 'Topic' as const, name, topicId })),
       ...topicIds.map((topicId) => ({
-        ...{ type: 'Partition' as const, topicId, partitionEpoch: 0, reassignment: null },
+        type: 'Partition' as const,
+        topicId,
+        partitionEpoch: 0,
+        reassignment: null,
         ...partition,
       })),
       { type: 'Group', groupId: 'g', ...epochs, assignorName: '', emptySinceMs, classic },

@@ -21,11 +21,19 @@ const CLIENT = { clientId: 'c', clientHost: 'h', connectionId: 1, heedsTimeouts:
 const NOW = { monotonicMs: 1_000, wallMs: 1_000 };
 const code = (name: keyof typeof ERROR_CODE) => expect.objectContaining({ code: name });
 const internal = (name: string, partitions = 0) => ({
-  ...{ name, partitions, replicationFactor: 0, topicConfigs: [] },
+  name,
+  partitions,
+  replicationFactor: 0,
+  topicConfigs: [],
 });
 const subtopology = (subtopologyId: string, parts: Partial<Subtopology>): Subtopology => ({
-  ...{ subtopologyId, sourceTopics: [], sourceTopicRegex: [], repartitionSinkTopics: [] },
-  ...{ stateChangelogTopics: [], repartitionSourceTopics: [], copartitionGroups: [] },
+  subtopologyId,
+  sourceTopics: [],
+  sourceTopicRegex: [],
+  repartitionSinkTopics: [],
+  stateChangelogTopics: [],
+  repartitionSourceTopics: [],
+  copartitionGroups: [],
   ...parts,
 });
 
@@ -66,10 +74,23 @@ function beat(memberId: string, memberEpoch: number, more: Partial<StreamsGroupH
   const { records, reply } = core.streamsHeartbeat(
     image,
     {
-      ...{ groupId: 'g', memberId, memberEpoch, endpointInformationEpoch: 0, instanceId: null, rackId: null },
-      ...{ rebalanceTimeoutMs: 60_000, topology: joins ? WORD_COUNT : null, activeTasks: joins ? [] : null },
-      ...{ standbyTasks: null, warmupTasks: null, processId: null, userEndpoint: null, clientTags: null },
-      ...{ taskOffsets: null, taskEndOffsets: null, shutdownApplication: false },
+      groupId: 'g',
+      memberId,
+      memberEpoch,
+      endpointInformationEpoch: 0,
+      instanceId: null,
+      rackId: null,
+      rebalanceTimeoutMs: 60_000,
+      topology: joins ? WORD_COUNT : null,
+      activeTasks: joins ? [] : null,
+      standbyTasks: null,
+      warmupTasks: null,
+      processId: null,
+      userEndpoint: null,
+      clientTags: null,
+      taskOffsets: null,
+      taskEndOffsets: null,
+      shutdownApplication: false,
       ...more,
     },
     CLIENT,
@@ -215,15 +236,15 @@ test('another topology waits until all members have left', () => {
 test('consumers and Kafka Streams do not share a group', () => {
   createAll();
   const consumer = {
-    ...{
-      groupId: 'g',
-      memberId: 'c',
-      memberEpoch: 0,
-      instanceId: null,
-      rackId: null,
-      rebalanceTimeoutMs: 60_000,
-    },
-    ...{ subscribedTopicNames: ['lines'], serverAssignor: null, topicPartitions: [] },
+    groupId: 'g',
+    memberId: 'c',
+    memberEpoch: 0,
+    instanceId: null,
+    rackId: null,
+    rebalanceTimeoutMs: 60_000,
+    subscribedTopicNames: ['lines'],
+    serverAssignor: null,
+    topicPartitions: [],
   };
   beat('a', 0);
   expect(() => core.heartbeat(image, consumer, CLIENT, NOW)).toThrow(code('GROUP_ID_NOT_FOUND'));

@@ -39,13 +39,19 @@ test('a thread compacts the logs of a real disk', async () => {
   const program = `${dir}/thread.mjs`;
   await build({
     entryPoints: ['src/log/compaction/thread.ts'],
-    ...{ outfile: program, bundle: true, platform: 'node', format: 'esm', logLevel: 'error' },
+    outfile: program,
+    bundle: true,
+    platform: 'node',
+    format: 'esm',
+    logLevel: 'error',
     external: ['@hpcc-js/wasm-zstd', '@node-rs/crc32', 'lz4-napi', 'snappy'],
   });
   const warnings: string[] = [];
   const logger: Logger = {
-    ...{ debug: () => {}, info: () => {} },
-    ...{ warn: (_, message) => warnings.push(message), error: (_, message) => warnings.push(message) },
+    debug: () => {},
+    info: () => {},
+    warn: (_, message) => warnings.push(message),
+    error: (_, message) => warnings.push(message),
     child: () => logger,
   };
   const asked: unknown[] = [];
@@ -58,7 +64,14 @@ test('a thread compacts the logs of a real disk', async () => {
     return { ...thread, ask };
   };
   const directory = await LogDirectory.open({
-    ...{ disk, clock, timers, random, logger, startCompactionThread, limits: LIMITS, dir: `${dir}/log` },
+    disk,
+    clock,
+    timers,
+    random,
+    logger,
+    startCompactionThread,
+    limits: LIMITS,
+    dir: `${dir}/log`,
     crash: (error) => warnings.push(String(error)),
   });
   const log = await directory.create(TOPIC, 0, { ...DEFAULT_LOG_CONFIG, retentionMs: -1, ...CONFIG });

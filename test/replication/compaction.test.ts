@@ -11,7 +11,10 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
 const CONFIG = {
-  ...{ isCompacted: true, segmentBytes: 300, minCleanableDirtyRatio: 0, deleteRetentionMs: 0 },
+  isCompacted: true,
+  segmentBytes: 300,
+  minCleanableDirtyRatio: 0,
+  deleteRetentionMs: 0,
   retentionMs: -1,
 };
 const LIMITS = { tailCacheBytesMax: 0, compactionIntervalMs: 1e9, compactionBytesPerSecondMax: 1e9 };

@@ -42,7 +42,8 @@ describe('a consumer with a rack (KIP-392)', () => {
     await cluster.world.settle(cluster.produce(1));
     for (const rackId of ['', 'r1', 'r9'])
       expect(await fetched(cluster, 1, { offset: 0, rackId })).toMatchObject({
-        ...{ preferredReadReplica: -1, records: 1 },
+        preferredReadReplica: -1,
+        records: 1,
       });
     cluster.cut.add('2>1');
     await cluster.world.settle(cluster.produce(1));
@@ -56,7 +57,8 @@ describe('a consumer with a rack (KIP-392)', () => {
     expect(cluster.partition(2).log?.highWatermark).toBeLessThan(3);
     const startMs = cluster.world.nowMs;
     expect(await fetched(cluster, 2, { offset: 0 })).toMatchObject({
-      ...{ error: 'NONE', highWatermark: 3 },
+      error: 'NONE',
+      highWatermark: 3,
     });
     expect(cluster.world.nowMs - startMs).toBeLessThan(50);
   });

@@ -6,7 +6,9 @@ import { LIMITS } from './support/replication-sim.ts';
 
 const ok = (leaderEpoch: number, isr: number[], partitionEpoch: number) => ({
   errorCode: ERROR_CODE.NONE,
-  ...{ leaderEpoch, isr, partitionEpoch },
+  leaderEpoch,
+  isr,
+  partitionEpoch,
 });
 const refused = (errorCode: number) => ({ errorCode, leaderEpoch: 0, isr: [], partitionEpoch: 0 });
 

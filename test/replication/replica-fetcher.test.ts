@@ -19,7 +19,9 @@ function setUp({ failures = 0, answerMs = 0, sessionId = 0 } = {}) {
     const isFirst = asked.length === 1;
     if (!isFirst) await new Promise<void>((resolve) => timers.set(maxWaitMs + answerMs, resolve));
     const records = partitions.map((partitionIndex) => ({
-      ...{ partitionIndex, errorCode: 0, divergingEpoch: { epoch: -1 } },
+      partitionIndex,
+      errorCode: 0,
+      divergingEpoch: { epoch: -1 },
       records: isFirst && partitionIndex === 0 ? [new Uint8Array(1)] : [],
     }));
     return {
@@ -29,15 +31,25 @@ function setUp({ failures = 0, answerMs = 0, sessionId = 0 } = {}) {
     } as unknown as FetchResponse;
   };
   const fetcher = new ReplicaFetcher({
-    ...{ leaderId: 1, nodeId: 2, clock, timers, logger, fetchFrom, limits: DEFAULT_REPLICATION_LIMITS },
-    ...{ brokerEpoch: () => 1, onFailure: () => {} },
+    leaderId: 1,
+    nodeId: 2,
+    clock,
+    timers,
+    logger,
+    fetchFrom,
+    limits: DEFAULT_REPLICATION_LIMITS,
+    brokerEpoch: () => 1,
+    onFailure: () => {},
     crash: (error) => {
       throw error;
     },
   });
   const follower = (partition: number, retryAtMs = () => 0) =>
     ({
-      ...{ topicId: 't', partition, logStartOffset: 0, readers: { knownHighWatermark: () => undefined } },
+      topicId: 't',
+      partition,
+      logStartOffset: 0,
+      readers: { knownHighWatermark: () => undefined },
       get retryAtMs() {
         return retryAtMs();
       },

@@ -44,7 +44,9 @@ test('a consumer reads at its rate, keeps its group, and is free again when the 
     world.settle(producer.sendMany(Array.from({ length: 100 }, () => ({ topic: 't', value: KIB }))));
   await send();
   const consumer = clientOn('reader').consumer({
-    ...{ group: 'g', autoOffsetReset: 'earliest', maxPartitionFetchBytes: 5000 },
+    group: 'g',
+    autoOffsetReset: 'earliest',
+    maxPartitionFetchBytes: 5000,
   });
   consumer.subscribe('t');
   const readAll = async () => {

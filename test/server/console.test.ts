@@ -28,7 +28,11 @@ router.add(...consoleRoutes(dir, () => ({ brokers }) as unknown as MetadataImage
 /** What the page may connect to when it is asked for at this address. */
 async function connectable(host: string, isEncrypted = false, url = '/'): Promise<string | undefined> {
   const { status, headers } = await router.answer({
-    ...{ method: 'GET', url, headers: { host }, remote: '127.0.0.1:5', isEncrypted },
+    method: 'GET',
+    url,
+    headers: { host },
+    remote: '127.0.0.1:5',
+    isEncrypted,
     readBody: async () => new Uint8Array(),
   });
   expect(status).toBe(200);

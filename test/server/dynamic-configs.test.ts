@@ -34,11 +34,14 @@ test('a default of all topics counts at once, but for those with their own, and 
   const inForce = async (of: Parameters<typeof admin.describeConfigs>[0], name: string) =>
     (await world.settle(admin.describeConfigs(of))).find((config) => config.name === name);
   expect(await inForce({ topic: 'plain' }, 'max.message.bytes')).toMatchObject({
-    ...{ value: '5000', source: 'dynamic-default' },
+    value: '5000',
+    source: 'dynamic-default',
   });
   expect(await inForce({ topic: 'own' }, 'max.message.bytes')).toMatchObject({ source: 'topic' });
   expect(await inForce({ broker: 1 }, 'message.max.bytes')).toMatchObject({
-    ...{ value: '5000', source: 'dynamic-default', readOnly: false },
+    value: '5000',
+    source: 'dynamic-default',
+    readOnly: false,
   });
   expect(await world.settle(admin.describeConfigs({ broker: 'all' }))).toMatchObject([
     { name: 'message.max.bytes', value: '5000' },

@@ -30,8 +30,14 @@ test('a broker that has to register once more lost nothing since the first time'
   const { directoryId = '', listeners = [] } = image()?.brokers.get(id) ?? {};
   const { controller, clusterId = '', config } = active() ?? expect.fail('no controller');
   const late = controller.handle(BrokerRegistration, {
-    ...{ brokerId: id, clusterId, incarnationId: 'AAAAAAAAAAAAAAAAAAAAAQ', directoryId, rack: null },
-    ...{ listeners: [...listeners], cleanShutdown: true, catalogueVersion: config.catalogueVersion },
+    brokerId: id,
+    clusterId,
+    incarnationId: 'AAAAAAAAAAAAAAAAAAAAAQ',
+    directoryId,
+    rack: null,
+    listeners: [...listeners],
+    cleanShutdown: true,
+    catalogueVersion: config.catalogueVersion,
   });
   await world.settle(late);
   expect(partition()?.leader).toBe(-1);

@@ -41,7 +41,11 @@ beforeAll(async () => {
   const voters = members.map(({ id, held }) => `${id}@${HOST}:${held.ws.port}`);
   nodes = members.map(({ id, held, external, web }) => {
     const config = nodeConfig({
-      ...{ nodeId: id, dataDir: storage.of(id).dir, host: HOST, port: held.ws.port, voters },
+      nodeId: id,
+      dataDir: storage.of(id).dir,
+      host: HOST,
+      port: held.ws.port,
+      voters,
       kafka: { port: held.kafka.port },
       listeners: {
         external: {
@@ -75,7 +79,8 @@ async function createMember(id: number): Promise<Member> {
   const [ws, kafka, external, web] = await Promise.all(LISTENERS.map(() => holdFreePort(HOST)));
   if (!ws || !kafka || !external || !web) throw new Error('a port is missing');
   return {
-    ...{ id, held: { ws, kafka, external, web } },
+    id,
+    held: { ws, kafka, external, web },
     external: await TcpProxy.to(external.port),
     web: await TcpProxy.to(web.port),
   };
@@ -171,9 +176,13 @@ test('a broker that registers without a listener of this node is a line in the l
   const registered = (brokerId: number, names: string[]) =>
     ({
       type: 'RegisterBroker',
-      ...{ brokerId, brokerEpoch: brokerId, incarnationId: 'i', directoryId: 'd', rack: null },
+      brokerId,
+      brokerEpoch: brokerId,
+      incarnationId: 'i',
+      directoryId: 'd',
+      rack: null,
       cleanShutdown: true,
-      ...{ listeners: names.map(at) },
+      listeners: names.map(at),
     }) as const;
   const before = MetadataImage.EMPTY.apply([registered(1, ['ws', 'external'])], 1);
   own.compare(MetadataImage.EMPTY, before);

@@ -110,8 +110,13 @@ test('a truncation is one line with its ids, and nothing else is lost', async ()
   await cluster.untilHealthy();
   expect(of('Truncating to the log of the leader')).toMatchObject([
     {
-      ...{ nodeId: leader.id, leaderId: successor, topicId: expect.any(String), partition: 0 },
-      ...{ leaderEpoch: expect.any(Number), offset: 1, logEndOffset: 2 },
+      nodeId: leader.id,
+      leaderId: successor,
+      topicId: expect.any(String),
+      partition: 0,
+      leaderEpoch: expect.any(Number),
+      offset: 1,
+      logEndOffset: 2,
       diverging: { epoch: expect.any(Number), endOffset: 1 },
     },
   ]);
@@ -140,13 +145,16 @@ test('a client that is fenced is one line with what it has and what is there', a
   await produce(0);
   const heartbeat = (memberEpoch: number) =>
     rpc.call(ConsumerGroupHeartbeat, {
-      ...{ groupId: 'group', memberId: 'member', memberEpoch, instanceId: null, rackId: null },
-      ...{
-        subscribedTopicNames: ['orders'],
-        rebalanceTimeoutMs: 60_000,
-        serverAssignor: null,
-        topicPartitions: [],
-      },
+      groupId: 'group',
+      memberId: 'member',
+      memberEpoch,
+      instanceId: null,
+      rackId: null,
+
+      subscribedTopicNames: ['orders'],
+      rebalanceTimeoutMs: 60_000,
+      serverAssignor: null,
+      topicPartitions: [],
     });
   await heartbeat(0);
   await heartbeat(99);
@@ -154,12 +162,19 @@ test('a client that is fenced is one line with what it has and what is there', a
   const who = { clientId: 'old', remote: expect.any(String), nodeId: 1 };
   expect(of('Refused a request')).toMatchObject([
     {
-      ...{ ...who, api: 'Produce', error: 'INVALID_PRODUCER_EPOCH', name: 'orders', index: 0 },
+      ...who,
+      api: 'Produce',
+      error: 'INVALID_PRODUCER_EPOCH',
+      name: 'orders',
+      index: 0,
       errorMessage: expect.stringMatching(/producer 7 has epoch 1 .* older epoch 0/),
     },
     {
-      ...{ ...who, api: 'ConsumerGroupHeartbeat', error: 'FENCED_MEMBER_EPOCH' },
-      ...{ groupId: 'group', memberId: 'member' },
+      ...who,
+      api: 'ConsumerGroupHeartbeat',
+      error: 'FENCED_MEMBER_EPOCH',
+      groupId: 'group',
+      memberId: 'member',
     },
   ]);
 });

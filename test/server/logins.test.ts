@@ -66,8 +66,11 @@ test('a wrong password, a wrong name and none at all fail at once, the first two
 
 test('nobody is taken for a node by its name', async () => {
   const impostor = new RpcClient({
-    ...{ dialer: new WsDialer(), clock: nodeClock, timers: nodeTimers },
-    ...{ url: cluster.node(1).url, clientId: 'node-2' },
+    dialer: new WsDialer(),
+    clock: nodeClock,
+    timers: nodeTimers,
+    url: cluster.node(1).url,
+    clientId: 'node-2',
   });
   const ids = { clusterId: '', voterId: 1, voterDirectoryId: ZERO_UUID, candidateId: 2 };
   const term = { candidateDirectoryId: ZERO_UUID, candidateEpoch: 99, lastEpoch: 99, lastIndex: 99 };

@@ -35,7 +35,9 @@ test('a partition moves with its records, and the old replica deletes its copy',
   await world.settle(producer.send({ topic: 't', value: 'two' }));
   expect(await world.settle(admin.listPartitionReassignments())).toEqual([]);
   expect((await world.settle(admin.describeTopics(['t'])))[0]?.partitions[0]).toMatchObject({
-    ...{ leader: to, replicas: [to], isr: [to] },
+    leader: to,
+    replicas: [to],
+    isr: [to],
   });
 
   // It comes back to where its copy was deleted a moment ago.

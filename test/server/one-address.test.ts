@@ -86,8 +86,11 @@ test('a group and a transaction go on by way of one node while the one that lead
 
 test('nobody but a node that has proved itself speaks for another', async () => {
   const impostor = new RpcClient({
-    ...{ dialer: new WsDialer(), clock: nodeClock, timers: nodeTimers },
-    ...{ url: cluster.node(1).url, clientId: 'node-2' },
+    dialer: new WsDialer(),
+    clock: nodeClock,
+    timers: nodeTimers,
+    url: cluster.node(1).url,
+    clientId: 'node-2',
   });
   const admin = { remote: '10.0.0.1:1', listener: 'ws', isEncrypted: true, subject: 'CN=admin' };
   await expect(impostor.call(ProxyConnection, admin)).rejects.toMatchObject({
@@ -98,8 +101,11 @@ test('nobody but a node that has proved itself speaks for another', async () => 
 
 test('a node that is not there is told as a lost connection is', async () => {
   const client = new RpcClient({
-    ...{ dialer: new WsDialer(), clock: nodeClock, timers: nodeTimers },
-    ...{ url: `${cluster.node(1).url}/?node=9`, clientId: 'test' },
+    dialer: new WsDialer(),
+    clock: nodeClock,
+    timers: nodeTimers,
+    url: `${cluster.node(1).url}/?node=9`,
+    clientId: 'test',
   });
   const request = { topics: null, allowAutoTopicCreation: false };
   await expect(client.call(Metadata, request)).rejects.toMatchObject({

@@ -17,13 +17,16 @@ test('a coordinator that was replaced and does not know it sends its members awa
     world.settle(
       coordinator.heartbeat(
         {
-          ...{ groupId: 'g', memberId: 'm', memberEpoch, instanceId: null, rackId: null },
-          ...{
-            rebalanceTimeoutMs: -1,
-            subscribedTopicNames: ['t'],
-            serverAssignor: null,
-            topicPartitions: [],
-          },
+          groupId: 'g',
+          memberId: 'm',
+          memberEpoch,
+          instanceId: null,
+          rackId: null,
+
+          rebalanceTimeoutMs: -1,
+          subscribedTopicNames: ['t'],
+          serverAssignor: null,
+          topicPartitions: [],
         },
         { clientId: 'c', clientHost: 'h', connectionId: 1, heedsTimeouts: true },
       ),

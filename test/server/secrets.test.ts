@@ -5,7 +5,9 @@ import { writtenConfig } from '../../src/server/written-config.ts';
 
 const SECRET = 'a secret of the nodes';
 const configWith = (clusterSecret: string) => ({
-  ...{ nodeId: 1, dataDir: 'data', voters: ['1@127.0.0.1:7001'] },
+  nodeId: 1,
+  dataDir: 'data',
+  voters: ['1@127.0.0.1:7001'],
   security: { clusterSecret },
 });
 

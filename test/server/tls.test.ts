@@ -96,19 +96,28 @@ describe.skipIf(!hasOpenssl)('nodes with certificates (needs openssl)', () => {
     const caFile = join(dir, 'authorities');
     writeFileSync(caFile, [node, user].map(({ certFile }) => readFileSync(certFile)).join('\n'));
     const tls = {
-      ...{ certFile: node.certFile, keyFile: node.keyFile, caFile },
+      certFile: node.certFile,
+      keyFile: node.keyFile,
+      caFile,
       ...({ clientCertificates: 'required', nodeSubject: 'CN=node,O=.*' } as const),
     };
     const cluster = await startCluster({ nodes: 3, config: { security: { tls } }, startTimeoutMs: 30_000 });
     const callWith = async ({ certFile, keyFile }: Certificate) => {
       const identity = new TlsIdentity({ certFile, keyFile, caFile }, silentLogger);
       const client = new RpcClient({
-        ...{ dialer: new WsDialer({ identity }), clock: nodeClock, timers: nodeTimers },
-        ...{ url: cluster.node(1).url.replace('ws:', 'wss:'), clientId: 'node-2' },
+        dialer: new WsDialer({ identity }),
+        clock: nodeClock,
+        timers: nodeTimers,
+        url: cluster.node(1).url.replace('ws:', 'wss:'),
+        clientId: 'node-2',
       });
       try {
         return await client.call(QuorumHello, {
-          ...{ clusterId: null, nodeId: 9, directoryId: ZERO_UUID, observe: false, lastIndex: 0 },
+          clusterId: null,
+          nodeId: 9,
+          directoryId: ZERO_UUID,
+          observe: false,
+          lastIndex: 0,
           catalogueVersion: CATALOGUE_VERSION,
         });
       } finally {

@@ -14,8 +14,11 @@ let cluster: TestCluster;
 beforeAll(async () => {
   issuer = await Issuer.start();
   const oauthBearer = {
-    ...{ jwksEndpointUrl: issuer.url, expectedIssuer: 'the issuer', scopeClaimName: 'scp' },
-    ...{ expectedAudience: [AUDIENCE], requiredScope: 'records' },
+    jwksEndpointUrl: issuer.url,
+    expectedIssuer: 'the issuer',
+    scopeClaimName: 'scp',
+    expectedAudience: [AUDIENCE],
+    requiredScope: 'records',
   };
   const security = { acls: true, loginRequired: true, superUsers: ['User:admin'], oauthBearer };
   cluster = await startCluster({ nodes: 1, config: { security } });
@@ -46,7 +49,8 @@ test.concurrent.each([
   ['for nobody', { scp, sub: '' }, /is no name/],
 ])('a token %s is refused', async (_, claims, message) => {
   await expect(topicsOf(() => issuer.tokenFor('admin', claims))).rejects.toMatchObject({
-    ...{ code: 'SASL_AUTHENTICATION_FAILED', message: expect.stringMatching(message) },
+    code: 'SASL_AUTHENTICATION_FAILED',
+    message: expect.stringMatching(message),
   });
 });
 

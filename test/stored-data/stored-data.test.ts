@@ -227,7 +227,9 @@ describe.each(FORMATS)('%s', (name) => {
   test('a transaction that was open is aborted, and the others count', async () => {
     const { world, client } = await reopened(data);
     const reader = client.consumer({
-      ...{ value: string, autoOffsetReset: 'earliest', isolationLevel: 'read_committed' },
+      value: string,
+      autoOffsetReset: 'earliest',
+      isolationLevel: 'read_committed',
     });
     await world.settle(client.producer().send({ topic: 'payments', value: 'new' }));
     await world.settle(reader.assign([{ topic: 'payments', partition: 0 }]));

@@ -118,7 +118,7 @@ streams.topics = (await admin.listTopics()).map(({ name }) => name).filter((name
 
 // The last transaction is under way when the nodes are killed.
 const payer = new Kafka({ clientId: 'payer', brokers: kafka.split(',') }).producer({
-  ...{ transactionalId: 'payer', idempotent: true, maxInFlightRequests: 1 },
+   transactionalId: 'payer', idempotent: true, maxInFlightRequests: 1,
 });
 await payer.connect();
 async function pay(value, offset) {
@@ -160,7 +160,7 @@ for (const { name, topicId, partitions } of await admin.describeTopics(names)) {
     topicId,
     records: records
       .map(({ partition, offset, timestamp, key, value, headers, leaderEpoch }) => ({
-        ...{ partition, offset, timestamp, leaderEpoch, key: text(key), value: text(value) },
+         partition, offset, timestamp, leaderEpoch, key: text(key), value: text(value),
         headers: headers.map((header) => [header.key, text(header.value)]),
       }))
       .sort((a, b) => a.partition - b.partition || a.offset - b.offset),

@@ -15,10 +15,14 @@ import { RpcServer } from '../../src/transport/rpc-server.ts';
 import { recordingLogger } from './support/recording-logger.ts';
 
 const LIMITS = {
-  ...{ connectionsMax: 100, connectionsPerAddressMax: 100 },
-  ...{ connectionRateMax: 100, connectionRatePerAddressMax: 100 },
-  ...{ connectionsPerPrincipalMax: 100, connectionRatePerPrincipalMax: 100 },
-  ...{ loginTimeoutMs: 1000, bytesBeforeLoginMax: 1000 },
+  connectionsMax: 100,
+  connectionsPerAddressMax: 100,
+  connectionRateMax: 100,
+  connectionRatePerAddressMax: 100,
+  connectionsPerPrincipalMax: 100,
+  connectionRatePerPrincipalMax: 100,
+  loginTimeoutMs: 1000,
+  bytesBeforeLoginMax: 1000,
   requestBytesMax: 1000,
 };
 
@@ -71,7 +75,10 @@ test('a server refuses clients beyond a limit, not its peers, and follows a limi
   const { logger, lines } = recordingLogger();
   let connectionsPerAddressMax = 1;
   const server = new RpcServer({
-    ...{ network, clock, timers, logger },
+    network,
+    clock,
+    timers,
+    logger,
     connectionLimits: () => ({ connectionsPerAddressMax }),
     isPeer: (clientId) => clientId === 'node-2',
     routes: [route(ListGroups, () => ({ throttleTimeMs: 0, errorCode: 0, groups: [] }))],
@@ -99,7 +106,11 @@ test('a caller beyond a limit that says nothing is refused, too', async () => {
   const { logger } = recordingLogger();
   const limits = { connectionsPerAddressMax: 1 };
   const server = new RpcServer({
-    ...{ network, clock, timers, logger, limits },
+    network,
+    clock,
+    timers,
+    logger,
+    limits,
     isPeer: () => false,
     routes: [],
   });
@@ -124,7 +135,11 @@ test('a caller that has to log in does so in time, and before it sends much', as
   const { logger, lines } = recordingLogger();
   const limits = { connectionsPerPrincipalMax: 1, loginTimeoutMs: 1000, bytesBeforeLoginMax: 1000 };
   const server = new RpcServer({
-    ...{ network, clock, timers, logger, limits },
+    network,
+    clock,
+    timers,
+    logger,
+    limits,
     isLoginRequired: (listener) => listener === 'ws',
     routes: [
       route(ListGroups, (_, { caller, clientId }) => {
@@ -161,7 +176,11 @@ test("Kafka's clients beyond a limit are refused at once", async () => {
   const { logger } = recordingLogger();
   const network = new KafkaNetwork({ logger });
   const server = new RpcServer({
-    ...{ network, clock: nodeClock, timers: nodeTimers, logger, routes: [] },
+    network,
+    clock: nodeClock,
+    timers: nodeTimers,
+    logger,
+    routes: [],
     limits: { connectionsPerAddressMax: 1 },
   });
   const { port } = await server.listen({ host: '127.0.0.1', port: 0, wire: kafkaWire });

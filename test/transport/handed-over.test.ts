@@ -15,14 +15,20 @@ async function callersOf(original: Partial<OriginalCaller>) {
   const { network, clock, timers } = world.node('server').platform;
   const callers: Caller[] = [];
   const server = new RpcServer({
-    ...{ network, clock, timers, logger: recordingLogger().logger },
+    network,
+    clock,
+    timers,
+    logger: recordingLogger().logger,
     routes: [
       route(ListGroups, (_, { caller }) => {
         callers.push(caller);
         if (callers.length === 1) {
           caller.identify({ type: NODE, name: 'node-2' });
           caller.handOver({
-            ...{ remote: '10.0.0.7:5', listener: 'web', isEncrypted: true, subject: null },
+            remote: '10.0.0.7:5',
+            listener: 'web',
+            isEncrypted: true,
+            subject: null,
             ...original,
           });
         }
@@ -33,8 +39,11 @@ async function callersOf(original: Partial<OriginalCaller>) {
   await server.listen({ host: '0.0.0.0', port: 1 });
   const machine = world.node('other').platform;
   const client = new RpcClient({
-    ...{ dialer: machine.network, clock: machine.clock, timers: machine.timers },
-    ...{ url: 'ws://server:1', clientId: 'node-2' },
+    dialer: machine.network,
+    clock: machine.clock,
+    timers: machine.timers,
+    url: 'ws://server:1',
+    clientId: 'node-2',
   });
   for (const _ of [1, 2]) await world.settle(client.call(ListGroups, { statesFilter: [], typesFilter: [] }));
   expect(server.connectionCount).toBe(1);
@@ -52,7 +61,9 @@ test('its next messages are those of the other caller, who has none of the right
   const [node, caller] = await callersOf({});
   expect(node).toMatchObject({ listener: 'ws', principal: { type: NODE } });
   expect(caller).toMatchObject({
-    ...{ remote: '10.0.0.7:5', listener: 'web', principal: { type: 'User', name: 'ANONYMOUS' } },
+    remote: '10.0.0.7:5',
+    listener: 'web',
+    principal: { type: 'User', name: 'ANONYMOUS' },
     // The way from that node is not.
     isEncrypted: false,
   });

@@ -54,7 +54,8 @@ describe('a request', () => {
       expect(await ask('GET', path), path).toMatchObject({ status: 404 });
     expect(await ask('GET', '/%ff')).toMatchObject({ status: 400 });
     expect(await ask('POST', '/healthz')).toEqual({
-      ...{ status: 405, body: 'only GET is answered\n' },
+      status: 405,
+      body: 'only GET is answered\n',
       headers: { allow: 'GET, HEAD' },
     });
     expect((await ask('PATCH', '/subjects/a')).headers).toEqual({ allow: 'GET, HEAD, PUT, DELETE' });

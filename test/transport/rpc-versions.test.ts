@@ -26,7 +26,10 @@ async function pair(clientSpeaks: number, serverSpeaks: number, link = (dialer: 
     return { id: request.id, more: 7 };
   };
   await new RpcServer({
-    ...{ network: server.network, clock: server.clock, timers: server.timers, logger: server.logger },
+    network: server.network,
+    clock: server.clock,
+    timers: server.timers,
+    logger: server.logger,
     catalogueVersion: serverSpeaks,
     routes: [route(Old, echo), route(New, echo)],
   }).listen({ host: '0.0.0.0', port: 1 });

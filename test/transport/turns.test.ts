@@ -20,7 +20,10 @@ async function serve() {
   const timers: Timers = { set: () => ({ timer: 0 }), clear() {}, soon: (fn) => void soon.push(fn) };
   const started: (string | null)[] = [];
   const server = new RpcServer({
-    ...{ network, clock: nodeClock, timers, logger: recordingLogger().logger },
+    network,
+    clock: nodeClock,
+    timers,
+    logger: recordingLogger().logger,
     isPeer: (clientId) => clientId === 'node-2',
     routes: [
       route(ListGroups, (_, { clientId }) => {

@@ -32,7 +32,10 @@ async function serve(options: Partial<WsNetworkOptions> = {}) {
     return { throttleTimeMs: 0, errorCode: 0, groups: new Array(64).fill(group) };
   };
   const server = new RpcServer({
-    ...{ network, clock: nodeClock, timers: nodeTimers, logger },
+    network,
+    clock: nodeClock,
+    timers: nodeTimers,
+    logger,
     routes: [route(ListGroups, answer)],
     limits: { requestBytesMax: 8 * MIB },
   });

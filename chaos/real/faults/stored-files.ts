@@ -22,7 +22,11 @@ interface Damage {
 
 /** A fault that damages files of a killed node before it comes back. */
 export const damaging = ({ name, timesMax, isSpared = () => false, damage }: Damage): Fault => ({
-  ...{ name, kind: 'disk', lastsMs: [100, 2000], endsNodes: true, destroys: true },
+  name,
+  kind: 'disk',
+  lastsMs: [100, 2000],
+  endsNodes: true,
+  destroys: true,
   begin: async (context) => {
     const { random } = context;
     const node = nodeToDamage(context);

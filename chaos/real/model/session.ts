@@ -57,12 +57,10 @@ export class Session {
     // Sees the nodes directly, whatever happens to links.
     const adminClient = new Odradek({ bootstrap: cluster.nodes.map(({ url }) => url), clientId: 'admin' });
     await adminClient.admin().createTopic({
-      ...{
-        name: topic,
-        partitions: PARTITIONS,
-        replicationFactor: 3,
-        configs: { 'min.insync.replicas': '2' },
-      },
+      name: topic,
+      partitions: PARTITIONS,
+      replicationFactor: 3,
+      configs: { 'min.insync.replicas': '2' },
     });
     const session = new Session(cluster, model, topic, adminClient, await cluster.client('client'));
     await session.#reader.assign(session.#all);

@@ -60,10 +60,15 @@ function readOffsets(
       for (const { length } of read.records) bytes += length;
       const { endOffset, records } = read;
       return {
-        ...{ partitionIndex: asked.partition, errorCode: ERROR_CODE.NONE },
-        ...{ highWatermark: endOffset, lastStableOffset: endOffset, logStartOffset: 0 },
-        ...{ divergingEpoch: { epoch: -1, endOffset: -1 }, currentLeader: { leaderId: -1, leaderEpoch: -1 } },
-        ...{ preferredReadReplica: -1, records },
+        partitionIndex: asked.partition,
+        errorCode: ERROR_CODE.NONE,
+        highWatermark: endOffset,
+        lastStableOffset: endOffset,
+        logStartOffset: 0,
+        divergingEpoch: { epoch: -1, endOffset: -1 },
+        currentLeader: { leaderId: -1, leaderEpoch: -1 },
+        preferredReadReplica: -1,
+        records,
       };
     }),
   }));

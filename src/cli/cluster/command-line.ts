@@ -72,7 +72,8 @@ function addCommands(cli: Argv<Common>): Argv<Common> {
       'Start the nodes and wait until the cluster is writable',
       (command: Argv<Common>) =>
         command.option('secure', {
-          ...{ type: 'boolean', default: false },
+          type: 'boolean',
+          default: false,
           describe: 'With TLS, a user and permissions; prints how to connect',
         }),
       up,

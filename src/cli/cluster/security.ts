@@ -58,7 +58,8 @@ export class ClusterSecurity {
     const env = { ...process.env, ...this.env, ODRADEK_USER: '', NODE_EXTRA_CA_CERTS: this.certFile };
     const command = [join(packageRoot, 'bin/odradek'), 'users', 'set', ADMIN, '--password-stdin'];
     const { status, stderr } = spawnSync(process.execPath, [...command, '--bootstrap', bootstrap], {
-      ...{ env, encoding: 'utf8' },
+      env,
+      encoding: 'utf8',
       input: `${this.#secrets.adminPassword}\n`,
     });
     if (status !== 0) throw new Error(`the first user could not be added: ${stderr}`);

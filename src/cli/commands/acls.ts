@@ -38,7 +38,9 @@ export function aclsCommand(cli: Argv<Common>): Argv<Common> {
         (command: Argv<Common>) =>
           command
             .option('principal', {
-              ...{ type: 'string', nargs: 1, coerce: oneText('--principal') },
+              type: 'string',
+              nargs: 1,
+              coerce: oneText('--principal'),
               describe: 'Only those of this one, such as User:alice',
             })
             .example('$0 acls list --principal User:alice', 'What she may do, and what not'),
@@ -75,7 +77,10 @@ const entry = (command: Argv<Common>) =>
   command
     .positional('principal', { type: 'string', demandOption: true, describe: 'Such as User:alice' })
     .positional('operations', {
-      ...{ type: 'string', array: true, default: [] as string[], choices: OPERATIONS },
+      type: 'string',
+      array: true,
+      default: [] as string[],
+      choices: OPERATIONS,
       describe: 'What it is about; "all" is everything',
     })
     .option('topic', named('--topic', 'The topic; * for all'))
@@ -106,7 +111,9 @@ function add(permission: AclEntry['permission'], options: EntryOptions): Promise
   const target = targetOf(options);
   return withConnection(bootstrap, async ({ admin }) => {
     const entries = operations.map((operation) => ({
-      ...{ permission, principal, operation: operation as AclOperation },
+      permission,
+      principal,
+      operation: operation as AclOperation,
       ...target,
     }));
     await admin.createAcls(entries);

@@ -82,12 +82,11 @@ export function schemasCommand(cli: Argv<Common>): Argv<Common> {
         'delete <subject> [number]',
         'Hide a subject or a version; its id goes on working until it is deleted for good',
         (command: Argv<Common>) =>
-          ofSubject(true)(command)
-            .positional('number', aVersion)
-            .option('permanent', {
-              ...{ type: 'boolean', default: false },
-              describe: 'Delete for good what is hidden',
-            }),
+          ofSubject(true)(command).positional('number', aVersion).option('permanent', {
+            type: 'boolean',
+            default: false,
+            describe: 'Delete for good what is hidden',
+          }),
         remove,
       )
       .demandCommand(
@@ -105,22 +104,30 @@ const aVersion = {
 
 const ofSubject = (isNeeded: boolean) => (command: Argv<Common>) =>
   command.positional('subject', {
-    ...{ type: 'string', demandOption: isNeeded, coerce: oneText('the subject') },
+    type: 'string',
+    demandOption: isNeeded,
+    coerce: oneText('the subject'),
     describe: 'Such as orders-value for the values of the topic orders',
   }) as Argv<OfSubject>;
 
 const withFile = (command: Argv<Common>) =>
   ofSubject(true)(command)
     .positional('file', {
-      ...{ type: 'string', demandOption: true, coerce: (path: unknown) => expandHome(String(path)) },
+      type: 'string',
+      demandOption: true,
+      coerce: (path: unknown) => expandHome(String(path)),
       describe: 'An .avsc, .proto or .json file',
     })
     .option('type', {
-      ...{ type: 'string', choices: Object.values(TYPES) },
+      type: 'string',
+      choices: Object.values(TYPES),
       describe: 'The language; by the end of the file name unless set',
     })
     .option('reference', {
-      ...{ type: 'string', array: true, nargs: 1, default: [] as string[] },
+      type: 'string',
+      array: true,
+      nargs: 1,
+      default: [] as string[],
       describe: 'A schema that this one uses: name=subject:version',
     })
     .option('metadata', {
@@ -149,7 +156,10 @@ async function list(options: Common & { readonly subject: string | undefined }):
     }),
   );
   const rows = found.flat().map(({ subject: name, version, id, schemaType = 'AVRO' }) => ({
-    ...{ subject: name, version, id, schemaType },
+    subject: name,
+    version,
+    id,
+    schemaType,
   }));
   if (json) sayJson(rows);
   else

@@ -28,7 +28,8 @@ export function usersCommand(cli: Argv<Common>): Argv<Common> {
         (command: Argv<Common>) =>
           named(command)
             .option('password-stdin', {
-              ...{ type: 'boolean', default: false },
+              type: 'boolean',
+              default: false,
               describe: 'Read the password from the standard input, a line',
             })
             .example('$0 users set alice', 'Prints her new password'),

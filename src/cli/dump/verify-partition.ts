@@ -47,7 +47,9 @@ export class SegmentVerifier {
     );
     if (!isCurrent) return { status: 'outdated' };
     const index = SegmentIndex.decode(offsets, timestamps, {
-      ...{ baseOffset: this.#baseOffset, endOffset: this.#endOffset, sizeBytes: this.#sizeBytes },
+      baseOffset: this.#baseOffset,
+      endOffset: this.#endOffset,
+      sizeBytes: this.#sizeBytes,
       intervalBytes: 1,
     });
     const problem = index ? this.#problemOf(index) : 'its two files do not belong together';

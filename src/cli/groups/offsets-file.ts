@@ -20,7 +20,11 @@ interface Row {
 
 /** The names under which a header may announce a column. */
 const COLUMNS: Readonly<Record<string, 'group' | 'topic' | 'partition' | 'offset'>> = {
-  ...{ group: 'group', topic: 'topic', partition: 'partition', offset: 'offset', 'new-offset': 'offset' },
+  group: 'group',
+  topic: 'topic',
+  partition: 'partition',
+  offset: 'offset',
+  'new-offset': 'offset',
 };
 const WITHOUT_GROUP = ['topic', 'partition', 'offset'];
 const SEPARATORS = ['\t', ';', ','];

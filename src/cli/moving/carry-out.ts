@@ -50,12 +50,10 @@ export async function carryOut(
   const summary = `${partitions(moves.length)}, ${sizeText(bytes)} to copy, about ${seconds} s at ${rate} MiB/s a node`;
   if (options['dry-run']) {
     const shown = moves.map((move) => ({
-      ...{
-        topic: move.from.topic,
-        partition: move.from.partition,
-        from: move.from.replicas,
-        to: move.replicas,
-      },
+      topic: move.from.topic,
+      partition: move.from.partition,
+      from: move.from.replicas,
+      to: move.replicas,
       copiedBytes: addedBy(move).length * move.from.sizeBytes,
     }));
     if (json) sayJson({ moves: shown, copiedBytes: bytes, seconds });

@@ -35,7 +35,9 @@ export async function findPlaces({ client, admin }: Pick<Connection, 'client' | 
     })),
     partitions: topics.flatMap(({ name: topic, partitions }) =>
       partitions.map(({ partition, replicas, leader }) => ({
-        ...{ topic, partition, sizeBytes: logs.find(topic, partition, leader)?.sizeBytes ?? 0 },
+        topic,
+        partition,
+        sizeBytes: logs.find(topic, partition, leader)?.sizeBytes ?? 0,
         replicas: withoutLeaving(replicas, underWay.get(partitionName({ topic, partition }))),
       })),
     ),

@@ -48,7 +48,9 @@ export async function listReassignments(
     partitions.map(({ partitionIndex, replicas, addingReplicas, removingReplicas }) => ({
       topic: name,
       partition: partitionIndex,
-      ...{ replicas, addingReplicas, removingReplicas },
+      replicas,
+      addingReplicas,
+      removingReplicas,
     })),
   );
 }

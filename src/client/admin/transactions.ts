@@ -44,7 +44,9 @@ export async function describeTransaction(
   check(found);
   const { producerId, producerEpoch, transactionStartTimeMs: startedMs } = found;
   return {
-    ...{ transactionalId, producerId, producerEpoch },
+    transactionalId,
+    producerId,
+    producerEpoch,
     state: found.transactionState,
     timeoutMs: found.transactionTimeoutMs,
     startedMs: startedMs < 0 ? undefined : startedMs,

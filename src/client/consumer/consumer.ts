@@ -94,8 +94,14 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
       work: () => this.#work(),
     });
     this.#subscription = new SubscriptionState({
-      ...{ cluster, settings: this.#settings, positions: this.#positions, commits: this.#commits },
-      ...{ watch: this.#watch, loop: this.#loop, changes: this.#changes, onChange },
+      cluster,
+      settings: this.#settings,
+      positions: this.#positions,
+      commits: this.#commits,
+      watch: this.#watch,
+      loop: this.#loop,
+      changes: this.#changes,
+      onChange,
     });
     this.#workAlarm = new Alarm(cluster.runtime, onChange);
     this.#stopListening = [

@@ -32,8 +32,10 @@ export class TransactionRequests {
   initialize(): Promise<ProducerIdentity> {
     const { transactionTimeoutMs } = this.#limits;
     const request = {
-      ...{ transactionalId: this.#transactionalId, transactionTimeoutMs },
-      ...{ producerId: -1, producerEpoch: -1 },
+      transactionalId: this.#transactionalId,
+      transactionTimeoutMs,
+      producerId: -1,
+      producerEpoch: -1,
     };
     return this.#ask(InitProducerId, request, errorCodeOf);
   }
@@ -56,8 +58,10 @@ export class TransactionRequests {
         committedMetadata: metadata,
       });
     const request = {
-      ...{ transactionalId: this.#transactionalId, groupId },
-      ...{ producerId: producer.producerId, producerEpoch: producer.producerEpoch },
+      transactionalId: this.#transactionalId,
+      groupId,
+      producerId: producer.producerId,
+      producerEpoch: producer.producerEpoch,
       generationId: identity.epoch,
       memberId: identity.memberId,
       groupInstanceId: identity.instanceId,

@@ -126,7 +126,9 @@ const REMOVE_USER: Column<UserListing> = {
 
 const ENTRIES: readonly Column<AclEntry>[] = [
   {
-    ...{ title: 'Who', width: 2, narrowWidth: 1.5 },
+    title: 'Who',
+    width: 2,
+    narrowWidth: 1.5,
     by: ({ principal }) => principal,
     cell: ({ principal }) => (principal === 'User:*' ? 'everybody' : principal.replace(/^User:/, '')),
   },
@@ -136,12 +138,15 @@ const ENTRIES: readonly Column<AclEntry>[] = [
     cell: ({ permission }) => <span class={permission === 'allow' ? 'good' : 'bad'}>{permission}</span>,
   },
   {
-    ...{ title: 'Do', narrowWidth: 1.3 },
+    title: 'Do',
+    narrowWidth: 1.3,
     by: ({ operation }) => operation,
     cell: ({ operation }) => operation,
   },
   {
-    ...{ title: 'With', width: 2.4, narrowWidth: 2 },
+    title: 'With',
+    width: 2.4,
+    narrowWidth: 2,
     by: ({ resource, name }) => `${resource} ${name}`,
     cell: ({ resource, name, pattern }) =>
       resource === 'cluster' ? 'cluster' : `${resource} ${name}${pattern === 'prefixed' ? '…' : ''}`,

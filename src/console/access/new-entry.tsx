@@ -7,8 +7,13 @@ import { tell } from '../ui/notice.tsx';
 
 const CLUSTER = 'kafka-cluster';
 const EMPTY: AclEntry = {
-  ...{ permission: 'allow', principal: 'User:', operation: 'read', resource: 'topic' },
-  ...{ name: '', pattern: 'literal', host: '*' },
+  permission: 'allow',
+  principal: 'User:',
+  operation: 'read',
+  resource: 'topic',
+  name: '',
+  pattern: 'literal',
+  host: '*',
 };
 const words = (numbers: object) => Object.keys(numbers).filter((word) => word !== 'any');
 

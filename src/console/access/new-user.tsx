@@ -25,7 +25,9 @@ export function NewUser({ close }: { readonly close: () => void }) {
         </Field>
         <Field label="Password" hint="It is salted here, and never sent">
           <input
-            {...{ type: 'password', autocomplete: 'new-password', value: password }}
+            type={'password'}
+            autocomplete={'new-password'}
+            value={password}
             onInput={({ currentTarget }) => setPassword(currentTarget.value)}
           />
         </Field>

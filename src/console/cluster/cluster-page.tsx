@@ -18,7 +18,9 @@ export function ClusterPage() {
   const cluster = nodes.value.value;
   if (!cluster) return <p class="waiting">Asking the cluster…</p>;
   const known = {
-    ...{ cluster, quorum: quorum.value.value, disks: logs.value.value?.brokers },
+    cluster,
+    quorum: quorum.value.value,
+    disks: logs.value.value?.brokers,
     topics: topics.value.value ?? [],
   };
   const problems = problemsOf(known);
@@ -129,7 +131,8 @@ const COLUMNS: readonly Column<NodeRow>[] = [
     title: 'Replicas',
     by: ({ replicas }) => replicas,
     cell: ({ replicas }) => shortCount(replicas),
-    ...{ isNumber: true, isExtra: true },
+    isNumber: true,
+    isExtra: true,
   },
 ];
 
@@ -146,13 +149,15 @@ const MEASURED: readonly Column<NodeRow>[] = [
     width: 1.1,
     by: ({ logBytes }) => logBytes ?? -1,
     cell: ({ logBytes }) => (logBytes === undefined ? '–' : bytes(logBytes)),
-    ...{ isNumber: true, isExtra: true },
+    isNumber: true,
+    isExtra: true,
   },
   {
     title: 'Disk free',
     by: ({ disk }) => disk?.usedShare ?? -1,
     cell: ({ disk }) => disk && <Disk {...disk} />,
-    ...{ isExtra: true, width: 1.9 },
+    isExtra: true,
+    width: 1.9,
   },
 ];
 

@@ -40,7 +40,10 @@ export function nodeRows({ cluster, topics, quorum, disks }: Known): NodeRow[] {
   const rows = cluster.brokers.map(({ id, host, port, rack, isFenced }): NodeRow => {
     const dirs = disks?.get(id);
     return {
-      ...{ id, address: addressText(host, port), rack, isDown: isFenced },
+      id,
+      address: addressText(host, port),
+      rack,
+      isDown: isFenced,
       role: roleOf(id),
       leads: leads.get(id) ?? 0,
       replicas: replicas.get(id) ?? 0,

@@ -127,7 +127,8 @@ function progressColumns(members: readonly Member[]): readonly Column<PartitionP
     { title: 'End', isNumber: true, isExtra: true, cell: ({ endOffset }) => offset(endOffset) },
     { title: 'Lag', isNumber: true, by: ({ lag }) => lag ?? -1, cell: ({ lag }) => offset(lag) },
     {
-      ...{ title: 'Read by', width: 2 },
+      title: 'Read by',
+      width: 2,
       by: (row) => memberOf(row)?.clientId ?? '',
       cell: (row) => memberOf(row)?.clientId ?? <small>nobody</small>,
     },
@@ -140,7 +141,8 @@ const MEMBERS: readonly Column<Member>[] = [
   { title: 'Name', isExtra: true, cell: ({ instanceId }) => instanceId ?? '–' },
   { title: 'Member id', width: 3, isExtra: true, cell: ({ memberId }) => <small>{memberId}</small> },
   {
-    ...{ title: 'Partitions', isNumber: true },
+    title: 'Partitions',
+    isNumber: true,
     by: ({ assignment }) => assignment.length,
     cell: ({ assignment, targetAssignment }) =>
       assignment.length === targetAssignment.length

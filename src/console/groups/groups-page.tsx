@@ -65,14 +65,17 @@ const COLUMNS: readonly Column<GroupRow>[] = [
   { title: 'Group', width: 2.8, by: ({ groupId }) => groupId, cell: ({ groupId }) => groupId },
   {
     title: 'State',
-    ...{ width: 1.3, isExtra: true },
+    width: 1.3,
+    isExtra: true,
     by: ({ state }) => state,
     cell: ({ state }) => <span class={`tag ${stateClass(state)}`}>{state.toLowerCase()}</span>,
   },
   { title: 'Topics', width: 2.4, isExtra: true, cell: ({ topics }) => topics.join(', ') || '–' },
   { title: 'Lag', isNumber: true, by: ({ lag }) => lag, cell: ({ lag }) => shortCount(lag) },
   {
-    ...{ title: 'Since you look', width: 1.4, isExtra: true },
+    title: 'Since you look',
+    width: 1.4,
+    isExtra: true,
     cell: ({ samples }) => (
       <Spark label="Lag since the page was opened" values={samples.map(({ lag }) => lag)} />
     ),

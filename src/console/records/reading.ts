@@ -105,7 +105,9 @@ export class Reading {
     if (signal.aborted) return;
     this.error.value = undefined;
     await using consumer = theClient().consumer({
-      ...{ autoOffsetReset: 'earliest', pollRecordsMax: POLL_RECORDS_MAX, fetchBytesMax: FETCH_BYTES_MAX },
+      autoOffsetReset: 'earliest',
+      pollRecordsMax: POLL_RECORDS_MAX,
+      fetchBytesMax: FETCH_BYTES_MAX,
     });
     await consumer.assign(partitions, { signal });
     for (const place of partitions) consumer.seek({ ...place, offset: begins.get(place.partition) ?? 0 });

@@ -29,7 +29,8 @@ export function recordColumns(format: Format): readonly Column<Row>[] {
   };
   return [
     {
-      ...{ title: 'Offset', width: 1.6 },
+      title: 'Offset',
+      width: 1.6,
       cell: ({ partition, offset }) => (
         <>
           <small class="partition" title={`Partition ${partition}`}>

@@ -27,7 +27,11 @@ const TITLES: Readonly<Record<Start, string>> = {
   time: 'From time',
 };
 const FORMAT_TITLES = {
-  ...{ auto: 'Any format', json: 'JSON', text: 'Text', msgpack: 'MessagePack', hex: 'Hex' },
+  auto: 'Any format',
+  json: 'JSON',
+  text: 'Text',
+  msgpack: 'MessagePack',
+  hex: 'Hex',
 } as const;
 /** Somebody who types should not start a search with every letter. */
 const TYPING_MS = 350;
@@ -75,7 +79,8 @@ export function RecordsTab({ topic, may }: TabProps) {
         </select>
         {(start === 'last' || start === 'offset') && (
           <SettledInput
-            {...{ min: 0, class: 'short' }}
+            min={0}
+            class={'short'}
             type="number"
             label={start === 'last' ? 'How many records' : 'Offset'}
             value={String(number ?? (start === 'last' ? 100 : 0))}
@@ -156,7 +161,10 @@ export function RecordsTab({ topic, may }: TabProps) {
 }
 
 const STATES = {
-  ...{ reading: 'Reading', paused: 'Paused', following: 'Waiting for new records', done: 'Read to the end' },
+  reading: 'Reading',
+  paused: 'Paused',
+  following: 'Waiting for new records',
+  done: 'Read to the end',
   stopped: 'Stopped',
 } as const;
 

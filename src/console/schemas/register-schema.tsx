@@ -74,7 +74,9 @@ export function RegisterSchema({ close, subject: given, like }: Props) {
         </div>
         <Field label="Schema">
           <textarea
-            {...{ rows: 16, spellcheck: false, value: text }}
+            rows={16}
+            spellcheck={false}
+            value={text}
             onInput={({ currentTarget }) => setText(currentTarget.value)}
           />
         </Field>

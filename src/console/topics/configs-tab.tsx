@@ -14,7 +14,8 @@ const SOURCES: Readonly<Record<ConfigDescription['source'], string>> = {
   'dynamic-broker': 'set on the node',
   'dynamic-default': 'set for all nodes',
   'static-broker': "in the node's config",
-  ...{ default: 'default', unknown: 'unknown' },
+  default: 'default',
+  unknown: 'unknown',
 };
 
 export function ConfigsTab({ topic: { name: topic }, may }: TabProps) {

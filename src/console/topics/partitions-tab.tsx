@@ -6,7 +6,11 @@ import { type Column, Table } from '../ui/table.tsx';
 import type { TabProps } from './tab-props.ts';
 
 const CLASSES = {
-  ...{ offline: 'bad', 'under-min-isr': 'bad', 'under-replicated': 'warning', moving: '', ok: 'good' },
+  offline: 'bad',
+  'under-min-isr': 'bad',
+  'under-replicated': 'warning',
+  moving: '',
+  ok: 'good',
 } as const;
 
 export function PartitionsTab({ topic }: Pick<TabProps, 'topic'>) {
@@ -32,7 +36,8 @@ const COLUMNS: readonly Column<PartitionHealth>[] = [
     cell: ({ leader }) => <NodeMark id={leader ?? undefined} />,
   },
   {
-    ...{ title: 'Replicas', width: 2.4 },
+    title: 'Replicas',
+    width: 2.4,
     cell: ({ replicas }) => (
       <span class="replicas">
         {replicas.map(({ broker, inSync, lag }) => {
@@ -48,22 +53,30 @@ const COLUMNS: readonly Column<PartitionHealth>[] = [
     ),
   },
   {
-    ...{ title: 'State', width: 1.8, narrowWidth: 0.7 },
+    title: 'State',
+    width: 1.8,
+    narrowWidth: 0.7,
     by: ({ state }) => state,
     cell: ({ state }) => <span class={`tag state ${CLASSES[state]}`}>{state}</span>,
   },
   {
-    ...{ title: 'First offset', isNumber: true, isExtra: true },
+    title: 'First offset',
+    isNumber: true,
+    isExtra: true,
     by: ({ startOffset }) => startOffset ?? -1,
     cell: ({ startOffset }) => (startOffset === null ? '–' : count(startOffset)),
   },
   {
-    ...{ title: 'Next offset', isNumber: true, isExtra: true },
+    title: 'Next offset',
+    isNumber: true,
+    isExtra: true,
     by: ({ endOffset }) => endOffset ?? -1,
     cell: ({ endOffset }) => (endOffset === null ? '–' : count(endOffset)),
   },
   {
-    ...{ title: 'Size', isNumber: true, isExtra: true },
+    title: 'Size',
+    isNumber: true,
+    isExtra: true,
     by: ({ sizeBytes }) => sizeBytes ?? -1,
     cell: ({ sizeBytes }) => (sizeBytes === null ? '–' : bytes(sizeBytes)),
   },

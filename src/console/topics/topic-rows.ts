@@ -25,7 +25,9 @@ export function topicRows(
   return topics.map(({ name, isInternal, partitions }) => {
     const logs = ends?.topics.get(name)?.filter(Boolean);
     return {
-      ...{ name, isInternal, leaders: partitions.map(({ leader }) => leader) },
+      name,
+      isInternal,
+      leaders: partitions.map(({ leader }) => leader),
       replicas: Math.max(0, ...partitions.map(({ replicas }) => replicas.length)),
       state: stateOf(partitions),
       records: logs?.reduce((sum, { startOffset, endOffset }) => sum + endOffset - startOffset, 0),

@@ -14,7 +14,9 @@ import { NewTopic } from './new-topic.tsx';
 import { filterTopics, SHOWN, type Shown, type TopicRow, topicRows } from './topic-rows.ts';
 
 const TITLES: Readonly<Record<Shown, string>> = {
-  ...{ all: 'All', problems: 'With problems', internal: 'Internal' },
+  all: 'All',
+  problems: 'With problems',
+  internal: 'Internal',
 };
 
 export function TopicsPage() {
@@ -86,42 +88,55 @@ const STATE_CLASS = { offline: 'bad', 'under-replicated': 'warning' } as const;
 
 const COLUMNS: readonly Column<TopicRow>[] = [
   {
-    ...{ title: 'Topic', width: 3.2 },
+    title: 'Topic',
+    width: 3.2,
     by: ({ name }) => name,
     cell: ({ name }) => name,
   },
   {
-    ...{ title: 'State', width: 1.8, narrowWidth: 0.7 },
+    title: 'State',
+    width: 1.8,
+    narrowWidth: 0.7,
     by: ({ state }) => state,
     cell: ({ state }) =>
       state === 'ok' ? <small>ok</small> : <span class={`tag state ${STATE_CLASS[state]}`}>{state}</span>,
   },
   {
-    ...{ title: 'Led by', width: 1.5, isExtra: true },
+    title: 'Led by',
+    width: 1.5,
+    isExtra: true,
     cell: ({ leaders }) => <Threads leaders={leaders} />,
   },
   {
-    ...{ title: 'Partitions', isNumber: true, isExtra: true },
+    title: 'Partitions',
+    isNumber: true,
+    isExtra: true,
     by: ({ leaders }) => leaders.length,
     cell: ({ leaders }) => leaders.length,
   },
   {
-    ...{ title: 'Replicas', isNumber: true, isExtra: true },
+    title: 'Replicas',
+    isNumber: true,
+    isExtra: true,
     by: ({ replicas }) => replicas,
     cell: ({ replicas }) => replicas,
   },
   {
-    ...{ title: 'Records', isNumber: true },
+    title: 'Records',
+    isNumber: true,
     by: ({ records = -1 }) => records,
     cell: ({ records }) => (records === undefined ? '–' : shortCount(records)),
   },
   {
-    ...{ title: 'Size', isNumber: true, isExtra: true },
+    title: 'Size',
+    isNumber: true,
+    isExtra: true,
     by: ({ bytes = -1 }) => bytes,
     cell: ({ bytes: size }) => (size === undefined ? '–' : bytes(size)),
   },
   {
-    ...{ title: 'Records/s', isNumber: true },
+    title: 'Records/s',
+    isNumber: true,
     by: ({ recordsPerSecond }) => recordsPerSecond,
     cell: ({ records, recordsPerSecond }) => (records === undefined ? '–' : shortCount(recordsPerSecond)),
   },

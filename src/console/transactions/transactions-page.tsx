@@ -72,13 +72,15 @@ const COLUMNS: readonly Column<TransactionListing>[] = [
     cell: ({ transactionalId }) => transactionalId,
   },
   {
-    ...{ title: 'State', width: 1.4 },
+    title: 'State',
+    width: 1.4,
     by: ({ state }) => (isOpen(state) ? 1 : 0),
     cell: ({ state }) => <span class={`tag ${isOpen(state) ? 'warning' : ''}`}>{state}</span>,
   },
   {
     title: 'Producer id',
-    ...{ isNumber: true, isExtra: true },
+    isNumber: true,
+    isExtra: true,
     by: ({ producerId }) => producerId,
     cell: ({ producerId }) => producerId,
   },

@@ -37,7 +37,9 @@ export function Chart({ label, lines, data, format, height }: Props) {
     };
     const created = new uPlot(
       {
-        ...{ width: element.clientWidth, height, padding: [8, 8, 0, 0] },
+        width: element.clientWidth,
+        height,
+        padding: [8, 8, 0, 0],
         legend: { show: false },
         cursor: { points: { size: 6 }, drag: { x: false, y: false } },
         scales: {

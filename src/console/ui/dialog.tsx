@@ -91,7 +91,11 @@ interface NumberProps {
 export function NumberInput({ value, change, min = 1, ...attributes }: NumberProps) {
   return (
     <input
-      {...{ type: 'number', required: true, value, min, ...attributes }}
+      type={'number'}
+      required={true}
+      value={value}
+      min={min}
+      {...attributes}
       onInput={({ currentTarget }) => change(currentTarget.valueAsNumber)}
     />
   );

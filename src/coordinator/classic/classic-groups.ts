@@ -85,7 +85,8 @@ function stateOf(group: GroupImage | undefined, nowMs: number): ClassicState | u
   const { classic, groupEpoch: epoch, assignmentEpoch: generation, members } = group;
   const blank = { joining: undefined, syncing: undefined, hasSynced: true, isNew: false };
   return {
-    ...{ generation, epoch },
+    generation,
+    epoch,
     protocolType: classic?.protocolType ?? '',
     protocolName: classic?.protocolName ?? null,
     leaderId: classic?.leaderId ?? null,

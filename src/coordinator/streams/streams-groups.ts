@@ -89,7 +89,12 @@ export class StreamsGroups {
     return {
       records,
       reply: {
-        ...{ ...NOTHING_NEW, ...WARMUP, ...tasks, errorCode, memberId, memberEpoch },
+        ...NOTHING_NEW,
+        ...WARMUP,
+        ...tasks,
+        errorCode,
+        memberId,
+        memberEpoch,
         // The topics are there in a moment.
         heartbeatIntervalMs:
           arranged.missing.length > 0 ? this.#limits.groupRebalanceHeartbeatIntervalMs : heartbeatIntervalMs,
@@ -115,7 +120,12 @@ function asConsumer(
   const known = memberEpoch !== JOIN_EPOCH && group.members.get(memberId);
   const isUnchanged = known && known.subscribedTopicNames.join() === topicNames.join();
   return {
-    ...{ groupId, memberId, memberEpoch, instanceId, rackId, rebalanceTimeoutMs },
+    groupId,
+    memberId,
+    memberEpoch,
+    instanceId,
+    rackId,
+    rebalanceTimeoutMs,
     subscribedTopicNames: isUnchanged ? null : [...topicNames],
     serverAssignor: null,
     topicPartitions: activeTasks && toTopics(partitionsOf(activeTasks, sources)),

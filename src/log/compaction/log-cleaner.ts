@@ -151,7 +151,9 @@ export class LogCleaner {
     if (endOffset <= fromOffset)
       throw new KafkaError('RECORD_LIST_TOO_LARGE', `the batch at ${fromOffset} has too many keys`);
     await work.decide({
-      ...{ endOffset, nowWallMs, deleteRetentionMs: config.deleteRetentionMs },
+      endOffset,
+      nowWallMs,
+      deleteRetentionMs: config.deleteRetentionMs,
       isOnAllReplicas: state.isOnAllReplicas,
       producers: state.producers.entriesBefore(endOffset),
     });

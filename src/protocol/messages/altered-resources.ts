@@ -28,6 +28,7 @@ export const refuseResources = (
   responses: resources.map(({ resourceType, resourceName }) => ({
     errorCode: code,
     errorMessage: message,
-    ...{ resourceType, resourceName },
+    resourceType,
+    resourceName,
   })),
 });

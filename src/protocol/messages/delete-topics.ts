@@ -37,7 +37,8 @@ export const DeleteTopics = api({
   refusal: ({ topics, topicNames }, { code, message }) => {
     const named = topicNames.map((name) => ({ name, topicId: ZERO_UUID }));
     const answers = [...topics, ...named].map(({ name, topicId }) => ({
-      ...{ name, topicId },
+      name,
+      topicId,
       errorCode: code,
       errorMessage: message,
     }));

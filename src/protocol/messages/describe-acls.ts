@@ -36,7 +36,9 @@ export const DescribeAcls = api({
     ),
   }),
   refusal: (_, { code, message }) => ({
-    ...{ throttleTimeMs: 0, errorCode: code, errorMessage: message },
+    throttleTimeMs: 0,
+    errorCode: code,
+    errorMessage: message,
     resources: [],
   }),
 });

@@ -35,7 +35,10 @@ export const DescribeClientQuotas = api({
     ).nullable(),
   }),
   refusal: (_, { code, message }) => ({
-    ...{ throttleTimeMs: 0, errorCode: code, errorMessage: message, entries: null },
+    throttleTimeMs: 0,
+    errorCode: code,
+    errorMessage: message,
+    entries: null,
   }),
 });
 

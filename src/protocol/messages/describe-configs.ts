@@ -52,7 +52,8 @@ export const DescribeConfigs = api({
     results: resources.map(({ resourceType, resourceName }) => ({
       errorCode: code,
       errorMessage: message,
-      ...{ resourceType, resourceName },
+      resourceType,
+      resourceName,
       configs: [],
     })),
   }),

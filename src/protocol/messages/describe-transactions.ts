@@ -34,8 +34,14 @@ export const DescribeTransactions = api({
   refusal: ({ transactionalIds }, { code }) => ({
     throttleTimeMs: 0,
     transactionStates: transactionalIds.map((transactionalId) => ({
-      ...{ errorCode: code, transactionalId, transactionState: '', transactionTimeoutMs: 0 },
-      ...{ transactionStartTimeMs: 0, producerId: 0, producerEpoch: 0, topics: [] },
+      errorCode: code,
+      transactionalId,
+      transactionState: '',
+      transactionTimeoutMs: 0,
+      transactionStartTimeMs: 0,
+      producerId: 0,
+      producerEpoch: 0,
+      topics: [],
     })),
   }),
 });

@@ -27,7 +27,9 @@ export const DescribeUserScramCredentials = api({
     ),
   }),
   refusal: (_, { code, message }) => ({
-    ...{ throttleTimeMs: 0, errorCode: code, errorMessage: message },
+    throttleTimeMs: 0,
+    errorCode: code,
+    errorMessage: message,
     results: [],
   }),
 });

@@ -126,7 +126,8 @@ export const Fetch = api({
     throttleTimeMs: 0,
     errorCode: code,
     responses: topics.map(({ topic, topicId, partitions }) => ({
-      ...{ topic, topicId },
+      topic,
+      topicId,
       partitions: partitions.map(({ partition }) => ({
         partitionIndex: partition,
         errorCode: code,

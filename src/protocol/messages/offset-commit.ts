@@ -53,7 +53,8 @@ export const OffsetCommit = api({
   refusal: ({ topics }, { code }) => ({
     throttleTimeMs: 0,
     topics: topics.map(({ name, topicId, partitions }) => ({
-      ...{ name, topicId },
+      name,
+      topicId,
       partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, errorCode: code })),
     })),
   }),

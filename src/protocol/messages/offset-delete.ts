@@ -30,7 +30,8 @@ export const OffsetDelete = api({
     ),
   }),
   refusal: ({ topics }, { code }) => ({
-    ...{ errorCode: code, throttleTimeMs: 0 },
+    errorCode: code,
+    throttleTimeMs: 0,
     topics: topics.map(({ name, partitions }) => ({
       name,
       partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, errorCode: code })),

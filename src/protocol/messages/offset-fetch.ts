@@ -21,7 +21,11 @@ const refusedTopic = <Topic extends { readonly partitionIndexes: readonly number
 ) => ({
   ...topic,
   partitions: partitionIndexes.map((partitionIndex) => ({
-    ...{ partitionIndex, committedOffset: -1, committedLeaderEpoch: -1, metadata: '', errorCode },
+    partitionIndex,
+    committedOffset: -1,
+    committedLeaderEpoch: -1,
+    metadata: '',
+    errorCode,
   })),
 });
 

@@ -70,7 +70,8 @@ export const Produce = api({
     if (acks === 0) return undefined;
     return {
       responses: topicData.map(({ name, topicId, partitionData }) => ({
-        ...{ name, topicId },
+        name,
+        topicId,
         partitionResponses: partitionData.map(({ index }) => ({
           index,
           errorCode: code,

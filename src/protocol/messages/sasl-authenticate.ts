@@ -19,7 +19,9 @@ export const SaslAuthenticate = api({
     sessionLifetimeMs: int64().since(1),
   }),
   refusal: (_, { code, message }) => ({
-    ...{ errorCode: code, errorMessage: message },
-    ...{ authBytes: new Uint8Array(0), sessionLifetimeMs: 0 },
+    errorCode: code,
+    errorMessage: message,
+    authBytes: new Uint8Array(0),
+    sessionLifetimeMs: 0,
   }),
 });

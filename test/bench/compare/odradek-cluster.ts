@@ -77,7 +77,8 @@ export class OdradekCluster implements Stoppable {
 async function run({ checkout, certificate, env }: Build, dir: string, ...command: string[]): Promise<void> {
   const { certFile, keyFile } = certificate;
   const tls = {
-    ...{ ODRADEK_SECURITY_TLS_CERT_FILE: certFile, ODRADEK_SECURITY_TLS_KEY_FILE: keyFile },
+    ODRADEK_SECURITY_TLS_CERT_FILE: certFile,
+    ODRADEK_SECURITY_TLS_KEY_FILE: keyFile,
     ODRADEK_SECURITY_TLS_MODE: 'allowed',
   };
   const args = [join(resolve(checkout), 'bin/cluster'), ...command, '--dir', dir];

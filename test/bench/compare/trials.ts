@@ -91,10 +91,16 @@ export const TRIALS: readonly Trial[] = [
   trial(
     {
       transactionsPerSecond: {
-        ...{ name: 'transactions of 100 records', unit: 'transactions/s', better: 'higher', goal: 1.5 },
+        name: 'transactions of 100 records',
+        unit: 'transactions/s',
+        better: 'higher',
+        goal: 1.5,
       },
       cpuMsPerTransaction: {
-        ...{ name: 'transactions: CPU of the nodes', unit: 'ms each', better: 'lower', goal: 1 },
+        name: 'transactions: CPU of the nodes',
+        unit: 'ms each',
+        better: 'lower',
+        goal: 1,
       },
       committedPerSecond: rate('transactions, read_committed'),
       uncommittedPerSecond: rate('transactions, read_uncommitted'),

@@ -37,7 +37,10 @@ async function copyByHand(url: string, client: Odradek, topic: string, records: 
   const database = new pg.Client(url);
   await database.connect();
   const consumer = client.consumer({
-    ...{ group: 'by-hand', value: json<Order>(), autoOffsetReset: 'earliest', autoCommit: false },
+    group: 'by-hand',
+    value: json<Order>(),
+    autoOffsetReset: 'earliest',
+    autoCommit: false,
     pollRecordsMax: 5_000,
   });
   consumer.subscribe(topic);

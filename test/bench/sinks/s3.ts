@@ -20,9 +20,14 @@ export async function benchS3(client: Odradek): Promise<SinkBench> {
     records: RECORDS,
     goal: 40_000_000 / RECORD_BYTES,
     config: {
-      ...{ endpoint, bucket, region, forcePathStyle: true },
+      endpoint,
+      bucket,
+      region,
+      forcePathStyle: true,
       // The last files are stored by their age.
-      ...{ compression: 'none', fileBytes: FILE_BYTES, fileMs: 3_000 },
+      compression: 'none',
+      fileBytes: FILE_BYTES,
+      fileMs: 3_000,
     },
     valueAt: (id) => `{"id":${id},"note":"`.padEnd(RECORD_BYTES - 2, 'a spool of thread ').concat('"}'),
     async stored() {

@@ -12,7 +12,9 @@ function quotas(...given: readonly (readonly [Names, number])[]) {
       ...(user === undefined ? [] : [{ entityType: 'user', entityName: user }]),
       ...(client === undefined ? [] : [{ entityType: 'client-id', entityName: client }]),
     ],
-    ...{ key: 'producer_byte_rate', value, isRemoved: false },
+    key: 'producer_byte_rate',
+    value,
+    isRemoved: false,
   }));
   return MetadataImage.EMPTY.apply(records, 1).clientQuotas;
 }

@@ -33,7 +33,8 @@ export function fetched(
   read: (name: string) => Partial<Fetched> = () => ({}),
 ): FetchResponse {
   const responses = topics.map(({ topic, topicId, partitions }) => ({
-    ...{ topic, topicId },
+    topic,
+    topicId,
     partitions: partitions.map(({ partition }) => ({
       ...NOTHING_NEW,
       partitionIndex: partition,
@@ -60,16 +61,32 @@ const topicOf = (name: string) => ({ topic: name.split('/')[0] ?? '', topicId: Z
 const partitionOf = (name: string) => Number(name.split('/')[1]);
 
 const POSITION = {
-  ...{ currentLeaderEpoch: -1, fetchOffset: 0, lastFetchedEpoch: -1, logStartOffset: -1 },
-  ...{ partitionMaxBytes: 100, replicaDirectoryId: ZERO_UUID, highWatermark: 0 },
+  currentLeaderEpoch: -1,
+  fetchOffset: 0,
+  lastFetchedEpoch: -1,
+  logStartOffset: -1,
+  partitionMaxBytes: 100,
+  replicaDirectoryId: ZERO_UUID,
+  highWatermark: 0,
 };
 const LIMITS = {
-  ...{ clusterId: null, replicaId: -1, replicaState: { replicaId: -1, replicaEpoch: -1 } },
-  ...{ maxWaitMs: 10, minBytes: 1, maxBytes: 1_000, isolationLevel: 0, rackId: '' },
+  clusterId: null,
+  replicaId: -1,
+  replicaState: { replicaId: -1, replicaEpoch: -1 },
+  maxWaitMs: 10,
+  minBytes: 1,
+  maxBytes: 1_000,
+  isolationLevel: 0,
+  rackId: '',
 };
 const NOTHING_NEW: Fetched = {
-  ...{ partitionIndex: 0, errorCode: 0, highWatermark: 0, lastStableOffset: 0, logStartOffset: 0 },
+  partitionIndex: 0,
+  errorCode: 0,
+  highWatermark: 0,
+  lastStableOffset: 0,
+  logStartOffset: 0,
   divergingEpoch: { epoch: -1, endOffset: -1 },
   currentLeader: { leaderId: -1, leaderEpoch: -1 },
-  ...{ preferredReadReplica: -1, records: [] },
+  preferredReadReplica: -1,
+  records: [],
 };

@@ -86,8 +86,12 @@ export function broker(brokerId: number, fenced: boolean): MetadataRecord[] {
 
 /** The access control of a node without a `security` block. */
 export const EVERYBODY_MAY = {
-  ...{ acls: false, superUsers: [], allowEveryoneIfNoAclFound: false },
-  ...{ loginRequired: false, haveNodesProof: false, acceptUnprovenNodes: false },
+  acls: false,
+  superUsers: [],
+  allowEveryoneIfNoAclFound: false,
+  loginRequired: false,
+  haveNodesProof: false,
+  acceptUnprovenNodes: false,
 };
 
 /** Two live brokers and a fenced one, two topics, and a controller here that agrees to everything. */
@@ -140,8 +144,10 @@ export function resetWorld(): void {
     audit: new Audit({ clock: time, logger }),
     access: new AccessControl(EVERYBODY_MAY, () => world.image, logger),
     logins: new Logins({
-      ...{ clusterSecrets: [], connectionsMaxReauthMs: 0 },
-      ...{ random: fakeRandom, clock: time },
+      clusterSecrets: [],
+      connectionsMaxReauthMs: 0,
+      random: fakeRandom,
+      clock: time,
       timers,
       logger,
       image: () => world.image,
@@ -155,7 +161,11 @@ export function resetWorld(): void {
     catchUp: { until: () => undefined },
     coordinator: groups,
     transactions: new TransactionCoordinator({
-      ...{ log: new FakeLog(), groups, clock: time, timers, logger },
+      log: new FakeLog(),
+      groups,
+      clock: time,
+      timers,
+      logger,
       writeMarkers: async () => ({ markers: [] }),
     }),
     controller: {
@@ -184,7 +194,9 @@ export function resetWorld(): void {
         leaderEpoch: currentLeaderEpoch,
       }),
       deleteRecords: async (_topicId, partitionIndex, offset) => ({
-        ...{ partitionIndex, lowWatermark: offset, errorCode: 0 },
+        partitionIndex,
+        lowWatermark: offset,
+        errorCode: 0,
       }),
       offsetForLeaderEpoch: (_topicId, partition, leaderEpoch) => ({
         errorCode: 0,

@@ -40,7 +40,10 @@ const call = fc
     isOpen: fc.integer({ min: 0, max: 3 }).map((drawn) => drawn === 0),
   })
   .map(({ startedAt, lastsFor, input, isOpen }) => ({
-    ...{ startedAt, endedAt: startedAt + lastsFor, input, isOpen },
+    startedAt,
+    endedAt: startedAt + lastsFor,
+    input,
+    isOpen,
   }));
 
 test('agrees with the definition, tried by brute force', () => {
@@ -59,13 +62,20 @@ test('agrees with the definition, tried by brute force', () => {
 });
 
 const write = (value: number, startedAt: number, endedAt: number): Call<Access> => ({
-  ...{ input: { write: value }, startedAt, endedAt },
+  input: { write: value },
+  startedAt,
+  endedAt,
 });
 const read = (value: number, startedAt: number, endedAt: number): Call<Access> => ({
-  ...{ input: { read: value }, startedAt, endedAt },
+  input: { read: value },
+  startedAt,
+  endedAt,
 });
 const unanswered = (value: number, startedAt: number): Call<Access> => ({
-  ...{ input: { write: value }, startedAt, endedAt: startedAt, isOpen: true },
+  input: { write: value },
+  startedAt,
+  endedAt: startedAt,
+  isOpen: true,
 });
 
 describe('by hand', () => {

@@ -3,14 +3,22 @@
 import type { NodeLog, Operation, Outcome, Ownership, TopicChange } from '../../../chaos/checker/history.ts';
 
 export const send = (sequence: number, offset: number, value: string, process = 'p'): Operation => ({
-  ...{ type: 'send', process, sequence, partition: 't-0', value, outcome: 'ok', offset },
+  type: 'send',
+  process,
+  sequence,
+  partition: 't-0',
+  value,
+  outcome: 'ok',
+  offset,
 });
 export const poll = (
   reader: string,
   records: readonly (readonly [number, string])[],
   isFinal = false,
 ): Operation => ({
-  ...{ type: 'poll', reader, isFinal },
+  type: 'poll',
+  reader,
+  isFinal,
   records: records.map(([offset, value]) => ({ partition: 't-0', offset, value })),
 });
 export const transaction = (
@@ -18,21 +26,42 @@ export const transaction = (
   reads: readonly string[] = [],
   outcome: Outcome = 'ok',
 ): Operation => ({
-  ...{ type: 'transaction', process: 'p', outcome, reads, isAlone: true },
+  type: 'transaction',
+  process: 'p',
+  outcome,
+  reads,
+  isAlone: true,
   writes: writes.map((value) => ({ partition: 't-0', value })),
 });
 export const owns = (type: 'assigned' | 'revoked' | 'lost', member: string, at: number): Operation => ({
-  ...{ type, group: 'g', member, partitions: ['t-0'], at },
+  type,
+  group: 'g',
+  member,
+  partitions: ['t-0'],
+  at,
 });
 export const commit = (member: string, offset: number, startedAt: number, endedAt: number): Operation => ({
-  ...{ type: 'commit', group: 'g', member, partition: 't-0', offset, outcome: 'ok', startedAt, endedAt },
+  type: 'commit',
+  group: 'g',
+  member,
+  partition: 't-0',
+  offset,
+  outcome: 'ok',
+  startedAt,
+  endedAt,
 });
 export const nodeLog = (node: string, offsets: readonly number[], highWatermark = 4): Operation => ({
-  ...{ type: 'nodeLog', node, partition: 't-0', startOffset: 0, highWatermark },
+  type: 'nodeLog',
+  node,
+  partition: 't-0',
+  startOffset: 0,
+  highWatermark,
   records: offsets.map((offset) => ({ offset, value: `v${offset}` })),
 });
 export const logStart = (offset: number, highWatermark?: number): Operation => ({
-  ...{ type: 'logStart', partition: 't-0', offset },
+  type: 'logStart',
+  partition: 't-0',
+  offset,
   ...(highWatermark === undefined ? {} : { highWatermark }),
 });
 export const isSet = (
@@ -41,11 +70,23 @@ export const isSet = (
   endedAt: number,
   outcome: Outcome = 'ok',
 ): Operation => ({
-  ...{ type: 'commit', group: 'g', member: 'x', partition: 't-0', offset, outcome, startedAt, endedAt },
+  type: 'commit',
+  group: 'g',
+  member: 'x',
+  partition: 't-0',
+  offset,
+  outcome,
+  startedAt,
+  endedAt,
   isReset: true,
 });
 export const fetched = (offset: number | undefined, startedAt: number, endedAt: number): Operation => ({
-  ...{ type: 'fetchedOffset', group: 'g', process: 'x', partition: 't-0', startedAt, endedAt },
+  type: 'fetchedOffset',
+  group: 'g',
+  process: 'x',
+  partition: 't-0',
+  startedAt,
+  endedAt,
   ...(offset === undefined ? {} : { offset }),
 });
 type Changed = Partial<TopicChange>;
@@ -54,17 +95,34 @@ export const created = (
   endedAt: number,
   { outcome = 'ok', ...rest }: Changed = {},
 ): Operation => ({
-  ...{ type: 'createTopic', process: 'a', topic: 'x', outcome, startedAt, endedAt, ...rest },
+  type: 'createTopic',
+  process: 'a',
+  topic: 'x',
+  outcome,
+  startedAt,
+  endedAt,
+  ...rest,
 });
 export const deleted = (
   startedAt: number,
   endedAt: number,
   { outcome = 'ok', ...rest }: Changed = {},
 ): Operation => ({
-  ...{ type: 'deleteTopic', process: 'b', topic: 'x', outcome, startedAt, endedAt, ...rest },
+  type: 'deleteTopic',
+  process: 'b',
+  topic: 'x',
+  outcome,
+  startedAt,
+  endedAt,
+  ...rest,
 });
 export const described = (topicId: string | undefined, at: number, isFinal = false): Operation => ({
-  ...{ type: 'describedTopic', process: 'c', topic: 'x', startedAt: at, endedAt: at, isFinal },
+  type: 'describedTopic',
+  process: 'c',
+  topic: 'x',
+  startedAt: at,
+  endedAt: at,
+  isFinal,
   ...(topicId === undefined ? {} : { topicId }),
 });
 export const ABCD = [

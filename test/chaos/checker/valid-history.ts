@@ -63,7 +63,13 @@ const at = <T>(list: readonly T[], index: number): T => list[index % list.length
 class CorrectSystem {
   readonly #history: Operation[] = [];
   readonly #partitions: readonly Partition[] = PARTITIONS.map((name) => ({
-    ...{ name, records: [], start: 0, end: 0, owner: undefined, position: 0, committed: 0 },
+    name,
+    records: [],
+    start: 0,
+    end: 0,
+    owner: undefined,
+    position: 0,
+    committed: 0,
   }));
   readonly #positions = new Map<string, number>();
   readonly #nodeStarts = new Map<string, number>();
@@ -162,7 +168,9 @@ class CorrectSystem {
     this.#positions.set(`${reader} ${name}`, offset);
     const isTold = chance % 2 === 0;
     this.#history.push({
-      ...{ type: 'reposition', reader, partitions: [name] },
+      type: 'reposition',
+      reader,
+      partitions: [name],
       ...(isTold ? { offset } : {}),
     });
   }
@@ -231,7 +239,11 @@ class CorrectSystem {
   #describe(topic: string, times: { startedAt: number; endedAt: number }, isFinal: boolean): void {
     const topicId = this.#topics.get(topic);
     this.#history.push({
-      ...{ type: 'describedTopic', process: 'b', topic, isFinal, ...times },
+      type: 'describedTopic',
+      process: 'b',
+      topic,
+      isFinal,
+      ...times,
       ...(topicId === undefined ? {} : { topicId }),
     });
   }
@@ -247,7 +259,11 @@ class CorrectSystem {
   #fetch(partition: string, times: { startedAt: number; endedAt: number }): void {
     const offset = this.#registers.get(partition);
     this.#history.push({
-      ...{ type: 'fetchedOffset', group: 'solo', process: 'd', partition, ...times },
+      type: 'fetchedOffset',
+      group: 'solo',
+      process: 'd',
+      partition,
+      ...times,
       ...(offset === undefined ? {} : { offset }),
     });
   }

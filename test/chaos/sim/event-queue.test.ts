@@ -4,8 +4,14 @@ import type { SimEvent } from '../../../chaos/sim/event.ts';
 import { EventQueue } from '../../../chaos/sim/event-queue.ts';
 
 const eventAt = (id: number, atMs: number): SimEvent => ({
-  ...{ id, label: 'test', detail: '', atMs, owner: undefined },
-  ...{ run: () => {}, cancelled: false, index: -1 },
+  id,
+  label: 'test',
+  detail: '',
+  atMs,
+  owner: undefined,
+  run: () => {},
+  cancelled: false,
+  index: -1,
 });
 
 const step = fc.oneof(

@@ -3,17 +3,28 @@ import { countStates, ReplicaLogs, topicHealth } from '../../../src/cli/health/p
 import { healthLine, partitionTable, sizeText } from '../../../src/cli/health/show-partitions.ts';
 
 const partition = (number: number, leader: number | undefined, isr: number[]) => ({
-  ...{ partition: number, leader, isr, leaderEpoch: 5, replicas: [1, 2, 3] },
-  ...{ offlineReplicas: [], eligibleLeaderReplicas: [] },
+  partition: number,
+  leader,
+  isr,
+  leaderEpoch: 5,
+  replicas: [1, 2, 3],
+  offlineReplicas: [],
+  eligibleLeaderReplicas: [],
 });
 const log = (number: number, endOffset: number) => ({
-  ...{ topic: 't', partition: number, sizeBytes: endOffset * 10, startOffset: 2, endOffset },
+  topic: 't',
+  partition: number,
+  sizeBytes: endOffset * 10,
+  startOffset: 2,
+  endOffset,
 });
 const dirs = (...replicas: ReturnType<typeof log>[]) => [
   { path: '/d', totalBytes: undefined, usableBytes: undefined, isFull: false, isCordoned: false, replicas },
 ];
 const topic = {
-  ...{ name: 't', topicId: 'id', isInternal: false },
+  name: 't',
+  topicId: 'id',
+  isInternal: false,
   partitions: [
     partition(0, 1, [1, 2, 3]),
     partition(1, 2, [2, 3]),

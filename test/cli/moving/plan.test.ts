@@ -29,7 +29,9 @@ const scenes = (racks: number, perMachine = 1): fc.Arbitrary<Scene> =>
     })
     .map(({ old, added, topics }) => ({
       hosts: Array.from({ length: old + added }, (_, i) => ({
-        ...{ id: i + 1, rack: `r${i % racks}`, takes: true },
+        id: i + 1,
+        rack: `r${i % racks}`,
+        takes: true,
         machine: perMachine === 1 ? null : `m${Math.floor(i / racks / perMachine)}`,
       })),
       partitions: topics.flatMap(({ partitions, factor, first, step }, topic) =>
@@ -157,7 +159,9 @@ describe('rebalance', () => {
   test('lets a new node lead its share', () => {
     const hosts = [1, 2, 3, 4].map((id) => ({ id, rack: null, machine: null, takes: true }));
     const partitions = Array.from({ length: 12 }, (_, partition) => ({
-      ...{ topic: 't', partition, sizeBytes: 1 },
+      topic: 't',
+      partition,
+      sizeBytes: 1,
       replicas: [0, 1, 2].map((i) => 1 + ((partition + i) % 3)),
     }));
     const all = replicasAfter({ hosts, partitions }, rebalance(partitions, hosts));
@@ -213,7 +217,10 @@ test('another replication factor keeps the replicas there are, as far as it can'
 
 test('named nodes lead the partitions in turn', () => {
   const partitions = [0, 1, 2].map((partition) => ({
-    ...{ topic: 't', partition, replicas: [1, 2], sizeBytes: 1 },
+    topic: 't',
+    partition,
+    replicas: [1, 2],
+    sizeBytes: 1,
   }));
   const replicas = assign(partitions, [1, 2]).map((move) => [move.from.partition, ...move.replicas]);
   expect(replicas).toEqual([[1, 2, 1]]);

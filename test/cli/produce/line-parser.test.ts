@@ -89,7 +89,12 @@ test('digits that stand for bytes', () => {
 
 test('JSON rows as consume prints them', () => {
   const row = {
-    ...{ topic: 'x', partition: 3, offset: 9, timestamp: 5, key: { base64: '/w==' }, value: 'v' },
+    topic: 'x',
+    partition: 3,
+    offset: 9,
+    timestamp: 5,
+    key: { base64: '/w==' },
+    value: 'v',
     headers: [{ key: 'h', value: 'w' }],
   };
   const parse = lineParser({ input: 'json' });

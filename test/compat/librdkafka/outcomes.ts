@@ -20,7 +20,9 @@ const FILTERED = 'Filtered due to negative test flags';
 export function readSummary(output: string): Outcome[] {
   return [...output.replaceAll(COLOURS, '').matchAll(SUMMARY_LINE)]
     .map(([, test = '', state = '', seconds, reason = '']) => ({
-      ...{ test, state, reason },
+      test,
+      state,
+      reason,
       seconds: Number(seconds),
     }))
     .filter(({ reason }) => reason !== FILTERED);

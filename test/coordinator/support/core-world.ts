@@ -38,7 +38,12 @@ export function coreWorld() {
     image: MetadataImage.EMPTY,
     core: new GroupCoordinatorCore(GROUP_LIMITS),
     nowMs: 0,
-    ...{ now, apply, growTo, beat, tickFor, join },
+    now,
+    apply,
+    growTo,
+    beat,
+    tickFor,
+    join,
   };
 
   beforeEach(() => {

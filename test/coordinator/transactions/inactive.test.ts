@@ -6,7 +6,10 @@ import { FakeLog, FakeLogger, FakeTime } from '../support/fakes.ts';
 it('a node that is elected and not active yet refuses its own partitions as retriable', async () => {
   const time = new FakeTime();
   const coordinator = new TransactionCoordinator({
-    ...{ log: new FakeLog(), clock: time, timers: time, logger: new FakeLogger() },
+    log: new FakeLog(),
+    clock: time,
+    timers: time,
+    logger: new FakeLogger(),
     groups: { decideTransactionalCommit: () => expect.unreachable() },
     writeMarkers: () => expect.unreachable(),
   });

@@ -175,8 +175,12 @@ describe('partitions', () => {
 
 describe('offsets', () => {
   const offset = {
-    ...{ topicId: TOPIC, partition: 0, offset: 5 },
-    ...{ leaderEpoch: -1, metadata: '', commitTimestampMs: 1 },
+    topicId: TOPIC,
+    partition: 0,
+    offset: 5,
+    leaderEpoch: -1,
+    metadata: '',
+    commitTimestampMs: 1,
   };
   const group = (producer: Producer) => ({ transactionalId: ID, ...producer, groupId: 'g' });
   const committed = () => image.groups.get('g')?.offsets.get(TOPIC)?.get(0)?.offset;

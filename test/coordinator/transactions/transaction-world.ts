@@ -228,7 +228,11 @@ export class TransactionWorld {
   #lead(): void {
     const { time } = this;
     this.#coordinator = new TransactionCoordinator({
-      ...{ log: this.log, groups: this.#groups, clock: time, timers: time, logger: new FakeLogger() },
+      log: this.log,
+      groups: this.#groups,
+      clock: time,
+      timers: time,
+      logger: new FakeLogger(),
       writeMarkers: (_, request) => this.#writeMarkers(request),
     });
     this.#coordinator.onLeader(this.#epoch++);

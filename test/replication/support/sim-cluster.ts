@@ -92,12 +92,24 @@ export class SimCluster {
     const clock = this.#options.clockCreeps ? creeping(platform.clock) : platform.clock;
     const logs = await this.world.settle(
       LogDirectory.open({
-        ...{ disk, clock, timers, random, logger, crash, dir: '/data', config: this.#logConfig },
+        disk,
+        clock,
+        timers,
+        random,
+        logger,
+        crash,
+        dir: '/data',
+        config: this.#logConfig,
         limits: this.#options.logLimits ?? {},
       }),
     );
     const manager = new ReplicaManager({
-      ...{ nodeId: id, logs, clock, timers, logger, crash },
+      nodeId: id,
+      logs,
+      clock,
+      timers,
+      logger,
+      crash,
       ...(this.#options.limits ? { limits: this.#options.limits } : {}),
       ...(this.#options.rackOf ? { rackOf: this.#options.rackOf } : {}),
       alterPartition: (request) => this.#call(id, 0, () => Promise.resolve(this.#alter(id, request))),
@@ -281,11 +293,18 @@ export function fetchRequest({
   ...fields
 }: Partial<FetchRequest> & { offset: number; epoch?: number; partition?: number }): FetchRequest {
   const entry = {
-    ...{ partition, currentLeaderEpoch: epoch, fetchOffset: offset },
-    ...{ lastFetchedEpoch: -1, logStartOffset: -1, partitionMaxBytes: 1 << 20 },
+    partition,
+    currentLeaderEpoch: epoch,
+    fetchOffset: offset,
+    lastFetchedEpoch: -1,
+    logStartOffset: -1,
+    partitionMaxBytes: 1 << 20,
   };
   return {
-    ...{ maxWaitMs: 500, minBytes: 1, maxBytes: 1 << 20, isolationLevel: 0 },
+    maxWaitMs: 500,
+    minBytes: 1,
+    maxBytes: 1 << 20,
+    isolationLevel: 0,
     replicaState: { replicaId: -1, replicaEpoch: -1 },
     topics: [{ topicId: TOPIC, partitions: [entry] }],
     rackId: '',

@@ -53,7 +53,8 @@ async function ask(address: string, name: string): Promise<string[]> {
   const produced = await peer.call(Produce, 9, produceOf(name, [batch(['a'])]));
   const fetched = await peer.call(Fetch, 11, fetchOf(name, 0, { maxWaitMs: 0 }));
   const listed = await peer.call(ListOffsets, 5, {
-    ...{ replicaId: -1, isolationLevel: 0 },
+    replicaId: -1,
+    isolationLevel: 0,
     topics: [{ name, partitions: [{ partitionIndex: 0, currentLeaderEpoch: -1, timestamp: -2 }] }],
   });
   const ended = await peer.call(OffsetForLeaderEpoch, 4, {

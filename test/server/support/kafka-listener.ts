@@ -20,7 +20,9 @@ export function kafkaListener() {
   const bugs: unknown[] = [];
   const ignore = () => {};
   const logger: Logger = {
-    ...{ debug: ignore, info: ignore, warn: ignore },
+    debug: ignore,
+    info: ignore,
+    warn: ignore,
     error: (fields, message) => void bugs.push({ message, ...fields }),
     child: () => logger,
   };

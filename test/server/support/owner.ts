@@ -3,8 +3,10 @@ const SECRET = 'known to the nodes alone';
 
 /** The config of a cluster in which everybody logs in, and `admin` may do everything. */
 export const security = {
-  ...{ acls: true, loginRequired: true },
-  ...{ clusterSecret: SECRET, superUsers: ['User:admin'] },
+  acls: true,
+  loginRequired: true,
+  clusterSecret: SECRET,
+  superUsers: ['User:admin'],
 };
 
 /** The options of a client that has the secret, and so may do everything as well. */
