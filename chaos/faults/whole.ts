@@ -1,4 +1,4 @@
-import { VOTER_SETS_SINCE } from '../../src/raft/voter-set.ts';
+import { FEATURE_LEVEL } from '../../src/protocol/feature-levels.ts';
 import type { ClusterNode } from '../cluster/sim-cluster.ts';
 import type { FaultContext } from './fault.ts';
 
@@ -13,7 +13,7 @@ export function isWhole({ cluster }: FaultContext): boolean {
   const { node: leader } = cluster.controller ?? {};
   if (!leader?.raft.canPropose) return false;
   // Amid an upgrade nobody could take the seat of a disk that is lost.
-  if (leader.store.image.catalogueLevel < VOTER_SETS_SINCE) return false;
+  if (leader.store.image.catalogueLevel < FEATURE_LEVEL.voterSets) return false;
   const { voters } = leader.raft;
   const decided = leader.controller.speculativeImage();
   // A disk that was lost stays in the ISR until its node has registered with the new one.

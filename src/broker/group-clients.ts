@@ -1,7 +1,7 @@
 /** Tells the group coordinator who a member is, and when its connection ends. */
 
 import type { ClientInfo } from '../coordinator/decision.ts';
-import { PRINCIPALS_SINCE } from '../metadata/sections/groups.ts';
+import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
 import type { ConsumerGroupHeartbeatRequest } from '../protocol/messages/consumer-group-heartbeat.ts';
 import { ANONYMOUS, principalText } from '../security/principal.ts';
 import type { RequestContext } from './caller.ts';
@@ -38,7 +38,7 @@ export function ownerOf({ access }: BrokerContext, { caller }: RequestContext): 
 export function clientOf(context: BrokerContext, from: RequestContext): ClientInfo {
   const { access, image } = context;
   const { caller, clientId } = from;
-  const hasRights = access.isOn && image().catalogueLevel >= PRINCIPALS_SINCE;
+  const hasRights = access.isOn && image().catalogueLevel >= FEATURE_LEVEL.memberPrincipals;
   return {
     clientId: clientId ?? '',
     // The port is left out, because it changes with each connection while the member stays the same.

@@ -1,7 +1,7 @@
-import { TRANSACTIONS_SINCE } from '../metadata/sections/transactions.ts';
 import { topicAsked } from '../metadata/topic-asked.ts';
 import type { RequestOf, ResponseOf } from '../protocol/api.ts';
 import { ERROR_CODE, KafkaError } from '../protocol/errors.ts';
+import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
 import { WriteTxnMarkers } from '../protocol/messages/write-txn-markers.ts';
 import { ZERO_UUID } from '../protocol/uuid.ts';
 import type { BrokerContext } from './context.ts';
@@ -16,7 +16,7 @@ export async function writeMarkers(
   request: RequestOf<typeof WriteTxnMarkers>,
 ): Promise<ResponseOf<typeof WriteTxnMarkers>> {
   // A replica of an older release could not read what this one stores of transactions.
-  if (context.image().catalogueLevel < TRANSACTIONS_SINCE)
+  if (context.image().catalogueLevel < FEATURE_LEVEL.transactions)
     throw new KafkaError('UNSUPPORTED_VERSION', 'transactions take the upgrade of all nodes');
   const markers = request.markers.map(async ({ topics, transactionResult, ...ids }) => {
     const marker = { ...ids, isCommit: transactionResult };

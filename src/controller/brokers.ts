@@ -1,13 +1,8 @@
 /** The life of a broker: registration, heartbeats, unfencing, controlled shutdown, fencing. */
 
-import {
-  type BrokerImage,
-  MACHINES_SINCE,
-  type MetadataImage,
-  namesOf,
-  OFFLINE_REPLICAS_SINCE,
-} from '../metadata/image.ts';
+import { type BrokerImage, type MetadataImage, namesOf } from '../metadata/image.ts';
 import { KafkaError } from '../protocol/errors.ts';
+import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
 import type {
   BrokerHeartbeatRequest,
   BrokerHeartbeatResponse,
@@ -169,7 +164,7 @@ export class Brokers {
 
   /** Records where the brokers run: of all that were heard, since the level may have risen just now. */
   #tellMachines(draft: Draft): void {
-    if (draft.image.catalogueLevel < MACHINES_SINCE) return;
+    if (draft.image.catalogueLevel < FEATURE_LEVEL.machines) return;
     for (const [brokerId, machine] of this.#machines) {
       const { epoch: brokerEpoch, machine: before } = draft.image.brokers.get(brokerId) ?? {};
       if (brokerEpoch === undefined || machine === before) continue;
@@ -276,7 +271,7 @@ function tellDamaged(draft: Draft, broker: BrokerImage, replicas: OfflineReplica
   const { id: brokerId, epoch: brokerEpoch, offlineReplicas: before } = broker;
   const replaced = without(before, replicas);
   const isSame = replaced.length === 0 && without(replicas, before).length === 0;
-  if (isSame || draft.image.catalogueLevel < OFFLINE_REPLICAS_SINCE) return;
+  if (isSame || draft.image.catalogueLevel < FEATURE_LEVEL.offlineReplicas) return;
   draft.push({ type: 'OfflineReplicas', brokerId, brokerEpoch, replicas });
   // Fetches by the damaged copy may still be on their way. Without new epochs, they would prove that the
   // empty copy in its place is in sync.

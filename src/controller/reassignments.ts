@@ -5,13 +5,13 @@ import {
   minIsrOf,
   NO_LEADER,
   type PartitionImage,
-  REASSIGNMENT_SINCE,
   replicationFactorOf,
   type TopicImage,
 } from '../metadata/image.ts';
 import type { RecordOf } from '../metadata/records.ts';
 import { partitionsByTopic } from '../metadata/topic-asked.ts';
 import { KafkaError } from '../protocol/errors.ts';
+import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
 import type {
   AlterPartitionReassignmentsRequest,
   AlterPartitionReassignmentsResponse,
@@ -31,10 +31,10 @@ export function alterReassignments(
   image: MetadataImage,
   request: AlterPartitionReassignmentsRequest,
 ): Decision<AlterPartitionReassignmentsResponse> {
-  if (image.catalogueLevel < REASSIGNMENT_SINCE)
+  if (image.catalogueLevel < FEATURE_LEVEL.reassignment)
     throw new KafkaError(
       'UNSUPPORTED_VERSION',
-      `moving partitions takes catalogue level ${REASSIGNMENT_SINCE}, and so the upgrade of all nodes that ` +
+      `moving partitions takes catalogue level ${FEATURE_LEVEL.reassignment}, and so the upgrade of all nodes that ` +
         '"odradek cluster describe" names: older ones would not give their copies up',
     );
   const { allowReplicationFactorChange, topics } = request;

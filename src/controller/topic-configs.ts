@@ -5,6 +5,7 @@ import type { RecordOf } from '../metadata/records.ts';
 import { TOPIC_CONFIGS, topicConfigProblem } from '../metadata/topic-config.ts';
 import { itemsOf } from '../metadata/topic-config-definition.ts';
 import { KafkaError } from '../protocol/errors.ts';
+import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
 import type { AlterConfigsRequest, AlterConfigsResponse } from '../protocol/messages/alter-configs.ts';
 import type {
   IncrementalAlterConfigsRequest,
@@ -25,10 +26,6 @@ const BROKER_RESOURCE = 4;
 const OPERATION = { set: 0, delete: 1, append: 2, subtract: 3 } as const;
 
 const MIN_INSYNC_REPLICAS = 'min.insync.replicas';
-/** Nodes of older releases know no other `cleanup.policy` than `delete`, and would apply retention anyway. */
-const CLEANUP_POLICY_SINCE = 4;
-/** A leader of an older release would accept any record. */
-const SCHEMA_VALIDATION_SINCE = 11;
 
 /** Gives a new topic the cluster's defaults, so that changing them later changes no existing topic. */
 export function withDefaults(
@@ -49,16 +46,20 @@ export function configRecord(
   const problem = topicConfigProblem(name, value);
   if (problem) throw new KafkaError('INVALID_CONFIG', problem);
   const isKept = name === 'cleanup.policy' && value !== 'delete';
-  if (isKept && catalogueLevel < CLEANUP_POLICY_SINCE)
+  if (isKept && catalogueLevel < FEATURE_LEVEL.cleanupPolicy)
     throw new KafkaError(
       'UNSUPPORTED_VERSION',
-      `cleanup.policy=${value} takes catalogue level ${CLEANUP_POLICY_SINCE}, and so the upgrade of all nodes ` +
+      `cleanup.policy=${value} takes catalogue level ${FEATURE_LEVEL.cleanupPolicy}, and so the upgrade of all nodes ` +
         'that "odradek cluster describe" names: older ones would delete records',
     );
-  if (name.endsWith('.schema.validation') && value === 'true' && catalogueLevel < SCHEMA_VALIDATION_SINCE)
+  if (
+    name.endsWith('.schema.validation') &&
+    value === 'true' &&
+    catalogueLevel < FEATURE_LEVEL.schemaValidation
+  )
     throw new KafkaError(
       'UNSUPPORTED_VERSION',
-      `${name} requires feature level ${SCHEMA_VALIDATION_SINCE}. Upgrade the nodes that "odradek cluster describe" ` +
+      `${name} requires feature level ${FEATURE_LEVEL.schemaValidation}. Upgrade the nodes that "odradek cluster describe" ` +
         'names: older ones would not validate records',
     );
   return { type: 'Config', topicId, name, value };

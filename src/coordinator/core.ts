@@ -13,8 +13,8 @@
 
 import type { MetadataImage } from '../metadata/image.ts';
 import type { MetadataRecord } from '../metadata/records.ts';
-import { CLASSIC_GROUPS_SINCE, STREAMS_SINCE } from '../metadata/sections/groups.ts';
 import { codeOf, ERROR_CODE, KafkaError } from '../protocol/errors.ts';
+import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
 import type {
   ConsumerGroupHeartbeatRequest,
   ConsumerGroupHeartbeatResponse,
@@ -113,7 +113,7 @@ export class GroupCoordinatorCore {
     now: Now,
   ): Decision<StreamsGroupHeartbeatResponse> {
     const { groupId } = request;
-    checkLevel(image, STREAMS_SINCE);
+    checkLevel(image, FEATURE_LEVEL.streamsGroups);
     const classic = this.#classic.get(groupId);
     if (classic && classic.phase !== 'Empty')
       throw new KafkaError(
@@ -324,7 +324,7 @@ export class GroupCoordinatorCore {
 }
 
 /** Members of Kafka's own clients cannot be stored while nodes of an older release take part. They ask again. */
-function checkLevel({ catalogueLevel }: MetadataImage, since = CLASSIC_GROUPS_SINCE): void {
+function checkLevel({ catalogueLevel }: MetadataImage, since = FEATURE_LEVEL.classicGroups): void {
   if (catalogueLevel >= since) return;
   const message = `such clients join groups once all nodes are upgraded (catalogue level ${since})`;
   throw new KafkaError('COORDINATOR_NOT_AVAILABLE', message);

@@ -2,8 +2,9 @@
 
 import type { MetadataImage } from '../metadata/image.ts';
 import type { RecordOf } from '../metadata/records.ts';
-import { OWNERS_SINCE, shareOf } from '../metadata/shares.ts';
+import { shareOf } from '../metadata/shares.ts';
 import { KafkaError } from '../protocol/errors.ts';
+import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
 import type { ConsumerGroupHeartbeatRequest } from '../protocol/messages/consumer-group-heartbeat.ts';
 import type { JoinGroupRequest } from '../protocol/messages/join-group.ts';
 import { ASSIGNORS } from './consumer/assignors.ts';
@@ -54,7 +55,7 @@ export function admitGroup(
       'groupsMax',
       `the cluster may have ${groupsMax} groups: ${remedy}`,
     );
-  return catalogueLevel >= OWNERS_SINCE ? [{ type: 'CreateGroup', groupId, owner }] : [];
+  return catalogueLevel >= FEATURE_LEVEL.owners ? [{ type: 'CreateGroup', groupId, owner }] : [];
 }
 
 export const groupIsFull = ({ groupMembersMax }: GroupLimits): LimitError =>

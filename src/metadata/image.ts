@@ -15,14 +15,15 @@ import { type BrokerImage, namesOf } from './sections/brokers.ts';
 import { type MetadataState, SECTIONS } from './sections/index.ts';
 import { byName, type PartitionImage, type TopicImage } from './sections/topics.ts';
 
-export { type BrokerImage, MACHINES_SINCE, namesOf, OFFLINE_REPLICAS_SINCE } from './sections/brokers.ts';
+export { type BrokerImage, namesOf } from './sections/brokers.ts';
+
 export type { GroupImage, GroupMemberImage, TopicPartitions } from './sections/groups.ts';
+
 export {
   isLost,
   minIsrOf,
   NO_LEADER,
   type PartitionImage,
-  REASSIGNMENT_SINCE,
   replicationFactorOf,
   type TopicImage,
   targetReplicasOf,

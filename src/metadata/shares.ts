@@ -2,9 +2,6 @@
 
 import { type PersistentMap, persistentMap } from './persistent-map.ts';
 
-/** From this feature level on, groups and transactional ids store the principal that created them. */
-export const OWNERS_SINCE = 10;
-
 interface Share {
   /** The same string for all that the principal owns, so that a million ids do not hold a copy each. */
   readonly owner: string;

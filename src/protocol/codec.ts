@@ -20,6 +20,7 @@ import type { Api } from './api.ts';
 import { readInt32, writeInt32 } from './bytes.ts';
 import { CATALOGUE_VERSION } from './catalogue-version.ts';
 import { crc32c } from './crc32c.ts';
+import { FEATURE_LEVEL } from './feature-levels.ts';
 import { type EntryBudget, MessageLimitError } from './message-limits.ts';
 import { PartsReader } from './message-parts.ts';
 import { packArrays, readMsgpack } from './msgpack.ts';
@@ -30,8 +31,6 @@ import { type Compiled, compile } from './schema-compiler.ts';
 
 const PREFIX_BYTES = 4;
 const CHECKSUM_BYTES = 4;
-/** The catalogue version from which on messages have a checksum. */
-export const CHECKSUM_SINCE = 3;
 /** The bit of `headBytes` that tells that a checksum follows. */
 const HAS_CHECKSUM = 0x8000_0000;
 /** The place of a record batch's length, which does not count what comes before its own end. */
@@ -110,7 +109,7 @@ function encodeMessage<Header, Body>(
 ): Uint8Array[] {
   const parts: Uint8Array[] = [new Uint8Array(0)];
   const tree = [headerCodec.encode(header, parts, version), bodyCodec.encode(body, parts, version)];
-  const isChecked = version >= CHECKSUM_SINCE;
+  const isChecked = version >= FEATURE_LEVEL.messageChecksums;
   const prefixBytes = isChecked ? PREFIX_BYTES + CHECKSUM_BYTES : PREFIX_BYTES;
   const head = packArrays(tree, prefixBytes);
   parts[0] = head;

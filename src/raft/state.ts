@@ -1,4 +1,5 @@
 import { CATALOGUE_VERSION } from '../protocol/catalogue-version.ts';
+import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
 import { LogView } from './log-view.ts';
 import type { Progress } from './progress.ts';
 import type {
@@ -14,7 +15,7 @@ import type {
   Voter,
 } from './types.ts';
 import { isSame, keyOf } from './types.ts';
-import { isIn, VOTER_SETS_SINCE } from './voter-set.ts';
+import { isIn } from './voter-set.ts';
 
 /** The start values of a core: the state that the disk held, and the settings. */
 export interface RaftStart {
@@ -166,7 +167,7 @@ export class RaftState {
 
   /** True when entries may name the voters. A replica of an older release would lose what they say. */
   get mayNameVoters(): boolean {
-    return this.catalogueLevel >= VOTER_SETS_SINCE;
+    return this.catalogueLevel >= FEATURE_LEVEL.voterSets;
   }
 
   get quorumSize(): number {

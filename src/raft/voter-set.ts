@@ -1,9 +1,6 @@
 import type { Entry, ReplicaKey, Voter, VoterSet } from './types.ts';
 import { isSame } from './types.ts';
 
-/** The version of the catalogue from which on the voters are part of the log. */
-export const VOTER_SETS_SINCE = 3;
-
 export const isIn = (set: VoterSet, replica: ReplicaKey): boolean =>
   set.voters.some((voter) => isSame(voter, replica));
 

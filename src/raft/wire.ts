@@ -1,11 +1,12 @@
 import type { AnyApi, RequestOf, ResponseOf } from '../protocol/api.ts';
+import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
 import { AppendEntries } from '../protocol/messages/append-entries.ts';
 import { EndQuorumEpoch } from '../protocol/messages/end-quorum-epoch.ts';
 import { InstallSnapshot } from '../protocol/messages/install-snapshot.ts';
 import { QuorumHello } from '../protocol/messages/quorum-hello.ts';
 import { Vote } from '../protocol/messages/vote.ts';
 import type { ReplicaKey, Request, Response, Voter, VoterSet } from './types.ts';
-import { decodeVoterSet, encodeVoterSet, VOTER_SETS_SINCE } from './voter-set.ts';
+import { decodeVoterSet, encodeVoterSet } from './voter-set.ts';
 
 const NONE = new Uint8Array(0);
 
@@ -80,7 +81,7 @@ export function toWire(request: Request, to: ReplicaKey, sender: Sender): WireRe
         totalBytes: snapshot.sizeBytes,
         crc: snapshot.crc,
         chunk,
-        voterSet: catalogueLevel >= VOTER_SETS_SINCE ? encodeVoterSet(snapshot.voterSet) : NONE,
+        voterSet: catalogueLevel >= FEATURE_LEVEL.voterSets ? encodeVoterSet(snapshot.voterSet) : NONE,
       };
       return { api: InstallSnapshot, body };
     }
@@ -179,7 +180,7 @@ function snapshotFromWire(body: RequestOf<typeof InstallSnapshot>, known: VoterS
       epoch: body.lastEpoch,
       sizeBytes: body.totalBytes,
       crc: body.crc,
-      // Below the level `VOTER_SETS_SINCE` the message names no voters. They cannot have changed yet, so the
+      // Below the level `FEATURE_LEVEL.voterSets` the message names no voters. They cannot have changed yet, so the
       // known ones are right.
       voterSet: body.voterSet.length > 0 ? decodeVoterSet(body.voterSet) : known,
     },

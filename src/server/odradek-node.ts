@@ -22,9 +22,9 @@ import type { Controller } from '../controller/controller.ts';
 import type { GroupCoordinator } from '../coordinator/coordinator.ts';
 import type { TransactionCoordinator } from '../coordinator/transactions/coordinator.ts';
 import type { LogDirectory } from '../log/log-directory.ts';
-import { OFFLINE_REPLICAS_SINCE } from '../metadata/image.ts';
 import type { Listener, Logger, Platform, Sample } from '../platform/ports.ts';
 import { timedDisk } from '../platform/timed-disk.ts';
+import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
 import { AlterPartition } from '../protocol/messages/alter-partition.ts';
 import { DescribeQuorum } from '../protocol/messages/describe-quorum.ts';
 import { Fetch } from '../protocol/messages/fetch.ts';
@@ -57,15 +57,6 @@ import { checkConfiguredVoters, VoterAddresses } from './voter-addresses.ts';
 
 const PEER_TIMEOUT_MS = 3000;
 const UUID_BYTES = 16;
-/**
- * The catalogue level from which on logs are compacted. Below it, a node may go back to a release that does not
- * know the file that a crash leaves in the middle of a replacement of segments.
- */
-const COMPACTION_SINCE = 6;
-/** An older release takes the padding that a killed follower leaves in a segment for corruption. */
-const PADDING_SINCE = 9;
-/** The catalogue level from which on consumers are sent to followers in their rack: older followers refuse them. */
-const FOLLOWERS_SERVE_SINCE = 6;
 
 /** One node of a cluster. `start` and `stop` are called once each. */
 export class OdradekNode {
@@ -120,8 +111,8 @@ export class OdradekNode {
     this.config = config;
     this.logs = logs;
     this.store = new MetadataStore(config.catalogueVersion);
-    logs.mayCompact = () => this.store.catalogueLevel() >= COMPACTION_SINCE;
-    logs.mayPad = () => this.store.catalogueLevel() >= PADDING_SINCE;
+    logs.mayCompact = () => this.store.catalogueLevel() >= FEATURE_LEVEL.compaction;
+    logs.mayPad = () => this.store.catalogueLevel() >= FEATURE_LEVEL.segmentPadding;
     this.#platform = platform;
     this.#logger = platform.logger;
     this.#identity = identity;
@@ -411,10 +402,10 @@ export class OdradekNode {
       fetchFrom: (brokerId, request, timeoutMs) =>
         this.#peers.call('fetch', brokerId, Fetch, request, timeoutMs),
       onCannotLead: () => this.#lifecycle.standDown(),
-      canTellDamage: () => this.store.catalogueLevel() >= OFFLINE_REPLICAS_SINCE,
+      canTellDamage: () => this.store.catalogueLevel() >= FEATURE_LEVEL.offlineReplicas,
       isDamageKnown: (partition) => this.store.image.isDamaged(nodeId, partition),
       rackOf: (brokerId) =>
-        this.store.catalogueLevel() >= FOLLOWERS_SERVE_SINCE
+        this.store.catalogueLevel() >= FEATURE_LEVEL.fetchFromFollower
           ? (this.store.image.brokers.get(brokerId)?.rack ?? null)
           : null,
       copyBytesPerSecMax: () => copyRateOf(this.store.image, nodeId),

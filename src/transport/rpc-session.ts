@@ -2,13 +2,13 @@ import type { Clock, CloseReason, Connection, Dialer, Timer, Timers } from '../p
 import type { AnyApi, Api } from '../protocol/api.ts';
 import { agreedVersion, CATALOGUE_VERSION, OLDEST_CATALOGUE_VERSION } from '../protocol/catalogue-version.ts';
 import {
-  CHECKSUM_SINCE,
   decodeResponseBody,
   decodeResponseHeader,
   encodeRequest,
   type ResponseFrame,
 } from '../protocol/codec.ts';
 import { errorFor } from '../protocol/errors.ts';
+import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
 import { ApiVersions, type ApiVersionsResponse } from '../protocol/messages/api-versions.ts';
 import type { Login } from './login.ts';
 import { RpcError } from './rpc-error.ts';
@@ -207,7 +207,7 @@ export class RpcSession {
     this.#catalogueVersion = agreedVersion(this.#options.catalogueVersion, answer.catalogueVersion);
     // The hello has no checksum. If it was damaged and the server read an older version in it, the server
     // would leave checksums out of all its answers.
-    if (frame.isChecked !== this.#catalogueVersion >= CHECKSUM_SINCE)
+    if (frame.isChecked !== this.#catalogueVersion >= FEATURE_LEVEL.messageChecksums)
       throw new Error('the message was damaged on the way');
     if (this.#options.login === undefined) this.#open();
     else this.#logIn(this.#options.login);

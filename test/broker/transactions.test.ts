@@ -1,8 +1,8 @@
 /** The leader of a partition in transactions: what it asks the coordinator, and what it tells the producer. */
 
 import { beforeEach, describe, expect, it } from 'vitest';
-import { TRANSACTIONS_SINCE } from '../../src/metadata/sections/transactions.ts';
 import { ERROR_CODE, type ErrorName, KafkaError } from '../../src/protocol/errors.ts';
+import { FEATURE_LEVEL } from '../../src/protocol/feature-levels.ts';
 import {
   AddPartitionsToTxn,
   type AddPartitionsToTxnRequest,
@@ -118,7 +118,7 @@ it('writes markers, each with an answer of its own', async () => {
   });
   const request = { markers: [marker(1, 5), marker(2, 4)] };
   await expect(ask(WriteTxnMarkers, request)).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' });
-  world.image = world.image.apply([{ type: 'CatalogueLevel', level: TRANSACTIONS_SINCE }], 2);
+  world.image = world.image.apply([{ type: 'CatalogueLevel', level: FEATURE_LEVEL.transactions }], 2);
   const { markers } = await ask(WriteTxnMarkers, request);
   const codes = markers.map(({ topics }) =>
     topics.flatMap(({ partitions }) => partitions.map(({ errorCode }) => errorCode)),

@@ -1,14 +1,15 @@
 /** The limits on groups and transactional ids: who is rejected or evicted, and how an operator learns of it. */
+
 import { describe, expect, test, vi } from 'vitest';
 import { GroupCoordinator } from '../../src/coordinator/coordinator.ts';
 import type { GroupLimits } from '../../src/coordinator/limits.ts';
 import { TransactionCoordinator } from '../../src/coordinator/transactions/coordinator.ts';
 import { TRANSACTION_LIMITS, type TransactionLimits } from '../../src/coordinator/transactions/limits.ts';
 import type { MetadataRecord } from '../../src/metadata/records.ts';
-import { OWNERS_SINCE } from '../../src/metadata/shares.ts';
 import { decodeSnapshot, encodeSnapshot } from '../../src/metadata/snapshot.ts';
 import { PrometheusMeter } from '../../src/platform/prometheus.ts';
 import { errorDefinition } from '../../src/protocol/errors.ts';
+import { FEATURE_LEVEL } from '../../src/protocol/feature-levels.ts';
 import { CLIENT, EMPTY, TOPIC } from './support/core-world.ts';
 import { FakeLog, FakeLogger, FakeTime, fakeRandom, topicRecords } from './support/fakes.ts';
 
@@ -17,7 +18,7 @@ const BOB = 'User:bob';
 const errorName = (code = -1) => errorDefinition(code).name;
 const offset = { partitionIndex: 0, committedOffset: 1, committedLeaderEpoch: -1, committedMetadata: '' };
 
-function coordinators(limits: Partial<GroupLimits & TransactionLimits>, level = OWNERS_SINCE) {
+function coordinators(limits: Partial<GroupLimits & TransactionLimits>, level = FEATURE_LEVEL.owners) {
   const time = new FakeTime();
   const log = new FakeLog();
   const logger = new FakeLogger();
@@ -295,7 +296,7 @@ describe('transactional ids', () => {
 
 test('below feature level 10 no owner is stored, and the limits of the cluster apply', async () => {
   const limits = { groupsMax: 2, groupsPerPrincipalMax: 1, transactionalIdsPerPrincipalMax: 1 };
-  const { create, init, ids, failOver } = coordinators(limits, OWNERS_SINCE - 1);
+  const { create, init, ids, failOver } = coordinators(limits, FEATURE_LEVEL.owners - 1);
   for (const id of ['one', 'two']) {
     expect(await create.OffsetCommit(id, ALICE)).toBe(0);
     await init(id, ALICE);

@@ -1,7 +1,7 @@
 /** A member of a group that the coordinator assigns, and what a heartbeat changes in it. */
 
 import type { GroupMemberImage } from '../../metadata/image.ts';
-import { CLASSIC_GROUPS_SINCE } from '../../metadata/sections/groups.ts';
+import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import type { ConsumerGroupHeartbeatRequest } from '../../protocol/messages/consumer-group-heartbeat.ts';
 import type { ClientInfo } from '../decision.ts';
 import type { GroupLimits } from '../limits.ts';
@@ -87,7 +87,7 @@ function sessionTimeoutOf(
 ): number {
   if (!heedsTimeouts) return limits.groupConsumerSessionTimeoutMs;
   // The metadata log stores a member's session timeout only from this feature level on.
-  if (catalogueLevel < CLASSIC_GROUPS_SINCE) return -1;
+  if (catalogueLevel < FEATURE_LEVEL.classicGroups) return -1;
   const allowedMs = Math.min(asked, limits.groupMaxSessionTimeoutMs);
   return allowedMs > limits.groupSessionTimeoutMs ? allowedMs : -1;
 }

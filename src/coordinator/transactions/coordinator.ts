@@ -7,11 +7,11 @@
 
 import type { MetadataImage } from '../../metadata/image.ts';
 import type { MetadataRecord } from '../../metadata/records.ts';
-import { TRANSACTIONS_SINCE } from '../../metadata/sections/transactions.ts';
 import type { Clock, Counter, Logger, Meter, Timer, Timers } from '../../platform/ports.ts';
 import { silentMeter } from '../../platform/silent-meter.ts';
 import type { Api, RequestOf, ResponseOf } from '../../protocol/api.ts';
 import { codeOf, ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
+import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { AddOffsetsToTxn } from '../../protocol/messages/add-offsets-to-txn.ts';
 import { AddPartitionsToTxn } from '../../protocol/messages/add-partitions-to-txn.ts';
 import { DescribeTransactions } from '../../protocol/messages/describe-transactions.ts';
@@ -249,10 +249,10 @@ export class TransactionCoordinator {
   ): Promise<Response> {
     try {
       if (!this.#term) throw new KafkaError('NOT_COORDINATOR');
-      if (this.#term.log.image().catalogueLevel < TRANSACTIONS_SINCE)
+      if (this.#term.log.image().catalogueLevel < FEATURE_LEVEL.transactions)
         throw new KafkaError(
           'COORDINATOR_NOT_AVAILABLE',
-          `transactions take the upgrade of all nodes (catalogue level ${TRANSACTIONS_SINCE})`,
+          `transactions take the upgrade of all nodes (catalogue level ${FEATURE_LEVEL.transactions})`,
         );
       return await run(this.#term);
     } catch (error) {

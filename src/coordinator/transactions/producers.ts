@@ -1,9 +1,9 @@
 /** Gives transactional producers their ids and epochs, by which a new one fences the one before (KIP-98, KIP-360). */
 
 import type { MetadataImage } from '../../metadata/image.ts';
-import { OWNERS_SINCE } from '../../metadata/shares.ts';
 import type { RequestOf } from '../../protocol/api.ts';
 import { KafkaError } from '../../protocol/errors.ts';
+import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import type { InitProducerId } from '../../protocol/messages/init-producer-id.ts';
 import type { Decision } from '../decision.ts';
 import { LimitError } from '../limit-errors.ts';
@@ -53,7 +53,7 @@ export function initProducer(
       ...fresh,
       ...none,
       changedMs: wallMs,
-      owner: image.catalogueLevel >= OWNERS_SINCE ? owner : null,
+      owner: image.catalogueLevel >= FEATURE_LEVEL.owners ? owner : null,
     } as const;
     return { records: [...allocation, first], reply: next };
   }

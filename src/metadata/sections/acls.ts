@@ -1,10 +1,8 @@
+import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { int8, string, struct } from '../../protocol/schema.ts';
 import { inOrder } from '../in-order.ts';
 import { type PersistentMap, persistentMap } from '../persistent-map.ts';
 import { type FieldsOf, section } from '../section.ts';
-
-/** From this version of the catalogue on, a cluster has access control entries. */
-const ACLS_SINCE = 6;
 
 /** The fields of an entry, with Kafka's numbers (`protocol/access.ts`). All of them together are its identity. */
 const fields = struct({
@@ -20,8 +18,8 @@ const fields = struct({
 });
 
 const records = {
-  AccessControlEntry: { id: 30, since: ACLS_SINCE, fields },
-  RemoveAccessControlEntry: { id: 31, since: ACLS_SINCE, fields },
+  AccessControlEntry: { id: 30, since: FEATURE_LEVEL.acls, fields },
+  RemoveAccessControlEntry: { id: 31, since: FEATURE_LEVEL.acls, fields },
 };
 
 export type AclImage = FieldsOf<typeof records, 'AccessControlEntry'>;

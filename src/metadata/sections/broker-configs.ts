@@ -1,10 +1,8 @@
+import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { int32, string, struct } from '../../protocol/schema.ts';
 import { inOrder } from '../in-order.ts';
 import { type PersistentMap, persistentMap } from '../persistent-map.ts';
 import { section } from '../section.ts';
-
-/** From this version of the catalogue on, brokers have configs that are set while they run. */
-const BROKER_CONFIGS_SINCE = 6;
 
 const NONE = persistentMap<string, string>();
 
@@ -20,7 +18,7 @@ export const brokerConfigs = section({
     /** A null removes the config, so that its default is in force. */
     BrokerConfig: {
       id: 24,
-      since: BROKER_CONFIGS_SINCE,
+      since: FEATURE_LEVEL.brokerConfigs,
       fields: struct({ brokerId: int32(), name: string(), value: string().nullable() }),
     },
   },

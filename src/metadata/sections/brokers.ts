@@ -1,14 +1,10 @@
 /** The registered brokers, alive or fenced. */
 
+import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { array, bool, int32, int64, string, struct, uuid } from '../../protocol/schema.ts';
 import { inOrder } from '../in-order.ts';
 import { type PersistentMap, persistentMap } from '../persistent-map.ts';
 import { type FieldsOf, section, unfit } from '../section.ts';
-
-/** From this version of the catalogue on, a broker can report single replicas as damaged. */
-export const OFFLINE_REPLICAS_SINCE = 3;
-/** From this version of the catalogue on, the cluster knows which brokers share a machine. */
-export const MACHINES_SINCE = 6;
 
 const records = {
   RegisterBroker: {
@@ -37,7 +33,7 @@ const records = {
   /** All damaged replicas of a broker. They can be neither read nor followed until they are rebuilt. */
   OfflineReplicas: {
     id: 17,
-    since: OFFLINE_REPLICAS_SINCE,
+    since: FEATURE_LEVEL.offlineReplicas,
     fields: struct({
       brokerId: int32(),
       brokerEpoch: int64(),
@@ -46,7 +42,7 @@ const records = {
   },
   BrokerMachine: {
     id: 50,
-    since: MACHINES_SINCE,
+    since: FEATURE_LEVEL.machines,
     fields: struct({
       brokerId: int32(),
       brokerEpoch: int64(),

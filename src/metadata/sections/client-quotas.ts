@@ -1,10 +1,8 @@
+import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { array, bool, float64, string, struct } from '../../protocol/schema.ts';
 import { inOrder } from '../in-order.ts';
 import { type PersistentMap, persistentMap } from '../persistent-map.ts';
 import { section } from '../section.ts';
-
-/** From this version of the catalogue on, users and client ids have quotas. */
-const QUOTAS_SINCE = 6;
 
 /** One part of the name of an entity. A null stands for all of this type that have no quota of their own. */
 export interface QuotaEntityPart {
@@ -30,7 +28,7 @@ export const clientQuotas = section({
   records: {
     ClientQuota: {
       id: 40,
-      since: QUOTAS_SINCE,
+      since: FEATURE_LEVEL.quotas,
       fields: struct({
         entity: array(struct({ entityType: string(), entityName: string().nullable() })),
         key: string(),

@@ -5,29 +5,19 @@
  * its own there. The partitions count their commits for that.
  */
 
+import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { topology } from '../../protocol/messages/streams-group-heartbeat.ts';
 import { array, bool, bytes, int32, int64, string, struct, uuid } from '../../protocol/schema.ts';
 import { defaultOf } from '../../protocol/schema-value.ts';
 import { inOrder, inStableOrder } from '../in-order.ts';
 import { type PersistentMap, persistentMap } from '../persistent-map.ts';
 import { type Entry, type FieldsOf, section } from '../section.ts';
-import { addShare, internedOwner, NO_SHARES, OWNERS_SINCE, type Shares } from '../shares.ts';
+import { addShare, internedOwner, NO_SHARES, type Shares } from '../shares.ts';
 import { catalogueLevel } from './catalogue-level.ts';
 import { topics } from './topics.ts';
-import { TRANSACTIONS_SINCE } from './transactions.ts';
 
 /** `offsets.topic.num.partitions`: tools compute the partition of a group from Kafka's default. */
 const OFFSETS_PARTITIONS = 50;
-/** From this version of the catalogue on, commits have offsets in `__consumer_offsets`. */
-const OFFSETS_TOPIC_SINCE = 4;
-/** From this version of the catalogue on, groups can have members of the classic protocol. */
-export const CLASSIC_GROUPS_SINCE = 4;
-/** From this version of the catalogue on, members can subscribe by a pattern. */
-const PATTERNS_SINCE = 4;
-/** From this version of the catalogue on, members have principals. */
-export const PRINCIPALS_SINCE = 7;
-/** From this version of the catalogue on, there are groups of Kafka Streams. */
-export const STREAMS_SINCE = 8;
 const COMMITS_PER_RECORD_MAX = 512;
 
 const commit = {
@@ -63,7 +53,7 @@ const records = {
         leaderId: string().nullable(),
       })
         .nullable()
-        .sinceCatalogue(CLASSIC_GROUPS_SINCE),
+        .sinceCatalogue(FEATURE_LEVEL.classicGroups),
     }),
   },
   GroupMember: {
@@ -84,7 +74,7 @@ const records = {
       /** The assignor that the member asks for. Null stands for the default. */
       serverAssignor: string().nullable(),
       /** The member may be silent for so long; -1 stands for the time that the coordinator tells our own clients. */
-      sessionTimeoutMs: int32().default(-1).sinceCatalogue(CLASSIC_GROUPS_SINCE),
+      sessionTimeoutMs: int32().default(-1).sinceCatalogue(FEATURE_LEVEL.classicGroups),
       /** Set for a member that speaks the classic protocol. */
       classic: struct({
         protocols: array(struct({ name: string(), metadata: bytes() })),
@@ -92,11 +82,14 @@ const records = {
         assignment: bytes(),
       })
         .nullable()
-        .sinceCatalogue(CLASSIC_GROUPS_SINCE),
+        .sinceCatalogue(FEATURE_LEVEL.classicGroups),
       /** A pattern of topic names besides the list, in the syntax of RE2. */
-      subscribedTopicRegex: string().nullable().sinceCatalogue(PATTERNS_SINCE),
+      subscribedTopicRegex: string().nullable().sinceCatalogue(FEATURE_LEVEL.patternSubscriptions),
       /** The identity by whose rights the pattern is resolved, such as `User:alice`; null where rights do not matter. */
-      principal: string().nullable().sinceCatalogue(PRINCIPALS_SINCE, { ignorable: true }).optional(),
+      principal: string()
+        .nullable()
+        .sinceCatalogue(FEATURE_LEVEL.memberPrincipals, { ignorable: true })
+        .optional(),
     }),
   },
   RemoveGroupMember: { id: 11, fields: struct({ groupId: string(), memberId: string() }) },
@@ -110,32 +103,36 @@ const records = {
   /** Committed offsets in a snapshot, each with its place in `__consumer_offsets`. */
   LoggedGroupOffsets: {
     id: 18,
-    since: OFFSETS_TOPIC_SINCE,
+    since: FEATURE_LEVEL.offsetsTopic,
     fields: struct({ groupId: string(), commits: array(struct({ ...commit, logOffset: int64() })) }),
   },
-  OffsetsLogEnds: { id: 19, since: OFFSETS_TOPIC_SINCE, fields: struct({ logEndOffsets: array(int64()) }) },
+  OffsetsLogEnds: {
+    id: 19,
+    since: FEATURE_LEVEL.offsetsTopic,
+    fields: struct({ logEndOffsets: array(int64()) }),
+  },
   /** Offsets that count once their transaction commits. */
   PendingOffsets: {
     id: 22,
-    since: TRANSACTIONS_SINCE,
+    since: FEATURE_LEVEL.transactions,
     fields: struct({ groupId: string(), transactionalId: string(), commits: array(struct(commit)) }),
   },
   /** The transaction is decided: its offsets count from now on, or are dropped. */
   EndPendingOffsets: {
     id: 23,
-    since: TRANSACTIONS_SINCE,
+    since: FEATURE_LEVEL.transactions,
     fields: struct({ groupId: string(), transactionalId: string(), isCommitted: bool() }),
   },
   /** The application that a group of Kafka Streams runs; null once it has no members. */
   GroupTopology: {
     id: 34,
-    since: STREAMS_SINCE,
+    since: FEATURE_LEVEL.streamsGroups,
     fields: struct({ groupId: string(), topology: topology.nullable() }),
   },
   /** Creates a group. `owner` is the principal against whose limit it counts, such as `User:alice`. */
   CreateGroup: {
     id: 35,
-    since: OWNERS_SINCE,
+    since: FEATURE_LEVEL.owners,
     fields: struct({ groupId: string(), owner: string().nullable() }),
   },
 };
@@ -239,7 +236,7 @@ export const groups = section({
     OffsetsLogEnds: (_, { logEndOffsets }) => ({ offsetsLogEnds: logEndOffsets }),
     /** Gives offsets to the commits that were made before the cluster's level had the topic. */
     CatalogueLevel(before, { level }, entry) {
-      if (level < OFFSETS_TOPIC_SINCE || before.offsetsLogEnds.length > 0) return {};
+      if (level < FEATURE_LEVEL.offsetsTopic || before.offsetsLogEnds.length > 0) return {};
       let state: GroupsState = { ...before, offsetsLogEnds: new Array<number>(OFFSETS_PARTITIONS).fill(0) };
       for (const [groupId, { offsets }] of inOrder(before.groups))
         if (offsets.size > 0) state = commitOffsets(state, { groupId, commits: commitsOf(offsets) }, entry);

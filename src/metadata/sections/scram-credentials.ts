@@ -1,10 +1,8 @@
+import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { bytes, int8, int32, string, struct } from '../../protocol/schema.ts';
 import { inOrder } from '../in-order.ts';
 import { type PersistentMap, persistentMap } from '../persistent-map.ts';
 import { type FieldsOf, section } from '../section.ts';
-
-/** From this version of the catalogue on, a cluster has users. */
-const USERS_SINCE = 6;
 
 /** Kafka's number of the mechanism is part of the key. */
 const key = { user: string(), mechanism: int8() };
@@ -12,10 +10,10 @@ const key = { user: string(), mechanism: int8() };
 const records = {
   ScramCredential: {
     id: 32,
-    since: USERS_SINCE,
+    since: FEATURE_LEVEL.scramUsers,
     fields: struct({ ...key, salt: bytes(), iterations: int32(), storedKey: bytes(), serverKey: bytes() }),
   },
-  RemoveScramCredential: { id: 33, since: USERS_SINCE, fields: struct(key) },
+  RemoveScramCredential: { id: 33, since: FEATURE_LEVEL.scramUsers, fields: struct(key) },
 };
 
 type ScramCredentialImage = FieldsOf<typeof records, 'ScramCredential'>;

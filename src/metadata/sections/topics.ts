@@ -1,5 +1,6 @@
 /** The topics with their partitions and configs. */
 
+import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { array, int32, string, struct, uuid } from '../../protocol/schema.ts';
 import { inOrder } from '../in-order.ts';
 import { type PersistentMap, persistentMap } from '../persistent-map.ts';
@@ -9,8 +10,6 @@ import { ALL_BROKERS, brokerConfigs } from './broker-configs.ts';
 
 /** The `leader` of a partition while it has none. */
 export const NO_LEADER = -1;
-/** From this version of the catalogue on, a partition can move to other replicas. */
-export const REASSIGNMENT_SINCE = 6;
 
 const records = {
   Topic: { id: 3, fields: struct({ name: string(), topicId: uuid() }) },
@@ -35,7 +34,7 @@ const records = {
        */
       reassignment: struct({ original: array(int32()), target: array(int32()) })
         .nullable()
-        .sinceCatalogue(REASSIGNMENT_SINCE),
+        .sinceCatalogue(FEATURE_LEVEL.reassignment),
     }),
   },
   /** A null removes the config, so that its default is in force. */

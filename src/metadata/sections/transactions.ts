@@ -3,15 +3,13 @@
  * offsets that a transaction will commit are part of their groups.
  */
 
+import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { array, int8, int16, int32, int64, string, struct, uuid } from '../../protocol/schema.ts';
 import { inStableOrder } from '../in-order.ts';
 import { type PersistentMap, persistentMap } from '../persistent-map.ts';
 import { type FieldsOf, section, unfit } from '../section.ts';
-import { addShare, internedOwner, NO_SHARES, OWNERS_SINCE, type Shares } from '../shares.ts';
+import { addShare, internedOwner, NO_SHARES, type Shares } from '../shares.ts';
 import { topics } from './topics.ts';
-
-/** From this version of the catalogue on, there are transactions. */
-export const TRANSACTIONS_SINCE = 5;
 
 /** Kafka's names of the states. Once a transaction is decided, it is completed by its markers. */
 const STATES = [
@@ -33,7 +31,7 @@ const records = {
   /** All that is known of a transactional id, after each change. */
   Transaction: {
     id: 20,
-    since: TRANSACTIONS_SINCE,
+    since: FEATURE_LEVEL.transactions,
     fields: struct({
       transactionalId: string(),
       ...producer,
@@ -56,10 +54,14 @@ const records = {
       /** The producer that the markers name, until all are written. */
       marker: struct(producer).nullable(),
       /** The principal that created the id, such as `User:alice`; null if it counts against no principal's limit. */
-      owner: string().nullable().sinceCatalogue(OWNERS_SINCE).optional(),
+      owner: string().nullable().sinceCatalogue(FEATURE_LEVEL.owners).optional(),
     }),
   },
-  RemoveTransaction: { id: 21, since: TRANSACTIONS_SINCE, fields: struct({ transactionalId: string() }) },
+  RemoveTransaction: {
+    id: 21,
+    since: FEATURE_LEVEL.transactions,
+    fields: struct({ transactionalId: string() }),
+  },
 };
 
 type TransactionFields = FieldsOf<typeof records, 'Transaction'>;

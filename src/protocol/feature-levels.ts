@@ -1,0 +1,49 @@
+/**
+ * The features that nodes of an older release cannot handle, and the feature level that enables each. The cluster's
+ * level is the highest protocol version that all of its nodes support, like Kafka's `metadata.version` (KIP-778).
+ * The table in docs/operations/upgrade.md is generated from this one, including the comments.
+ */
+export const FEATURE_LEVEL = {
+  /** Adding and removing voters: the metadata log stores the voter set. */
+  voterSets: 3,
+  /** A broker can take a single corrupt replica offline. */
+  offlineReplicas: 3,
+  /** Checksums on WebSocket messages, negotiated per connection. */
+  messageChecksums: 3,
+  /** Consumer groups that use the classic protocol. */
+  classicGroups: 4,
+  /** Subscriptions by regular expression. */
+  patternSubscriptions: 4,
+  /** Committed offsets can be read from `__consumer_offsets`. */
+  offsetsTopic: 4,
+  /** Topics accept `cleanup.policy=compact`. Older nodes would apply retention anyway. */
+  cleanupPolicy: 4,
+  /** Transactions. */
+  transactions: 5,
+  /** The log cleaner compacts topics. Older nodes cannot recover from a crash during a segment swap. */
+  compaction: 6,
+  /** Partition reassignment, including rebalancing and draining. */
+  reassignment: 6,
+  /** Replica placement takes into account which nodes share a `machine`. */
+  machines: 6,
+  /** Consumers fetch from a follower in their rack (KIP-392). */
+  fetchFromFollower: 6,
+  /** SCRAM users. */
+  scramUsers: 6,
+  /** ACLs. */
+  acls: 6,
+  /** Client quotas. */
+  quotas: 6,
+  /** Dynamic broker configs. */
+  brokerConfigs: 6,
+  /** The metadata log stores the principal of each group member. */
+  memberPrincipals: 7,
+  /** Streams groups (KIP-1071). */
+  streamsGroups: 8,
+  /** Followers write with direct I/O. Older nodes would mistake the padding in a segment for corruption. */
+  segmentPadding: 9,
+  /** The metadata log stores the principal that created each group and transactional id. */
+  owners: 10,
+  /** Topics can validate the schema ids of produced records. An older leader would accept any record. */
+  schemaValidation: 11,
+} as const;
