@@ -1,5 +1,5 @@
 import { LogTruncationError } from '../../src/client/index.ts';
-import { OLDEST_CATALOGUE_VERSION } from '../../src/protocol/catalogue-version.ts';
+import { OLDEST_CATALOGUE_VERSION } from '../../src/protocol/protocol-version.ts';
 import { checkHistory } from '../checker/checker.ts';
 import type { Anomaly } from '../checker/history.ts';
 import { type Counts, Coverage } from '../coverage.ts';

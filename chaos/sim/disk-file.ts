@@ -1,4 +1,4 @@
-import { GrowableBytes } from '../../src/platform/growable-bytes.ts';
+import { GrowableBytes } from '../../src/platform/disk/growable-bytes.ts';
 import type { Prng } from './prng.ts';
 
 /** The chances of unsynced changes at a power loss. The rest of the probability is `lost`. */

@@ -1,5 +1,5 @@
-import { blockEnd, blockStart, pad } from '../../src/platform/blocks.ts';
-import { FileTree } from '../../src/platform/file-tree.ts';
+import { blockEnd, blockStart, pad } from '../../src/platform/disk/blocks.ts';
+import { FileTree } from '../../src/platform/disk/file-tree.ts';
 import { type Disk, DiskError, type DiskFile } from '../../src/platform/ports.ts';
 import { type DurableFile, SimFile, type Survival } from './disk-file.ts';
 import { Disturbances } from './disturbances.ts';
@@ -58,7 +58,7 @@ const UNBOUNDED_SHOWN_BYTES = 2 ** 40;
 
 /**
  * The disk of one node. Every file and folder entry has a durable and an unsynced image (see `disk-file.ts`,
- * `src/platform/file-tree.ts`). Faults are set by the test: `inject`, `capacityBytes`, `lie`, `latency`, `rot`, `wipe`.
+ * `src/platform/disk/file-tree.ts`). Faults are set by the test: `inject`, `capacityBytes`, `lie`, `latency`, `rot`, `wipe`.
  */
 export class SimDisk {
   /** A write that does not fit writes what fits and fails with ENOSPC. */

@@ -1,4 +1,3 @@
-import { nodeIn } from '../../src/platform/address.ts';
 import type {
   CloseReason,
   Connection,
@@ -9,6 +8,7 @@ import type {
   ListenOptions,
   Network,
 } from '../../src/platform/ports.ts';
+import { nodeIn } from '../../src/platform/text/address.ts';
 import { Disturbances } from './disturbances.ts';
 import type { Incarnation, Machine } from './event.ts';
 import { type LinkConditions, Links, type Nodes, pairOf, pairsOf } from './links.ts';

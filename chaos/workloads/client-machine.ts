@@ -1,5 +1,5 @@
 import { type ClientEvents, OdradekClient, type SaslOptions } from '../../src/client/index.ts';
-import { nodeDigests } from '../../src/platform/digests.ts';
+import { nodeDigests } from '../../src/platform/crypto/digests.ts';
 import { ScramClient } from '../../src/security/scram-client.ts';
 import { type Login, saslLogin } from '../../src/transport/login.ts';
 import type { SimNode } from '../sim/node.ts';

@@ -1,4 +1,4 @@
-import { nodeDigests } from '../../src/platform/digests.ts';
+import { nodeDigests } from '../../src/platform/crypto/digests.ts';
 import { DescribeUserScramCredentials } from '../../src/protocol/messages/describe-user-scram-credentials.ts';
 import { ScramClient } from '../../src/security/scram-client.ts';
 import { type Login, saslLogin } from '../../src/transport/login.ts';

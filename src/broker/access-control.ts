@@ -1,7 +1,7 @@
 import type { MetadataImage } from '../metadata/image.ts';
 import { topicAsked } from '../metadata/topic-asked.ts';
-import { canonicalAddress } from '../platform/address.ts';
 import type { Logger } from '../platform/ports.ts';
+import { canonicalAddress } from '../platform/text/address.ts';
 import type { Operation, Resource } from '../protocol/access.ts';
 import type { Judge } from '../security/admission.ts';
 import { type PermissionOptions, Permissions, type Sender } from '../security/permissions.ts';

@@ -1,9 +1,9 @@
 /** The audit trail: one log line for each denied request and for each administrative change. */
 
-import { canonicalAddress } from '../platform/address.ts';
-import { LineLimit } from '../platform/line-limit.ts';
+import { LineLimit } from '../platform/logging/line-limit.ts';
+import { silentMeter } from '../platform/metrics/silent-meter.ts';
 import type { Clock, Logger, Meter } from '../platform/ports.ts';
-import { silentMeter } from '../platform/silent-meter.ts';
+import { canonicalAddress } from '../platform/text/address.ts';
 import type { Operation, Resource } from '../protocol/access.ts';
 import { ANONYMOUS, principalText } from '../security/principal.ts';
 import type { RequestContext } from './caller.ts';

@@ -7,9 +7,9 @@
  * `ORDINARY_RATIO_MAX` times the input: ordinary producers neither use it nor notice when it is spent.
  */
 
+import { silentMeter } from '../platform/metrics/silent-meter.ts';
 import type { Clock, Meter } from '../platform/ports.ts';
-import { silentMeter } from '../platform/silent-meter.ts';
-import { TokenBucket } from '../platform/token-bucket.ts';
+import { TokenBucket } from '../platform/time/token-bucket.ts';
 import { DecompressionLimitError } from '../protocol/codecs/corrupt.ts';
 import { hasCodec, loadCodec, OPENED_BYTES_MAX } from '../protocol/compression.ts';
 import { type Decompressor, decompressWithin, ORDINARY_RATIO_MAX } from '../protocol/decompression.ts';

@@ -3,10 +3,10 @@
  * it changes by upgrading the nodes, never by a request.
  */
 
-import { CATALOGUE_VERSION } from '../protocol/catalogue-version.ts';
 import { ERROR_CODE, KafkaError } from '../protocol/errors.ts';
 import type { ApiVersionsResponse } from '../protocol/messages/api-versions.ts';
 import { UpdateFeatures } from '../protocol/messages/update-features.ts';
+import { CATALOGUE_VERSION } from '../protocol/protocol-version.ts';
 import { serves } from './serves.ts';
 
 /** The release of Kafka whose administration is served. Tools choose their requests by it. */

@@ -4,8 +4,8 @@
  * Readers of committed records would otherwise wait for ever (KIP-664).
  */
 
+import { silentMeter } from '../platform/metrics/silent-meter.ts';
 import type { Clock, Counter, Logger, Meter, Timer, Timers } from '../platform/ports.ts';
-import { silentMeter } from '../platform/silent-meter.ts';
 import type { Api } from '../protocol/api.ts';
 import { ERROR_CODE, errorDefinition } from '../protocol/errors.ts';
 import {

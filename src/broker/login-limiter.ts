@@ -1,5 +1,5 @@
 import type { Clock } from '../platform/ports.ts';
-import { TokenBucket } from '../platform/token-bucket.ts';
+import { TokenBucket } from '../platform/time/token-bucket.ts';
 import { KafkaError } from '../protocol/errors.ts';
 
 /** An attempt was rejected unchecked, because too many from its address have failed. */

@@ -1,9 +1,9 @@
 import type { MetadataImage } from '../metadata/image.ts';
 import { credentialKey } from '../metadata/sections/scram-credentials.ts';
-import { boundedLogger } from '../platform/bounded-logger.ts';
-import { nodeDigests } from '../platform/digests.ts';
+import { nodeDigests } from '../platform/crypto/digests.ts';
+import { boundedLogger } from '../platform/logging/bounded-logger.ts';
+import { silentMeter } from '../platform/metrics/silent-meter.ts';
 import type { Clock, HashName, Logger, Meter, Random, Timers } from '../platform/ports.ts';
-import { silentMeter } from '../platform/silent-meter.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import {
   SCRAM_MECHANISMS,

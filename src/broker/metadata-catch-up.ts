@@ -7,8 +7,8 @@
 import type { MetadataImage } from '../metadata/image.ts';
 import { OFFSETS_TOPIC_ID, OFFSETS_TOPIC_NAME } from '../metadata/offsets-topic.ts';
 import { topicAsked } from '../metadata/topic-asked.ts';
-import { Pause } from '../platform/pause.ts';
 import type { Clock, Timers } from '../platform/ports.ts';
+import { Pause } from '../platform/time/pause.ts';
 
 /** The longest wait for the controller's response, and again for the entries. Each normally takes one round trip. */
 const WAIT_MS_MAX = 250;

@@ -1,6 +1,6 @@
-import { LineLimit } from '../platform/line-limit.ts';
+import { LineLimit } from '../platform/logging/line-limit.ts';
+import { silentMeter } from '../platform/metrics/silent-meter.ts';
 import type { Clock, Logger, Meter } from '../platform/ports.ts';
-import { silentMeter } from '../platform/silent-meter.ts';
 import { codeOf, ERROR_CODE, errorDefinition } from '../protocol/errors.ts';
 import { ZERO_UUID } from '../protocol/uuid.ts';
 import { principalText } from '../security/principal.ts';

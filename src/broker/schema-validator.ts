@@ -8,8 +8,8 @@
 
 import type { TopicImage } from '../metadata/image.ts';
 import { asError } from '../platform/as-error.ts';
+import { silentMeter } from '../platform/metrics/silent-meter.ts';
 import type { Meter, Timers } from '../platform/ports.ts';
-import { silentMeter } from '../platform/silent-meter.ts';
 import type { Decompressor } from '../protocol/decompression.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import { RecordBatchError, readBatchHeader } from '../protocol/record-batch.ts';

@@ -1,5 +1,5 @@
 import type { Argv } from 'yargs';
-import { packageVersion } from '../platform/package.ts';
+import { packageVersion } from '../platform/process/package.ts';
 import { aclsCommand } from './commands/acls.ts';
 import { clusterCommand } from './commands/cluster.ts';
 import { completionCommand } from './commands/completion.ts';

@@ -1,7 +1,7 @@
 /** Chooses between a node that is fastest at its daily work, and one that takes over thousands of partitions soonest. */
 
 import type { MetadataImage } from '../metadata/image.ts';
-import type { Inlining } from '../platform/v8-flags.ts';
+import type { Inlining } from '../platform/process/v8-flags.ts';
 import type { MetadataStore } from '../server/metadata-store.ts';
 
 /** A fail-over of fewer partitions is short either way. */

@@ -1,8 +1,8 @@
 /** The program of a node: `odradek start` runs it, through `start-node.ts`. */
 import { resolve } from 'node:path';
-import { crashOnUncaught, endAtOnce, exitProcess } from '../platform/crash.ts';
 import { DiskError } from '../platform/ports.ts';
-import { inline } from '../platform/v8-flags.ts';
+import { crashOnUncaught, endAtOnce, exitProcess } from '../platform/process/crash.ts';
+import { inline } from '../platform/process/v8-flags.ts';
 import type { NodeConfig } from '../server/config.ts';
 import type { OdradekNode } from '../server/odradek-node.ts';
 import { followInlining } from './inlining.ts';

@@ -1,6 +1,6 @@
 /** Prints text, JSON and aligned tables to the standard output. */
 
-import { printable, printableJson, printableLines } from '../platform/printable.ts';
+import { printable, printableJson, printableLines } from '../platform/text/printable.ts';
 import { aroundColours } from './style.ts';
 
 let readerGone: () => void = () => process.exit(process.exitCode ?? 0);

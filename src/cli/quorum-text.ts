@@ -1,5 +1,5 @@
+import { votersLost } from '../client/admin/health/cluster-state.ts';
 import type { Admin } from '../client/node.ts';
-import { votersLost } from './health/lost-voters.ts';
 import { table } from './output.ts';
 import { bold, red } from './style.ts';
 

@@ -1,7 +1,7 @@
 import type { Argv } from 'yargs';
 import { asError } from '../platform/as-error.ts';
-import { nearest } from '../platform/nearest.ts';
-import { printable, printableLines } from '../platform/printable.ts';
+import { nearest } from '../platform/text/nearest.ts';
+import { printable, printableLines } from '../platform/text/printable.ts';
 import { watchOutput } from './output.ts';
 
 /** The command line, or the configuration that it names, is wrong: exit status 2. */

@@ -1,5 +1,5 @@
 import { parseArgs } from 'node:util';
-import { collectLessOften, spareHelperThreads, stayOptimized } from '../platform/v8-flags.ts';
+import { collectLessOften, spareHelperThreads, stayOptimized } from '../platform/process/v8-flags.ts';
 import { loadProgram } from './compiled.ts';
 import type { ConfigArguments } from './node-config.ts';
 

@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Argv } from 'yargs';
 import { asError } from '../platform/as-error.ts';
-import { printable } from '../platform/printable.ts';
+import { printable } from '../platform/text/printable.ts';
 import { interruption } from './interrupt.ts';
 import { integer } from './options.ts';
 import { forTerminal, say, sayJson } from './output.ts';

@@ -11,9 +11,9 @@
  * and `group-member.ts` in `consumer/` keep a consumer's state.
  */
 
-import { nodeIn } from '../platform/address.ts';
-import { consoleLogger } from '../platform/console-logger.ts';
+import { consoleLogger } from '../platform/logging/console-logger.ts';
 import type { Clock, Dialer, Digests, Logger, Random, Timers } from '../platform/ports.ts';
+import { nodeIn } from '../platform/text/address.ts';
 import { type CodecLoader, setCodecLoader } from '../protocol/compression.ts';
 import type { Login } from '../transport/login.ts';
 import { Admin } from './admin/admin.ts';

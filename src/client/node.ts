@@ -1,10 +1,10 @@
 /** The client for Node.js: `OdradekClient` with the WebSockets, clock, timers and codecs of Node.js. */
 
-import { nodeClock } from '../platform/clock.ts';
-import { installNativeCrc32c } from '../platform/crc32c.ts';
-import { nodeDigests } from '../platform/digests.ts';
-import { nodeRandom } from '../platform/random.ts';
-import { nodeTimers } from '../platform/timers.ts';
+import { installNativeCrc32c } from '../platform/crypto/crc32c.ts';
+import { nodeDigests } from '../platform/crypto/digests.ts';
+import { nodeRandom } from '../platform/crypto/random.ts';
+import { nodeClock } from '../platform/time/clock.ts';
+import { nodeTimers } from '../platform/time/timers.ts';
 import { nodeCodecs } from '../protocol/codecs/native.ts';
 import { crc32cJs, setCrc32c } from '../protocol/crc32c.ts';
 import { WsDialer } from '../transport/ws-dialer.ts';

@@ -3,7 +3,7 @@
  * needed, as one piece.
  */
 
-export { javascriptDigests } from '../platform/sha256.ts';
+export { javascriptDigests } from '../platform/crypto/sha256.ts';
 export { ScramClient } from '../security/scram-client.ts';
 export { BEARER, tokenMessages } from '../security/token-client.ts';
 export { saslLogin } from '../transport/login.ts';

@@ -1,6 +1,6 @@
 /** Finds options that do nothing, because they are misspelt or belong to another client. */
 
-import { nearest } from '../platform/nearest.ts';
+import { nearest } from '../platform/text/nearest.ts';
 import type { AdminOptions, NewTopic } from './admin/types.ts';
 import { CLUSTER_DEFAULTS } from './cluster/cluster.ts';
 import type { ConsumerOptions, ConsumerRecord } from './consumer/options.ts';

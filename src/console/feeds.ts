@@ -1,5 +1,5 @@
 /** What several pages show of the cluster. */
-import { gatherLogs } from '../cli/health/gather.ts';
+import { gatherLogs } from '../client/admin/health/cluster-state.ts';
 import type { TopicDescription } from '../client/index.ts';
 import { Feed, restFor } from './feed.ts';
 import { admin, theClient } from './session.ts';

@@ -1,5 +1,5 @@
 import type { ClusterDescription } from '../client/index.ts';
-import { addressText, leadsTo } from '../platform/address.ts';
+import { addressText, leadsTo } from '../platform/text/address.ts';
 
 type Broker = ClusterDescription['brokers'][number];
 

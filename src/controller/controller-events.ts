@@ -1,7 +1,7 @@
 import { isLost, type MetadataImage, NO_LEADER } from '../metadata/image.ts';
+import { SharedLines } from '../platform/logging/shared-lines.ts';
+import { silentMeter } from '../platform/metrics/silent-meter.ts';
 import type { Counter, Logger, Meter, Sample } from '../platform/ports.ts';
-import { SharedLines } from '../platform/shared-lines.ts';
-import { silentMeter } from '../platform/silent-meter.ts';
 import type { Draft } from './draft.ts';
 import { CONTROLLER_METRICS as M } from './metrics.ts';
 import {

@@ -2,7 +2,7 @@
 
 import type { MetadataImage } from '../metadata/image.ts';
 import { credentialKey } from '../metadata/sections/scram-credentials.ts';
-import { nodeDigests } from '../platform/digests.ts';
+import { nodeDigests } from '../platform/crypto/digests.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import type {
   AlterUserScramCredentialsRequest,

@@ -10,8 +10,8 @@
 
 import type { MetadataImage } from '../metadata/image.ts';
 import type { MetadataRecord } from '../metadata/records.ts';
+import { silentMeter } from '../platform/metrics/silent-meter.ts';
 import type { Clock, Counter, Logger, Random, Timer, Timers } from '../platform/ports.ts';
-import { silentMeter } from '../platform/silent-meter.ts';
 import type { Api, RequestOf, ResponseOf } from '../protocol/api.ts';
 import { ERROR_CODE, KafkaError } from '../protocol/errors.ts';
 import { ConsumerGroupDescribe } from '../protocol/messages/consumer-group-describe.ts';

@@ -1,8 +1,8 @@
 /** Rejections at a configured limit of a coordinator: the error, its log line and its metric. */
 
-import { LineLimit } from '../platform/line-limit.ts';
+import { LineLimit } from '../platform/logging/line-limit.ts';
+import { silentMeter } from '../platform/metrics/silent-meter.ts';
 import type { Clock, Logger, Meter } from '../platform/ports.ts';
-import { silentMeter } from '../platform/silent-meter.ts';
 import { type ErrorName, KafkaError } from '../protocol/errors.ts';
 import type { GroupLimits } from './limits.ts';
 import { COORDINATOR_METRICS } from './metrics.ts';

@@ -1,6 +1,6 @@
 /** The limits and intervals of the group coordinator. */
 
-import { REGEX_SIZE_MAX } from '../platform/patterns.ts';
+import { REGEX_SIZE_MAX } from '../platform/text/patterns.ts';
 
 export interface GroupLimits {
   /** A member that sends no heartbeat for this long is removed, so a crash is noticed by then. */

@@ -1,6 +1,6 @@
 /** Finds the logs of a directory at its start, and recovers several at once. */
 
-import { SharedLines } from '../platform/shared-lines.ts';
+import { SharedLines } from '../platform/logging/shared-lines.ts';
 import type { OffsetsCheckpoint } from './checkpoint-format.ts';
 import { severalAtOnce } from './file-helpers.ts';
 import type { LogConfig } from './log-config.ts';

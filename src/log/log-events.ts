@@ -1,5 +1,5 @@
+import { silentMeter } from '../platform/metrics/silent-meter.ts';
 import type { Counter, Histogram, Logger, Meter } from '../platform/ports.ts';
-import { silentMeter } from '../platform/silent-meter.ts';
 import { LOG_METRICS } from './metrics.ts';
 
 /** Counts what happens to the logs of one directory, and logs what concerns all of them. */

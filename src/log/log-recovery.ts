@@ -4,7 +4,7 @@
  * cut off, while corruption is left as it is and marks the log `failed`.
  */
 
-import type { SharedLines } from '../platform/shared-lines.ts';
+import type { SharedLines } from '../platform/logging/shared-lines.ts';
 import { judgeDamage, type Verdict } from './batch-scan.ts';
 import type { OffsetsCheckpoint, ProducerSnapshot } from './checkpoint-format.ts';
 import { SegmentSwap } from './compaction/segment-swap.ts';

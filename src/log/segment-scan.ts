@@ -1,7 +1,6 @@
 /** Walks a segment's file in large chunks, batch by batch, checking each. */
 
-import { isPadding, PADDING_MARK } from '../platform/blocks.ts';
-import { hasUnwrittenSector } from '../platform/sectors.ts';
+import { hasUnwrittenSector, isPadding, PADDING_MARK } from '../platform/disk/blocks.ts';
 import type { RecordBatchHeader } from '../protocol/record-batch.ts';
 import { type Damage, findValidBatch, isCutShort, scanBatches } from './batch-scan.ts';
 import { isUnreadable } from './file-helpers.ts';

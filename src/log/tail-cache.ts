@@ -4,7 +4,7 @@
  * bytes. A batch that is not on disk yet is never evicted.
  */
 
-import { Ring } from '../platform/ring.ts';
+import { Ring } from './ring.ts';
 import type { Segment } from './segment.ts';
 
 export interface TailBatch {

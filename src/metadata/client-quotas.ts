@@ -1,6 +1,6 @@
 /** The quotas that clients can have, and the entities that can have them, under Kafka's names. */
 
-import { canonicalAddress, uncompressedAddress } from '../platform/address.ts';
+import { canonicalAddress, uncompressedAddress } from '../platform/text/address.ts';
 import type { MetadataImage } from './image.ts';
 import { type QuotaEntityPart, quotaEntityKey } from './sections/client-quotas.ts';
 

@@ -3,8 +3,8 @@
  * (u32). Their order depends on the ids alone, so equal images have equal bytes on every node.
  */
 
-import { OLDEST_CATALOGUE_VERSION } from '../protocol/catalogue-version.ts';
 import { ProtocolError } from '../protocol/protocol-error.ts';
+import { OLDEST_CATALOGUE_VERSION } from '../protocol/protocol-version.ts';
 import { MetadataImage } from './image.ts';
 import { catalogueLevelIn, decodeRecords, encodeRecords, type MetadataRecord } from './records.ts';
 import { SECTIONS } from './sections/index.ts';

@@ -2,7 +2,7 @@
  * The configs of topics, under Kafka's keys: their types, defaults, valid values and meanings. This table is
  * the only place that knows them, and the documentation is made from it.
  */
-import { nearest } from '../platform/nearest.ts';
+import { nearest } from '../platform/text/nearest.ts';
 import { ABSENT_CONFIGS } from './absent-configs.ts';
 import { IDLE_CONFIGS } from './idle-configs.ts';
 import {

@@ -1,7 +1,7 @@
 /** Clock, Timers and Random of a browser's page or worker. */
 
-import { genuine } from './genuine.ts';
 import type { Clock, Random, Timers } from './ports.ts';
+import { genuine } from './time/genuine.ts';
 
 /** Browsers fire a timer with a longer delay at once. */
 const DELAY_MS_MAX = 2 ** 31 - 1;

@@ -3,15 +3,16 @@
  * imports nothing else of `src/`. Clocks, timers, chance, files and sockets appear only here and in
  * `transport/`, and in the programs on top (`cli/`, `testing/`).
  */
-import { nodeClock } from './clock.ts';
-import { nodeCrash } from './crash.ts';
-import { backgroundPbkdf2 } from './digests.ts';
-import { nodeDisk } from './disk.ts';
-import { openFilesMax } from './open-files.ts';
+
+import { backgroundPbkdf2 } from './crypto/digests.ts';
+import { nodeRandom } from './crypto/random.ts';
+import { nodeDisk } from './disk/node-disk.ts';
+import { nodeStartDisk } from './disk/start-disk.ts';
 import type { Acceptor, Logger, Network, Platform } from './ports.ts';
-import { nodeRandom } from './random.ts';
-import { nodeStartDisk } from './start-disk.ts';
-import { nodeTimers } from './timers.ts';
+import { nodeCrash } from './process/crash.ts';
+import { openFilesMax } from './process/environment.ts';
+import { nodeClock } from './time/clock.ts';
+import { nodeTimers } from './time/timers.ts';
 
 /** Everything a node asks of the world. The network comes from the transport layer (`WsNetwork`,
  * `KafkaNetwork`). */

@@ -18,13 +18,13 @@
 
 import type { Api } from './api.ts';
 import { readInt32, writeInt32 } from './bytes.ts';
-import { CATALOGUE_VERSION } from './catalogue-version.ts';
 import { crc32c } from './crc32c.ts';
 import { FEATURE_LEVEL } from './feature-levels.ts';
 import { type EntryBudget, MessageLimitError } from './message-limits.ts';
 import { PartsReader } from './message-parts.ts';
 import { packArrays, readMsgpack } from './msgpack.ts';
 import { ProtocolError } from './protocol-error.ts';
+import { CATALOGUE_VERSION } from './protocol-version.ts';
 import { RECORD_BATCH_HEADER_BYTES } from './record-batch.ts';
 import { type Infer, int16, int32, string, struct } from './schema.ts';
 import { type Compiled, compile } from './schema-compiler.ts';

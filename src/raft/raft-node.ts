@@ -1,10 +1,10 @@
-import { Pause } from '../platform/pause.ts';
+import { silentMeter } from '../platform/metrics/silent-meter.ts';
 import type { Platform } from '../platform/ports.ts';
-import { silentMeter } from '../platform/silent-meter.ts';
+import { Pause } from '../platform/time/pause.ts';
 import type { AnyApi, RequestOf, ResponseOf } from '../protocol/api.ts';
-import { CATALOGUE_VERSION, OLDEST_CATALOGUE_VERSION } from '../protocol/catalogue-version.ts';
 import { ERROR_CODE, type ErrorName, KafkaError } from '../protocol/errors.ts';
 import { QuorumHello } from '../protocol/messages/quorum-hello.ts';
+import { CATALOGUE_VERSION, OLDEST_CATALOGUE_VERSION } from '../protocol/protocol-version.ts';
 import type { Complete } from '../protocol/schema.ts';
 import type { ConfiguredVoter } from './bootstrap.ts';
 import { Bootstrap } from './bootstrap.ts';

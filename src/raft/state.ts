@@ -1,5 +1,5 @@
-import { CATALOGUE_VERSION } from '../protocol/catalogue-version.ts';
 import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
+import { CATALOGUE_VERSION } from '../protocol/protocol-version.ts';
 import { LogView } from './log-view.ts';
 import type { Progress } from './progress.ts';
 import type {

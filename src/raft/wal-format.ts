@@ -1,4 +1,4 @@
-import { hasUnwrittenSector } from '../platform/sectors.ts';
+import { hasUnwrittenSector } from '../platform/disk/blocks.ts';
 import { crc32c } from '../protocol/crc32c.ts';
 import { RaftError } from './errors.ts';
 import type { Entry, HardState } from './types.ts';

@@ -3,7 +3,7 @@
  * in every registry, and records that name their schema by it can still be read after a move.
  */
 
-import { md5Of } from '../platform/digest.ts';
+import { md5Of } from '../platform/crypto/digests.ts';
 import { writeInt32 } from '../protocol/bytes.ts';
 import { guidFromBytes } from '../protocol/uuid.ts';
 import { spend } from './formats/effort.ts';

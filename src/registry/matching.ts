@@ -3,7 +3,7 @@
  * found if another registry stored it in another spelling, or if the client wrote out its references. Pure.
  */
 
-import { md5Of } from '../platform/digest.ts';
+import { md5Of } from '../platform/crypto/digests.ts';
 import { guidFromBytes } from '../protocol/uuid.ts';
 import type { ParsedSchema } from './compatibility.ts';
 import { RegistryError } from './errors.ts';

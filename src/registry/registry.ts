@@ -12,9 +12,9 @@
  */
 
 import type { OdradekClient } from '../client/index.ts';
-import { LineLimit } from '../platform/line-limit.ts';
+import { LineLimit } from '../platform/logging/line-limit.ts';
+import { silentMeter } from '../platform/metrics/silent-meter.ts';
 import type { HttpAnswer, HttpRequest, Platform } from '../platform/ports.ts';
-import { silentMeter } from '../platform/silent-meter.ts';
 import { HttpRouter } from '../transport/http-router.ts';
 import { REGISTRY_METRICS } from '../transport/registry-metrics.ts';
 import { RegistryError, refusals, TOO_LARGE } from './errors.ts';

@@ -1,8 +1,8 @@
 /** Puts the registry of a node on its HTTP port, and on one of its own where the config names one. */
 
-import { addressText } from '../platform/address.ts';
 import { asError } from '../platform/as-error.ts';
 import type { HttpAnswer, HttpRequest, Listener, Platform } from '../platform/ports.ts';
+import { addressText } from '../platform/text/address.ts';
 import { CLUSTER_SECRET } from '../security/principal.ts';
 import type { HttpRouter } from '../transport/http-router.ts';
 import type { HttpListenOptions } from '../transport/rpc-server.ts';

@@ -5,8 +5,8 @@
  */
 
 import { asError } from '../platform/as-error.ts';
+import { SharedLines } from '../platform/logging/shared-lines.ts';
 import type { Clock, Logger, Timers } from '../platform/ports.ts';
-import { SharedLines } from '../platform/shared-lines.ts';
 import { ERROR_CODE, errorDefinition } from '../protocol/errors.ts';
 import type { AlterPartitionRequest, AlterPartitionResponse } from '../protocol/messages/alter-partition.ts';
 import type { AlterOutcome } from './isr-state.ts';

@@ -15,8 +15,8 @@
  */
 
 import type { CheckOptions, ProducerEntry, SentMarker, Verification } from '../log/producer-states.ts';
-import { Pause } from '../platform/pause.ts';
 import type { Clock, Logger, Meter, Timer, Timers } from '../platform/ports.ts';
+import { Pause } from '../platform/time/pause.ts';
 import { ERROR_CODE, type ErrorName } from '../protocol/errors.ts';
 import type { FetchRequest, FetchResponse } from '../protocol/messages/fetch.ts';
 import { CopyThrottle } from './copy-throttle.ts';

@@ -1,5 +1,5 @@
+import { silentMeter } from '../platform/metrics/silent-meter.ts';
 import type { Counter, Histogram, Meter } from '../platform/ports.ts';
-import { silentMeter } from '../platform/silent-meter.ts';
 import { REPLICATION_METRICS as M } from './metrics.ts';
 
 /** Counters and timings of what happens to the replicas of one broker. */

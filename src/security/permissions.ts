@@ -1,7 +1,7 @@
 /** Decides who may do what, by the entries of the access control list (as Kafka's StandardAuthorizer does). */
 
 import type { AclImage } from '../metadata/acls.ts';
-import { canonicalAddress } from '../platform/address.ts';
+import { canonicalAddress } from '../platform/text/address.ts';
 import {
   OPERATION,
   type Operation,

@@ -1,7 +1,7 @@
 /** Logins by token (OAUTHBEARER, RFC 7628): an issuer whom this cluster trusts has signed who the caller is. */
 
 import type { JWTPayload, JWTVerifyGetKey } from 'jose';
-import { truncated } from '../platform/bounded-logger.ts';
+import { truncated } from '../platform/logging/bounded-logger.ts';
 import type { Clock } from '../platform/ports.ts';
 import { textOf } from '../protocol/scram.ts';
 import { type AsyncExchange, checkActsForItself, LoginError } from './mechanisms.ts';

@@ -4,7 +4,7 @@ import type { BrokerContext } from '../broker/context.ts';
 import { FEATURES } from '../broker/features.ts';
 import { authenticated, guarded } from '../broker/guard.ts';
 import { brokerRoutes } from '../broker/handlers.ts';
-import { boundedLogger } from '../platform/bounded-logger.ts';
+import { boundedLogger } from '../platform/logging/bounded-logger.ts';
 import type { Platform } from '../platform/ports.ts';
 import type { Api } from '../protocol/api.ts';
 import type { RaftNode } from '../raft/raft-node.ts';

@@ -1,5 +1,5 @@
 import type * as z from 'zod';
-import { nearest } from '../platform/nearest.ts';
+import { nearest } from '../platform/text/nearest.ts';
 import { configSchema, type NodeConfig } from './config.ts';
 import { type ConfigKey, configKey, keysIn, nearestKey } from './config-keys.ts';
 import { unitsOf } from './config-values.ts';

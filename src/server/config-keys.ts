@@ -1,5 +1,5 @@
 import * as z from 'zod';
-import { nearest } from '../platform/nearest.ts';
+import { nearest } from '../platform/text/nearest.ts';
 import { configSchema } from './config.ts';
 
 /** One key of the configuration, described for the person who sets it. */

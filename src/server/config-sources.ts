@@ -4,7 +4,7 @@
  * the value was written.
  */
 import { isMap, isScalar, LineCounter, parseDocument, type YAMLMap } from 'yaml';
-import { nearest } from '../platform/nearest.ts';
+import { nearest } from '../platform/text/nearest.ts';
 import type { NodeConfig } from './config.ts';
 import { ConfigError, checkConfig, unknownKey } from './config-check.ts';
 import { configKey, configKeys, ENV_PREFIX, keyOfVariable, keysIn } from './config-keys.ts';

@@ -6,9 +6,9 @@
 import * as z from 'zod';
 import { GROUP_LIMITS } from '../coordinator/limits.ts';
 import { TRANSACTION_LIMITS } from '../coordinator/transactions/limits.ts';
-import { REGEX_SIZE_MAX } from '../platform/patterns.ts';
-import { CATALOGUE_VERSION, OLDEST_CATALOGUE_VERSION } from '../protocol/catalogue-version.ts';
+import { REGEX_SIZE_MAX } from '../platform/text/patterns.ts';
 import { MESSAGE_LIMITS } from '../protocol/message-limits.ts';
+import { CATALOGUE_VERSION, OLDEST_CATALOGUE_VERSION } from '../protocol/protocol-version.ts';
 import { mappingOf } from '../security/mapping-rules.ts';
 import {
   advertisedPort,

@@ -1,5 +1,5 @@
 import type { MetadataImage } from '../metadata/image.ts';
-import { leadsTo } from '../platform/address.ts';
+import { leadsTo } from '../platform/text/address.ts';
 import type { HttpCall, HttpRoute } from '../transport/http-router.ts';
 import { StaticFiles } from '../transport/static-files.ts';
 import { NODE_LISTENER } from './listener-config.ts';

@@ -1,6 +1,6 @@
 import type { Controller } from '../controller/controller.ts';
-import { OLDEST_CATALOGUE_VERSION } from '../protocol/catalogue-version.ts';
 import type { DescribeQuorumResponse } from '../protocol/messages/describe-quorum.ts';
+import { OLDEST_CATALOGUE_VERSION } from '../protocol/protocol-version.ts';
 import type { QuorumDescription, ReplicaDescription } from '../raft/describe.ts';
 
 /** The quorum's own description in the terms of the protocol. */

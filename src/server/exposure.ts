@@ -1,4 +1,4 @@
-import { isLoopback } from '../platform/address.ts';
+import { isLoopback } from '../platform/text/address.ts';
 import type { NodeConfig } from './config.ts';
 import { type ListenerConfig, listenerConfigs } from './listener-config.ts';
 import { haveNodesProof } from './node-login.ts';

@@ -1,6 +1,6 @@
 import type { MetadataImage } from '../metadata/image.ts';
-import { addressText, isLoopback } from '../platform/address.ts';
 import type { Listener, ListenOptions, Platform } from '../platform/ports.ts';
+import { addressText, isLoopback } from '../platform/text/address.ts';
 import { kafkaWire } from '../transport/kafka-wire.ts';
 import { msgpackWire } from '../transport/msgpack-wire.ts';
 import type { RpcServer } from '../transport/rpc-server.ts';

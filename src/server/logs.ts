@@ -1,9 +1,9 @@
 import { type CleanerTuning, LogDirectory } from '../log/log-directory.ts';
 import { brokerConfigIn, CLEANER_BACKOFF, CLEANER_RATE } from '../metadata/broker-configs.ts';
 import type { MetadataImage } from '../metadata/image.ts';
-import { boundedDisk } from '../platform/bounded-disk.ts';
+import { boundedDisk } from '../platform/disk/bounded-disk.ts';
+import { timedDisk } from '../platform/disk/timed-disk.ts';
 import type { Platform } from '../platform/ports.ts';
-import { timedDisk } from '../platform/timed-disk.ts';
 import type { NodeConfig } from './config.ts';
 
 /**

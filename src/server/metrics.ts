@@ -6,7 +6,7 @@ import { TRANSACTION_METRICS } from '../coordinator/transactions/metrics.ts';
 import { sampledGroups } from '../coordinator/usage.ts';
 import { LOG_METRICS } from '../log/metrics.ts';
 import type { MetadataImage } from '../metadata/image.ts';
-import { PROCESS_METRICS } from '../platform/metrics.ts';
+import { PROCESS_METRICS } from '../platform/metrics/process-metrics.ts';
 import type { HttpAnswer, Meter, Metric, Sample } from '../platform/ports.ts';
 import { CLUSTER_NAME } from '../protocol/access.ts';
 import { RAFT_METRICS } from '../raft/metrics.ts';

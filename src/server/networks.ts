@@ -1,7 +1,7 @@
-import { boundedLogger } from '../platform/bounded-logger.ts';
-import { nodeClock } from '../platform/clock.ts';
+import { boundedLogger } from '../platform/logging/bounded-logger.ts';
 import type { Acceptor, Logger, Meter, Network } from '../platform/ports.ts';
-import { nodeTimers } from '../platform/timers.ts';
+import { nodeClock } from '../platform/time/clock.ts';
+import { nodeTimers } from '../platform/time/timers.ts';
 import { BufferBudget } from '../transport/buffer-budget.ts';
 import { KafkaNetwork } from '../transport/kafka-network.ts';
 import { TlsIdentity } from '../transport/tls.ts';

@@ -1,5 +1,5 @@
 import type { AccessControlOptions } from '../broker/access-control.ts';
-import { nodeDigests } from '../platform/digests.ts';
+import { nodeDigests } from '../platform/crypto/digests.ts';
 import type { Platform, Random } from '../platform/ports.ts';
 import { mappingOf } from '../security/mapping-rules.ts';
 import { CLUSTER_SECRET, NODE, type Principal, USER } from '../security/principal.ts';

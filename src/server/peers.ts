@@ -1,5 +1,4 @@
 import type { MetadataImage } from '../metadata/image.ts';
-import { addressText } from '../platform/address.ts';
 import type {
   CloseReason,
   Connection,
@@ -8,6 +7,7 @@ import type {
   Logger,
   Platform,
 } from '../platform/ports.ts';
+import { addressText } from '../platform/text/address.ts';
 import type { Api } from '../protocol/api.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import { type OriginalCaller, ProxyConnection } from '../protocol/messages/proxy-connection.ts';

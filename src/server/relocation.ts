@@ -6,8 +6,8 @@
  */
 
 import { type BrokerImage, MetadataImage } from '../metadata/image.ts';
-import { addressText } from '../platform/address.ts';
 import type { Logger } from '../platform/ports.ts';
+import { addressText } from '../platform/text/address.ts';
 import type { Endpoint, Voter } from '../raft/types.ts';
 import { addressOf } from './voter-addresses.ts';
 

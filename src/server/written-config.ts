@@ -1,4 +1,4 @@
-import { addressText } from '../platform/address.ts';
+import { addressText } from '../platform/text/address.ts';
 import type { NodeConfig } from './config.ts';
 import { configKey } from './config-keys.ts';
 

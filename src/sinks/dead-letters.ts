@@ -1,8 +1,8 @@
 /** Records that can never be stored go to a topic of their own, each of them once. */
 
 import type { Consumer, Odradek, TransactionalProducer } from '../client/node.ts';
+import { nodeRandom } from '../platform/crypto/random.ts';
 import type { Logger, Meter } from '../platform/ports.ts';
-import { nodeRandom } from '../platform/random.ts';
 import { SINK_METRICS } from './metrics.ts';
 import type { RejectedRecord, SinkPartition } from './store.ts';
 

@@ -6,10 +6,10 @@
 import { silentLogger } from '../client/cluster/rpc.ts';
 import type { Odradek } from '../client/node.ts';
 import { asError } from '../platform/as-error.ts';
-import { nodeClock } from '../platform/clock.ts';
-import { measureProcess } from '../platform/metrics.ts';
+import { measureProcess } from '../platform/metrics/process-metrics.ts';
+import { PrometheusMeter } from '../platform/metrics/prometheus.ts';
 import type { Logger, Meter } from '../platform/ports.ts';
-import { PrometheusMeter } from '../platform/prometheus.ts';
+import { nodeClock } from '../platform/time/clock.ts';
 import { SinkError } from './errors.ts';
 import type { SinkKind } from './kind.ts';
 import { kinds, type SinkConfig } from './kinds.ts';

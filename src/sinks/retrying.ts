@@ -1,8 +1,8 @@
 import { mustRejoin } from '../client/errors.ts';
 import { ClientError } from '../client/node.ts';
 import { asError } from '../platform/as-error.ts';
-import { nodeClock } from '../platform/clock.ts';
-import { nodeTimers } from '../platform/timers.ts';
+import { nodeClock } from '../platform/time/clock.ts';
+import { nodeTimers } from '../platform/time/timers.ts';
 import { SinkError } from './errors.ts';
 
 const FIRST_WAIT_MS = 100;

@@ -2,7 +2,7 @@
 
 import * as z from 'zod';
 import { asError } from '../platform/as-error.ts';
-import { nearest } from '../platform/nearest.ts';
+import { nearest } from '../platform/text/nearest.ts';
 import { SinkError } from './errors.ts';
 
 const name = z.string().min(1);

@@ -1,11 +1,11 @@
 import type { MetadataImage } from '../metadata/image.ts';
-import { addressText } from '../platform/address.ts';
 import { asError } from '../platform/as-error.ts';
-import { nodeClock } from '../platform/clock.ts';
-import { measureDisk, measureProcess } from '../platform/metrics.ts';
-import { packageRoot } from '../platform/package.ts';
+import { measureDisk, measureProcess } from '../platform/metrics/process-metrics.ts';
+import { PrometheusMeter } from '../platform/metrics/prometheus.ts';
 import type { Logger } from '../platform/ports.ts';
-import { PrometheusMeter } from '../platform/prometheus.ts';
+import { packageRoot } from '../platform/process/package.ts';
+import { addressText } from '../platform/text/address.ts';
+import { nodeClock } from '../platform/time/clock.ts';
 import { serveRegistry } from '../registry/serve.ts';
 import type { NodeConfig } from '../server/config.ts';
 import { consoleRoutes } from '../server/console.ts';

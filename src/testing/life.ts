@@ -1,6 +1,6 @@
 import { asError } from '../platform/as-error.ts';
-import { nodeClock } from '../platform/clock.ts';
-import { backgroundPbkdf2 } from '../platform/digests.ts';
+import { backgroundPbkdf2 } from '../platform/crypto/digests.ts';
+import { nodeRandom } from '../platform/crypto/random.ts';
 import type {
   Acceptor,
   Connection,
@@ -11,7 +11,7 @@ import type {
   Meter,
   Platform,
 } from '../platform/ports.ts';
-import { nodeRandom } from '../platform/random.ts';
+import { nodeClock } from '../platform/time/clock.ts';
 import type { NodeConfig } from '../server/config.ts';
 import { createNetworks } from '../server/networks.ts';
 import { LifeDisk } from './life-disk.ts';

@@ -1,5 +1,5 @@
 import { createServer, type Server, type Socket } from 'node:net';
-import { nodeRandom } from '../platform/random.ts';
+import { nodeRandom } from '../platform/crypto/random.ts';
 import type { ListenAddress, Sockets } from '../transport/sockets.ts';
 import { pause } from './wait.ts';
 

@@ -1,8 +1,8 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { nodeDisk } from '../platform/disk.ts';
-import { MemoryDisk } from '../platform/memory-disk.ts';
+import { MemoryDisk } from '../platform/disk/memory-disk.ts';
+import { nodeDisk } from '../platform/disk/node-disk.ts';
 import type { Disk } from '../platform/ports.ts';
 
 /** The storage of one node, which outlives each of its lives. */

@@ -1,6 +1,6 @@
 import { silentLogger } from '../client/cluster/rpc.ts';
 import type { NewTopic } from '../client/index.ts';
-import { installNativeCrc32c } from '../platform/crc32c.ts';
+import { installNativeCrc32c } from '../platform/crypto/crc32c.ts';
 import type { Logger } from '../platform/ports.ts';
 import { nodeCodecs } from '../protocol/codecs/native.ts';
 import { setCodecLoader } from '../protocol/compression.ts';
@@ -122,7 +122,7 @@ async function createTopics(cluster: TestCluster, topics: readonly (string | New
 async function loggerOf(logger: ClusterOptions['logger']): Promise<Logger> {
   if (logger === undefined) return silentLogger;
   if (logger !== 'pretty') return logger;
-  const { createLogger, prettyStream } = await import('../platform/logger.ts');
+  const { createLogger, prettyStream } = await import('../platform/logging/logger.ts');
   return createLogger({ level: 'info', stream: await prettyStream() });
 }
 

@@ -1,5 +1,5 @@
 import type { Timer, Timers } from '../platform/ports.ts';
-import { nodeTimers } from '../platform/timers.ts';
+import { nodeTimers } from '../platform/time/timers.ts';
 
 interface PendingTimer {
   handle: Timer | undefined;

@@ -1,5 +1,5 @@
-import { nodeClock } from '../platform/clock.ts';
-import { nodeTimers } from '../platform/timers.ts';
+import { nodeClock } from '../platform/time/clock.ts';
+import { nodeTimers } from '../platform/time/timers.ts';
 
 const POLL_MS = 2;
 

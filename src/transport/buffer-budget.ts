@@ -1,5 +1,5 @@
+import { silentMeter } from '../platform/metrics/silent-meter.ts';
 import type { Counter, Logger, Meter } from '../platform/ports.ts';
-import { silentMeter } from '../platform/silent-meter.ts';
 import { TRANSPORT_METRICS } from './metrics.ts';
 
 /** The part of a budget that one connection holds. */

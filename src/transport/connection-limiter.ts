@@ -1,4 +1,4 @@
-import { TokenBucket } from '../platform/token-bucket.ts';
+import { TokenBucket } from '../platform/time/token-bucket.ts';
 import { ANONYMOUS, type Principal, principalText, USER } from '../security/principal.ts';
 
 /** Limits the connections that a server takes, and their rate. */

@@ -1,7 +1,7 @@
 /** The two ends of a connection that one node proxies to another for a client. */
 
-import { isLoopback } from '../platform/address.ts';
 import type { Connection, ConnectionHandlers } from '../platform/ports.ts';
+import { isLoopback } from '../platform/text/address.ts';
 import { decodeRequestHeader, decodeResponseBody, decodeResponseHeader } from '../protocol/codec.ts';
 import { ERROR_CODE } from '../protocol/errors.ts';
 import type { OriginalCaller } from '../protocol/messages/proxy-connection.ts';

@@ -1,5 +1,5 @@
-import { type Deadline, Deadlines } from '../platform/deadlines.ts';
 import type { CloseReason } from '../platform/ports.ts';
+import { type Deadline, Deadlines } from '../platform/time/deadlines.ts';
 import type { AnyApi, Api } from '../protocol/api.ts';
 import { decodeResponseBody, type ResponseFrame } from '../protocol/codec.ts';
 import { errorFor, KafkaError } from '../protocol/errors.ts';

@@ -1,6 +1,5 @@
 import type { Connection, ConnectionHandlers, Logger } from '../platform/ports.ts';
 import type { AnyApi } from '../protocol/api.ts';
-import { agreedVersion } from '../protocol/catalogue-version.ts';
 import type { Encoding } from '../protocol/encoding.ts';
 import { codeOf, ERROR_CODE, KafkaError } from '../protocol/errors.ts';
 import { EntryBudget, MessageLimitError, type MessageLimits } from '../protocol/message-limits.ts';
@@ -9,6 +8,7 @@ import type { OriginalCaller } from '../protocol/messages/proxy-connection.ts';
 import { SaslAuthenticate } from '../protocol/messages/sasl-authenticate.ts';
 import { SaslHandshake } from '../protocol/messages/sasl-handshake.ts';
 import { ProtocolError } from '../protocol/protocol-error.ts';
+import { agreedVersion } from '../protocol/protocol-version.ts';
 import { ANONYMOUS, NODE, type Principal } from '../security/principal.ts';
 import type { Slot } from './connection-gate.ts';
 import type { ConnectionLimit } from './connection-limiter.ts';

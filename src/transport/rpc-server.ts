@@ -1,5 +1,6 @@
-import { boundedLogger } from '../platform/bounded-logger.ts';
-import { LineLimit } from '../platform/line-limit.ts';
+import { boundedLogger } from '../platform/logging/bounded-logger.ts';
+import { LineLimit } from '../platform/logging/line-limit.ts';
+import { silentMeter } from '../platform/metrics/silent-meter.ts';
 import type {
   Acceptor,
   Clock,
@@ -14,11 +15,10 @@ import type {
   Sample,
   Timers,
 } from '../platform/ports.ts';
-import { silentMeter } from '../platform/silent-meter.ts';
-import { CATALOGUE_VERSION } from '../protocol/catalogue-version.ts';
 import { ERROR_CODE } from '../protocol/errors.ts';
 import { MESSAGE_LIMITS } from '../protocol/message-limits.ts';
 import { ApiVersions, type ApiVersionsResponse } from '../protocol/messages/api-versions.ts';
+import { CATALOGUE_VERSION } from '../protocol/protocol-version.ts';
 import type { Principal } from '../security/principal.ts';
 import { ConnectionGate, PROBATION_SOCKETS_MAX, type Slot } from './connection-gate.ts';
 import {

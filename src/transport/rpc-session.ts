@@ -1,6 +1,5 @@
 import type { Clock, CloseReason, Connection, Dialer, Timer, Timers } from '../platform/ports.ts';
 import type { AnyApi, Api } from '../protocol/api.ts';
-import { agreedVersion, CATALOGUE_VERSION, OLDEST_CATALOGUE_VERSION } from '../protocol/catalogue-version.ts';
 import {
   decodeResponseBody,
   decodeResponseHeader,
@@ -10,6 +9,7 @@ import {
 import { errorFor } from '../protocol/errors.ts';
 import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
 import { ApiVersions, type ApiVersionsResponse } from '../protocol/messages/api-versions.ts';
+import { agreedVersion, CATALOGUE_VERSION, OLDEST_CATALOGUE_VERSION } from '../protocol/protocol-version.ts';
 import type { Login } from './login.ts';
 import { RpcError } from './rpc-error.ts';
 import { totalBytes } from './ws-fragments.ts';

@@ -7,7 +7,7 @@ import type {
   ConnectionTls,
   MessageLimit,
 } from '../platform/ports.ts';
-import { nextTick, setImmediate } from '../platform/real-timers.ts';
+import { nextTick, setImmediate } from '../platform/time/real-timers.ts';
 import type { BudgetShare, BufferBudget } from './buffer-budget.ts';
 import { closeText, reasonOfCode, reasonOfSocketError } from './close-reason.ts';
 import { mergeSmallParts, totalBytes } from './ws-fragments.ts';

@@ -1,7 +1,7 @@
 import type { connect, Socket } from 'node:net';
 import { WebSocket } from 'ws';
 import type { Connection, ConnectionHandlers, Dialer, Timers } from '../platform/ports.ts';
-import { nodeTimers } from '../platform/timers.ts';
+import { nodeTimers } from '../platform/time/timers.ts';
 import { connectWithLargeReads } from './large-reads.ts';
 import { type Sockets, systemSockets } from './sockets.ts';
 import type { Pem } from './tls.ts';

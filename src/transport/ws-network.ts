@@ -13,7 +13,6 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { AddressInfo, Server as NetServer } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { type WebSocket, WebSocketServer } from 'ws';
-import { nodeIn } from '../platform/address.ts';
 import type {
   CloseReason,
   ConnectionHandlers,
@@ -24,6 +23,7 @@ import type {
   Network,
   Timers,
 } from '../platform/ports.ts';
+import { nodeIn } from '../platform/text/address.ts';
 import type { BufferBudget } from './buffer-budget.ts';
 import { preflightAnswer, readableBy } from './cors.ts';
 import { BODY_TIMEOUT_MS, readBody } from './http-body.ts';

@@ -11,8 +11,8 @@ import { TRANSACTION_LIMITS } from '../../src/coordinator/transactions/limits.ts
 import { MetadataImage } from '../../src/metadata/image.ts';
 import type { MetadataRecord } from '../../src/metadata/records.ts';
 import { decodeSnapshot, encodeSnapshot } from '../../src/metadata/snapshot.ts';
-import { PrometheusMeter } from '../../src/platform/prometheus.ts';
-import { CATALOGUE_VERSION } from '../../src/protocol/catalogue-version.ts';
+import { PrometheusMeter } from '../../src/platform/metrics/prometheus.ts';
+import { CATALOGUE_VERSION } from '../../src/protocol/protocol-version.ts';
 import { FakeLog, FakeTime, fakeRandom, settled, topicRecords } from '../coordinator/support/fakes.ts';
 
 const TOPIC = 'AQEBAQEBAQEBAQEBAQEBAQ';

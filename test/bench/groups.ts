@@ -6,8 +6,8 @@
 import { readFileSync } from 'node:fs';
 import { RpcLink } from '../../src/client/cluster/node-links.ts';
 import { Odradek } from '../../src/client/node.ts';
-import { nodeClock } from '../../src/platform/clock.ts';
-import { nodeTimers } from '../../src/platform/timers.ts';
+import { nodeClock } from '../../src/platform/time/clock.ts';
+import { nodeTimers } from '../../src/platform/time/timers.ts';
 import type { Api } from '../../src/protocol/api.ts';
 import { writeSubscription } from '../../src/protocol/consumer-protocol.ts';
 import { ERROR_CODE, errorFor } from '../../src/protocol/errors.ts';

@@ -3,7 +3,7 @@ import { beforeEach, expect, test } from 'vitest';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { brokerRoutes } from '../../src/broker/handlers.ts';
 import { Logins } from '../../src/broker/logins.ts';
-import { nodeDigests } from '../../src/platform/digests.ts';
+import { nodeDigests } from '../../src/platform/crypto/digests.ts';
 import { ListGroups } from '../../src/protocol/messages/list-groups.ts';
 import { scramCredential } from '../../src/protocol/scram.ts';
 import { ScramClient } from '../../src/security/scram-client.ts';

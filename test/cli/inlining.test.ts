@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { followInlining } from '../../src/cli/inlining.ts';
 import { encodeRecords, type MetadataRecord } from '../../src/metadata/records.ts';
-import { CATALOGUE_VERSION } from '../../src/protocol/catalogue-version.ts';
+import { CATALOGUE_VERSION } from '../../src/protocol/protocol-version.ts';
 import { uuidFrom } from '../../src/protocol/uuid.ts';
 import { MetadataStore } from '../../src/server/metadata-store.ts';
 

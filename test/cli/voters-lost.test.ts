@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { votersLost } from '../../src/cli/health/lost-voters.ts';
+import { votersLost } from '../../src/client/admin/health/cluster-state.ts';
 
 const replica = (replicaId: number, directoryId: string) => ({
   replicaId,

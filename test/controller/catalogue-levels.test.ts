@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { decodeRecords } from '../../src/metadata/records.ts';
-import { CATALOGUE_VERSION } from '../../src/protocol/catalogue-version.ts';
+import { CATALOGUE_VERSION } from '../../src/protocol/protocol-version.ts';
 import { Harness } from './support/harness.ts';
 
 describe('the level of the catalogue', () => {

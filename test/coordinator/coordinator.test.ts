@@ -2,8 +2,8 @@ import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { GroupCoordinator } from '../../src/coordinator/coordinator.ts';
 import { GROUP_LIMITS, type GroupLimits } from '../../src/coordinator/limits.ts';
 import { encodeRecords, type MetadataRecord } from '../../src/metadata/records.ts';
-import { CATALOGUE_VERSION } from '../../src/protocol/catalogue-version.ts';
 import { ERROR_CODE, KafkaError } from '../../src/protocol/errors.ts';
+import { CATALOGUE_VERSION } from '../../src/protocol/protocol-version.ts';
 import { FakeLog, FakeLogger, FakeTime, fakeRandom, settled, topicRecords } from './support/fakes.ts';
 
 const TOPIC = 'AQEBAQEBAQEBAQEBAQEBAQ';

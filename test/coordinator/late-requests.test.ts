@@ -2,8 +2,8 @@
 
 import { beforeEach, expect, test } from 'vitest';
 import { GroupCoordinator } from '../../src/coordinator/coordinator.ts';
-import { CATALOGUE_VERSION } from '../../src/protocol/catalogue-version.ts';
 import { ERROR_CODE } from '../../src/protocol/errors.ts';
+import { CATALOGUE_VERSION } from '../../src/protocol/protocol-version.ts';
 import { FakeLog, FakeLogger, FakeTime, fakeRandom, topicRecords } from './support/fakes.ts';
 
 const TOPIC = 'AQEBAQEBAQEBAQEBAQEBAQ';

@@ -7,7 +7,7 @@ import { TransactionCoordinator } from '../../src/coordinator/transactions/coord
 import { TRANSACTION_LIMITS, type TransactionLimits } from '../../src/coordinator/transactions/limits.ts';
 import type { MetadataRecord } from '../../src/metadata/records.ts';
 import { decodeSnapshot, encodeSnapshot } from '../../src/metadata/snapshot.ts';
-import { PrometheusMeter } from '../../src/platform/prometheus.ts';
+import { PrometheusMeter } from '../../src/platform/metrics/prometheus.ts';
 import { errorDefinition } from '../../src/protocol/errors.ts';
 import { FEATURE_LEVEL } from '../../src/protocol/feature-levels.ts';
 import { CLIENT, EMPTY, TOPIC } from './support/core-world.ts';

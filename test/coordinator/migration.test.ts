@@ -3,10 +3,10 @@ import { GroupCoordinatorCore } from '../../src/coordinator/core.ts';
 import { GROUP_LIMITS } from '../../src/coordinator/limits.ts';
 import { MetadataImage } from '../../src/metadata/image.ts';
 import type { MetadataRecord } from '../../src/metadata/records.ts';
-import { CATALOGUE_VERSION } from '../../src/protocol/catalogue-version.ts';
 import { writeSubscription } from '../../src/protocol/consumer-protocol.ts';
 import type { ERROR_CODE } from '../../src/protocol/errors.ts';
 import type { JoinGroupResponse } from '../../src/protocol/messages/join-group.ts';
+import { CATALOGUE_VERSION } from '../../src/protocol/protocol-version.ts';
 import { topicRecords } from './support/fakes.ts';
 
 const TOPIC = 'AQEBAQEBAQEBAQEBAQEBAQ';

@@ -4,7 +4,6 @@ import { GROUP_LIMITS } from '../../src/coordinator/limits.ts';
 import { arrange } from '../../src/coordinator/streams/topology.ts';
 import { MetadataImage } from '../../src/metadata/image.ts';
 import type { MetadataRecord } from '../../src/metadata/records.ts';
-import { CATALOGUE_VERSION } from '../../src/protocol/catalogue-version.ts';
 import type { ERROR_CODE } from '../../src/protocol/errors.ts';
 import {
   STREAMS_STATUS,
@@ -12,6 +11,7 @@ import {
   type Tasks,
   type Topology,
 } from '../../src/protocol/messages/streams-group-heartbeat.ts';
+import { CATALOGUE_VERSION } from '../../src/protocol/protocol-version.ts';
 import { uuidFromBytes } from '../../src/protocol/uuid.ts';
 import { topicRecords } from './support/fakes.ts';
 

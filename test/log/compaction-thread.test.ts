@@ -9,12 +9,12 @@ import { answersWith } from '../../src/log/compaction/work-thread.ts';
 import { DEFAULT_LOG_CONFIG } from '../../src/log/log-config.ts';
 import { LogDirectory } from '../../src/log/log-directory.ts';
 import type { PartitionLog } from '../../src/log/partition-log.ts';
-import { startBackgroundThread } from '../../src/platform/background-thread.ts';
-import { nodeClock as clock } from '../../src/platform/clock.ts';
-import { nodeDisk as disk } from '../../src/platform/disk.ts';
+import { nodeRandom as random } from '../../src/platform/crypto/random.ts';
+import { nodeDisk as disk } from '../../src/platform/disk/node-disk.ts';
 import type { BackgroundThread, Disk, Logger } from '../../src/platform/ports.ts';
-import { nodeRandom as random } from '../../src/platform/random.ts';
-import { nodeTimers as timers } from '../../src/platform/timers.ts';
+import { startBackgroundThread } from '../../src/platform/process/background-thread.ts';
+import { nodeClock as clock } from '../../src/platform/time/clock.ts';
+import { nodeTimers as timers } from '../../src/platform/time/timers.ts';
 import { batch, TestNode, TOPIC, valuesIn } from './support.ts';
 
 const KEYS = 7;

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { PartitionLog } from '../../src/log/partition-log.ts';
-import { BLOCK_BYTES, pad } from '../../src/platform/blocks.ts';
+import { BLOCK_BYTES, pad } from '../../src/platform/disk/blocks.ts';
 import { stampBatch } from '../../src/protocol/record-batch.ts';
 import { batch, FOLDER, TestNode, TOPIC } from './support.ts';
 

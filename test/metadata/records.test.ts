@@ -3,8 +3,8 @@ import { describe, expect, test } from 'vitest';
 import { RecordCodec } from '../../src/metadata/record-codec.ts';
 import { decodeRecords, encodeRecords, type MetadataRecord, RECORDS } from '../../src/metadata/records.ts';
 import type { RecordIn } from '../../src/metadata/section.ts';
-import { CATALOGUE_VERSION } from '../../src/protocol/catalogue-version.ts';
 import { ProtocolError } from '../../src/protocol/protocol-error.ts';
+import { CATALOGUE_VERSION } from '../../src/protocol/protocol-version.ts';
 import { array, bytes, int32, string, struct } from '../../src/protocol/schema.ts';
 import { uuidFrom } from '../../src/protocol/uuid.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { boundedDisk } from '../../src/platform/bounded-disk.ts';
+import { boundedDisk } from '../../src/platform/disk/bounded-disk.ts';
 import type { Disk } from '../../src/platform/ports.ts';
 
 test('so many calls are under way at most, the others follow in their order, and a failure frees its place', async () => {

@@ -16,8 +16,8 @@ afterEach(() => rmSync(dir, { recursive: true }));
 const endWhileDiskHangs = (end: string) =>
   runScript(`
     import { open } from 'node:fs/promises';
-    import { endAtOnce, exitProcess } from './src/platform/crash.ts';
-    import { underWay } from './src/platform/disk-calls.ts';
+    import { endAtOnce, exitProcess } from './src/platform/process/crash.ts';
+    import { underWay } from './src/platform/disk/disk-calls.ts';
     process.on('SIGTERM', () => {});
     void underWay('the pipe', open(${JSON.stringify(join(dir, 'pipe'))}, 'r'));
     await ${end};`);
@@ -35,8 +35,8 @@ test('a node that stops in good order while its disk hangs has ended itself, and
 
 test('a disk that answers in the end changes no status', () => {
   const { status } = runScript(`
-    import { exitProcess } from './src/platform/crash.ts';
-    import { underWay } from './src/platform/disk-calls.ts';
+    import { exitProcess } from './src/platform/process/crash.ts';
+    import { underWay } from './src/platform/disk/disk-calls.ts';
     void underWay('a file', new Promise((resolve) => setTimeout(resolve, 50)));
     await exitProcess(1);`);
   expect(status).toBe(1);
@@ -44,7 +44,7 @@ test('a disk that answers in the end changes no status', () => {
 
 test('an error that nobody caught is a crash, also where nobody reads of it', () => {
   const { status, stderr } = runScript(`
-    import { crashOnUncaught } from './src/platform/crash.ts';
+    import { crashOnUncaught } from './src/platform/process/crash.ts';
     crashOnUncaught();
     process.stderr.emit('error', new Error('EPIPE'));
     setTimeout(() => { throw new Error('planted'); });

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { buildSync } from 'esbuild';
 import { expect, test } from 'vitest';
-import { lockFolder } from '../../src/platform/folder-lock.ts';
+import { lockFolder } from '../../src/platform/disk/directory-lock.ts';
 
 const canUnshare = spawnSync('unshare', ['-rn', 'true']).status === 0;
 

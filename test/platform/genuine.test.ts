@@ -1,5 +1,5 @@
 import { afterEach, expect, test, vi } from 'vitest';
-import { genuine } from '../../src/platform/genuine.ts';
+import { genuine } from '../../src/platform/time/genuine.ts';
 
 afterEach(() => {
   vi.useRealTimers();

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { nearest } from '../../src/platform/nearest.ts';
+import { nearest } from '../../src/platform/text/nearest.ts';
 
 test('the nearest word is the one with the fewest slips', () => {
   const known = ['port', 'host', 'logLevel', 'limits.connectionsMax'];

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import { installNativeCrc32c } from '../../src/platform/crc32c.ts';
-import { createLogger } from '../../src/platform/logger.ts';
-import { nodeRandom } from '../../src/platform/random.ts';
-import { nodeTimers } from '../../src/platform/timers.ts';
+import { installNativeCrc32c } from '../../src/platform/crypto/crc32c.ts';
+import { nodeRandom } from '../../src/platform/crypto/random.ts';
+import { createLogger } from '../../src/platform/logging/logger.ts';
+import { nodeTimers } from '../../src/platform/time/timers.ts';
 import { type Crc32c, crc32cJs } from '../../src/protocol/crc32c.ts';
 import { runScript } from './support/run-script.ts';
 
@@ -64,7 +64,7 @@ describe('the Node.js ports', () => {
 
   test('a line for people is one line, with all of its fields', () => {
     const { stdout } = runScript(`
-      const { createLogger, prettyStream } = await import('./src/platform/logger.ts');
+      const { createLogger, prettyStream } = await import('./src/platform/logging/logger.ts');
       const logger = createLogger({ level: 'info', fields: { nodeId: 1 }, stream: await prettyStream() });
       logger.info({ isr: [1, 2], error: new Error('why') }, 'Changed an ISR');`);
     expect(stdout).toMatch(/^\[.+\] INFO: Changed an ISR \{"nodeId":1,"isr":\[1,2\],"error":"why"\}\n$/);
@@ -72,8 +72,8 @@ describe('the Node.js ports', () => {
 
   test('a crash logs why and ends the process at once', () => {
     const { status, stdout } = runScript(`
-      const { createLogger } = await import('./src/platform/logger.ts');
-      const { nodeCrash } = await import('./src/platform/crash.ts');
+      const { createLogger } = await import('./src/platform/logging/logger.ts');
+      const { nodeCrash } = await import('./src/platform/process/crash.ts');
       process.on('beforeExit', () => console.log('graceful'));
       nodeCrash(createLogger({ level: 'info' }))(new Error('the log ends before it starts'));`);
     expect(status).toBe(134);

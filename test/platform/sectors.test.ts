@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { hasUnwrittenSector } from '../../src/platform/sectors.ts';
+import { hasUnwrittenSector } from '../../src/platform/disk/blocks.ts';
 
 test('a sector that was never written is all zeros, and whole', () => {
   const bytes = new Uint8Array(2048).fill(7);

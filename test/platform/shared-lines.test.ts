@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { SharedLines } from '../../src/platform/logging/shared-lines.ts';
 import type { Logger } from '../../src/platform/ports.ts';
-import { SharedLines } from '../../src/platform/shared-lines.ts';
 
 test('what happens to many partitions at once is one line, with the ids of the first and their number', () => {
   const lines: unknown[] = [];

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterAll, expect, test } from 'vitest';
-import { sse42Crc32c } from '../../src/platform/sse42-crc32c.ts';
+import { sse42Crc32c } from '../../src/platform/crypto/sse42-crc32c.ts';
 import { crc32cJs } from '../../src/protocol/crc32c.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'odradek-cpu-'));

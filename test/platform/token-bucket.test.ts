@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { TokenBucket } from '../../src/platform/token-bucket.ts';
+import { TokenBucket } from '../../src/platform/time/token-bucket.ts';
 
 describe('a token bucket', () => {
   test('lets a second of the rate pass at once, and then asks to wait for what is missing', () => {

@@ -1,7 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { RECORDS } from '../../src/metadata/records.ts';
 import { api } from '../../src/protocol/api.ts';
-import { CATALOGUE_VERSION, OLDEST_CATALOGUE_VERSION } from '../../src/protocol/catalogue-version.ts';
 import {
   decodeRequestBody,
   decodeRequestHeader,
@@ -10,6 +9,7 @@ import {
   encodeRequest,
   encodeResponse,
 } from '../../src/protocol/codec.ts';
+import { CATALOGUE_VERSION, OLDEST_CATALOGUE_VERSION } from '../../src/protocol/protocol-version.ts';
 import { array, bytes, int32, type Schema, string, struct } from '../../src/protocol/schema.ts';
 import { catalogue } from './support/catalogue.ts';
 

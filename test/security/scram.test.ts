@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { backgroundPbkdf2, nodeDigests } from '../../src/platform/digests.ts';
-import { nodeRandom } from '../../src/platform/random.ts';
-import { javascriptDigests } from '../../src/platform/sha256.ts';
+import { backgroundPbkdf2, nodeDigests } from '../../src/platform/crypto/digests.ts';
+import { nodeRandom } from '../../src/platform/crypto/random.ts';
+import { javascriptDigests } from '../../src/platform/crypto/sha256.ts';
 import { bytesOf, fromBase64, scramCredential, textOf } from '../../src/protocol/scram.ts';
 import { type Exchange, type Proved, plainExchange, scramExchange } from '../../src/security/mechanisms.ts';
 import { type Login, ScramClient } from '../../src/security/scram-client.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { nodeClock } from '../../src/platform/clock.ts';
 import type { Logger } from '../../src/platform/ports.ts';
-import { nodeTimers } from '../../src/platform/timers.ts';
+import { nodeClock } from '../../src/platform/time/clock.ts';
+import { nodeTimers } from '../../src/platform/time/timers.ts';
 import { ConsumerGroupHeartbeat } from '../../src/protocol/messages/consumer-group-heartbeat.ts';
 import { Produce } from '../../src/protocol/messages/produce.ts';
 import { RecordBatchBuilder } from '../../src/protocol/record-batch-builder.ts';

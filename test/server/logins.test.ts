@@ -1,7 +1,7 @@
 /** Identities: users who log in, and nodes that prove that they belong to the cluster. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { nodeClock } from '../../src/platform/clock.ts';
-import { nodeTimers } from '../../src/platform/timers.ts';
+import { nodeClock } from '../../src/platform/time/clock.ts';
+import { nodeTimers } from '../../src/platform/time/timers.ts';
 import { Metadata } from '../../src/protocol/messages/metadata.ts';
 import { SaslAuthenticate } from '../../src/protocol/messages/sasl-authenticate.ts';
 import { SaslHandshake } from '../../src/protocol/messages/sasl-handshake.ts';

@@ -1,8 +1,8 @@
 /** Clients that reach one node alone, which connects them with the others. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Odradek } from '../../src/client/node.ts';
-import { nodeClock } from '../../src/platform/clock.ts';
-import { nodeTimers } from '../../src/platform/timers.ts';
+import { nodeClock } from '../../src/platform/time/clock.ts';
+import { nodeTimers } from '../../src/platform/time/timers.ts';
 import { Metadata } from '../../src/protocol/messages/metadata.ts';
 import { ProxyConnection } from '../../src/protocol/messages/proxy-connection.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';

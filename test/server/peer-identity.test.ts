@@ -1,7 +1,7 @@
 /** The client id of a node gives a client none of a node's privileges. */
 import { expect, onTestFinished, test } from 'vitest';
-import { nodeClock } from '../../src/platform/clock.ts';
-import { nodeTimers } from '../../src/platform/timers.ts';
+import { nodeClock } from '../../src/platform/time/clock.ts';
+import { nodeTimers } from '../../src/platform/time/timers.ts';
 import { Metadata } from '../../src/protocol/messages/metadata.ts';
 import { type ClusterOptions, startCluster } from '../../src/testing/index.ts';
 import { RpcClient } from '../../src/transport/rpc-client.ts';

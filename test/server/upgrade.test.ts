@@ -3,7 +3,7 @@ import { SimCluster } from '../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
 import { string } from '../../src/client/index.ts';
-import { CATALOGUE_VERSION, OLDEST_CATALOGUE_VERSION } from '../../src/protocol/catalogue-version.ts';
+import { CATALOGUE_VERSION, OLDEST_CATALOGUE_VERSION } from '../../src/protocol/protocol-version.ts';
 import type { NodeConfigInput } from '../../src/server/config.ts';
 
 const TOPIC = 'work';

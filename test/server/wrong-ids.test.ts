@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { SimWorld } from '../../chaos/sim/world.ts';
-import { createLogger } from '../../src/platform/logger.ts';
+import { createLogger } from '../../src/platform/logging/logger.ts';
 import { nodeConfig } from '../../src/server/config-check.ts';
 import { OdradekNode } from '../../src/server/odradek-node.ts';
 import { checkConfiguredVoters } from '../../src/server/voter-addresses.ts';

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import * as z from 'zod';
 import { silentLogger } from '../../src/client/cluster/rpc.ts';
 import { type Odradek, text } from '../../src/client/node.ts';
-import { silentMeter } from '../../src/platform/silent-meter.ts';
+import { silentMeter } from '../../src/platform/metrics/silent-meter.ts';
 import { checkedSettings } from '../../src/sinks/settings.ts';
 import { Sink } from '../../src/sinks/sink.ts';
 import type { Store } from '../../src/sinks/store.ts';

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { silentLogger } from '../../src/client/cluster/rpc.ts';
 import { type Odradek, string } from '../../src/client/node.ts';
-import { silentMeter } from '../../src/platform/silent-meter.ts';
+import { silentMeter } from '../../src/platform/metrics/silent-meter.ts';
 import { checkedSettings } from '../../src/sinks/settings.ts';
 import { Sink } from '../../src/sinks/sink.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';

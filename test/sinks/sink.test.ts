@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { silentLogger } from '../../src/client/cluster/rpc.ts';
 import { type Odradek, string, text } from '../../src/client/node.ts';
-import { silentMeter } from '../../src/platform/silent-meter.ts';
+import { silentMeter } from '../../src/platform/metrics/silent-meter.ts';
 import { avro } from '../../src/schema/index.ts';
 import { checkedSettings } from '../../src/sinks/settings.ts';
 import { Sink } from '../../src/sinks/sink.ts';

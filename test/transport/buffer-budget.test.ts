@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { PrometheusMeter } from '../../src/platform/prometheus.ts';
+import { PrometheusMeter } from '../../src/platform/metrics/prometheus.ts';
 import { BufferBudget } from '../../src/transport/buffer-budget.ts';
 import { recordingLogger } from './support/recording-logger.ts';
 

@@ -1,7 +1,7 @@
 import { connect as tcpConnect } from 'node:net';
 import fc from 'fast-check';
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { createLogger } from '../../src/platform/logger.ts';
+import { createLogger } from '../../src/platform/logging/logger.ts';
 import type { CloseReason, Connection, Logger } from '../../src/platform/ports.ts';
 import { FrameError, FrameReader } from '../../src/transport/kafka-frames.ts';
 import { KafkaNetwork } from '../../src/transport/kafka-network.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { nodeClock } from '../../src/platform/clock.ts';
-import { createLogger } from '../../src/platform/logger.ts';
-import { nodeTimers } from '../../src/platform/timers.ts';
+import { createLogger } from '../../src/platform/logging/logger.ts';
+import { nodeClock } from '../../src/platform/time/clock.ts';
+import { nodeTimers } from '../../src/platform/time/timers.ts';
 import { Metadata } from '../../src/protocol/messages/metadata.ts';
 import { ZERO_UUID } from '../../src/protocol/uuid.ts';
 import { RpcClient } from '../../src/transport/rpc-client.ts';

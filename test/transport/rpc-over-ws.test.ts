@@ -1,7 +1,7 @@
 import { afterEach, expect, test } from 'vitest';
-import { nodeClock } from '../../src/platform/clock.ts';
-import { createLogger } from '../../src/platform/logger.ts';
-import { nodeTimers } from '../../src/platform/timers.ts';
+import { createLogger } from '../../src/platform/logging/logger.ts';
+import { nodeClock } from '../../src/platform/time/clock.ts';
+import { nodeTimers } from '../../src/platform/time/timers.ts';
 import { encodeRequest } from '../../src/protocol/codec.ts';
 import { Fetch, type FetchRequest, type FetchResponse } from '../../src/protocol/messages/fetch.ts';
 import { RpcClient } from '../../src/transport/rpc-client.ts';

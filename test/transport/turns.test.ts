@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { nodeClock } from '../../src/platform/clock.ts';
 import type { Acceptor, Connection, ConnectionHandlers, Timers } from '../../src/platform/ports.ts';
+import { nodeClock } from '../../src/platform/time/clock.ts';
 import { encodeRequest } from '../../src/protocol/codec.ts';
 import { ListGroups } from '../../src/protocol/messages/list-groups.ts';
 import { route } from '../../src/transport/rpc-route.ts';

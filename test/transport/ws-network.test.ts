@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer, type Socket, connect as tcpConnect } from 'node:net';
 import { describe, expect, test, vi } from 'vitest';
-import { createLogger } from '../../src/platform/logger.ts';
+import { createLogger } from '../../src/platform/logging/logger.ts';
 import type { CloseReason } from '../../src/platform/ports.ts';
 import { WsNetwork } from '../../src/transport/ws-network.ts';
 import { echoServers } from './support/echo-servers.ts';
@@ -281,7 +281,7 @@ describe('WsNetwork', () => {
   });
 
   test('the body of an HTTP request is read up to a limit, and for a limited time', async () => {
-    const { nodeTimers } = await import('../../src/platform/timers.ts');
+    const { nodeTimers } = await import('../../src/platform/time/timers.ts');
     const hurried = { ...nodeTimers, set: (ms: number, fn: () => void) => nodeTimers.set(ms / 100, fn) };
     const { listener } = await echoServer(
       {

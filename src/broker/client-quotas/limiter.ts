@@ -5,8 +5,8 @@
 
 import { type ClientQuotaKey, quotaScopes } from '../../metadata/client-quotas.ts';
 import type { MetadataImage } from '../../metadata/image.ts';
-import { nodeDigests } from '../../platform/digests.ts';
-import { TokenBucket } from '../../platform/token-bucket.ts';
+import { nodeDigests } from '../../platform/crypto/digests.ts';
+import { TokenBucket } from '../../platform/time/token-bucket.ts';
 import { bytesOf, toBase64 } from '../../protocol/scram.ts';
 
 type Quotas = MetadataImage['clientQuotas'];

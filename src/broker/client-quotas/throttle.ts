@@ -6,10 +6,10 @@
 
 import type { ClientQuotaKey } from '../../metadata/client-quotas.ts';
 import type { MetadataImage } from '../../metadata/image.ts';
-import { Pause } from '../../platform/pause.ts';
+import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import type { Clock, Logger, Meter, Timers } from '../../platform/ports.ts';
-import { silentMeter } from '../../platform/silent-meter.ts';
-import { BURST_MS } from '../../platform/token-bucket.ts';
+import { Pause } from '../../platform/time/pause.ts';
+import { BURST_MS } from '../../platform/time/token-bucket.ts';
 import type { AnyApi } from '../../protocol/api.ts';
 import { type ErrorName, KafkaError } from '../../protocol/errors.ts';
 import { Fetch, type FetchRequest, type FetchResponse } from '../../protocol/messages/fetch.ts';

@@ -1,6 +1,6 @@
 import { existsSync, mkdirSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { DIRECTORY_MODE } from '../../platform/file-modes.ts';
+import { DIRECTORY_MODE } from '../../platform/disk/file-modes.ts';
 
 /**
  * Makes a folder and its parents. The recursive `mkdir` of Node.js never returns on a file system that takes

@@ -2,8 +2,8 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, existsSync, openSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { addressText } from '../../platform/address.ts';
-import { packageRoot } from '../../platform/package.ts';
+import { packageRoot } from '../../platform/process/package.ts';
+import { addressText } from '../../platform/text/address.ts';
 import { makeFolder } from './make-folder.ts';
 import { askReadiness, isListening } from './readiness.ts';
 

@@ -1,6 +1,6 @@
 import type { Argv } from 'yargs';
 import type { AclEntry, AclOperation } from '../../client/node.ts';
-import { printable } from '../../platform/printable.ts';
+import { printable } from '../../platform/text/printable.ts';
 import { CLUSTER_NAME, OPERATION } from '../../protocol/access.ts';
 import { withConnection } from '../connection.ts';
 import { oneText } from '../options.ts';

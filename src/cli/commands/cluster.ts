@@ -1,14 +1,11 @@
 import type { Argv } from 'yargs';
-import type { Admin, ClusterDescription } from '../../client/node.ts';
-import { addressText } from '../../platform/address.ts';
-import { type Connection, withConnection } from '../connection.ts';
 import {
   gatherLogs,
   gatherMoving,
   gatherOpenListeners,
   minInSyncReplicas,
   within,
-} from '../health/gather.ts';
+} from '../../client/admin/health/cluster-state.ts';
 import {
   type BrokerLogs,
   countStates,
@@ -16,9 +13,12 @@ import {
   ReplicaLogs,
   topicHealth,
   worstFirst,
-} from '../health/partition-health.ts';
-import { healthLine, partitionTable, sizeText } from '../health/show-partitions.ts';
+} from '../../client/admin/health/partition-health.ts';
+import type { Admin, ClusterDescription } from '../../client/node.ts';
+import { addressText } from '../../platform/text/address.ts';
+import { type Connection, withConnection } from '../connection.ts';
 import { table } from '../output.ts';
+import { healthLine, partitionTable, sizeText } from '../partition-table.ts';
 import { quorumText } from '../quorum-text.ts';
 import { bold, red } from '../style.ts';
 import { show, type View, type WatchOptions, withWatch } from '../watch.ts';

@@ -1,11 +1,11 @@
 import { once } from 'node:events';
 import type { Argv } from 'yargs';
+import type { EndGoal } from '../../client/consumer/end-watch.ts';
 import type { Consumer, DeserializationError, TopicDescription } from '../../client/node.ts';
 import { asError } from '../../platform/as-error.ts';
 import { type Connection, explainingTopic, withConnection } from '../connection.ts';
 import { type BytesRecord, type ConsumeGoal, consumeRecords } from '../consume/consume-records.ts';
 import type { CsvOutputOptions } from '../consume/csv-format.ts';
-import type { EndGoal } from '../consume/end-watch.ts';
 import { checkUnused, GroupProgress } from '../consume/group-progress.ts';
 import { GREP_PLACES, type GrepPlace, recordFilter } from '../consume/record-filter.ts';
 import { parseFormat, type RecordFormatter } from '../consume/record-format.ts';

@@ -1,8 +1,8 @@
 import type { Argv } from 'yargs';
+import { partitionName } from '../../client/topic-partition.ts';
 import { explainingTopic, withConnection } from '../connection.ts';
 import { integer } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
-import { partitionName } from '../partition-name.ts';
 import { partitionsOf } from '../partitions-of.ts';
 
 interface Common {

@@ -1,9 +1,9 @@
 import type { Argv } from 'yargs';
+import { type PartitionProgress, progressOf, totalLag } from '../../client/admin/group-lag.ts';
+import { type OffsetMove, planMoves, type ResetTarget } from '../../client/admin/offset-reset.ts';
 import type { Admin, GroupDescription, TopicPartition } from '../../client/node.ts';
-import { printable } from '../../platform/printable.ts';
+import { printable } from '../../platform/text/printable.ts';
 import { explainingTopic, withConnection } from '../connection.ts';
-import { type OffsetMove, planMoves, type ResetTarget } from '../groups/plan-moves.ts';
-import { type PartitionProgress, progressOf, totalLag } from '../groups/progress.ts';
 import { type ResetOptions, resetTarget } from '../groups/reset-target.ts';
 import { integer, oneText } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';

@@ -1,10 +1,10 @@
 /** The commands that move partitions between nodes. */
 
 import type { Argv } from 'yargs';
+import { findPlaces } from '../../client/admin/rebalance/placement.ts';
+import { assign, changeFactor, drain, type Move, rebalance } from '../../client/admin/rebalance/plan.ts';
 import { type Connection, withConnection } from '../connection.ts';
-import { cancelMoves, carryOut, type MovingOptions } from '../moving/carry-out.ts';
-import { findPlaces } from '../moving/places.ts';
-import { assign, changeFactor, drain, type Move, rebalance } from '../moving/plan.ts';
+import { cancelMoves, carryOut, type MovingOptions } from '../execute-reassignments.ts';
 import { integer, optional } from '../options.ts';
 import { say, sayJson } from '../output.ts';
 import { UsageError } from '../run.ts';

@@ -1,7 +1,7 @@
 import type { Argv } from 'yargs';
 import { asError } from '../../platform/as-error.ts';
-import { nearest } from '../../platform/nearest.ts';
-import { printable } from '../../platform/printable.ts';
+import { nearest } from '../../platform/text/nearest.ts';
+import { printable } from '../../platform/text/printable.ts';
 import type { SchemaRegistry } from '../../schema/registry-client.ts';
 import { keyValues, oneText } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';

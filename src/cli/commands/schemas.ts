@@ -1,8 +1,8 @@
 import type { Argv } from 'yargs';
-import { printable } from '../../platform/printable.ts';
+import { lineDiff } from '../../platform/text/line-diff.ts';
+import { printable } from '../../platform/text/printable.ts';
 import type { SchemaType } from '../../registry/formats/format.ts';
 import type { SchemaRegistry, SchemaText } from '../../schema/registry-client.ts';
-import { lineDiff } from '../line-diff.ts';
 import { expandHome, integer, keyValues, oneText } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
 import { UsageError } from '../run.ts';

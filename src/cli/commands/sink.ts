@@ -1,8 +1,8 @@
 import type { Argv } from 'yargs';
 import type { Odradek } from '../../client/node.ts';
-import { createLogger } from '../../platform/logger.ts';
-import { printableLines } from '../../platform/printable.ts';
-import { collectMoreOften } from '../../platform/v8-flags.ts';
+import { createLogger } from '../../platform/logging/logger.ts';
+import { collectMoreOften } from '../../platform/process/v8-flags.ts';
+import { printableLines } from '../../platform/text/printable.ts';
 import type { SinkConfig } from '../../sinks/index.ts';
 import { kinds } from '../../sinks/kinds.ts';
 import { withConnection } from '../connection.ts';

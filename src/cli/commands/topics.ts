@@ -1,8 +1,5 @@
 import type { Argv } from 'yargs';
-import type { Admin, ConfigDescription, NewTopic, TopicDescription } from '../../client/node.ts';
-import { nearest } from '../../platform/nearest.ts';
-import { type Connection, explainingTopic, withConnection } from '../connection.ts';
-import { gatherLogs, gatherMoving, within } from '../health/gather.ts';
+import { gatherLogs, gatherMoving, within } from '../../client/admin/health/cluster-state.ts';
 import {
   countStates,
   type Moving,
@@ -10,10 +7,13 @@ import {
   type PartitionHealth,
   ReplicaLogs,
   topicHealth,
-} from '../health/partition-health.ts';
-import { healthLine, partitionTable, sizeText } from '../health/show-partitions.ts';
+} from '../../client/admin/health/partition-health.ts';
+import type { Admin, ConfigDescription, NewTopic, TopicDescription } from '../../client/node.ts';
+import { nearest } from '../../platform/text/nearest.ts';
+import { type Connection, explainingTopic, withConnection } from '../connection.ts';
 import { integer, keyValues } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
+import { healthLine, partitionTable, sizeText } from '../partition-table.ts';
 import { UsageError } from '../run.ts';
 import { show, type View, type WatchOptions, withWatch } from '../watch.ts';
 import { deleteRecordsCommand } from './delete-records.ts';

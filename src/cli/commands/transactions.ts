@@ -1,6 +1,6 @@
 import type { Argv } from 'yargs';
 import type { Admin, TransactionDescription } from '../../client/node.ts';
-import { printable } from '../../platform/printable.ts';
+import { printable } from '../../platform/text/printable.ts';
 import { withConnection } from '../connection.ts';
 import { say, sayJson, table } from '../output.ts';
 

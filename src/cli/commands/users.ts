@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { createInterface } from 'node:readline';
 import type { Argv } from 'yargs';
-import { printable } from '../../platform/printable.ts';
+import { printable } from '../../platform/text/printable.ts';
 import { withConnection } from '../connection.ts';
 import { say, sayJson, table } from '../output.ts';
 import { UsageError } from '../run.ts';

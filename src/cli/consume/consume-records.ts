@@ -1,6 +1,6 @@
+import { type EndGoal, EndWatch } from '../../client/consumer/end-watch.ts';
 import type { ConsumerRecord, PartitionOffset, TopicPartition } from '../../client/node.ts';
 import type { Decoded } from '../../schema/typed.ts';
-import { type EndGoal, EndWatch } from './end-watch.ts';
 
 /** The bytes to print for a key or value: its own or, if it was decoded with a schema, those of its JSON. */
 export interface Content extends Uint8Array {

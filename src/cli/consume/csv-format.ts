@@ -1,12 +1,12 @@
 /** `consume --format csv`: a header row, then one row for each record. */
 
 import { stringify } from 'csv-stringify/sync';
-import { printableLines } from '../../platform/printable.ts';
+import { printableLines } from '../../platform/text/printable.ts';
+import { escapeCell, hasTooManyDigits } from '../../values/csv-cells.ts';
 import { printJson, scalarText } from '../../values/json.ts';
 import { compactInteger, isNumeric } from '../../values/numbers.ts';
 import { TimeValue } from '../../values/times.ts';
 import { bare, type Fields, isFields, isList, type Value } from '../../values/value.ts';
-import { escapeCell, hasTooManyDigits } from '../csv-cells.ts';
 import { bytesAsJson, headersAsJson, jsonIn } from '../record-json.ts';
 import type { BytesRecord, Content } from './consume-records.ts';
 import type { RecordFormatter } from './record-format.ts';

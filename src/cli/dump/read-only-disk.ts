@@ -1,5 +1,5 @@
 import { type FileHandle, open, readdir } from 'node:fs/promises';
-import { nodeDisk } from '../../platform/disk.ts';
+import { nodeDisk } from '../../platform/disk/node-disk.ts';
 import { type Disk, DiskError, type DiskFile } from '../../platform/ports.ts';
 
 /**

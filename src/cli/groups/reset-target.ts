@@ -1,10 +1,10 @@
 /** Reads from the options of `groups reset-offsets` where a group is to go. */
 
-import { parseDuration } from '../../platform/duration.ts';
+import type { ResetTarget } from '../../client/admin/offset-reset.ts';
+import { parseDuration } from '../../platform/time/duration.ts';
 import { UsageError } from '../run.ts';
 import { parseTimestamp } from '../timestamp.ts';
 import { offsetsFile } from './offsets-file.ts';
-import type { ResetTarget } from './plan-moves.ts';
 
 export interface ResetOptions {
   readonly toEarliest: boolean;

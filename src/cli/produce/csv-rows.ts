@@ -2,11 +2,11 @@
 
 import { isUtf8 } from 'node:buffer';
 import { fieldsByName } from '../../values/conform.ts';
+import { unescapeCell } from '../../values/csv-cells.ts';
 import { excerpt } from '../../values/json.ts';
 import { isNumberText } from '../../values/numbers.ts';
 import { isNullable, type Type } from '../../values/type.ts';
 import type { Value } from '../../values/value.ts';
-import { unescapeCell } from '../csv-cells.ts';
 import { type CsvDialect, type CsvRecord, csvRecords } from './csv-records.ts';
 import type { Chunks } from './input-source.ts';
 import type { Batches, Positioned } from './line-record.ts';

@@ -1,6 +1,6 @@
 /** Reads the input of `produce` in the format that the options name. The readers of rows are loaded on demand. */
 
-import { nearest } from '../../platform/nearest.ts';
+import { nearest } from '../../platform/text/nearest.ts';
 import type { Type } from '../../values/type.ts';
 import { bare, isFields, type Value } from '../../values/value.ts';
 import { UsageError } from '../run.ts';

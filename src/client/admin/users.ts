@@ -1,6 +1,6 @@
 /** Users who can log in, in an administrator's terms. */
 
-import { javascriptDigests } from '../../platform/sha256.ts';
+import { javascriptDigests } from '../../platform/crypto/sha256.ts';
 import { ERROR_CODE } from '../../protocol/errors.ts';
 import { AlterUserScramCredentials } from '../../protocol/messages/alter-user-scram-credentials.ts';
 import { DescribeUserScramCredentials } from '../../protocol/messages/describe-user-scram-credentials.ts';

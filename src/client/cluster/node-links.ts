@@ -4,10 +4,10 @@
  * so many requests at a time, and the long polls of many consumers would hold up heartbeats and records.
  */
 
-import { addressOfNode, addressText, leadsTo } from '../../platform/address.ts';
-import { type Deadline, Deadlines } from '../../platform/deadlines.ts';
-import { Pause } from '../../platform/pause.ts';
 import type { Clock, Dialer, Timers } from '../../platform/ports.ts';
+import { addressOfNode, addressText, leadsTo } from '../../platform/text/address.ts';
+import { type Deadline, Deadlines } from '../../platform/time/deadlines.ts';
+import { Pause } from '../../platform/time/pause.ts';
 import type { AnyApi, Api } from '../../protocol/api.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import { Fetch } from '../../protocol/messages/fetch.ts';

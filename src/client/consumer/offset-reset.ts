@@ -1,6 +1,6 @@
 /** The consumer's option `autoOffsetReset`. */
 
-import { parseDuration } from '../../platform/duration.ts';
+import { parseDuration } from '../../platform/time/duration.ts';
 import { ClientError } from '../errors.ts';
 import type { Place } from './partition-state.ts';
 

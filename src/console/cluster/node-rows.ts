@@ -1,5 +1,5 @@
 import type { Admin, ClusterDescription, LogDirDescription, TopicDescription } from '../../client/index.ts';
-import { addressText } from '../../platform/address.ts';
+import { addressText } from '../../platform/text/address.ts';
 
 type Quorum = Awaited<ReturnType<Admin['describeQuorum']>>;
 

@@ -1,8 +1,9 @@
 /** Finds what is wrong with a cluster, and says it in words, with the next step. */
-import { acceptLossCommand, isLost } from '../../cli/health/lost-partitions.ts';
-import { votersLost } from '../../cli/health/lost-voters.ts';
+
+import { votersLost } from '../../client/admin/health/cluster-state.ts';
+import { acceptLossCommand, isLost } from '../../client/admin/health/partition-health.ts';
 import type { Admin, ClusterDescription, LogDirDescription, TopicDescription } from '../../client/index.ts';
-import { addressText } from '../../platform/address.ts';
+import { addressText } from '../../platform/text/address.ts';
 import { bytes, count, counted, duration } from '../text/format.ts';
 
 type Quorum = Awaited<ReturnType<Admin['describeQuorum']>>;

@@ -1,5 +1,5 @@
 /** How much is written, told from two looks at the logs on the nodes' disks. */
-import type { BrokerLogs } from '../../cli/health/partition-health.ts';
+import type { BrokerLogs } from '../../client/admin/health/partition-health.ts';
 
 /** The longest replica of each partition, by topic and partition number. */
 export interface LogEnds {

@@ -1,4 +1,4 @@
-import { progressOf, totalLag } from '../../cli/groups/progress.ts';
+import { progressOf, totalLag } from '../../client/admin/group-lag.ts';
 import { ends } from '../cluster/history.ts';
 import { Feed, restFor } from '../feed.ts';
 import { admin } from '../session.ts';

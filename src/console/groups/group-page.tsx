@@ -1,5 +1,5 @@
 import { useMemo, useState } from 'preact/hooks';
-import { type PartitionProgress, progressOf, totalLag } from '../../cli/groups/progress.ts';
+import { type PartitionProgress, progressOf, totalLag } from '../../client/admin/group-lag.ts';
 import type { GroupDescription } from '../../client/index.ts';
 import { Feed, restFor, useFeeds } from '../feed.ts';
 import { place } from '../navigation.ts';

@@ -1,6 +1,6 @@
 import { useState } from 'preact/hooks';
-import { type OffsetMove, planMoves, type ResetTarget } from '../../cli/groups/plan-moves.ts';
-import type { PartitionProgress } from '../../cli/groups/progress.ts';
+import type { PartitionProgress } from '../../client/admin/group-lag.ts';
+import { type OffsetMove, planMoves, type ResetTarget } from '../../client/admin/offset-reset.ts';
 import type { GroupDescription } from '../../client/index.ts';
 import { inputTime } from '../records/start.ts';
 import { admin } from '../session.ts';

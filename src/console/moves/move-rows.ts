@@ -1,4 +1,4 @@
-import type { BrokerLogs } from '../../cli/health/partition-health.ts';
+import type { BrokerLogs } from '../../client/admin/health/partition-health.ts';
 import type { OngoingReassignment } from '../../client/index.ts';
 
 export interface MoveRow extends OngoingReassignment {

@@ -1,6 +1,6 @@
 import { useState } from 'preact/hooks';
-import { findPlaces } from '../../cli/moving/places.ts';
-import { drain, type Move, rebalance } from '../../cli/moving/plan.ts';
+import { findPlaces } from '../../client/admin/rebalance/placement.ts';
+import { drain, type Move, rebalance } from '../../client/admin/rebalance/plan.ts';
 import { nodes } from '../feeds.ts';
 import { may } from '../rights.ts';
 import { admin, theClient } from '../session.ts';

@@ -1,7 +1,7 @@
 /** Records as files: JSON lines for programs, CSV for spreadsheets. */
 
-import { escapeCell } from '../../cli/csv-cells.ts';
 import type { ConsumerRecord } from '../../client/index.ts';
+import { escapeCell } from '../../values/csv-cells.ts';
 import { type Decoded, decode } from './decode.ts';
 
 type Text = string | null;

@@ -1,6 +1,6 @@
 import { signal } from '@preact/signals';
-import { EndWatch } from '../../cli/consume/end-watch.ts';
 import { offsetsOf, type Place } from '../../cli/consume/start-position.ts';
+import { EndWatch } from '../../client/consumer/end-watch.ts';
 import type { ConsumerRecord, KafkaError, TopicPartition } from '../../client/index.ts';
 import { admin, theClient } from '../session.ts';
 import { type Row, rowOf, SearchedRecord } from './row.ts';

@@ -1,4 +1,4 @@
-import { diffLines } from '../../cli/line-diff.ts';
+import { diffLines } from '../../platform/text/line-diff.ts';
 import { prettyJson } from '../records/pretty-json.ts';
 
 /** A schema in lines, so that it can be read and compared. Protobuf stays as it was written, the others are JSON. */

@@ -1,4 +1,8 @@
-import { type PartitionHealth, ReplicaLogs, topicHealth } from '../../cli/health/partition-health.ts';
+import {
+  type PartitionHealth,
+  ReplicaLogs,
+  topicHealth,
+} from '../../client/admin/health/partition-health.ts';
 import { logs } from '../feeds.ts';
 import { bytes, count, shortCount } from '../text/format.ts';
 import { NodeMark } from '../ui/node-mark.tsx';

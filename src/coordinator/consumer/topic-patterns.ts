@@ -4,7 +4,7 @@
  */
 
 import { OFFSETS_TOPIC_NAME } from '../../metadata/offsets-topic.ts';
-import { compilePattern, PatternError, REGEX_SIZE_MAX } from '../../platform/patterns.ts';
+import { compilePattern, PatternError, REGEX_SIZE_MAX } from '../../platform/text/patterns.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 
 /** The names of all topics. It is another object as soon as a topic was created or deleted. */

@@ -7,8 +7,8 @@
 
 import type { MetadataImage } from '../../metadata/image.ts';
 import type { MetadataRecord } from '../../metadata/records.ts';
+import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import type { Clock, Counter, Logger, Meter, Timer, Timers } from '../../platform/ports.ts';
-import { silentMeter } from '../../platform/silent-meter.ts';
 import type { Api, RequestOf, ResponseOf } from '../../protocol/api.ts';
 import { codeOf, ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';

@@ -4,7 +4,7 @@ import type { MetadataImage } from '../../metadata/image.ts';
 import { OFFSETS_TOPIC_NAME } from '../../metadata/offsets-topic.ts';
 import { offsetsPartitionOf } from '../../metadata/sections/groups.ts';
 import { isOpen, type TransactionImage } from '../../metadata/sections/transactions.ts';
-import { compilePattern, PatternError } from '../../platform/patterns.ts';
+import { compilePattern, PatternError } from '../../platform/text/patterns.ts';
 import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
 import type { DescribeTransactionsResponse } from '../../protocol/messages/describe-transactions.ts';
 import type {

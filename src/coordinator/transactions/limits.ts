@@ -1,6 +1,6 @@
 /** The limits and intervals of the transaction coordinator. */
 
-import { REGEX_SIZE_MAX } from '../../platform/patterns.ts';
+import { REGEX_SIZE_MAX } from '../../platform/text/patterns.ts';
 
 export interface TransactionLimits {
   /** The longest time that a producer may ask for to leave a transaction open. */

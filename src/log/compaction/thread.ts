@@ -1,10 +1,10 @@
 /** The program of the thread that compacts the logs of a node. */
 
-import { answerQuestions } from '../../platform/background-thread.ts';
-import { blockingDisk } from '../../platform/blocking-disk.ts';
-import { consoleLogger as logger } from '../../platform/console-logger.ts';
-import { installNativeCrc32c } from '../../platform/crc32c.ts';
-import { sse42Crc32c } from '../../platform/sse42-crc32c.ts';
+import { installNativeCrc32c } from '../../platform/crypto/crc32c.ts';
+import { sse42Crc32c } from '../../platform/crypto/sse42-crc32c.ts';
+import { blockingDisk } from '../../platform/disk/blocking-disk.ts';
+import { consoleLogger as logger } from '../../platform/logging/console-logger.ts';
+import { answerQuestions } from '../../platform/process/background-thread.ts';
 import { nodeCodecs } from '../../protocol/codecs/native.ts';
 import { setCodecLoader } from '../../protocol/compression.ts';
 import { crc32cJs, setCrc32c } from '../../protocol/crc32c.ts';

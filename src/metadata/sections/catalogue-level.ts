@@ -1,4 +1,4 @@
-import { OLDEST_CATALOGUE_VERSION } from '../../protocol/catalogue-version.ts';
+import { OLDEST_CATALOGUE_VERSION } from '../../protocol/protocol-version.ts';
 import { int16, struct } from '../../protocol/schema.ts';
 import { section, unfit } from '../section.ts';
 

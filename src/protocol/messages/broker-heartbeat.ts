@@ -1,7 +1,7 @@
 import { NODES_ONLY } from '../access.ts';
 import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
-import { OLDEST_CATALOGUE_VERSION } from '../catalogue-version.ts';
+import { OLDEST_CATALOGUE_VERSION } from '../protocol-version.ts';
 import { array, bool, int16, int32, int64, string, struct, uuid } from '../schema.ts';
 
 /**

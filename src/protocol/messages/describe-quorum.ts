@@ -1,6 +1,6 @@
 import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
-import { OLDEST_CATALOGUE_VERSION } from '../catalogue-version.ts';
+import { OLDEST_CATALOGUE_VERSION } from '../protocol-version.ts';
 import { array, int16, int32, int64, string, struct, uint16, uuid } from '../schema.ts';
 
 const replicas = () =>

@@ -1,6 +1,6 @@
 import { NODES_ONLY } from '../access.ts';
 import { api } from '../api.ts';
-import { OLDEST_CATALOGUE_VERSION } from '../catalogue-version.ts';
+import { OLDEST_CATALOGUE_VERSION } from '../protocol-version.ts';
 import { array, bool, int16, int32, int64, string, struct, uuid } from '../schema.ts';
 
 /**

@@ -3,7 +3,7 @@
  * records: a page with a strict content security policy could not run that.
  */
 
-import { nearest } from '../../platform/nearest.ts';
+import { nearest } from '../../platform/text/nearest.ts';
 import type { AvroType, Field, RecordType, UnionType } from '../../registry/formats/avro/types.ts';
 import { Mismatch } from '../../values/conform-scalar.ts';
 import { floatOf, shortestFloat32 } from '../../values/numbers.ts';

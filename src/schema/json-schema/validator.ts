@@ -1,7 +1,7 @@
 /** Validates JSON text against a JSON Schema. */
 
 import { type SchemaDraft, Validator } from '@cfworker/json-schema';
-import { expandedSize, REGEX_SIZE_MAX } from '../../platform/patterns.ts';
+import { expandedSize, REGEX_SIZE_MAX } from '../../platform/text/patterns.ts';
 import type { WholeSchema } from '../serde.ts';
 
 const DRAFTS: readonly SchemaDraft[] = ['2020-12', '2019-09', '4'];

@@ -4,7 +4,7 @@ import https from 'node:https';
 import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { asError } from '../../platform/as-error.ts';
-import { nodeRandom } from '../../platform/random.ts';
+import { nodeRandom } from '../../platform/crypto/random.ts';
 import { SinkError } from '../errors.ts';
 import { AccessDenied, type Metadata, type Place } from './place.ts';
 import type { ScratchFile } from './scratch-file.ts';

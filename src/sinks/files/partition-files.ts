@@ -1,6 +1,6 @@
 /** The files of one partition: one is being filled, and the one before may still be on its way to its place. */
 
-import { nodeClock } from '../../platform/clock.ts';
+import { nodeClock } from '../../platform/time/clock.ts';
 import { ValueError } from '../../values/errors.ts';
 import type { RejectedRecord, SinkPartition, SinkRecord, Written } from '../store.ts';
 import { announcedIn, announcementOf, contentsOf, metadataOf } from './contents.ts';

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import * as z from 'zod';
 import { asError } from '../../platform/as-error.ts';
-import { silentMeter } from '../../platform/silent-meter.ts';
+import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import { SinkError } from '../errors.ts';
 import { kindOf, peer } from '../kind.ts';
 import { failureOf, statusOf } from './answers.ts';

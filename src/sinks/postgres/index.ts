@@ -1,5 +1,5 @@
 import * as z from 'zod';
-import { environment } from '../../platform/environment.ts';
+import { environment } from '../../platform/process/environment.ts';
 import { kindOf, peer } from '../kind.ts';
 import { Database } from './database.ts';
 import { previewLine } from './preview.ts';

@@ -1,7 +1,13 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import type { Host, PlacedPartition } from '../../../src/cli/moving/layout.ts';
-import { assign, changeFactor, drain, type Move, rebalance } from '../../../src/cli/moving/plan.ts';
+import type { Host, PlacedPartition } from '../../../src/client/admin/rebalance/layout.ts';
+import {
+  assign,
+  changeFactor,
+  drain,
+  type Move,
+  rebalance,
+} from '../../../src/client/admin/rebalance/plan.ts';
 
 interface Scene {
   readonly hosts: readonly Host[];

@@ -6,7 +6,6 @@ import { MetadataImage, type PartitionImage } from '../../../src/metadata/image.
 import { decodeRecords, encodeRecords, type MetadataRecord } from '../../../src/metadata/records.ts';
 import type { Clock, Logger, Random, Timers } from '../../../src/platform/ports.ts';
 import type { Api } from '../../../src/protocol/api.ts';
-import { CATALOGUE_VERSION } from '../../../src/protocol/catalogue-version.ts';
 import {
   AlterPartition,
   type AlterPartitionResponse,
@@ -18,6 +17,7 @@ import {
 import { BrokerRegistration } from '../../../src/protocol/messages/broker-registration.ts';
 import { CreateTopics, type CreateTopicsRequest } from '../../../src/protocol/messages/create-topics.ts';
 import { IncrementalAlterConfigs } from '../../../src/protocol/messages/incremental-alter-configs.ts';
+import { CATALOGUE_VERSION } from '../../../src/protocol/protocol-version.ts';
 import { uuidFrom } from '../../../src/protocol/uuid.ts';
 import { checkInvariants } from './invariants.ts';
 

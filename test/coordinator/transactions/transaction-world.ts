@@ -9,8 +9,8 @@ import type {
   WriteTxnMarkersRequest,
   WriteTxnMarkersResponse,
 } from '../../../src/coordinator/transactions/markers.ts';
-import { CATALOGUE_VERSION } from '../../../src/protocol/catalogue-version.ts';
 import { ERROR_CODE, errorDefinition, KafkaError } from '../../../src/protocol/errors.ts';
+import { CATALOGUE_VERSION } from '../../../src/protocol/protocol-version.ts';
 import { FakeLog, FakeLogger, FakeTime, fakeRandom, topicRecords } from '../support/fakes.ts';
 
 type Marker = WriteTxnMarkersRequest['markers'][number];

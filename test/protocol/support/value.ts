@@ -1,6 +1,6 @@
-import { CATALOGUE_VERSION } from '../../../src/protocol/catalogue-version.ts';
 import { PartsReader } from '../../../src/protocol/message-parts.ts';
 import { packArrays, readMsgpack } from '../../../src/protocol/msgpack.ts';
+import { CATALOGUE_VERSION } from '../../../src/protocol/protocol-version.ts';
 import type { Schema } from '../../../src/protocol/schema.ts';
 import { compile } from '../../../src/protocol/schema-compiler.ts';
 

@@ -1,7 +1,7 @@
 import { afterAll, afterEach, beforeAll } from 'vitest';
-import { nodeClock } from '../../../src/platform/clock.ts';
 import type { Logger } from '../../../src/platform/ports.ts';
-import { nodeTimers } from '../../../src/platform/timers.ts';
+import { nodeClock } from '../../../src/platform/time/clock.ts';
+import { nodeTimers } from '../../../src/platform/time/timers.ts';
 import { COMPRESSION, type CompressionId } from '../../../src/protocol/compression.ts';
 import { errorDefinition } from '../../../src/protocol/errors.ts';
 import { Fetch } from '../../../src/protocol/messages/fetch.ts';

@@ -1,5 +1,5 @@
 import { afterEach } from 'vitest';
-import { createLogger } from '../../../src/platform/logger.ts';
+import { createLogger } from '../../../src/platform/logging/logger.ts';
 import type { CloseReason, Connection, ListenOptions } from '../../../src/platform/ports.ts';
 import { WsNetwork } from '../../../src/transport/ws-network.ts';
 

@@ -3,7 +3,12 @@
  * several shapes that must all fit.
  */
 
-import { compilePattern, expandedSize, PatternError, REGEX_SIZE_MAX } from '../../../platform/patterns.ts';
+import {
+  compilePattern,
+  expandedSize,
+  PatternError,
+  REGEX_SIZE_MAX,
+} from '../../../platform/text/patterns.ts';
 import { regexSizeMax, spend, TooExpensive } from '../effort.ts';
 import { InvalidSchema } from '../format.ts';
 import { isArray, isNumber, isObject, type Json, type JsonObject, sortedJson, writeJson } from '../json.ts';

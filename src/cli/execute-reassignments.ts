@@ -1,0 +1,171 @@
+/** Shows a plan, or has the cluster carry it out and watches until that is done. */
+
+import { setTimeout as sleep } from 'node:timers/promises';
+import { gatherLogs } from '../client/admin/health/cluster-state.ts';
+import { ReplicaLogs } from '../client/admin/health/partition-health.ts';
+import type { Move } from '../client/admin/rebalance/plan.ts';
+import type { ReassignmentResult } from '../client/node.ts';
+import { partitionName } from '../client/topic-partition.ts';
+import type { Connection } from './connection.ts';
+import { interruption } from './interrupt.ts';
+import { say, sayJson, table } from './output.ts';
+import { sizeText } from './partition-table.ts';
+
+export interface MovingOptions {
+  readonly json: boolean;
+  readonly 'dry-run': boolean;
+  /** MiB a second that each node may copy. */
+  readonly throttle: number | undefined;
+}
+
+/** The config of a broker that throttles what moves to it. */
+const COPY_RATE = 'follower.replication.throttled.rate';
+const MEBIBYTE = 2 ** 20;
+/** An estimate of what a node copies without a throttle. */
+const MEBIBYTES_PER_SEC = 100;
+const LOOK_MS = 500;
+const CLEAR_LINE = '\r\x1b[K';
+
+const addedBy = ({ from, replicas }: Move): number[] => replicas.filter((id) => !from.replicas.includes(id));
+const nameOf = ({ from }: Move): string => partitionName(from);
+
+/** Bytes that a plan copies, in all and to each node. */
+function copiesOf(moves: readonly Move[]): { bytes: number; toEach: ReadonlyMap<number, number> } {
+  const toEach = new Map<number, number>();
+  for (const move of moves)
+    for (const id of addedBy(move)) toEach.set(id, (toEach.get(id) ?? 0) + move.from.sizeBytes);
+  return { bytes: [...toEach.values()].reduce((sum, bytes) => sum + bytes, 0), toEach };
+}
+
+/** Carries out a plan, or only shows it with `--dry-run`. */
+export async function carryOut(
+  connection: Connection,
+  moves: readonly Move[],
+  options: MovingOptions,
+): Promise<void> {
+  const { json, throttle } = options;
+  const { bytes, toEach } = copiesOf(moves);
+  const rate = throttle ?? MEBIBYTES_PER_SEC;
+  const seconds = Math.ceil(Math.max(0, ...toEach.values()) / rate / MEBIBYTE);
+  const summary = `${partitions(moves.length)}, ${sizeText(bytes)} to copy, about ${seconds} s at ${rate} MiB/s a node`;
+  if (options['dry-run']) {
+    const shown = moves.map((move) => ({
+      topic: move.from.topic,
+      partition: move.from.partition,
+      from: move.from.replicas,
+      to: move.replicas,
+      copiedBytes: addedBy(move).length * move.from.sizeBytes,
+    }));
+    if (json) sayJson({ moves: shown, copiedBytes: bytes, seconds });
+    else if (moves.length === 0) say('Nothing to move.');
+    else {
+      const rows = shown.map((each) => [
+        partitionName(each),
+        each.from.join(','),
+        each.to.join(','),
+        sizeText(each.copiedBytes),
+      ]);
+      say(`${table(['partition', 'from', 'to', 'to copy'], rows)}\n${summary}`);
+    }
+    return;
+  }
+  if (moves.length > 0) {
+    if (!json) say(`Moving ${summary}. Ctrl-C ends the watching, not the move.`);
+    await setCopyRate(connection, [...toEach.keys()], throttle);
+    const wanted = moves.map(({ from: { topic, partition }, replicas }) => ({ topic, partition, replicas }));
+    refuseNone(await connection.admin.alterPartitionReassignments(wanted));
+    if (!(await watch(connection, moves, bytes))) return;
+  }
+  if (json) sayJson({ moved: moves.length, copiedBytes: bytes });
+  else say(moves.length === 0 ? 'Nothing to move.' : `Moved ${partitions(moves.length)}.`);
+}
+
+/** Cancels reassignments under way: of the partitions that are chosen. */
+export async function cancelMoves(
+  { admin }: Connection,
+  json: boolean,
+  isChosen: (reassignment: Awaited<ReturnType<typeof admin.listPartitionReassignments>>[number]) => boolean,
+): Promise<void> {
+  const chosen = (await admin.listPartitionReassignments()).filter(isChosen);
+  const wanted = chosen.map(({ topic, partition }) => ({ topic, partition, replicas: null }));
+  const results = await admin.alterPartitionReassignments(wanted);
+  // A move that is complete by now needs no cancelling.
+  refuseNone(results.filter(({ error }) => error?.code !== 'NO_REASSIGNMENT_IN_PROGRESS'));
+  if (json) sayJson({ cancelled: chosen.length });
+  else say(chosen.length === 0 ? 'Nothing is moving.' : `${partitions(chosen.length)} stay where they were.`);
+}
+
+const partitions = (count: number) => `${count} partition${count === 1 ? '' : 's'}`;
+
+function refuseNone(results: readonly ReassignmentResult[]): void {
+  const refused = results.filter(({ error }) => error !== undefined);
+  const [first] = refused;
+  if (first)
+    throw new Error(
+      `${partitions(refused.length)} cannot move; ${partitionName(first)}: ${first.error?.message}`,
+    );
+}
+
+/** Without a throttle, the one of an earlier move is removed. */
+async function setCopyRate(
+  { admin }: Connection,
+  brokers: readonly number[],
+  throttle: number | undefined,
+): Promise<void> {
+  const rate = throttle === undefined ? null : throttle * MEBIBYTE;
+  for (const broker of brokers) await admin.alterConfigs({ broker }, { [COPY_RATE]: rate });
+}
+
+/** Shows the progress until everything has moved. Returns false if the user does not wait for it. */
+async function watch(connection: Connection, moves: readonly Move[], bytes: number): Promise<boolean> {
+  const { admin } = connection;
+  const signal = interruption();
+  const names = new Set(moves.map(nameOf));
+  for (;;) {
+    const left = (await admin.listPartitionReassignments()).filter((each) => names.has(partitionName(each)));
+    if (left.length === 0) break;
+    if (signal.aborted) return false;
+    if (process.stderr.isTTY) {
+      const unfinished = new Set(left.map(partitionName));
+      const copied =
+        bytes -
+        (await lackingBytes(
+          connection,
+          moves.filter((move) => unfinished.has(nameOf(move))),
+        ));
+      const text = `${names.size - left.length} of ${partitions(names.size)}, ${sizeText(copied)} of ${sizeText(bytes)}`;
+      process.stderr.write(`${CLEAR_LINE}${text}`);
+    }
+    await sleep(LOOK_MS, undefined, { signal }).catch(() => {});
+  }
+  if (process.stderr.isTTY) process.stderr.write(CLEAR_LINE);
+  await checkArrival(connection, moves);
+  return true;
+}
+
+/** The bytes that the new replicas of these partitions still lack. */
+async function lackingBytes({ client, admin }: Connection, moves: readonly Move[]): Promise<number> {
+  const which = moves.map(({ from: { topic, partition } }) => ({ topic, partition }));
+  const logs = new ReplicaLogs(await gatherLogs(client, await admin.describeCluster(), which));
+  const lacking = ({ from: { topic, partition, sizeBytes } }: Move, id: number) =>
+    Math.max(0, sizeBytes - (logs.find(topic, partition, id)?.sizeBytes ?? 0));
+  return moves.reduce(
+    (sum, move) => sum + addedBy(move).reduce((ofMove, id) => ofMove + lacking(move, id), 0),
+    0,
+  );
+}
+
+/** @throws Error if somebody else has cancelled or changed the move */
+async function checkArrival({ admin }: Connection, moves: readonly Move[]): Promise<void> {
+  const topics = await admin.describeTopics([...new Set(moves.map(({ from }) => from.topic))]);
+  const replicas = new Map(
+    topics.flatMap(({ name, partitions }) =>
+      partitions.map((each) => [partitionName({ topic: name, partition: each.partition }), each.replicas]),
+    ),
+  );
+  const elsewhere = moves.filter((move) => replicas.get(nameOf(move))?.join() !== move.replicas.join());
+  if (elsewhere.length > 0)
+    throw new Error(
+      `${partitions(elsewhere.length)} did not arrive, ${elsewhere.slice(0, 5).map(nameOf).join(', ')}: the move was cancelled or changed`,
+    );
+}

@@ -1,0 +1,157 @@
+/**
+ * Judges the health of partitions for an operator. The functions are pure: they use the metadata and what
+ * each broker has on disk.
+ */
+
+import type {
+  LogDirDescription,
+  OngoingReassignment,
+  PartitionDescription,
+  TopicDescription,
+} from '../../node.ts';
+import { partitionName } from '../../topic-partition.ts';
+
+/**
+ * The worst comes first. A partition that is `under-min-isr` refuses writes with `acks=all`. One that is `moving`
+ * lacks nothing but the replicas that it gets.
+ */
+export const PARTITION_STATES = ['offline', 'under-min-isr', 'under-replicated', 'moving', 'ok'] as const;
+export type PartitionState = (typeof PARTITION_STATES)[number];
+
+/** One replica's log, compared with its leader's. */
+interface ReplicaHealth {
+  readonly broker: number;
+  readonly inSync: boolean;
+  readonly sizeBytes: number | null;
+  readonly endOffset: number | null;
+  /** Records that the leader has and this one has not; null where one of them does not answer. */
+  readonly lag: number | null;
+}
+
+export interface PartitionHealth {
+  readonly topic: string;
+  readonly partition: number;
+  readonly state: PartitionState;
+  readonly leader: number | null;
+  readonly leaderEpoch: number;
+  readonly isr: readonly number[];
+  /** In the order of preference. */
+  readonly replicas: readonly ReplicaHealth[];
+  /** The size and the offsets are those of the leader's log. */
+  readonly sizeBytes: number | null;
+  readonly startOffset: number | null;
+  readonly endOffset: number | null;
+}
+
+/** The logs on the disk of each broker that answered, by broker id. */
+export type BrokerLogs = ReadonlyMap<number, readonly LogDirDescription[]>;
+type ReplicaLog = LogDirDescription['replicas'][number];
+
+/** Finds replicas' logs by topic, partition and broker. */
+export class ReplicaLogs {
+  readonly #logs = new Map<string, ReplicaLog>();
+
+  constructor(brokers: BrokerLogs) {
+    for (const [broker, dirs] of brokers) {
+      for (const log of dirs.flatMap(({ replicas }) => replicas))
+        this.#logs.set(`${log.topic}\n${log.partition}\n${broker}`, log);
+    }
+  }
+
+  find(topic: string, partition: number, broker: number | undefined): ReplicaLog | undefined {
+    return this.#logs.get(`${topic}\n${partition}\n${broker}`);
+  }
+}
+
+/** The reassignments under way, by the name of the partition. */
+export type Moving = ReadonlyMap<string, OngoingReassignment>;
+
+const NOTHING_MOVES: Moving = new Map();
+
+/** Every partition of a topic, the worst first. */
+export function topicHealth(
+  topic: TopicDescription,
+  logs: ReplicaLogs,
+  minInSyncReplicas = 1,
+  moving: Moving = NOTHING_MOVES,
+): PartitionHealth[] {
+  return topic.partitions
+    .map((partition) => partitionHealth(topic.name, partition, logs, minInSyncReplicas, moving))
+    .sort(worstFirst);
+}
+
+export function worstFirst(a: PartitionHealth, b: PartitionHealth): number {
+  const rank = ({ state }: PartitionHealth) => PARTITION_STATES.indexOf(state);
+  if (rank(a) !== rank(b)) return rank(a) - rank(b);
+  return a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1;
+}
+
+function partitionHealth(
+  topic: string,
+  { partition, leader, leaderEpoch, replicas, isr }: PartitionDescription,
+  logs: ReplicaLogs,
+  minInSyncReplicas: number,
+  moving: Moving,
+): PartitionHealth {
+  const added = moving.get(partitionName({ topic, partition }))?.addingReplicas;
+  const isOwn = (id: number) => !added?.includes(id);
+  const led = logs.find(topic, partition, leader);
+  return {
+    topic,
+    partition,
+    state: stateOf(leader, replicas.filter(isOwn), isr, minInSyncReplicas) ?? (added ? 'moving' : 'ok'),
+    leader: leader ?? null,
+    leaderEpoch,
+    isr,
+    replicas: replicas.map((broker) => {
+      const log = logs.find(topic, partition, broker);
+      return {
+        broker,
+        inSync: isr.includes(broker),
+        sizeBytes: log?.sizeBytes ?? null,
+        endOffset: log?.endOffset ?? null,
+        // The brokers do not answer at the same moment, so a follower may seem to be ahead.
+        lag: led && log ? Math.max(0, led.endOffset - log.endOffset) : null,
+      };
+    }),
+    sizeBytes: led?.sizeBytes ?? null,
+    startOffset: led?.startOffset ?? null,
+    endOffset: led?.endOffset ?? null,
+  };
+}
+
+function stateOf(
+  leader: number | undefined,
+  replicas: readonly number[],
+  isr: readonly number[],
+  minInSyncReplicas: number,
+): PartitionState | undefined {
+  if (leader === undefined) return 'offline';
+  if (isr.length < Math.min(minInSyncReplicas, replicas.length)) return 'under-min-isr';
+  return replicas.every((id) => isr.includes(id)) ? undefined : 'under-replicated';
+}
+
+/** Counts the partitions in each state. */
+export function countStates(partitions: readonly PartitionHealth[]): Record<PartitionState, number> {
+  const counts = { offline: 0, 'under-min-isr': 0, 'under-replicated': 0, moving: 0, ok: 0 };
+  for (const { state } of partitions) counts[state] += 1;
+  return counts;
+}
+
+/** Finds lost partitions for the command line and the console. */
+
+/** A view of the metadata log: its ISR lists live nodes, and it has no data of its own to lose. */
+const OFFSETS_TOPIC = '__consumer_offsets';
+
+interface Described {
+  readonly topic: string;
+  readonly partition: number;
+  readonly isr: readonly number[];
+}
+
+/** True when the last in-sync replica lost its data, so that no node that comes back can lead the partition. */
+export const isLost = ({ topic, isr }: Described): boolean => isr.length === 0 && topic !== OFFSETS_TOPIC;
+
+/** The command that brings a lost partition back online with whatever its replicas still hold. */
+export const acceptLossCommand = ({ topic, partition }: Omit<Described, 'isr'>): string =>
+  `odradek topics elect-leaders ${topic} --partition ${partition} --unclean`;

@@ -1,0 +1,52 @@
+import type { TopicPartition } from '../node.ts';
+
+/** The offsets up to which a topic is read. */
+export interface EndGoal {
+  /** The offset to stop at, by partition; 0 for partitions without anything to read. */
+  readonly offsets: readonly number[];
+  /** Called in idle moments. Throws when the end can't be reached any more. */
+  check(): Promise<void>;
+  /** The group's committed offsets by partition, for those that other members read. */
+  readonly committed?: () => Promise<ReadonlyMap<number, number>>;
+}
+
+interface Positions {
+  assignment(): TopicPartition[];
+  position(partition: TopicPartition): Promise<number>;
+}
+
+/** Tells when every partition is read up to its end, by this consumer or by other members of its group. */
+export class EndWatch {
+  readonly #source: Positions;
+  readonly #goal: EndGoal;
+
+  constructor(source: Positions, goal: EndGoal) {
+    this.#source = source;
+    this.#goal = goal;
+  }
+
+  includes({ partition, offset }: { readonly partition: number; readonly offset: number }): boolean {
+    return offset < this.#endOf(partition);
+  }
+
+  /** Asks the group only in an idle moment, because this consumer may not have its partitions before that. */
+  async reached(isIdle: boolean): Promise<boolean> {
+    if (isIdle) await this.#goal.check();
+    const owned = this.#source.assignment();
+    for (const which of owned) {
+      if ((await this.#source.position(which)) < this.#endOf(which.partition)) return false;
+    }
+    const mine = new Set(owned.map(({ partition }) => partition));
+    const others = [...this.#goal.offsets.keys()].filter(
+      (partition) => this.#endOf(partition) > 0 && !mine.has(partition),
+    );
+    if (others.length === 0) return true;
+    if (!isIdle) return false;
+    const committed = await this.#goal.committed?.();
+    return others.every((partition) => (committed?.get(partition) ?? 0) >= this.#endOf(partition));
+  }
+
+  #endOf(partition: number): number {
+    return this.#goal.offsets[partition] ?? 0;
+  }
+}

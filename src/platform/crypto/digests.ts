@@ -1,0 +1,29 @@
+import { createHash, createHash, createHmac, pbkdf2, pbkdf2Sync } from 'node:crypto';
+import { promisify } from 'node:util';
+import type { Digests, Platform } from '../ports.ts';
+
+const HASH_BYTES = { sha256: 32, sha512: 64 };
+
+export const nodeDigests: Digests = {
+  hash: (hash, data) => createHash(hash).update(data).digest(),
+  hmac: (hash, key, data) => createHmac(hash, key).update(data).digest(),
+  pbkdf2: (hash, password, salt, iterations) =>
+    pbkdf2Sync(password, salt, iterations, HASH_BYTES[hash], hash),
+};
+
+let lastHash: Promise<unknown> = Promise.resolve();
+
+/** Hashes one password at a time, since the disk needs the other threads of libuv's pool. */
+export const backgroundPbkdf2: NonNullable<Platform['pbkdf2']> = (hash, password, salt, iterations) => {
+  const hashed = lastHash.then(() => promisify(pbkdf2)(password, salt, iterations, HASH_BYTES[hash], hash));
+  lastHash = hashed.catch(() => {});
+  return hashed;
+};
+
+
+/** The MD5 of texts and bytes, one behind the other. It tells them apart, and protects nothing. */
+export function md5Of(parts: readonly (string | Uint8Array)[]): Uint8Array {
+  const hash = createHash('md5');
+  for (const part of parts) hash.update(part);
+  return hash.digest();
+}

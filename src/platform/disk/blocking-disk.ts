@@ -1,0 +1,85 @@
+import {
+  closeSync,
+  constants,
+  fdatasyncSync,
+  fstatSync,
+  ftruncateSync,
+  openSync,
+  readdirSync,
+  readSync,
+  writeSync,
+} from 'node:fs';
+import type { Disk, DiskFile } from '../ports.ts';
+import { FILE_MODE } from './file-modes.ts';
+import { attempt, nodeDisk } from './node-disk.ts';
+
+/**
+ * The same disk, whose files are read and written on this thread, which waits for them. So they take no turns of the
+ * threads that sync what clients write.
+ */
+export const blockingDisk: Disk = {
+  ...nodeDisk,
+  readDir: (path) => atOnce(path, () => readdirSync(path).sort()),
+  open: async (path, options) => {
+    const flags = constants.O_RDWR | (options?.create === true ? constants.O_CREAT : 0);
+    return new BlockingFile(path, await atOnce(path, () => openSync(path, flags, FILE_MODE)));
+  },
+};
+
+class BlockingFile implements DiskFile {
+  readonly #path: string;
+  readonly #descriptor: number;
+
+  constructor(path: string, descriptor: number) {
+    this.#path = path;
+    this.#descriptor = descriptor;
+  }
+
+  read(position: number, length: number): Promise<Uint8Array> {
+    return atOnce(this.#path, () => {
+      const bytes = new Uint8Array(length);
+      let done = 0;
+      for (let count = -1; done < length && count !== 0; done += count)
+        count = readSync(this.#descriptor, bytes, done, length - done, position + done);
+      return bytes.subarray(0, done);
+    });
+  }
+
+  write(position: number, parts: readonly Uint8Array[]): Promise<void> {
+    return atOnce(this.#path, () => {
+      let at = position;
+      for (const part of parts)
+        for (let done = 0; done < part.length; ) {
+          const count = writeSync(this.#descriptor, part, done, part.length - done, at);
+          done += count;
+          at += count;
+        }
+    });
+  }
+
+  async writeDurably(position: number, parts: readonly Uint8Array[]): Promise<void> {
+    await this.write(position, parts);
+    await this.sync();
+  }
+
+  sync(): Promise<void> {
+    return atOnce(this.#path, () => fdatasyncSync(this.#descriptor));
+  }
+
+  truncate(length: number): Promise<void> {
+    return atOnce(this.#path, () => ftruncateSync(this.#descriptor, length));
+  }
+
+  size(): Promise<number> {
+    return atOnce(this.#path, () => fstatSync(this.#descriptor).size);
+  }
+
+  close(): Promise<void> {
+    return atOnce(this.#path, () => closeSync(this.#descriptor));
+  }
+}
+
+/** Does the work now. */
+function atOnce<T>(path: string, act: () => T): Promise<T> {
+  return attempt(path, (async () => act())());
+}

@@ -1,0 +1,92 @@
+import type { Disk, DiskFile } from '../ports.ts';
+
+/**
+ * The same disk, with at most so many calls under way. Node.js works on calls in the order in which they come, on a
+ * few threads. When thousands of partitions are written at once, the metadata log would wait behind them all, and its
+ * leader would be taken for dead.
+ */
+export function boundedDisk(disk: Disk, callsMax: number): Disk {
+  const calls = new Calls(callsMax);
+  return {
+    open: async (path, options) => new BoundedFile(await calls.run(() => disk.open(path, options)), calls),
+    mkdir: (path) => calls.run(() => disk.mkdir(path)),
+    readDir: (path) => calls.run(() => disk.readDir(path)),
+    exists: (path) => calls.run(() => disk.exists(path)),
+    rename: (from, to) => calls.run(() => disk.rename(from, to)),
+    remove: (path) => calls.run(() => disk.remove(path)),
+    syncDir: (path) => calls.run(() => disk.syncDir(path)),
+    space: (path) => disk.space(path),
+    bootId: () => disk.bootId(),
+  };
+}
+
+class Calls {
+  #left: number;
+  /** In the order in which they came. */
+  readonly #waiting = new Set<() => void>();
+
+  constructor(callsMax: number) {
+    this.#left = callsMax;
+  }
+
+  run<T>(call: () => Promise<T>): Promise<T> {
+    if (this.#left === 0)
+      return new Promise((resolve) => this.#waiting.add(() => resolve(this.#begin(call))));
+    this.#left -= 1;
+    return this.#begin(call);
+  }
+
+  #begin<T>(call: () => Promise<T>): Promise<T> {
+    const answer = call();
+    answer.then(this.#passOn, this.#passOn);
+    return answer;
+  }
+
+  readonly #passOn = (): void => {
+    const [next] = this.#waiting;
+    if (next === undefined) {
+      this.#left += 1;
+      return;
+    }
+    this.#waiting.delete(next);
+    next();
+  };
+}
+
+class BoundedFile implements DiskFile {
+  readonly #file: DiskFile;
+  readonly #calls: Calls;
+
+  constructor(file: DiskFile, calls: Calls) {
+    this.#file = file;
+    this.#calls = calls;
+  }
+
+  read(position: number, length: number, into?: Uint8Array): Promise<Uint8Array> {
+    return this.#calls.run(() => this.#file.read(position, length, into));
+  }
+
+  write(position: number, parts: readonly Uint8Array[]): Promise<void> {
+    return this.#calls.run(() => this.#file.write(position, parts));
+  }
+
+  writeDurably(position: number, parts: readonly Uint8Array[], way?: 'direct'): Promise<void> {
+    return this.#calls.run(() => this.#file.writeDurably(position, parts, way));
+  }
+
+  sync(): Promise<void> {
+    return this.#calls.run(() => this.#file.sync());
+  }
+
+  truncate(length: number): Promise<void> {
+    return this.#calls.run(() => this.#file.truncate(length));
+  }
+
+  size(): Promise<number> {
+    return this.#calls.run(() => this.#file.size());
+  }
+
+  close(): Promise<void> {
+    return this.#calls.run(() => this.#file.close());
+  }
+}

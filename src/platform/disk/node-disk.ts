@@ -1,0 +1,254 @@
+import { createHash } from 'node:crypto';
+import { constants, writev } from 'node:fs';
+import { access, type FileHandle, mkdir, open, readdir, readFile, rename, stat } from 'node:fs/promises';
+import { platform, release, uptime } from 'node:os';
+import { dirname } from 'node:path';
+import { type Disk, DiskError, type DiskFile } from '../ports.ts';
+import { openFilesMax } from '../process/environment.ts';
+import { DirectAppends, hasSafeDirectWrites } from './direct-appends.ts';
+import { began, ended, underWay } from './disk-calls.ts';
+import { diskSpace } from './disk-space.ts';
+import { DIRECTORY_MODE, FILE_MODE } from './file-modes.ts';
+import { removeGently } from './removal.ts';
+
+const BOOT_ID_PATH = '/proc/sys/kernel/random/boot_id';
+/**
+ * A write with O_DSYNC does the work of a write and an fdatasync in one turn of the thread pool, and under load each turn
+ * costs more than the disk does. On macOS, such a write stays in the cache of the disk.
+ */
+const HAS_DURABLE_WRITES = platform() === 'linux';
+const HAS_DIRECT_WRITES = hasSafeDirectWrites(platform(), release());
+/** Each takes a second descriptor, beside those that the logs and the connections count on. */
+let directFilesLeft = (openFilesMax() ?? 1024) / 8;
+
+export const nodeDisk: Disk = {
+  open: async (path, options) => {
+    const isDurable = options?.durable === true && HAS_DURABLE_WRITES;
+    const flags = flagsFor(isDurable) | (options?.create === true ? constants.O_CREAT : 0);
+    return new NodeFile(path, await attempt(path, open(path, flags, FILE_MODE)), isDurable);
+  },
+  mkdir: async (path) => {
+    await attempt(path, makeFolders(path));
+  },
+  readDir: async (path) => (await attempt(path, readdir(path))).sort(),
+  exists: async (path) => {
+    try {
+      await attempt(path, access(path));
+      return true;
+    } catch (error) {
+      if (error instanceof DiskError && (error.code === 'ENOENT' || error.code === 'ENOTDIR')) return false;
+      throw error;
+    }
+  },
+  rename: (from, to) => attempt(from, rename(from, to)),
+  remove: (path) => attempt(path, removeGently(path)),
+  syncDir: async (path) => {
+    // Windows fails the sync of a directory with EPERM, and Node.js has no other way to make a new name durable there.
+    if (process.platform === 'win32') return;
+    const folder = await attempt(path, open(path, constants.O_RDONLY | constants.O_DIRECTORY));
+    try {
+      await attempt(path, folder.sync());
+    } finally {
+      await folder.close();
+    }
+  },
+  space: (path) => attempt(path, diskSpace(path)),
+  bootId,
+};
+
+class NodeFile implements DiskFile {
+  readonly #path: string;
+  readonly #handle: FileHandle;
+  /** Each write by `#handle` is durable. */
+  readonly #isDurable: boolean;
+  /** The same file, opened a second time for the other kind of writes, where that is possible. */
+  #other: Promise<FileHandle | undefined> | undefined;
+  #appends: DirectAppends | undefined;
+  /** The same file, opened for `#appends`. Without it they go through the page cache, and pad all the same. */
+  #direct: NodeFile | undefined;
+
+  constructor(path: string, handle: FileHandle, isDurable: boolean) {
+    this.#path = path;
+    this.#handle = handle;
+    this.#isDurable = isDurable;
+  }
+
+  async read(position: number, length: number, into?: Uint8Array): Promise<Uint8Array> {
+    // Not from Buffer's shared pool: a slice kept by a caller would pin, and could alias, its neighbours.
+    const buffer = into ?? Buffer.allocUnsafeSlow(length);
+    let done = 0;
+    while (done < length) {
+      const { bytesRead } = await this.#attempt(
+        this.#handle.read(buffer, done, length - done, position + done),
+      );
+      if (bytesRead === 0) break;
+      done += bytesRead;
+    }
+    return new Uint8Array(buffer.buffer, buffer.byteOffset, done);
+  }
+
+  async write(position: number, parts: readonly Uint8Array[]): Promise<void> {
+    this.#appends?.forget();
+    return this.#write((await this.#handleFor(false)) ?? this.#handle, position, parts);
+  }
+
+  writeDurably(position: number, parts: readonly Uint8Array[], way?: 'direct'): Promise<void> {
+    if (way === 'direct' && HAS_DIRECT_WRITES) return this.#append(position, parts);
+    this.#appends?.forget();
+    return this.#isDurable ? this.#write(this.#handle, position, parts) : this.#writeDurably(position, parts);
+  }
+
+  async #append(position: number, parts: readonly Uint8Array[]): Promise<void> {
+    this.#appends ??= new DirectAppends((await this.#openDirect()) ?? this);
+    try {
+      await this.#appends.append(position, parts);
+    } catch (error) {
+      // Some file systems take the flag, and then refuse the writes (open(2), "O_DIRECT").
+      if (!this.#direct || !(error instanceof DiskError) || error.code !== 'EINVAL') throw error;
+      await this.#closeDirect();
+      this.#appends = new DirectAppends(this);
+      await this.#appends.append(position, parts);
+    }
+  }
+
+  async #openDirect(): Promise<NodeFile | undefined> {
+    if (directFilesLeft < 1) return undefined;
+    directFilesLeft -= 1;
+    const handle = await openAgain(this.#handle, flagsFor(true) | constants.O_DIRECT);
+    if (handle) this.#direct = new NodeFile(this.#path, handle, true);
+    else directFilesLeft += 1;
+    return this.#direct;
+  }
+
+  async #closeDirect(): Promise<void> {
+    const direct = this.#direct;
+    this.#direct = undefined;
+    this.#appends = undefined;
+    if (direct) directFilesLeft += 1;
+    await direct?.close();
+  }
+
+  async #writeDurably(position: number, parts: readonly Uint8Array[]): Promise<void> {
+    const durable = await this.#handleFor(true);
+    await this.#write(durable ?? this.#handle, position, parts);
+    if (!durable) await this.sync();
+  }
+
+  #handleFor(isDurable: boolean): FileHandle | Promise<FileHandle | undefined> {
+    if (isDurable === this.#isDurable) return this.#handle;
+    this.#other ??= openAgain(this.#handle, flagsFor(isDurable));
+    return this.#other;
+  }
+
+  /** Uses the callback of Node.js: its promises double the CPU time of a small write, which is most of what a record costs. */
+  #write(handle: FileHandle, position: number, all: readonly Uint8Array[]): Promise<void> {
+    const parts = all.filter((part) => part.length > 0);
+    const bytes = parts.reduce((sum, part) => sum + part.length, 0);
+    if (bytes === 0) return Promise.resolve();
+    return new Promise((resolve, reject) => {
+      writev(handle.fd, parts, position, (error, written) => {
+        ended(call);
+        if (error) reject(diskError(this.#path, error));
+        else if (written === bytes) resolve();
+        else if (written > 0) resolve(this.#write(handle, position + written, skipBytes(parts, written)));
+        else reject(new DiskError('EIO', this.#path, `nothing could be written to ${this.#path}`));
+      });
+      const call = began(this.#path);
+    });
+  }
+
+  sync(): Promise<void> {
+    return this.#attempt(this.#handle.datasync());
+  }
+
+  async truncate(length: number): Promise<void> {
+    await this.#closeDirect();
+    return this.#attempt(this.#handle.truncate(length));
+  }
+
+  async size(): Promise<number> {
+    return (await this.#attempt(this.#handle.stat())).size;
+  }
+
+  async close(): Promise<void> {
+    await this.#attempt(this.#handle.close());
+    const other = await this.#other;
+    if (other) await this.#attempt(other.close());
+    await this.#closeDirect();
+  }
+
+  #attempt<T>(operation: Promise<T>): Promise<T> {
+    return attempt(this.#path, operation);
+  }
+}
+
+/**
+ * Opens a file again by its descriptor, since the name may be that of another by now. Returns undefined when no more files
+ * may be open, or the file system does not know a flag.
+ */
+async function openAgain({ fd }: FileHandle, flags: number): Promise<FileHandle | undefined> {
+  if (!HAS_DURABLE_WRITES) return undefined;
+  return open(`/proc/self/fd/${fd}`, flags).catch(() => undefined);
+}
+
+const flagsFor = (isDurable: boolean): number => constants.O_RDWR | (isDurable ? constants.O_DSYNC : 0);
+
+/** The parts that are left to write after a short write. */
+function skipBytes(parts: readonly Uint8Array[], bytes: number): Uint8Array[] {
+  let skip = bytes;
+  const left: Uint8Array[] = [];
+  for (const part of parts) {
+    if (skip < part.length) left.push(part.subarray(skip));
+    skip = Math.max(0, skip - part.length);
+  }
+  return left;
+}
+
+/**
+ * Makes a folder and its parents. This avoids the option `recursive` of Node.js, which tries for ever if a
+ * file system takes no new folders (`/proc`).
+ */
+async function makeFolders(path: string): Promise<void> {
+  try {
+    await mkdir(path, DIRECTORY_MODE);
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException;
+    if (code === 'ENOENT' && dirname(path) !== path && !(await isFolder(dirname(path)))) {
+      await makeFolders(dirname(path));
+      await makeFolders(path);
+    } else if (!(await isFolder(path))) throw error;
+  }
+}
+
+const isFolder = (path: string): Promise<boolean> =>
+  stat(path).then(
+    (found) => found.isDirectory(),
+    () => false,
+  );
+
+/** Waits for an operation, and turns its error into a `DiskError`. */
+export async function attempt<T>(path: string, operation: Promise<T>): Promise<T> {
+  try {
+    return await underWay(path, operation);
+  } catch (error) {
+    throw diskError(path, error as NodeJS.ErrnoException);
+  }
+}
+
+function diskError(path: string, error: NodeJS.ErrnoException): DiskError {
+  const { code, message } = error;
+  return new DiskError(code ?? 'EIO', path, message, { cause: error });
+}
+
+/**
+ * Linux names each boot. On other systems, the id is made from the time of the boot. If the clock was set
+ * since then, the id differs although the page cache is intact, which costs a recovery and loses nothing.
+ */
+async function bootId(): Promise<string> {
+  try {
+    return (await readFile(BOOT_ID_PATH, 'utf8')).trim();
+  } catch {
+    const bootMinute = Math.round((Date.now() / 1000 - uptime()) / 60);
+    return createHash('sha256').update(String(bootMinute)).digest('hex').slice(0, 32);
+  }
+}

@@ -1,0 +1,47 @@
+import type { Clock, Logger } from '../ports.ts';
+import { LineLimit } from './line-limit.ts';
+
+const TEXT_LENGTH_MAX = 200;
+
+/**
+ * Returns a logger for lines that any caller can cause and that quote it. Long texts are truncated, and a line that
+ * repeats too often is left out and counted.
+ */
+export function boundedLogger(logger: Logger, clock: Clock): Logger {
+  const lines = new LineLimit();
+  const write = (level: 'info' | 'warn' | 'error') => (fields: object, message: string) => {
+    const suppressed = lines.admit(message, clock.monotonicMs());
+    if (suppressed === undefined) return;
+    logger[level]({ ...shortened(fields), ...(suppressed > 0 && { suppressed }) }, message);
+  };
+  return {
+    debug: (fields, message) => logger.debug(shortened(fields), message),
+    info: write('info'),
+    warn: write('warn'),
+    error: write('error'),
+    child: (fields) => boundedLogger(logger.child(fields), clock),
+  };
+}
+
+const shortened = (fields: object): object =>
+  Object.fromEntries(Object.entries(fields).map(([key, value]) => [key, shortValue(value)]));
+
+function shortValue(value: unknown): unknown {
+  if (typeof value === 'string') return truncated(value);
+  if (!(value instanceof Error) || isShort(value)) return value;
+  const { name, message, stack = '' } = value;
+  // The stack trace begins with the message.
+  const frames = stack.slice(stack.indexOf(message) + message.length);
+  const short = new Error(truncated(message));
+  return Object.assign(short, { name, stack: `${name}: ${short.message}${frames}` });
+}
+
+/** An error is logged with its causes and its properties, such as the name that a caller gave. */
+function isShort(error: Error): boolean {
+  const texts = [error.message, ...Object.values(error)];
+  if (texts.some((text) => typeof text === 'string' && text.length > TEXT_LENGTH_MAX)) return false;
+  return !(error.cause instanceof Error) || isShort(error.cause);
+}
+
+export const truncated = (text: string): string =>
+  text.length > TEXT_LENGTH_MAX ? `${text.slice(0, TEXT_LENGTH_MAX)}... (${text.length} characters)` : text;

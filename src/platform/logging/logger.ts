@@ -1,0 +1,44 @@
+import { type DestinationStream, type Level, pino } from 'pino';
+import type { Logger } from '../ports.ts';
+import { printable, printableStack } from '../text/printable.ts';
+import { LogOutput } from './log-output.ts';
+
+export interface LoggerOptions {
+  readonly level: Level | 'silent';
+  /** Fields of every line, e.g. the node id. */
+  readonly fields?: object;
+  /** The stream that lines are written to; the standard output by default. */
+  readonly stream?: DestinationStream;
+}
+
+export function createLogger(options: LoggerOptions): Logger {
+  const { level, fields, stream = new LogOutput() } = options;
+  const logger = pino({ level, base: { ...fields }, serializers: { error: errorText } }, stream);
+  if (stream instanceof LogOutput)
+    stream.onResumed = (lost, reason) => logger.warn({ lost, reason }, 'Log lines were lost');
+  return logger;
+}
+
+/**
+ * Serializes the field `error` of a log line: a plain code stays as it is, and an expected failure becomes
+ * one text. The field `err` is for errors that nobody expected, and has their stack.
+ */
+function errorText(error: unknown): unknown {
+  if (!(error instanceof Error)) return error;
+  return 'code' in error && error.code !== '' ? `${error.code}: ${error.message}` : error.message;
+}
+
+/** A stream for `createLogger` that writes lines for people to the standard output instead of JSON. */
+export async function prettyStream(fd?: number): Promise<DestinationStream> {
+  // Loaded only if it is asked for, since a node must be up fast.
+  const { prettyFactory } = await import('pino-pretty');
+  const pretty = prettyFactory({ singleLine: true, errorLikeObjectKeys: ['err'] });
+  // pino-pretty prints some fields as they are, and any field may quote a client.
+  return new LogOutput((line) => pretty(JSON.parse(line, escapedField)), fd);
+}
+
+function escapedField(key: string, value: unknown): unknown {
+  if (typeof value === 'string') return key === 'stack' ? printableStack(value) : printable(value);
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) return value;
+  return Object.fromEntries(Object.entries(value).map(([name, each]) => [printable(name), each]));
+}

@@ -1,0 +1,40 @@
+import type { Logger } from '../ports.ts';
+
+type Level = 'info' | 'warn';
+
+interface SharedLine {
+  readonly level: Level;
+  readonly fields: object;
+  readonly message: string;
+  partitions: number;
+}
+
+/**
+ * Logs one line for what happens to many partitions at once. It has the ids of the first of them, and their number.
+ * Those of the others are there at `debug`.
+ */
+export class SharedLines {
+  readonly #logger: Logger;
+  readonly #lines = new Map<string, SharedLine>();
+
+  constructor(logger: Logger) {
+    this.#logger = logger;
+  }
+
+  add(level: Level, fields: object, message: string): void {
+    const line = this.#lines.get(message);
+    if (line === undefined) {
+      this.#lines.set(message, { level, fields, message, partitions: 1 });
+      return;
+    }
+    line.partitions += 1;
+    this.#logger.debug(fields, message);
+  }
+
+  /** Logs the lines. Call it once all partitions were added. */
+  end(): void {
+    for (const { level, fields, message, partitions } of this.#lines.values())
+      this.#logger[level](partitions === 1 ? fields : { ...fields, partitions }, message);
+    this.#lines.clear();
+  }
+}
