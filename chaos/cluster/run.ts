@@ -1,5 +1,5 @@
 import { LogTruncationError } from '../../src/client/index.ts';
-import { OLDEST_CATALOGUE_VERSION } from '../../src/protocol/protocol-version.ts';
+import { OLDEST_PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts';
 import { checkHistory } from '../checker/checker.ts';
 import type { Anomaly } from '../checker/history.ts';
 import { type Counts, Coverage } from '../coverage.ts';
@@ -140,7 +140,7 @@ async function run(world: SimWorld, plan: Plan): Promise<RunResult> {
     sasl: hasLogins ? CLIENT : undefined,
   });
   if (isUpgraded)
-    for (const member of cluster.nodes) member.config = { catalogueVersion: OLDEST_CATALOGUE_VERSION };
+    for (const member of cluster.nodes) member.config = { catalogueVersion: OLDEST_PROTOCOL_VERSION };
   cluster.startAll();
   if (!(await world.runUntil(() => cluster.isReady, READY_TIMEOUT_MS)))
     throw new Stuck('the cluster did not start');

@@ -21,7 +21,7 @@ type Change =
   | { readonly kind: 'truncate'; readonly id: number; readonly length: number };
 
 /** The bytes that lay where the disk gives back others now. */
-interface Damage {
+interface Corruption {
   pieces: readonly { readonly position: number; readonly sound: Uint8Array }[];
 }
 
@@ -33,7 +33,7 @@ export class SimFile {
   readonly kind = 'file';
   readonly #cache = new GrowableBytes();
   readonly #platter = new GrowableBytes();
-  readonly #damages = new Set<Damage>();
+  readonly #damages = new Set<Corruption>();
   #unsynced: Change[] = [];
   /** While syncs of this file lie: what is on the platter in truth, and the changes that are said to be. */
   #lie: { readonly platter: Uint8Array; readonly claimed: Change[] } | undefined;
@@ -129,8 +129,8 @@ export class SimFile {
     return this.#damaged(pieces);
   }
 
-  #damaged(pieces: Damage['pieces']): () => void {
-    const damage: Damage = { pieces };
+  #damaged(pieces: Corruption['pieces']): () => void {
+    const damage: Corruption = { pieces };
     this.#damages.add(damage);
     return () => {
       if (!this.#damages.delete(damage)) return;
@@ -187,7 +187,7 @@ function apply(image: GrowableBytes, change: Change): void {
 }
 
 /** The runs of bytes that the second one has otherwise than the first, as far as both reach. */
-function differences(one: Uint8Array, other: Uint8Array): Damage['pieces'] {
+function differences(one: Uint8Array, other: Uint8Array): Corruption['pieces'] {
   const pieces: { position: number; sound: Uint8Array }[] = [];
   const length = Math.min(one.length, other.length);
   for (let start = 0; start < length; start += 1) {

@@ -2,8 +2,8 @@ import type {
   CloseReason,
   Connection,
   ConnectionHandlers,
-  HttpAnswer,
   HttpRequest,
+  HttpResponse,
   Listener,
   ListenOptions,
   Network,
@@ -142,7 +142,7 @@ export class SimNetwork implements PipeNetwork {
   }
 
   /** Sends an HTTP request to a node and returns its answer. No link carries it, so no fault befalls it. */
-  async http(node: string, port: number, request: SimHttpRequest): Promise<HttpAnswer> {
+  async http(node: string, port: number, request: SimHttpRequest): Promise<HttpResponse> {
     const onHttp = this.#listeners.get(`${node}:${port}`)?.options.onHttp;
     if (!onHttp) throw new Error(`nothing answers HTTP at ${node}:${port}`);
     const { method = 'GET', url, headers = {}, body = new Uint8Array(0) } = request;

@@ -30,7 +30,7 @@ export const weakAcks: WorkloadKind = {
         topic,
         producer: { acks: 1 },
         onSend: (send) => kept.onSend(send),
-        record: (send) => kept.onAnswer(send),
+        record: (send) => kept.onResponse(send),
       }),
       new Producing(context, { name: 'weak-0', topic, producer: { acks: 0 }, record: () => {} }),
       new Reading(context, { name: 'weak-r', topic }),
@@ -53,7 +53,7 @@ class KeptByLeader {
     if (epoch !== undefined) this.#sentIn.set(nameOf(send), epoch);
   }
 
-  onAnswer(send: Send): void {
+  onResponse(send: Send): void {
     const { offset, value, outcome } = send;
     const name = nameOf(send);
     const epoch = this.#sentIn.get(name);

@@ -8,7 +8,7 @@ export interface RequestContext {
   /** The version of the API, numbered as in the protocol that the caller speaks (ours or Kafka's). */
   readonly apiVersion: number;
   /** Announces how large the answer may get. Returns how many of these bytes may be sent to the caller. */
-  reserveAnswer(bytesMax: number): number;
+  reserveResponse(bytesMax: number): number;
   /** Calls `fn` once the answer has left, if it ever does. */
   afterSent?(fn: () => void): void;
   /**

@@ -6,7 +6,7 @@ import type { MetadataResponse } from '../protocol/messages/metadata.ts';
 import type { RequestContext } from './caller.ts';
 import { type BrokerContext, listenerOf } from './context.ts';
 
-type PartitionAnswer = MetadataResponse['topics'][number]['partitions'][number];
+type PartitionResponse = MetadataResponse['topics'][number]['partitions'][number];
 
 export interface ClusterView {
   readonly image: MetadataImage;
@@ -42,7 +42,7 @@ export function describePartition(
   { image, reachable }: ClusterView,
   partition: PartitionImage,
   unreachable: ErrorName,
-): PartitionAnswer {
+): PartitionResponse {
   const { leader, replicas } = partition;
   const isOffline = (id: number) => !image.serves(id, partition);
   const isLed = leader >= 0 && !isOffline(leader);

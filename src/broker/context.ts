@@ -21,7 +21,7 @@ import type { FetchSessionCache } from './fetch-sessions/cache.ts';
 import type { Logins } from './logins.ts';
 import type { MetadataCatchUp } from './metadata-catch-up.ts';
 import type { OffsetsLog } from './offsets-topic/log.ts';
-import type { Refusals } from './refusals.ts';
+import type { Rejections } from './refusals.ts';
 import type { SchemaValidator } from './schema-validator.ts';
 
 /** Everything that handlers work with. The server assembles it, and tests fake it. */
@@ -31,7 +31,7 @@ export interface BrokerContext {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly logger: Logger;
-  readonly refusals: Refusals;
+  readonly refusals: Rejections;
   readonly audit: Audit;
   readonly access: AccessControl;
   readonly logins: Logins;

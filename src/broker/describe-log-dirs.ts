@@ -5,7 +5,7 @@ import { DescribeLogDirs, type DescribeLogDirsResponse } from '../protocol/messa
 import type { ReplicaLogDescription } from '../replication/types.ts';
 import { serves } from './serves.ts';
 
-type TopicAnswer = DescribeLogDirsResponse['results'][number]['topics'][number];
+type TopicResponse = DescribeLogDirsResponse['results'][number]['topics'][number];
 
 /** KIP-827: the answer if the disk does not tell its size. */
 const UNKNOWN_SPACE = { totalBytes: -1, usableBytes: -1 };
@@ -15,7 +15,7 @@ export const describeLogDirs = serves(
   DescribeLogDirs,
   async ({ config, replicas, disk, image, nodeId }, { topics: asked }) => {
     const wanted = asked && partitionsByTopic(asked.map(({ topic, partitions }) => [topic, partitions]));
-    const topics = new Map<string, TopicAnswer>();
+    const topics = new Map<string, TopicResponse>();
     let isFull = false;
     for (const log of replicas.describeLogs()) {
       isFull ||= !log.hasRoom;
@@ -36,7 +36,7 @@ export const describeLogDirs = serves(
   },
 );
 
-function answerOf(log: ReplicaLogDescription): TopicAnswer['partitions'][number] {
+function answerOf(log: ReplicaLogDescription): TopicResponse['partitions'][number] {
   const { partition, sizeBytes, logStartOffset, logEndOffset, highWatermark } = log;
   return {
     partitionIndex: partition,

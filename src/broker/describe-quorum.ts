@@ -8,7 +8,7 @@ import { isPeer } from './caller.ts';
 import type { BrokerContext } from './context.ts';
 import { serves } from './serves.ts';
 
-type TopicAnswer = NonNullable<DescribeQuorumResponse['topics']>[number];
+type TopicResponse = NonNullable<DescribeQuorumResponse['topics']>[number];
 type Replicas = DescribeQuorumResponse['currentVoters'];
 
 /** The time that another node may take to describe the quorum, while an operator waits. */
@@ -47,7 +47,7 @@ function inKafkasTerms(
   return {
     ...quorum,
     topics: topics.map(
-      ({ topicName, partitions }): TopicAnswer => ({
+      ({ topicName, partitions }): TopicResponse => ({
         topicName,
         partitions: partitions.map(({ partitionIndex }) => ({
           partitionIndex,

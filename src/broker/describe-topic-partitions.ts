@@ -12,7 +12,7 @@ import { authorizedOperations } from './authorized-operations.ts';
 import { type ClusterView, describePartition, viewOf } from './cluster-view.ts';
 import { serves } from './serves.ts';
 
-type TopicAnswer = DescribeTopicPartitionsResponse['topics'][number];
+type TopicResponse = DescribeTopicPartitionsResponse['topics'][number];
 
 /** The most partitions in one answer: Kafka's `max.request.partition.size.limit`. */
 const PARTITIONS_MAX = 2_000;
@@ -25,7 +25,7 @@ export const describeTopicPartitions = serves(DescribeTopicPartitions, (context,
   const view = viewOf(context, from);
   const { cursor, topics: asked } = request;
   const limit = Math.max(1, Math.min(PARTITIONS_MAX, request.responsePartitionLimit));
-  const topics: TopicAnswer[] = [];
+  const topics: TopicResponse[] = [];
   const answer = (nextCursor: DescribeTopicPartitionsResponse['nextCursor']) => {
     return { throttleTimeMs: 0, topics, nextCursor };
   };
@@ -76,7 +76,7 @@ function namesFrom({ image }: ClusterView, { topics, cursor }: DescribeTopicPart
   return [...new Set(names)].filter((name) => name >= cursor.topicName).sort();
 }
 
-function missing(name: string): TopicAnswer {
+function missing(name: string): TopicResponse {
   const code = topicNameProblem(name) ? 'INVALID_TOPIC_EXCEPTION' : 'UNKNOWN_TOPIC_OR_PARTITION';
   return { errorCode: ERROR_CODE[code], name, topicId: ZERO_UUID, isInternal: false, partitions: [] };
 }

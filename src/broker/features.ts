@@ -6,7 +6,7 @@
 import { ERROR_CODE, KafkaError } from '../protocol/errors.ts';
 import type { ApiVersionsResponse } from '../protocol/messages/api-versions.ts';
 import { UpdateFeatures } from '../protocol/messages/update-features.ts';
-import { CATALOGUE_VERSION } from '../protocol/protocol-version.ts';
+import { PROTOCOL_VERSION } from '../protocol/protocol-version.ts';
 import { serves } from './serves.ts';
 
 /** The release of Kafka whose administration is served. Tools choose their requests by it. */
@@ -34,7 +34,7 @@ export const FEATURES: Pick<
     maxVersionLevel: level,
   })),
   // Clients believe the highest epoch that they hear of, so that of a newer release has to be higher.
-  finalizedFeaturesEpoch: CATALOGUE_VERSION,
+  finalizedFeaturesEpoch: PROTOCOL_VERSION,
 };
 
 /** Agrees to the levels that are in force, and refuses any other. */

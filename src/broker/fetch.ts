@@ -7,7 +7,7 @@ import { Fetch, type FetchRequest, type FetchResponse } from '../protocol/messag
 import { compressionOf } from '../protocol/record-batch.ts';
 import type { Complete } from '../protocol/schema.ts';
 import { ZERO_UUID } from '../protocol/uuid.ts';
-import { fetchRefusal } from '../replication/refusals.ts';
+import { fetchRejection } from '../replication/refusals.ts';
 import { principalText } from '../security/principal.ts';
 import type { RequestContext } from './caller.ts';
 import { type BrokerContext, currentLeaderOf, leaderEndpoints } from './context.ts';
@@ -16,8 +16,8 @@ import { hasPartition } from './metadata-catch-up.ts';
 import { fetchAll } from './offsets-topic/fetch.ts';
 import { serves } from './serves.ts';
 
-type TopicAnswer = FetchResponse['responses'][number];
-type FetchedPartition = TopicAnswer['partitions'][number];
+type TopicResponse = FetchResponse['responses'][number];
+type FetchedPartition = TopicResponse['partitions'][number];
 
 /** KIP-110: consumers that speak an older version of Fetch cannot read zstd. */
 const ZSTD_SINCE = 10;
@@ -78,11 +78,11 @@ async function read(
   const catchingUp = request.replicaState.replicaId < 0 && context.catchUp.until(isKnown);
   if (catchingUp) await catchingUp;
   const { asked, names, unknown } = byId(context, request);
-  const fetched = await fetchAll(context, asked, (bytesMax) => from.reserveAnswer(bytesMax));
+  const fetched = await fetchAll(context, asked, (bytesMax) => from.reserveResponse(bytesMax));
   from.afterSent?.(() => giveBack(context.slabs, fetched));
   const found = isOlder(from, ZSTD_SINCE) ? fetched.responses.map(upToZstd) : fetched.responses;
   const leaders = new Set<number>();
-  const explained = found.map((topic): TopicAnswer => {
+  const explained = found.map((topic): TopicResponse => {
     const name = names?.get(topic.topicId);
     if (name === undefined && topic.partitions.every(isFetched)) return topic;
     const partitions = topic.partitions.map((partition) => {
@@ -119,19 +119,19 @@ interface Resolved {
   /** The names of the topics that were asked for by name, keyed by topic id. */
   readonly names: ReadonlyMap<string, string> | undefined;
   /** The answers for names that no topic has, which the replica manager never sees. */
-  readonly unknown: readonly TopicAnswer[];
+  readonly unknown: readonly TopicResponse[];
 }
 
 function byId(context: BrokerContext, request: Complete<FetchRequest>): Resolved {
   if (!request.topics.some(({ topicId }) => topicId === ZERO_UUID))
     return { asked: request, names: undefined, unknown: [] };
   const names = new Map<string, string>();
-  const unknown: TopicAnswer[] = [];
+  const unknown: TopicResponse[] = [];
   const topics = request.topics.flatMap((asked) => {
     const topicId = topicAsked(context.image(), asked.topicId, asked.topic)?.id;
     if (topicId === undefined && asked.topicId === ZERO_UUID) {
       const partitions = asked.partitions.map((entry) =>
-        fetchRefusal(undefined, entry, 'UNKNOWN_TOPIC_OR_PARTITION'),
+        fetchRejection(undefined, entry, 'UNKNOWN_TOPIC_OR_PARTITION'),
       );
       unknown.push({ topic: asked.topic, topicId: ZERO_UUID, partitions });
       return [];
@@ -146,7 +146,7 @@ function byId(context: BrokerContext, request: Complete<FetchRequest>): Resolved
 }
 
 /** Cuts an answer off before the first zstd batch. When no batch is left, the answer is an error. */
-function upToZstd(topic: TopicAnswer): TopicAnswer {
+function upToZstd(topic: TopicResponse): TopicResponse {
   const partitions = topic.partitions.map((partition) => {
     // Each item of `records` is one batch.
     const at = partition.records.findIndex((batch) => compressionOf(batch) === COMPRESSION.zstd);

@@ -3,7 +3,7 @@
 import type { Rule } from '../protocol/access.ts';
 import type { Api } from '../protocol/api.ts';
 import { KafkaError } from '../protocol/errors.ts';
-import { refusalTo } from '../protocol/refusal.ts';
+import { rejectionFor } from '../protocol/rejection.ts';
 import type { Complete } from '../protocol/schema.ts';
 import {
   type Admission,
@@ -12,7 +12,7 @@ import {
   type Fields,
   type Judge,
   withoutHidden,
-  withRefused,
+  withRejected,
 } from '../security/admission.ts';
 import type { Action } from './audit.ts';
 import type { RequestContext } from './caller.ts';
@@ -83,8 +83,8 @@ async function answerAdmitted<Request, Response>(
   }
   const { request: admitted, refused, isOver } = admission;
   const answer = isOver ? undefined : await handler(context, admitted as Complete<Request>, from);
-  const refusals = refused.map((part) => refusalTo(api, part.request as Request, part.error) as Fields);
-  if (isOver) return refusals.reduce(withRefused) as Response;
+  const refusals = refused.map((part) => rejectionFor(api, part.request as Request, part.error) as Fields);
+  if (isOver) return refusals.reduce(withRejected) as Response;
   if (answer === undefined) return undefined;
-  return refusals.reduce(withRefused, withoutHidden(access, answer as Fields, judge)) as Response;
+  return refusals.reduce(withRejected, withoutHidden(access, answer as Fields, judge)) as Response;
 }

@@ -1,5 +1,5 @@
 import type { MetadataImage } from '../metadata/image.ts';
-import type { Clock, HttpAnswer, HttpRequest } from '../platform/ports.ts';
+import type { Clock, HttpRequest, HttpResponse } from '../platform/ports.ts';
 import type { Operation, Resource } from '../protocol/access.ts';
 import { ANONYMOUS, type Principal } from '../security/principal.ts';
 import { BEARER, bearerMessage } from '../security/token-client.ts';
@@ -15,7 +15,7 @@ const API = 'HTTP';
 const KNOWN_FOR_MS = 60_000;
 const KNOWN_MAX = 1_000;
 
-const LOG_IN: HttpAnswer = {
+const LOG_IN: HttpResponse = {
   status: 401,
   body: 'log in with a name and a password\n',
   headers: { 'www-authenticate': 'Basic realm="odradek", charset="UTF-8"' },
@@ -52,7 +52,7 @@ export class HttpAccess {
     operation: Operation,
     resourceType: Resource,
     resource: string,
-  ): Promise<HttpAnswer | undefined> {
+  ): Promise<HttpResponse | undefined> {
     return this.#refusal(senderOf(request), request, { operation, resourceType, resource });
   }
 
@@ -63,9 +63,9 @@ export class HttpAccess {
   async change(
     request: Sent & Pick<HttpRequest, 'method' | 'url'>,
     action: Action,
-    carryOut: () => Promise<HttpAnswer>,
-    reword: (refusal: HttpAnswer) => HttpAnswer,
-  ): Promise<HttpAnswer> {
+    carryOut: () => Promise<HttpResponse>,
+    reword: (refusal: HttpResponse) => HttpResponse,
+  ): Promise<HttpResponse> {
     const from = senderOf(request);
     const refusal = await this.#refusal(from, request, action);
     if (refusal) return reword(refusal);
@@ -83,7 +83,7 @@ export class HttpAccess {
     return answer;
   }
 
-  async #refusal(from: RequestContext, { headers }: Sent, action: Action): Promise<HttpAnswer | undefined> {
+  async #refusal(from: RequestContext, { headers }: Sent, action: Action): Promise<HttpResponse | undefined> {
     const { access, audit } = this.#context;
     const { operation, resourceType, resource } = action;
     const failure =
@@ -96,7 +96,7 @@ export class HttpAccess {
   }
 
   /** Returns the response to a failure. */
-  async #logIn(from: RequestContext, authorization: string): Promise<HttpAnswer | undefined> {
+  async #logIn(from: RequestContext, authorization: string): Promise<HttpResponse | undefined> {
     const { caller } = from;
     const { logins, image } = this.#context;
     const { scramCredentials } = image();
@@ -152,7 +152,7 @@ function senderOf({ remote, isEncrypted }: Sent): RequestContext {
   return {
     clientId: null,
     apiVersion: 0,
-    reserveAnswer: (bytesMax) => bytesMax,
+    reserveResponse: (bytesMax) => bytesMax,
     caller: {
       connectionId: 0,
       remote,

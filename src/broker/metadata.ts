@@ -17,7 +17,7 @@ import { loggable } from './loggable.ts';
 import { serves } from './serves.ts';
 
 type Asked = NonNullable<MetadataRequest['topics']>[number];
-type TopicAnswer = MetadataResponse['topics'][number];
+type TopicResponse = MetadataResponse['topics'][number];
 
 /** A client waits at most this long for a topic that its request creates. kcat waits 5 s for an answer. */
 const AUTO_CREATE_TIMEOUT_MS = 3_000;
@@ -95,24 +95,24 @@ function describeAsked(
   view: ClusterView,
   { topicId, name }: Asked,
   unreachable: ErrorName,
-): TopicAnswer | undefined {
+): TopicResponse | undefined {
   const topic = topicAsked(view.image, topicId, name ?? '');
   return topic && describeTopic(view, topic, unreachable);
 }
 
 /** `denial` is the error of a topic that would have been created for another caller. */
-function missing({ topicId, name }: Asked, denial: ErrorName | undefined): TopicAnswer {
+function missing({ topicId, name }: Asked, denial: ErrorName | undefined): TopicResponse {
   const isNoName = topicId === ZERO_UUID && topicNameProblem(name ?? '') !== undefined;
   const code: ErrorName = isNoName ? 'INVALID_TOPIC_EXCEPTION' : (denial ?? unknownTopic(topicId));
   return { errorCode: ERROR_CODE[code], name, topicId, isInternal: false, partitions: [] };
 }
 
-const withOperations = (topic: TopicAnswer, operationsOn: (name: string) => number): TopicAnswer =>
+const withOperations = (topic: TopicResponse, operationsOn: (name: string) => number): TopicResponse =>
   topic.errorCode === ERROR_CODE.NONE
     ? { ...topic, topicAuthorizedOperations: operationsOn(topic.name ?? '') }
     : topic;
 
-function describeTopic(view: ClusterView, topic: TopicImage, unreachable: ErrorName): TopicAnswer {
+function describeTopic(view: ClusterView, topic: TopicImage, unreachable: ErrorName): TopicResponse {
   return {
     errorCode: ERROR_CODE.NONE,
     name: topic.name,

@@ -12,7 +12,7 @@ import {
   RECORD_BATCH_MAGIC,
 } from '../protocol/record-batch.ts';
 import type { ProducedPartition } from '../replication/partition-leader.ts';
-import { produceRefusal } from '../replication/refusals.ts';
+import { produceRejection } from '../replication/refusals.ts';
 import type { Verification } from '../replication/types.ts';
 import type { RequestContext } from './caller.ts';
 import { type BrokerContext, currentLeaderOf, leaderEndpoints } from './context.ts';
@@ -22,7 +22,7 @@ import type { Admission } from './schema-validator.ts';
 import { serves } from './serves.ts';
 import { isTransactionalBatch, verifyTransaction } from './transaction-checks.ts';
 
-type TopicAnswer = ProduceResponse['responses'][number];
+type TopicResponse = ProduceResponse['responses'][number];
 type PartitionData = ProduceRequest['topicData'][number]['partitionData'][number];
 
 /** KIP-110: zstd needs this version of Produce, because older consumers could not read it. */
@@ -41,13 +41,13 @@ export const produce = serves(Produce, async (context, request, from) => {
   const decompressor = context.decompression.forRequest();
   const unchecked: Admission = { decompressor };
   const responses = await Promise.all(
-    request.topicData.map(async ({ topicId, name, partitionData }): Promise<TopicAnswer> => {
+    request.topicData.map(async ({ topicId, name, partitionData }): Promise<TopicResponse> => {
       let topic = topicAsked(context.image(), topicId, name);
       const answer = (data: PartitionData, admission: Admission, mayGoOn: () => boolean) => {
-        if (refusal) return produceRefusal(undefined, data.index, refusal.code, refusal.message);
-        if (!topic) return produceRefusal(undefined, data.index, unknownTopic(topicId));
+        if (refusal) return produceRejection(undefined, data.index, refusal.code, refusal.message);
+        if (!topic) return produceRejection(undefined, data.index, unknownTopic(topicId));
         const problem = partitionProblem(topic, data, from);
-        if (problem) return produceRefusal(undefined, data.index, problem.code, problem.message);
+        if (problem) return produceRejection(undefined, data.index, problem.code, problem.message);
         return append(context, request, topic, data, from, mayGoOn, admission);
       };
       const inSequence = (data: PartitionData, admission: Admission) => {
@@ -174,7 +174,7 @@ function append(
     ? verified.then(({ error, verification }) =>
         error === 'NONE'
           ? write(verification)
-          : produceRefusal(undefined, index, error, 'the coordinator did not confirm the transaction'),
+          : produceRejection(undefined, index, error, 'the coordinator did not confirm the transaction'),
       )
     : write();
   return produced instanceof Promise ? produced.then(explained) : explained(produced);

@@ -39,7 +39,7 @@ export interface RefusalsOptions {
  * Logs and counts every refusal of a request or of a part of it. It finds them by the error codes in the
  * answers, so that no handler can forget to report one. A client that keeps asking does not flood the log.
  */
-export class Refusals {
+export class Rejections {
   readonly #options: RefusalsOptions;
   readonly #meter: Meter;
   readonly #lines = new LineLimit();

@@ -11,8 +11,8 @@ import type {
   BrokerRegistrationRequest,
   BrokerRegistrationResponse,
 } from '../protocol/messages/broker-registration.ts';
-import type { CatalogueLevels } from './catalogue-levels.ts';
 import { type Decision, Draft } from './draft.ts';
+import type { FeatureLevels } from './feature-levels.ts';
 import { fenceFetches } from './partition-change.ts';
 import {
   countLed,
@@ -44,7 +44,7 @@ const ELECTIONS_MAX = 1_000;
 
 export class Brokers {
   readonly #sessions: BrokerSessions;
-  readonly #catalogue: CatalogueLevels;
+  readonly #catalogue: FeatureLevels;
   readonly #clusterId: string;
   /**
    * By broker id: an entry of the log. A fenced broker has to apply it before it is unfenced; before a
@@ -64,7 +64,7 @@ export class Brokers {
 
   constructor(options: {
     sessions: BrokerSessions;
-    catalogue: CatalogueLevels;
+    catalogue: FeatureLevels;
     clusterId: string;
     image: MetadataImage;
   }) {

@@ -30,10 +30,10 @@ import { IncrementalAlterConfigs } from '../protocol/messages/incremental-alter-
 import { ListPartitionReassignments } from '../protocol/messages/list-partition-reassignments.ts';
 import { createAcls, deleteAcls } from './acls.ts';
 import { Brokers } from './brokers.ts';
-import { CatalogueLevels } from './catalogue-levels.ts';
 import { alterClientQuotas } from './client-quotas.ts';
 import type { ControllerConfig } from './config.ts';
 import type { Decision, Draft } from './draft.ts';
+import { FeatureLevels } from './feature-levels.ts';
 import { alterPartition } from './in-sync-replicas.ts';
 import { electLeaders, rebalanceLeaders } from './leaders.ts';
 import { allocateProducerIds } from './producer-ids.ts';
@@ -64,7 +64,7 @@ interface ControllerStart {
 const REBALANCE_PAUSE_MS = 500;
 
 export class ControllerCore {
-  readonly catalogue: CatalogueLevels;
+  readonly catalogue: FeatureLevels;
   readonly #config: ControllerConfig;
   readonly #sessions: BrokerSessions;
   readonly #brokers: Brokers;
@@ -75,7 +75,7 @@ export class ControllerCore {
     const { brokerSessionTimeoutMs: sessionTimeoutMs, tickMs, producerIdBlockLength } = config;
     this.#config = config;
     this.#sessions = new BrokerSessions({ sessionTimeoutMs, tickMs, nowMs });
-    this.catalogue = new CatalogueLevels(voterIds);
+    this.catalogue = new FeatureLevels(voterIds);
     this.#brokers = new Brokers({ sessions: this.#sessions, catalogue: this.catalogue, clusterId, image });
     if (before) this.#sessions.wasSilent(before.id, nowMs - before.contactMs);
     const topics = new Topics(config);

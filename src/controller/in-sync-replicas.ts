@@ -10,7 +10,7 @@ import { changePartition, fenceChanges } from './partition-change.ts';
 import { goalOf } from './partitions.ts';
 
 type WantedPartition = AlterPartitionRequest['topics'][number]['partitions'][number];
-type PartitionAnswer = AlterPartitionResponse['topics'][number]['partitions'][number];
+type PartitionResponse = AlterPartitionResponse['topics'][number]['partitions'][number];
 
 export function alterPartition(
   image: MetadataImage,
@@ -35,7 +35,7 @@ function alterOne(
   brokerId: number,
   topicId: string,
   wanted: WantedPartition,
-): PartitionAnswer {
+): PartitionResponse {
   const topic = image.topics.get(topicId);
   const partition = topic?.partitions[wanted.partitionIndex];
   if (!topic) return refused(wanted, 'UNKNOWN_TOPIC_ID');
@@ -84,12 +84,12 @@ function isEligible(
   return member.brokerEpoch === -1 || image.brokers.get(member.brokerId)?.epoch === member.brokerEpoch;
 }
 
-function answered(partition: PartitionImage): PartitionAnswer {
+function answered(partition: PartitionImage): PartitionResponse {
   const { partition: partitionIndex, leader: leaderId, leaderEpoch, isr, partitionEpoch } = partition;
   return { partitionIndex, errorCode: 0, leaderId, leaderEpoch, isr: isr.slice(), partitionEpoch };
 }
 
-function refused({ partitionIndex }: WantedPartition, error: ErrorName): PartitionAnswer {
+function refused({ partitionIndex }: WantedPartition, error: ErrorName): PartitionResponse {
   const errorCode = ERROR_CODE[error];
   return { partitionIndex, errorCode, leaderId: -1, leaderEpoch: -1, isr: [], partitionEpoch: -1 };
 }

@@ -9,8 +9,8 @@ import { type Decision, Draft } from './draft.ts';
 import { changePartition, moveLeader } from './partition-change.ts';
 import { changeAll, goalOf } from './partitions.ts';
 
-type TopicAnswer = ElectLeadersResponse['replicaElectionResults'][number];
-type PartitionAnswer = TopicAnswer['partitionResult'][number];
+type TopicResponse = ElectLeadersResponse['replicaElectionResults'][number];
+type PartitionResponse = TopicResponse['partitionResult'][number];
 
 const PREFERRED = 0;
 const UNCLEAN = 1;
@@ -27,7 +27,7 @@ export function electLeaders(
     );
   const electOne = electionType === PREFERRED ? electPreferred : electUnclean;
   const elected: RecordOf<'Partition'>[] = [];
-  const elect = (topic: string, partitionId: number): PartitionAnswer => {
+  const elect = (topic: string, partitionId: number): PartitionResponse => {
     const outcome = attempt(() => elected.push(electOne(image, topic, partitionId)));
     return { partitionId, ...outcome };
   };
@@ -45,8 +45,8 @@ export function electLeaders(
 /** Elects for all partitions. Those that need no election are left out of the answer, as in Kafka. */
 function electAll(
   image: MetadataImage,
-  elect: (topic: string, partition: number) => PartitionAnswer,
-): TopicAnswer[] {
+  elect: (topic: string, partition: number) => PartitionResponse,
+): TopicResponse[] {
   const notNeeded = new KafkaError('ELECTION_NOT_NEEDED').errorCode;
   return image
     .sortedTopics()

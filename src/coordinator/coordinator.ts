@@ -28,7 +28,7 @@ import { OffsetFetch } from '../protocol/messages/offset-fetch.ts';
 import { StreamsGroupHeartbeat } from '../protocol/messages/streams-group-heartbeat.ts';
 import { SyncGroup } from '../protocol/messages/sync-group.ts';
 import type { TxnOffsetCommit } from '../protocol/messages/txn-offset-commit.ts';
-import { refusalTo } from '../protocol/refusal.ts';
+import { rejectionFor } from '../protocol/rejection.ts';
 import { uuidFrom } from '../protocol/uuid.ts';
 import type { Answer } from './classic/answers.ts';
 import type { Phase } from './classic/classic-group.ts';
@@ -314,7 +314,7 @@ export class GroupCoordinator {
     } catch (error) {
       const { groupId, memberId }: { groupId?: unknown; memberId?: unknown } = request;
       this.#failed(error, { api: api.name, groupId, memberId }, 'Group request refused');
-      return refusalTo(api, request, error);
+      return rejectionFor(api, request, error);
     }
   }
 

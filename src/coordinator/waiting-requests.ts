@@ -1,6 +1,6 @@
 import { JoinGroup, type JoinGroupRequest, type JoinGroupResponse } from '../protocol/messages/join-group.ts';
 import { SyncGroup, type SyncGroupRequest, type SyncGroupResponse } from '../protocol/messages/sync-group.ts';
-import { refusalTo } from '../protocol/refusal.ts';
+import { rejectionFor } from '../protocol/rejection.ts';
 import type { Answer } from './classic/answers.ts';
 
 type Request = Answer['to'];
@@ -23,8 +23,8 @@ export class WaitingRequests {
   }
 
   refuse(to: Request, error: unknown): void {
-    if ('protocols' in to) this.answer({ to, response: refusalTo(JoinGroup, to, error) });
-    else this.answer({ to, response: refusalTo(SyncGroup, to, error) });
+    if ('protocols' in to) this.answer({ to, response: rejectionFor(JoinGroup, to, error) });
+    else this.answer({ to, response: rejectionFor(SyncGroup, to, error) });
   }
 
   refuseAll(error: unknown): void {

@@ -107,7 +107,7 @@ export function isCutShort(bytes: Uint8Array, offset: number): boolean {
 }
 
 /** Describes the place where the valid batches end although the log goes on. */
-export interface Damage {
+export interface Corruption {
   readonly offset: number;
   readonly recoveryPoint: number;
   /** A valid batch of a later offset follows, in this segment or a later one. */
@@ -129,7 +129,7 @@ export interface Verdict {
 }
 
 /** The first case that fits wins. Protocol-aware recovery (FAST'18) tells why guessing `torn` loses data. */
-export function judgeDamage(damage: Damage): Verdict {
+export function classifyCorruption(damage: Corruption): Verdict {
   if (damage.offset < damage.recoveryPoint) {
     return { verdict: 'corrupt', reason: 'below the synced checkpoint' };
   }

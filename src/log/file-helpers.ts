@@ -64,11 +64,11 @@ export function isUnreadable(error: unknown): boolean {
 }
 
 /** Creates a folder and those above it, and makes the names of the new ones durable. */
-export async function makeFolder(disk: Disk, path: string): Promise<void> {
+export async function makeDirectory(disk: Disk, path: string): Promise<void> {
   const slash = path.lastIndexOf('/');
   const parent = slash > 0 ? path.slice(0, slash) : slash === 0 ? '/' : '.';
   if (await disk.exists(path)) return;
-  if (parent !== path) await makeFolder(disk, parent);
+  if (parent !== path) await makeDirectory(disk, parent);
   await disk.mkdir(path);
   await disk.syncDir(parent);
 }

@@ -27,7 +27,7 @@ import type {
 import { Slabs } from '../platform/slabs.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import { Cleaner } from './compaction/cleaner.ts';
-import { Coalesced, isDiskFull, makeFolder, severalAtOnce } from './file-helpers.ts';
+import { Coalesced, isDiskFull, makeDirectory, severalAtOnce } from './file-helpers.ts';
 import { FilePool } from './file-pool.ts';
 import { FreeSpace } from './free-space.ts';
 import { Housekeeping } from './housekeeping.ts';
@@ -116,7 +116,7 @@ export class LogDirectory {
   /** Recovers every log found in the folder. */
   static async open(o: LogDirectoryOptions): Promise<LogDirectory> {
     const { disk, dir, logger } = o;
-    await makeFolder(disk, `${dir}/.trash`);
+    await makeDirectory(disk, `${dir}/.trash`);
     const names = await disk.readDir(dir);
     const marks = await StopMarks.take(disk, dir, names);
     const directory = new LogDirectory(o, marks);

@@ -14,7 +14,7 @@ import type { FilePool } from './file-pool.ts';
 import type { EpochStart } from './leader-epochs.ts';
 import type { Segment } from './segment.ts';
 import { type EncodedIndex, SegmentIndex } from './segment-index.ts';
-import type { WriteWay } from './write-ways.ts';
+import type { WriteMode } from './write-mode.ts';
 
 const EPOCHS_FILE = 'leader-epoch-checkpoint';
 const OFFSET_DIGITS = 20;
@@ -75,7 +75,7 @@ export class LogFiles {
     return this.#pool.use(this.#segmentPath(baseOffset), {}, (file) => file.read(position, length, into));
   }
 
-  write(baseOffset: number, position: number, parts: readonly Uint8Array[], way: WriteWay): Promise<void> {
+  write(baseOffset: number, position: number, parts: readonly Uint8Array[], way: WriteMode): Promise<void> {
     const durable = way !== 'unsynced';
     return this.#pool.use(this.#segmentPath(baseOffset), { create: true, durable }, async (file) => {
       if (!durable) return file.write(position, parts);

@@ -5,7 +5,7 @@
  */
 
 import type { SharedLines } from '../platform/logging/shared-lines.ts';
-import { judgeDamage, type Verdict } from './batch-scan.ts';
+import { classifyCorruption, type Verdict } from './batch-scan.ts';
 import type { OffsetsCheckpoint, ProducerSnapshot } from './checkpoint-format.ts';
 import { SegmentSwap } from './compaction/segment-swap.ts';
 import { isUnreadable } from './file-helpers.ts';
@@ -17,7 +17,7 @@ import { LogState } from './log-state.ts';
 import { ProducerStates } from './producer-states.ts';
 import { Segment } from './segment.ts';
 import { indexedBatch } from './segment-index.ts';
-import { inspectDamage, scanSegment } from './segment-scan.ts';
+import { inspectCorruption, scanSegment } from './segment-scan.ts';
 import { Tail } from './tail-cache.ts';
 import { noTransactions } from './transactions.ts';
 
@@ -282,13 +282,13 @@ class Recovery {
   async #judge(segment: Segment, sizeBytes: number, hasNext: boolean): Promise<Verdict> {
     const { baseOffset, endOffset, sizeBytes: position } = segment;
     const at = { position, offset: endOffset, endPosition: sizeBytes };
-    const damage = await inspectDamage(this.#files, baseOffset, at).catch((error) => {
+    const damage = await inspectCorruption(this.#files, baseOffset, at).catch((error) => {
       if (!isUnreadable(error)) throw error;
     });
     // A write that never completed leaves sectors that can be read, so this is not a torn tail.
     if (damage === undefined) return { verdict: 'corrupt', reason: 'the disk cannot read it' };
     const { validBehind, unwrittenSector, isCutShort, isPadding } = damage;
-    return judgeDamage({
+    return classifyCorruption({
       offset: endOffset,
       recoveryPoint: this.#promisedOffset,
       // A segment is begun only once the one before it is durable.

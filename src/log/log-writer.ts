@@ -13,13 +13,13 @@ import type { LogReader } from './log-reader.ts';
 import type { LogState, PendingWrite, RolledSegment } from './log-state.ts';
 import type { Segment } from './segment.ts';
 import { scanSegment } from './segment-scan.ts';
-import { WriteWays } from './write-ways.ts';
+import { WriteModeSelector } from './write-mode.ts';
 
 /** A log with no more than this in its last segment is scanned at the next start, even after a clean stop. */
 const SCANNED_BYTES_MAX = 64 * 2 ** 10;
 
 export class LogWriter {
-  readonly ways: WriteWays;
+  readonly ways: WriteModeSelector;
   readonly #state: LogState;
   readonly #files: LogFiles;
   readonly #reader: LogReader;
@@ -42,7 +42,7 @@ export class LogWriter {
     context: LogContext,
     onError: (error: unknown) => void,
   ) {
-    this.ways = new WriteWays(context);
+    this.ways = new WriteModeSelector(context);
     this.#state = state;
     this.#files = files;
     this.#reader = reader;

@@ -2,7 +2,7 @@
 
 import { hasUnwrittenSector, isPadding, PADDING_MARK } from '../platform/disk/blocks.ts';
 import type { RecordBatchHeader } from '../protocol/record-batch.ts';
-import { type Damage, findValidBatch, isCutShort, scanBatches } from './batch-scan.ts';
+import { type Corruption, findValidBatch, isCutShort, scanBatches } from './batch-scan.ts';
 import { isUnreadable } from './file-helpers.ts';
 import type { LogFiles } from './log-files.ts';
 
@@ -90,12 +90,12 @@ async function readOrNothing(
  * Examines what lies behind the valid batches of a segment. `validAt` is the position of the next valid
  * batch; -1 if there is none.
  */
-export async function inspectDamage(
+export async function inspectCorruption(
   files: LogFiles,
   baseOffset: number,
   at: { readonly position: number; readonly offset: number; readonly endPosition: number },
 ): Promise<
-  Pick<Damage, 'validBehind' | 'unwrittenSector' | 'isCutShort' | 'isPadding'> & { validAt: number }
+  Pick<Corruption, 'validBehind' | 'unwrittenSector' | 'isCutShort' | 'isPadding'> & { validAt: number }
 > {
   let unwrittenSector = false;
   let cutShort = at.position >= at.endPosition;

@@ -39,6 +39,6 @@ export function decodeRecords(payload: Uint8Array): MetadataRecord[] {
 }
 
 /** Returns the level to which these records raise the cluster, if they do. */
-export function catalogueLevelIn(records: readonly MetadataRecord[]): number | undefined {
+export function featureLevelIn(records: readonly MetadataRecord[]): number | undefined {
   return records.find((record) => record.type === 'CatalogueLevel')?.level;
 }

@@ -6,7 +6,7 @@
 
 import type { Infer, Schema } from '../protocol/schema.ts';
 
-/** One type of record. Fields are only appended, each with the `sinceCatalogue` that it came with. */
+/** One type of record. Fields are only appended, each with the `sinceProtocol` that it came with. */
 interface RecordDeclaration {
   /** The number on the wire, which is never used for another type. */
   readonly id: number;

@@ -4,9 +4,9 @@
  */
 
 import { ProtocolError } from '../protocol/protocol-error.ts';
-import { OLDEST_CATALOGUE_VERSION } from '../protocol/protocol-version.ts';
+import { OLDEST_PROTOCOL_VERSION } from '../protocol/protocol-version.ts';
 import { MetadataImage } from './image.ts';
-import { catalogueLevelIn, decodeRecords, encodeRecords, type MetadataRecord } from './records.ts';
+import { decodeRecords, encodeRecords, featureLevelIn, type MetadataRecord } from './records.ts';
 import { SECTIONS } from './sections/index.ts';
 
 const SNAPSHOT_VERSION = 1;
@@ -100,7 +100,7 @@ export function decodeSnapshotRecords(bytes: Uint8Array): MetadataRecord[] {
  */
 export function snapshotLevel(bytes: Uint8Array): number {
   const [head = new Uint8Array(0)] = chunksOf(bytes);
-  return catalogueLevelIn(decodeRecords(head)) ?? OLDEST_CATALOGUE_VERSION;
+  return featureLevelIn(decodeRecords(head)) ?? OLDEST_PROTOCOL_VERSION;
 }
 
 function* chunksOf(bytes: Uint8Array): Generator<Uint8Array> {

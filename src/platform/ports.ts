@@ -127,7 +127,7 @@ export interface HttpRequest {
   readBody(bytesMax: number): Promise<Uint8Array | 408 | 413>;
 }
 
-export interface HttpAnswer {
+export interface HttpResponse {
   readonly status: number;
   readonly body: string | Uint8Array;
   /** Plain text unless set. */
@@ -154,7 +154,7 @@ export interface ListenOptions {
   /** The addresses (`host:port`) of the whole cluster: pages that came from one of them may connect. */
   pagesAt?(): Iterable<string>;
   /** Answers plain HTTP requests; without it, every path is 404. */
-  onHttp?(request: HttpRequest): Promise<HttpAnswer>;
+  onHttp?(request: HttpRequest): Promise<HttpResponse>;
   /** Called for every socket, on networks that have them. With it, limiting their number is up to the callee. */
   onSocket?(socket: AcceptedSocket): void;
   /** A connection was refused before it stood. */
@@ -339,7 +339,7 @@ export interface Platform {
   /** So many files and connections may be open at a time; left out where the system does not tell. */
   readonly openFilesMax?: number | undefined;
   /** Keeps a folder for this process; rejects if another has it. Left out if nobody starts a node twice. */
-  readonly lockFolder?: (path: string) => Promise<void>;
+  readonly lockDirectory?: (path: string) => Promise<void>;
   /** Memory for records on their way from the disk to a socket; a node has its own by default. */
   readonly slabs?: Slabs;
   readonly logger: Logger;

@@ -20,7 +20,7 @@ interface KafkaVersions {
 }
 
 /** The error that refuses a whole request. */
-export interface Refusal {
+export interface Rejection {
   /** Kafka's error code. */
   readonly code: number;
   /** A text for people. */
@@ -48,7 +48,7 @@ interface InKafka<Request, Response> {
    * common, so the error goes wherever this one has room for it: in the response itself, or in each of the
    * parts that were asked for. `undefined` closes the connection instead.
    */
-  refusal(request: Complete<Request>, refusal: Refusal): Response | undefined;
+  refusal(request: Complete<Request>, refusal: Rejection): Response | undefined;
 }
 
 /** The lists in which each name counts once (`broker/repeated-names.ts`). A path leads to the innermost list. */

@@ -24,7 +24,7 @@ import { type EntryBudget, MessageLimitError } from './message-limits.ts';
 import { PartsReader } from './message-parts.ts';
 import { packArrays, readMsgpack } from './msgpack.ts';
 import { ProtocolError } from './protocol-error.ts';
-import { CATALOGUE_VERSION } from './protocol-version.ts';
+import { PROTOCOL_VERSION } from './protocol-version.ts';
 import { RECORD_BATCH_HEADER_BYTES } from './record-batch.ts';
 import { type Infer, int16, int32, string, struct } from './schema.ts';
 import { type Compiled, compile } from './schema-compiler.ts';
@@ -72,7 +72,7 @@ export function encodeRequest<Request>(
   correlationId: number,
   clientId: string | null,
   body: Request,
-  catalogueVersion = CATALOGUE_VERSION,
+  catalogueVersion = PROTOCOL_VERSION,
 ): Uint8Array[] {
   const header = { apiKey: api.key, apiVersion, correlationId, clientId };
   return encodeMessage(requestHeaderCodec, header, api.msgpack.request, body, catalogueVersion);
@@ -86,7 +86,7 @@ export function encodeResponse<Response>(
   api: Api<unknown, Response>,
   correlationId: number,
   body: Response,
-  catalogueVersion = CATALOGUE_VERSION,
+  catalogueVersion = PROTOCOL_VERSION,
   bytesMax = Number.POSITIVE_INFINITY,
 ): Uint8Array[] {
   const parts = encodeMessage(

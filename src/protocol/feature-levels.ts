@@ -46,4 +46,4 @@ export const FEATURE_LEVEL = {
   owners: 10,
   /** Topics can validate the schema ids of produced records. An older leader would accept any record. */
   schemaValidation: 11,
-} as const;
+};

@@ -105,7 +105,7 @@ export class Schema<T, Optional extends boolean = boolean> {
    * it is declared, and an older peer is not sent it. A value other than the default is then refused, unless
    * the field is `ignorable`, which means that a peer can do without it.
    */
-  sinceCatalogue(catalogue: number, { ignorable = false } = {}): Schema<T, Optional> {
+  sinceProtocol(catalogue: number, { ignorable = false } = {}): Schema<T, Optional> {
     return this.#with({ catalogue, ignorable });
   }
 

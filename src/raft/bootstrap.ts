@@ -10,7 +10,7 @@ import { isSame } from './types.ts';
 import { voterFromWire } from './wire.ts';
 
 /** The answer of one peer: its own disk, and the cluster it belongs to. A silent peer has no answer. */
-export interface PeerAnswer {
+export interface PeerResponse {
   readonly directoryId: string;
   /** Undefined when the peer is blank, too. */
   readonly cluster: Membership | undefined;
@@ -51,7 +51,7 @@ export type BootstrapDecision =
 export function decideBootstrap(
   self: ReplicaKey,
   voterIds: readonly number[],
-  answers: ReadonlyMap<number, PeerAnswer>,
+  answers: ReadonlyMap<number, PeerResponse>,
 ): BootstrapDecision {
   const clusters = [...answers.values()].flatMap((answer) => answer.cluster ?? []);
   const [membership] = clusters;
@@ -101,7 +101,7 @@ const TOLD_MAX = 100;
 /** Handles the first start of a blank node: asks the configured voters until it is clear what to do. */
 export class Bootstrap {
   readonly #options: BootstrapOptions;
-  readonly #answers = new Map<number, PeerAnswer>();
+  readonly #answers = new Map<number, PeerResponse>();
   /** The reason why a voter has not answered, by the id of the voter. */
   readonly #failures = new Map<number, string>();
   readonly #told = new Set<string>();

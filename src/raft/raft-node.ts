@@ -4,7 +4,7 @@ import { Pause } from '../platform/time/pause.ts';
 import type { AnyApi, RequestOf, ResponseOf } from '../protocol/api.ts';
 import { ERROR_CODE, type ErrorName, KafkaError } from '../protocol/errors.ts';
 import { QuorumHello } from '../protocol/messages/quorum-hello.ts';
-import { CATALOGUE_VERSION, OLDEST_CATALOGUE_VERSION } from '../protocol/protocol-version.ts';
+import { OLDEST_PROTOCOL_VERSION, PROTOCOL_VERSION } from '../protocol/protocol-version.ts';
 import type { Complete } from '../protocol/schema.ts';
 import type { ConfiguredVoter } from './bootstrap.ts';
 import { Bootstrap } from './bootstrap.ts';
@@ -91,7 +91,7 @@ export interface RaftNodeOptions {
     readonly voters: readonly Voter[];
     readonly lastIndex: number;
   }) => Promise<void>;
-  /** The newest version of the catalogue that this node can read; `CATALOGUE_VERSION` by default. */
+  /** The newest version of the catalogue that this node can read; `PROTOCOL_VERSION` by default. */
   readonly catalogueVersion?: number;
   /** Called when the role, the leader, the epoch or the voters changed, or whether proposals are taken. */
   readonly onChange?: () => void;
@@ -173,11 +173,11 @@ export class RaftNode {
     return this.#core?.state.awaitsVote ?? false;
   }
   get #catalogueVersion(): number {
-    return this.#options.catalogueVersion ?? CATALOGUE_VERSION;
+    return this.#options.catalogueVersion ?? PROTOCOL_VERSION;
   }
   /** The newest version of the catalogue that all replicas can read, by the entries applied here. */
   get #catalogueLevel(): number {
-    return this.#core?.state.catalogueLevel ?? OLDEST_CATALOGUE_VERSION;
+    return this.#core?.state.catalogueLevel ?? OLDEST_PROTOCOL_VERSION;
   }
   /** True while `propose` is allowed. */
   get canPropose(): boolean {

@@ -1,5 +1,5 @@
 import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
-import { CATALOGUE_VERSION } from '../protocol/protocol-version.ts';
+import { PROTOCOL_VERSION } from '../protocol/protocol-version.ts';
 import { LogView } from './log-view.ts';
 import type { Progress } from './progress.ts';
 import type {
@@ -110,7 +110,7 @@ export class RaftState {
     this.syncedEpoch = this.epoch;
     this.votedFor = start.hardState.votedFor;
     this.snapshot = start.snapshot;
-    this.catalogueLevel = start.catalogueLevel ?? CATALOGUE_VERSION;
+    this.catalogueLevel = start.catalogueLevel ?? PROTOCOL_VERSION;
     this.commitIndex = start.snapshot.index;
     this.appliedIndex = start.snapshot.index;
     this.#random = start.randomSeed >>> 0;

@@ -14,7 +14,7 @@
 import type { OdradekClient } from '../client/index.ts';
 import { LineLimit } from '../platform/logging/line-limit.ts';
 import { silentMeter } from '../platform/metrics/silent-meter.ts';
-import type { HttpAnswer, HttpRequest, Platform } from '../platform/ports.ts';
+import type { HttpRequest, HttpResponse, Platform } from '../platform/ports.ts';
 import { HttpRouter } from '../transport/http-router.ts';
 import { REGISTRY_METRICS } from '../transport/registry-metrics.ts';
 import { RegistryError, refusals, TOO_LARGE } from './errors.ts';
@@ -65,7 +65,7 @@ export class Registry {
   }
 
   /** Answers a request. Paths may begin with `/contexts/{context}`. */
-  async answer(request: HttpRequest): Promise<HttpAnswer> {
+  async answer(request: HttpRequest): Promise<HttpResponse> {
     const [, name, rest] = /^\/contexts\/([\w.:%~-]+)(\/.*)$/.exec(request.url) ?? [];
     const context = name === undefined ? DEFAULT_CONTEXT : contextNamed(name);
     // Callers choose the names of contexts, so their routers are not cached.
@@ -112,13 +112,13 @@ export class Registry {
 async function toldAs(
   route: RegistryRoute,
   call: Parameters<RegistryRoute['answer']>[0],
-): Promise<HttpAnswer> {
+): Promise<HttpResponse> {
   const value = await route.answer(call);
   const body = value instanceof RawText ? value.text : JSON.stringify(value);
   return { status: 200, contentType: CONTENT_TYPE, body };
 }
 
-const refusal = (errorCode: number, message: string, status: number): HttpAnswer => ({
+const refusal = (errorCode: number, message: string, status: number): HttpResponse => ({
   status,
   contentType: CONTENT_TYPE,
   body: JSON.stringify({ error_code: errorCode, message }),

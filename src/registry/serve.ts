@@ -1,7 +1,7 @@
 /** Puts the registry of a node on its HTTP port, and on one of its own where the config names one. */
 
 import { asError } from '../platform/as-error.ts';
-import type { HttpAnswer, HttpRequest, Listener, Platform } from '../platform/ports.ts';
+import type { HttpRequest, HttpResponse, Listener, Platform } from '../platform/ports.ts';
 import { addressText } from '../platform/text/address.ts';
 import { CLUSTER_SECRET } from '../security/principal.ts';
 import type { HttpRouter } from '../transport/http-router.ts';
@@ -44,13 +44,13 @@ export interface RegistryHost {
       operation: 'read',
       resource: 'topic',
       name: string,
-    ): Promise<HttpAnswer | undefined>;
+    ): Promise<HttpResponse | undefined>;
     change(
       request: HttpRequest,
       action: typeof WRITE,
-      carryOut: () => Promise<HttpAnswer>,
-      reword: (refusal: HttpAnswer) => HttpAnswer,
-    ): Promise<HttpAnswer>;
+      carryOut: () => Promise<HttpResponse>,
+      reword: (refusal: HttpResponse) => HttpResponse,
+    ): Promise<HttpResponse>;
   };
   /** The broker validates the schema ids of produced records against this. */
   readonly schemaValidator: {
@@ -67,14 +67,14 @@ const CLIENT_ID = 'schema-registry';
 const TOPIC = '_schemas';
 const WRITE = { operation: 'write', resourceType: 'topic', resource: TOPIC } as const;
 /** Refuses as the registry does. */
-const refused = (errorCode: number, message: string, headers = {}): HttpAnswer => ({
+const refused = (errorCode: number, message: string, headers = {}): HttpResponse => ({
   status: Number(String(errorCode).slice(0, 3)),
   contentType: 'application/json',
   headers,
   body: JSON.stringify({ error_code: errorCode, message }),
 });
 
-const reworded = ({ status, body, headers }: HttpAnswer): HttpAnswer =>
+const reworded = ({ status, body, headers }: HttpResponse): HttpResponse =>
   refused(status * 100 + 1, String(body).trim(), headers);
 
 const withoutSchemas = <Result>(check: (isRegistered: IsRegistered) => Result): Result => check(() => false);
@@ -101,7 +101,7 @@ export async function serveRegistry(node: RegistryHost): Promise<number | undefi
     });
     return loading;
   };
-  const answer = async (sent: HttpRequest): Promise<HttpAnswer> => {
+  const answer = async (sent: HttpRequest): Promise<HttpResponse> => {
     const request = { ...sent, url: withoutLastSlash(sent.url) };
     const carryOut = async () => (await registry()).answer(request);
     if (!isRead(request)) return node.httpAccess.change(request, WRITE, carryOut, reworded);
@@ -158,7 +158,7 @@ const reachable = (host: string) => ({ '0.0.0.0': '127.0.0.1', '::': '::1' })[ho
 /** The cluster does not need this port: where somebody else has it, the node warns and goes on. */
 async function listen(
   node: RegistryHost,
-  onHttp: (request: HttpRequest) => Promise<HttpAnswer>,
+  onHttp: (request: HttpRequest) => Promise<HttpResponse>,
 ): Promise<number | undefined> {
   const { config } = node;
   const { logger } = node.platform;

@@ -13,7 +13,7 @@ import type { Partition } from './partition.ts';
 import type { FetchedPartition } from './partition-follower-core.ts';
 import type { Fetcher, PartitionLeader } from './partition-leader.ts';
 import { consumerWith, type FetchEntry, type Reader } from './partition-reader.ts';
-import { fetchRefusal } from './refusals.ts';
+import { fetchRejection } from './refusals.ts';
 import type { ReplicationEvents } from './replication-events.ts';
 import type { ReplicationLimits } from './types.ts';
 import type { ParkedFetch } from './waiters.ts';
@@ -31,7 +31,7 @@ export interface FetchPurgatoryOptions {
  * it has; the result is how many of these bytes its caller may be sent. So no records are read for a caller
  * that does not read its answers.
  */
-export type ReserveAnswer = (bytesMax: number) => number;
+export type ReserveResponse = (bytesMax: number) => number;
 
 /** One partition of a fetch. `answer` is set when no records are read for it: an error or a divergence. */
 interface Wanted {
@@ -64,7 +64,7 @@ class Fetch implements ParkedFetch {
   readonly session: FollowerSession | undefined;
   /** False for followers of releases that know of no sessions. */
   readonly knowsSessions: boolean;
-  readonly reserve: ReserveAnswer;
+  readonly reserve: ReserveResponse;
   readonly respond: (response: FetchResponse) => void;
   readonly #onWoken: (fetch: Fetch) => void;
   timer: Timer | undefined;
@@ -81,7 +81,7 @@ class Fetch implements ParkedFetch {
     request: FetchRequest,
     bytesMax: number,
     session: FollowerSession | undefined,
-    reserve: ReserveAnswer,
+    reserve: ReserveResponse,
     respond: (response: FetchResponse) => void,
     onWoken: (fetch: Fetch) => void,
   ) {
@@ -118,7 +118,7 @@ export class FetchPurgatory {
     this.#options = options;
   }
 
-  fetch(request: FetchRequest, reserve: ReserveAnswer = (bytesMax) => bytesMax): Promise<FetchResponse> {
+  fetch(request: FetchRequest, reserve: ReserveResponse = (bytesMax) => bytesMax): Promise<FetchResponse> {
     return new Promise((respond) => {
       const { limits } = this.#options;
       const isFollower = request.replicaState.replicaId >= 0;
@@ -160,7 +160,7 @@ export class FetchPurgatory {
         const answer =
           typeof served === 'object'
             ? served.admitFetch(entry, fetcher)
-            : fetchRefusal(partition, entry, served);
+            : fetchRejection(partition, entry, served);
         if (partition && answer) session?.forget(partition);
         if (partition && !answer && session) session.watch(partition, entry);
         else named.push({ topicId, entry, partition, answer });
@@ -252,7 +252,7 @@ export class FetchPurgatory {
     const served = partition?.servedTo(entry.currentLeaderEpoch, fetcher);
     if (typeof served !== 'object') {
       pass.isFinal = true;
-      return fetchRefusal(partition, entry, served);
+      return fetchRejection(partition, entry, served);
     }
     // A broker with a new disk asks for all partitions at once. Answers that do not fit come with a later
     // fetch.
@@ -268,7 +268,7 @@ export class FetchPurgatory {
       // The log may have been truncated while it was read.
       return now === served
         ? late
-        : fetchRefusal(partition, entry, typeof now === 'object' ? undefined : now);
+        : fetchRejection(partition, entry, typeof now === 'object' ? undefined : now);
     });
   }
 

@@ -68,7 +68,7 @@ export class FollowerReader extends PartitionReader implements FollowerReaders {
     return super.refuse(code === 'OFFSET_OUT_OF_RANGE' ? 'OFFSET_NOT_AVAILABLE' : code);
   }
 
-  onAnswer(hasNewHighWatermark: boolean): boolean {
+  onResponse(hasNewHighWatermark: boolean): boolean {
     this.#heardAtMs = this.#host.clock.monotonicMs();
     if (this.#isCurrent && !hasNewHighWatermark) return false;
     this.#isCurrent = true;

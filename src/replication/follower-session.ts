@@ -9,7 +9,7 @@
 
 import type { Clock, Timers } from '../platform/ports.ts';
 import { ERROR_CODE } from '../protocol/errors.ts';
-import { Gathering } from './gathering.ts';
+import { FetchLinger } from './fetch-linger.ts';
 import type { Partition } from './partition.ts';
 import type { FetchedPartition } from './partition-follower-core.ts';
 import type { PartitionLeader } from './partition-leader.ts';
@@ -92,7 +92,7 @@ export class Watch implements FollowerFetch {
 
 export class FollowerSession {
   readonly id: number;
-  readonly gathering: Gathering;
+  readonly gathering: FetchLinger;
   /** The fetch under way. */
   fetch: ParkedFetch | undefined;
   readonly #watches = new Map<Partition, Watch>();
@@ -100,7 +100,7 @@ export class FollowerSession {
 
   constructor(id: number, clock: Clock, timers: Timers) {
     this.id = id;
-    this.gathering = new Gathering(clock, timers, () => this.fetch?.wake());
+    this.gathering = new FetchLinger(clock, timers, () => this.fetch?.wake());
   }
 
   get isEmpty(): boolean {

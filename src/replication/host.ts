@@ -28,8 +28,8 @@ export interface PartitionHost extends FollowerHost {
   /** Reports to the controller that the local copy of a partition is damaged, or no longer is. */
   damageChanged(partition: PartitionId, isDamaged: boolean): void;
   /** True when the controller understands the reports of `damageChanged`. */
-  canTellDamage(): boolean;
+  canReportCorruption(): boolean;
   /** True when committed metadata marks the local copy as damaged. */
-  isDamageKnown(partition: PartitionId): boolean;
+  isCorruptionKnown(partition: PartitionId): boolean;
   crash(error: Error): never;
 }

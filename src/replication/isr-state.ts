@@ -39,7 +39,7 @@ interface Pending {
 }
 
 /** Errors that say that the controller changed nothing. After any other error the proposal is sent again. */
-const REFUSALS: ReadonlySet<number> = new Set([
+const REJECTIONS: ReadonlySet<number> = new Set([
   ERROR_CODE.INELIGIBLE_REPLICA,
   ERROR_CODE.INVALID_REQUEST,
   ERROR_CODE.OPERATION_NOT_ATTEMPTED,
@@ -137,7 +137,7 @@ export class IsrState {
     }
     // Any other error does not prove that nothing was changed: an earlier attempt may have succeeded and its
     // answer been lost.
-    if (!REFUSALS.has(outcome.errorCode)) return this.#retry(pending, nowMs);
+    if (!REJECTIONS.has(outcome.errorCode)) return this.#retry(pending, nowMs);
     if (pending.uncertain && pending.added.length > 0) {
       // An attempt to expand may still arrive late and be accepted. Setting the committed ISR again moves the
       // partition epoch, which fences it; until that is done the replicas that it would add keep counting.

@@ -39,7 +39,7 @@ export interface FollowerReaders {
    */
   knownHighWatermark(nowMs: number): number | undefined;
   /** Called after each answer of the leader that fitted this log. Returns true when it had news for consumers. */
-  onAnswer(hasNewHighWatermark: boolean): boolean;
+  onResponse(hasNewHighWatermark: boolean): boolean;
 }
 
 /** The part of the replica manager that a follower uses. */
@@ -184,7 +184,7 @@ export class PartitionFollower {
     const { highWatermark, logStartOffset } = this.core.progressAfterAppend(answer);
     const isCommitted = highWatermark > this.#log.highWatermark;
     if (isCommitted) this.#log.setHighWatermark(highWatermark);
-    const hasNews = this.readers.onAnswer(isCommitted);
+    const hasNews = this.readers.onResponse(isCommitted);
     const progressed = records.length > 0 || hasNews;
     if (logStartOffset <= this.#log.logStartOffset) return { progressed };
     return { progressed, done: this.#advanceLogStart(logStartOffset) };

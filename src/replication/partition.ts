@@ -17,7 +17,7 @@ import {
   PartitionLeader,
   type PartitionOwner,
 } from './partition-leader.ts';
-import { Relief } from './relief.ts';
+import { Resignation } from './resignation.ts';
 import type { PartitionAssignment, PartitionState, ReplicaLog } from './types.ts';
 import { PartitionWaiters } from './waiters.ts';
 
@@ -29,7 +29,7 @@ export class Partition implements PartitionOwner {
   readonly partition: number;
   readonly waiters: PartitionWaiters;
   readonly #host: PartitionHost;
-  readonly #relief: Relief;
+  readonly #relief: Resignation;
   #assignment: PartitionAssignment;
   #state: PartitionState = 'opening';
   #log: ReplicaLog | undefined;
@@ -47,7 +47,7 @@ export class Partition implements PartitionOwner {
     this.#host = host;
     this.#assignment = assignment;
     this.waiters = new PartitionWaiters(host.clock, host.timers);
-    this.#relief = new Relief(host, this);
+    this.#relief = new Resignation(host, this);
   }
 
   get state(): PartitionState {
@@ -151,7 +151,7 @@ export class Partition implements PartitionOwner {
       return;
     }
     const { leader } = this.#assignment;
-    if (this.#log.failed) this.#standDown();
+    if (this.#log.failed) this.#goOffline();
     else if (leader === this.#host.nodeId) this.#becomeLeader(this.#log);
     else if (leader >= 0) this.#becomeFollower(this.#log);
     else if (this.#state !== 'idle') this.#becomeIdle();
@@ -159,7 +159,7 @@ export class Partition implements PartitionOwner {
 
   /** Called at each `interval`th tick of the broker. */
   tick(nowMs: number, interval: number): void {
-    if (this.#log?.failed && !this.#busy) this.#standDown();
+    if (this.#log?.failed && !this.#busy) this.#goOffline();
     this.#led?.tick(nowMs);
     this.#followed?.tick();
     this.#relief.tick(interval);
@@ -336,7 +336,7 @@ export class Partition implements PartitionOwner {
    * When there is no other copy, the partition has no leader until somebody repairs this one or elects a
    * lagging replica (unclean).
    */
-  #standDown(): void {
+  #goOffline(): void {
     if (this.#state !== 'corrupt') {
       this.#endRole();
       this.waiters.abandonChanges();
@@ -351,7 +351,7 @@ export class Partition implements PartitionOwner {
     const { leader, isr, elr } = this.#assignment;
     const { nodeId } = this.#host;
     const isTrusted = isr.includes(nodeId) || elr.includes(nodeId);
-    const isKnown = this.#host.isDamageKnown(this) || !this.#host.canTellDamage();
+    const isKnown = this.#host.isCorruptionKnown(this) || !this.#host.canReportCorruption();
     if (isr.includes(leader) && !isTrusted && isKnown) void this.#exclusively(() => this.#discardLog());
   }
 

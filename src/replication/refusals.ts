@@ -8,7 +8,7 @@ import type { FetchEntry } from './partition-reader.ts';
 type Leadership = Pick<PartitionOwner, 'currentLeader'>;
 
 /** The answer to a fetch that cannot be served here. The layer above knows whether the topic exists. */
-export function fetchRefusal(
+export function fetchRejection(
   partition: Leadership | undefined,
   entry: FetchEntry,
   code: ErrorName = 'NOT_LEADER_OR_FOLLOWER',
@@ -27,7 +27,7 @@ export function fetchRefusal(
 }
 
 /** The answer to a produce request that cannot be served here. */
-export function produceRefusal(
+export function produceRejection(
   partition: Leadership | undefined,
   index: number,
   code: ErrorName = 'NOT_LEADER_OR_FOLLOWER',

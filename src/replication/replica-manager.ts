@@ -20,7 +20,7 @@ import { Pause } from '../platform/time/pause.ts';
 import { ERROR_CODE, type ErrorName } from '../protocol/errors.ts';
 import type { FetchRequest, FetchResponse } from '../protocol/messages/fetch.ts';
 import { CopyThrottle } from './copy-throttle.ts';
-import { FetchPurgatory, type ReserveAnswer } from './fetch-purgatory.ts';
+import { FetchPurgatory, type ReserveResponse } from './fetch-purgatory.ts';
 import type { PartitionHost } from './host.ts';
 import { IsrUpdater } from './isr-updater.ts';
 import { REPLICATION_METRICS as M } from './metrics.ts';
@@ -28,7 +28,7 @@ import { Partition } from './partition.ts';
 import type { PartitionFollower } from './partition-follower.ts';
 import type { DeletedRecords, PartitionLeader, ProducedPartition } from './partition-leader.ts';
 import { consumerWith, type EpochEndOffset, type ListedOffset } from './partition-reader.ts';
-import { produceRefusal } from './refusals.ts';
+import { produceRejection } from './refusals.ts';
 import { ReplicaFetcher } from './replica-fetcher.ts';
 import { sampleReplicas } from './replica-samples.ts';
 import { ReplicationEvents } from './replication-events.ts';
@@ -59,11 +59,11 @@ export interface ReplicaManagerOptions extends ReplicationPeers {
   /** Called when this broker cannot lead a partition, so that the controller elects another replica. */
   readonly onCannotLead?: (partition: PartitionId, leaderEpoch: number) => void;
   /** True when all nodes understand reports about single damaged replicas; true by default. */
-  readonly canTellDamage?: () => boolean;
+  readonly canReportCorruption?: () => boolean;
   /** True once committed metadata marks the local copy as damaged; always true by default. */
-  readonly isDamageKnown?: (partition: PartitionId) => boolean;
+  readonly isCorruptionKnown?: (partition: PartitionId) => boolean;
   /** Called when the result of `damaged()` has changed, so that the controller hears of it soon. */
-  readonly onDamageChanged?: () => void;
+  readonly onCorruptionChanged?: () => void;
   /** The racks of brokers to which consumers there may be sent (KIP-392); by default there are none. */
   readonly rackOf?: (brokerId: number) => string | null;
   /** The most that partitions which move to this broker may copy; by default there is no limit. */
@@ -123,9 +123,9 @@ export class ReplicaManager {
       stopFollowing: (followed) => this.#stopFollowing(followed),
       askLeader: (partition) => this.#askLeader(partition),
       cannotLead: (partition, leaderEpoch) => options.onCannotLead?.(partition, leaderEpoch),
-      canTellDamage: () => options.canTellDamage?.() ?? true,
-      isDamageKnown: (partition) => options.isDamageKnown?.(partition) ?? true,
-      damageChanged: (partition, isDamaged) => this.#onDamageChanged(partition, isDamaged),
+      canReportCorruption: () => options.canReportCorruption?.() ?? true,
+      isCorruptionKnown: (partition) => options.isCorruptionKnown?.(partition) ?? true,
+      damageChanged: (partition, isDamaged) => this.#onCorruptionChanged(partition, isDamaged),
     };
     events.meter.onScrape((sample) => {
       sample(M.copying, this.#host.copies.count);
@@ -243,7 +243,7 @@ export class ReplicaManager {
       if (typeof led !== 'object') {
         const isDamaged = led === 'KAFKA_STORAGE_ERROR';
         const message = isDamaged ? `the copy on broker ${this.#options.nodeId} is damaged` : null;
-        return produceRefusal(found, partition, led, message);
+        return produceRejection(found, partition, led, message);
       }
       return act(led);
     };
@@ -252,7 +252,7 @@ export class ReplicaManager {
   }
 
   /** Serves a consumer or a follower; waits for `minBytes`, for `maxWaitMs` at most. */
-  fetch(request: FetchRequest, reserve?: ReserveAnswer): Promise<FetchResponse> {
+  fetch(request: FetchRequest, reserve?: ReserveResponse): Promise<FetchResponse> {
     // Followers retry, and their sessions depend on the order of their fetches.
     const opening = request.replicaState.replicaId < 0 ? this.#untilOpen(request.topics) : undefined;
     if (!opening) return this.#purgatory.fetch(request, reserve);
@@ -355,11 +355,11 @@ export class ReplicaManager {
     created.converge();
   }
 
-  #onDamageChanged(partition: PartitionId, isDamaged: boolean): void {
+  #onCorruptionChanged(partition: PartitionId, isDamaged: boolean): void {
     if (isDamaged === this.#damaged.has(partition)) return;
     if (isDamaged) this.#damaged.add(partition);
     else this.#damaged.delete(partition);
-    this.#options.onDamageChanged?.();
+    this.#options.onCorruptionChanged?.();
   }
 
   async #remove({ topicId, partition }: PartitionId): Promise<void> {

@@ -121,7 +121,7 @@ export function withoutHidden(rules: readonly Rule[], answer: Fields, judge: Jud
 }
 
 /** Adds the answer to what was refused to the answer to the rest. */
-export function withRefused(answer: Fields, refusal: Fields): Fields {
+export function withRejected(answer: Fields, refusal: Fields): Fields {
   const joined: Record<string, unknown> = { ...answer };
   for (const [field, items] of Object.entries(refusal)) {
     if (Array.isArray(items) && items.length > 0) joined[field] = joinedLists(joined[field], items);
@@ -137,7 +137,7 @@ function joinedLists(answered: unknown, refused: readonly unknown[]): unknown[] 
     const owner = ownerOf(item);
     const place = owner === undefined ? undefined : places.get(owner);
     if (place === undefined) joined.push(item);
-    else joined[place] = withRefused(joined[place], item as Fields);
+    else joined[place] = withRejected(joined[place], item as Fields);
   }
   return joined;
 }

@@ -13,8 +13,8 @@ import { route } from '../transport/rpc-route.ts';
 import { RpcServer } from '../transport/rpc-server.ts';
 import { connectionLimitsIn } from './broker-config.ts';
 import type { NodeConfig } from './config.ts';
+import { ConnectionProxy } from './connection-proxy.ts';
 import { certificatePrincipal, mustLogIn, mustNodesAuthenticate } from './node-login.ts';
-import { PassingOn } from './passing-on.ts';
 import type { Peers } from './peers.ts';
 
 interface Served {
@@ -29,7 +29,7 @@ export function apiServer(context: BrokerContext, { config, platform, raft, peer
   const { network, clock, timers, logger, meter } = platform;
   const { image } = context;
   const { nodeId, limits, catalogueVersion } = config;
-  const passingOn = new PassingOn(peers, boundedLogger(logger, clock));
+  const passingOn = new ConnectionProxy(peers, boundedLogger(logger, clock));
   const throttle = new ClientThrottle({
     clock,
     timers,

@@ -120,7 +120,7 @@ export class BrokerLifecycle {
    * This is for a full disk, and for a damaged replica while the cluster, amid an upgrade, does not
    * understand reports about single replicas.
    */
-  standDown(): void {
+  goOffline(): void {
     this.#wantFence = true;
     this.poke();
   }

@@ -8,7 +8,7 @@ import { GROUP_LIMITS } from '../coordinator/limits.ts';
 import { TRANSACTION_LIMITS } from '../coordinator/transactions/limits.ts';
 import { REGEX_SIZE_MAX } from '../platform/text/patterns.ts';
 import { MESSAGE_LIMITS } from '../protocol/message-limits.ts';
-import { CATALOGUE_VERSION, OLDEST_CATALOGUE_VERSION } from '../protocol/protocol-version.ts';
+import { OLDEST_PROTOCOL_VERSION, PROTOCOL_VERSION } from '../protocol/protocol-version.ts';
 import { mappingOf } from '../security/mapping-rules.ts';
 import {
   advertisedPort,
@@ -440,8 +440,8 @@ export const configSchema = z
       .describe(
         'Found the cluster without waiting for the other voters. Only where a quorum is lost for good.',
       ),
-    catalogueVersion: count(OLDEST_CATALOGUE_VERSION, CATALOGUE_VERSION)
-      .default(CATALOGUE_VERSION)
+    catalogueVersion: count(OLDEST_PROTOCOL_VERSION, PROTOCOL_VERSION)
+      .default(PROTOCOL_VERSION)
       .describe(
         'Speak and write like the release with this version of the catalogue, so that a rolling upgrade can be taken back.',
       ),

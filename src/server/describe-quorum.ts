@@ -1,6 +1,6 @@
 import type { Controller } from '../controller/controller.ts';
 import type { DescribeQuorumResponse } from '../protocol/messages/describe-quorum.ts';
-import { OLDEST_CATALOGUE_VERSION } from '../protocol/protocol-version.ts';
+import { OLDEST_PROTOCOL_VERSION } from '../protocol/protocol-version.ts';
 import type { QuorumDescription, ReplicaDescription } from '../raft/describe.ts';
 
 /** The quorum's own description in the terms of the protocol. */
@@ -15,7 +15,7 @@ export function quorumResponse(
     highWatermark: quorum?.commitIndex ?? 0,
     currentVoters: quorum?.voters.map(replica) ?? [],
     observers: quorum?.observers.map(replica) ?? [],
-    catalogueLevel: catalogue?.level ?? OLDEST_CATALOGUE_VERSION,
+    catalogueLevel: catalogue?.level ?? OLDEST_PROTOCOL_VERSION,
     catalogueHeldBackBy: [...(catalogue?.heldBackBy ?? [])],
   };
 }

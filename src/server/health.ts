@@ -1,5 +1,5 @@
 import { isLost, type PartitionImage } from '../metadata/image.ts';
-import type { HttpAnswer } from '../platform/ports.ts';
+import type { HttpResponse } from '../platform/ports.ts';
 import type { HttpRoute } from '../transport/http-router.ts';
 
 interface Topic {
@@ -27,7 +27,7 @@ export function healthRoutes(health: () => Health): HttpRoute[] {
   ];
 }
 
-function answer(good: string, reason: string | undefined): HttpAnswer {
+function answer(good: string, reason: string | undefined): HttpResponse {
   return reason === undefined ? { status: 200, body: `${good}\n` } : { status: 503, body: `${reason}\n` };
 }
 

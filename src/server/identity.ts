@@ -1,4 +1,4 @@
-import { makeFolder } from '../log/file-helpers.ts';
+import { makeDirectory } from '../log/file-helpers.ts';
 import type { Disk, Random } from '../platform/ports.ts';
 import { uuidFrom } from '../protocol/uuid.ts';
 import type { ClusterLocation } from './relocation.ts';
@@ -26,8 +26,8 @@ export class IdentityError extends Error {
  * Creates a data folder durably. If it exists, it is synced all the same: a killed process may have left it,
  * or its files, in the page cache alone.
  */
-export async function makeDataFolder(disk: Disk, dir: string): Promise<void> {
-  await makeFolder(disk, parentOf(dir));
+export async function makeDataDirectory(disk: Disk, dir: string): Promise<void> {
+  await makeDirectory(disk, parentOf(dir));
   await disk.mkdir(dir);
   await disk.syncDir(parentOf(dir));
   await disk.syncDir(dir);

@@ -1,6 +1,6 @@
 import { installNativeCrc32c } from '../platform/crypto/crc32c.ts';
 import { sse42Crc32c } from '../platform/crypto/sse42-crc32c.ts';
-import { lockFolder } from '../platform/disk/directory-lock.ts';
+import { lockDirectory } from '../platform/disk/directory-lock.ts';
 import { createLogger, prettyStream } from '../platform/logging/logger.ts';
 import { measureDisk, measureProcess } from '../platform/metrics/process-metrics.ts';
 import { PrometheusMeter } from '../platform/metrics/prometheus.ts';
@@ -33,7 +33,7 @@ export async function createNode(config: NodeConfig): Promise<OdradekNode> {
   const node = await OdradekNode.open(config, {
     ...platform,
     meter,
-    lockFolder,
+    lockDirectory,
     startCompactionThread: () => startBackgroundThread(`${packageRoot}/dist/log/compaction/thread.js`),
   });
   node.http.add(...consoleRoutes(`${packageRoot}/dist/console`, () => node.store.image));

@@ -1,5 +1,5 @@
 import { MetadataImage } from '../metadata/image.ts';
-import { catalogueLevelIn, decodeRecords } from '../metadata/records.ts';
+import { decodeRecords, featureLevelIn } from '../metadata/records.ts';
 import { decodeSnapshot, encodeSnapshot, snapshotLevel } from '../metadata/snapshot.ts';
 import { tooOld } from '../raft/errors.ts';
 
@@ -55,7 +55,7 @@ export class MetadataStore {
    * that this node cannot read
    */
   check(entries: readonly Entry[]): void {
-    for (const { payload } of entries) this.#mustRead(catalogueLevelIn(decodeRecords(payload)));
+    for (const { payload } of entries) this.#mustRead(featureLevelIn(decodeRecords(payload)));
   }
 
   snapshot(): Iterable<Uint8Array> {

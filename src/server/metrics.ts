@@ -7,7 +7,7 @@ import { sampledGroups } from '../coordinator/usage.ts';
 import { LOG_METRICS } from '../log/metrics.ts';
 import type { MetadataImage } from '../metadata/image.ts';
 import { PROCESS_METRICS } from '../platform/metrics/process-metrics.ts';
-import type { HttpAnswer, Meter, Metric, Sample } from '../platform/ports.ts';
+import type { HttpResponse, Meter, Metric, Sample } from '../platform/ports.ts';
 import { CLUSTER_NAME } from '../protocol/access.ts';
 import { RAFT_METRICS } from '../raft/metrics.ts';
 import { REPLICATION_METRICS } from '../replication/metrics.ts';
@@ -85,7 +85,7 @@ export function sampleGroupLag(image: MetadataImage, replicas: ReplicaManager, s
 /** `/metrics`, for those who may describe the cluster. Without a meter there is nothing to tell. */
 export function metricsRoutes(meter: Meter | undefined, access: HttpAccess): HttpRoute[] {
   if (!meter) return [];
-  const answer = async (call: HttpCall): Promise<HttpAnswer> => {
+  const answer = async (call: HttpCall): Promise<HttpResponse> => {
     const refusal = await access.refusal(call, 'describe', 'cluster', CLUSTER_NAME);
     return refusal ?? { status: 200, ...(await meter.scrape()) };
   };

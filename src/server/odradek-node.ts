@@ -15,7 +15,7 @@ import { HttpAccess } from '../broker/http-access.ts';
 import { Logins } from '../broker/logins.ts';
 import { MetadataCatchUp } from '../broker/metadata-catch-up.ts';
 import { OffsetsLog } from '../broker/offsets-topic/log.ts';
-import { Refusals } from '../broker/refusals.ts';
+import { Rejections } from '../broker/refusals.ts';
 import { SchemaValidator } from '../broker/schema-validator.ts';
 import { writeMarkers } from '../broker/write-txn-markers.ts';
 import type { Controller } from '../controller/controller.ts';
@@ -44,7 +44,7 @@ import type { NodeConfig } from './config.ts';
 import { ControllerLink } from './controller-link.ts';
 import { quorumResponse } from './describe-quorum.ts';
 import { type Health, healthRoutes } from './health.ts';
-import { type Identity, loadIdentity, makeDataFolder, saveIdentity } from './identity.ts';
+import { type Identity, loadIdentity, makeDataDirectory, saveIdentity } from './identity.ts';
 import { addressesIn, Listeners } from './listeners.ts';
 import { cleanerTuningIn, openLogs } from './logs.ts';
 import { MetadataStore } from './metadata-store.ts';
@@ -99,10 +99,10 @@ export class OdradekNode {
    */
   static async open(config: NodeConfig, platform: Platform): Promise<OdradekNode> {
     const { disk, random } = platform;
-    await makeDataFolder(disk, config.dataDir);
+    await makeDataDirectory(disk, config.dataDir);
     // The lock comes first, because another process may be about to write its identity to the folder. Also,
     // recovering logs that another process writes would cut off what it is writing.
-    await platform.lockFolder?.(config.dataDir);
+    await platform.lockDirectory?.(config.dataDir);
     const identity = await loadIdentity(disk, random, config.dataDir, config.nodeId);
     return new OdradekNode(config, platform, identity, await openLogs(config, platform));
   }
@@ -401,15 +401,15 @@ export class OdradekNode {
       alterPartition: (request) => this.#link.send(AlterPartition, request),
       fetchFrom: (brokerId, request, timeoutMs) =>
         this.#peers.call('fetch', brokerId, Fetch, request, timeoutMs),
-      onCannotLead: () => this.#lifecycle.standDown(),
-      canTellDamage: () => this.store.catalogueLevel() >= FEATURE_LEVEL.offlineReplicas,
-      isDamageKnown: (partition) => this.store.image.isDamaged(nodeId, partition),
+      onCannotLead: () => this.#lifecycle.goOffline(),
+      canReportCorruption: () => this.store.catalogueLevel() >= FEATURE_LEVEL.offlineReplicas,
+      isCorruptionKnown: (partition) => this.store.image.isDamaged(nodeId, partition),
       rackOf: (brokerId) =>
         this.store.catalogueLevel() >= FEATURE_LEVEL.fetchFromFollower
           ? (this.store.image.brokers.get(brokerId)?.rack ?? null)
           : null,
       copyBytesPerSecMax: () => copyRateOf(this.store.image, nodeId),
-      onDamageChanged: () => this.#lifecycle.poke(),
+      onCorruptionChanged: () => this.#lifecycle.poke(),
     });
   }
 
@@ -431,7 +431,7 @@ export class OdradekNode {
       slabs: this.logs.slabs,
       disk: this.#platform.disk,
       offsetsLog: new OffsetsLog(() => this.store.image, this.#platform.clock),
-      refusals: new Refusals(this.#ports()),
+      refusals: new Rejections(this.#ports()),
       audit: new Audit(this.#ports()),
       access,
       logins: new Logins({

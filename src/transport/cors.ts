@@ -3,7 +3,7 @@
  * origin of the page (Fetch Standard, "CORS protocol").
  */
 
-import type { HttpAnswer, HttpRequest } from '../platform/ports.ts';
+import type { HttpRequest, HttpResponse } from '../platform/ports.ts';
 
 const REMEMBERED_S = 600;
 
@@ -11,7 +11,7 @@ const REMEMBERED_S = 600;
 export function preflightAnswer({
   method,
   headers,
-}: Pick<HttpRequest, 'method' | 'headers'>): HttpAnswer | undefined {
+}: Pick<HttpRequest, 'method' | 'headers'>): HttpResponse | undefined {
   const asked = headers['access-control-request-method'];
   if (method !== 'OPTIONS' || asked === undefined) return undefined;
   const allowed = {
@@ -22,7 +22,7 @@ export function preflightAnswer({
   return { status: 200, body: '', headers: allowed };
 }
 
-export const readableBy = (origin: string, answer: HttpAnswer): HttpAnswer => ({
+export const readableBy = (origin: string, answer: HttpResponse): HttpResponse => ({
   ...answer,
   headers: { ...answer.headers, 'access-control-allow-origin': origin, vary: 'origin' },
 });

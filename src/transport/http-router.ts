@@ -1,4 +1,4 @@
-import type { HttpAnswer, HttpRequest } from '../platform/ports.ts';
+import type { HttpRequest, HttpResponse } from '../platform/ports.ts';
 
 /** A request as a route gets it. */
 export interface HttpCall extends Pick<HttpRequest, 'headers' | 'remote' | 'isEncrypted'> {
@@ -17,7 +17,7 @@ export interface HttpRoute {
   /** The largest body that is read. Without it, no body is. */
   readonly bodyBytesMax?: number;
   /** Answers a request. The listener answers a thrown error with 500, and logs it. */
-  answer(call: HttpCall): HttpAnswer | Promise<HttpAnswer>;
+  answer(call: HttpCall): HttpResponse | Promise<HttpResponse>;
 }
 
 interface KnownRoute {
@@ -27,7 +27,7 @@ interface KnownRoute {
 
 const NO_BODY = new Uint8Array(0);
 
-type AnswerAll = (request: HttpRequest) => Promise<HttpAnswer>;
+type AnswerAll = (request: HttpRequest) => Promise<HttpResponse>;
 
 /** Finds the route of an HTTP request. Where several fit, the one that was added first answers. */
 export class HttpRouter {
@@ -43,7 +43,7 @@ export class HttpRouter {
     this.#mounted.set(segment, answer);
   }
 
-  async answer(request: HttpRequest): Promise<HttpAnswer> {
+  async answer(request: HttpRequest): Promise<HttpResponse> {
     const { method, url, headers, remote, isEncrypted, readBody } = request;
     const [, segment = '', rest = ''] = /^\/([^/?]*)(.*)$/s.exec(url) ?? [];
     const mounted = this.#mounted.get(segment);
@@ -68,7 +68,7 @@ export class HttpRouter {
 }
 
 /** RFC 9110, section 15.5.6: the answer has to say which methods there are. */
-function notAllowed(methods: readonly string[]): HttpAnswer {
+function notAllowed(methods: readonly string[]): HttpResponse {
   const unique = [...new Set(methods)];
   const allow = unique.flatMap((each) => (each === 'GET' ? ['GET', 'HEAD'] : [each])).join(', ');
   return { status: 405, body: `only ${unique.join(' or ')} is answered\n`, headers: { allow } };

@@ -1,4 +1,4 @@
-import type { AnyApi, Refusal } from '../protocol/api.ts';
+import type { AnyApi, Rejection } from '../protocol/api.ts';
 import { ERROR_CODE } from '../protocol/errors.ts';
 import {
   decodeKafkaRequestBody,
@@ -50,7 +50,7 @@ class KafkaRequest implements WireRequest {
   }
 
   encodeRefusal(
-    refusal: Refusal,
+    refusal: Rejection,
     api: AnyApi | undefined,
     catalogueVersion: number,
     limits = MESSAGE_LIMITS,

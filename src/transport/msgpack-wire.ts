@@ -1,4 +1,4 @@
-import type { AnyApi, Refusal } from '../protocol/api.ts';
+import type { AnyApi, Rejection } from '../protocol/api.ts';
 import {
   decodeRequestBody,
   decodeRequestHeader,
@@ -42,7 +42,7 @@ class MsgpackRequest implements WireRequest {
   }
 
   encodeRefusal(
-    { code, message }: Refusal,
+    { code, message }: Rejection,
     _api: AnyApi | undefined,
     catalogueVersion: number,
   ): Uint8Array[] {

@@ -121,7 +121,7 @@ export class RpcClient {
       const session: RpcSession = new RpcSession(this.#options, {
         ask: (api, request) => this.#askFirst(session, api, request),
         awaitsAnswer: () => this.#inFlight.size > 0,
-        onAnswer: (frame) => this.#answer(frame),
+        onResponse: (frame) => this.#answer(frame),
         onReady: () => this.#pump(),
         onLoginFailed: (error) => {
           // The calls that wait for the login fail as it did.

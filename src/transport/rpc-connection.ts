@@ -12,10 +12,10 @@ import { agreedVersion } from '../protocol/protocol-version.ts';
 import { ANONYMOUS, NODE, type Principal } from '../security/principal.ts';
 import type { Slot } from './connection-gate.ts';
 import type { ConnectionLimit } from './connection-limiter.ts';
+import type { FairScheduler } from './fair-scheduler.ts';
 import type { RequestSizes } from './request-sizes.ts';
 import type { ApiEvents, RpcEvents } from './rpc-events.ts';
 import type { Caller, Route } from './rpc-route.ts';
-import type { Turns } from './turns.ts';
 import type { Wire, WireRequest } from './wire.ts';
 
 /** A caller is told at most this much of an error; the log has all of it. */
@@ -66,7 +66,7 @@ export interface RpcConnectionOptions {
   readonly limits: RpcLimits;
   readonly events: RpcEvents;
   readonly logger: Logger;
-  readonly turns: Turns;
+  readonly turns: FairScheduler;
   /** Takes the connection on as that of another caller. */
   readonly takeOver: (original: OriginalCaller) => ConnectionHandlers;
   readonly onClose: () => void;
@@ -350,11 +350,11 @@ export class RpcConnection implements Caller {
       seen.queueSeconds.observe(startedAt - receivedAt);
       if (rejection) throw rejection;
       const { clientId, apiVersion } = request;
-      const reserveAnswer = (bytesMax: number) => this.#reserve(started, bytesMax);
+      const reserveResponse = (bytesMax: number) => this.#reserve(started, bytesMax);
       const afterSent = (fn: () => void) => {
         started.onSent = fn;
       };
-      const context = { caller: this, clientId, apiVersion, reserveAnswer, afterSent };
+      const context = { caller: this, clientId, apiVersion, reserveResponse, afterSent };
       // Nodes exchange the state of whole clusters.
       const limits = this.#isPeer(request) ? undefined : this.#options.limits;
       const budget = limits && new EntryBudget(limits.requestEntriesMax);

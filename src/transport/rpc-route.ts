@@ -45,7 +45,7 @@ interface RequestContext {
    * replaces the one before. Returns how much of that fits beside what the caller has not taken yet; 0 means
    * that the caller must take that first.
    */
-  reserveAnswer(bytesMax: number): number;
+  reserveResponse(bytesMax: number): number;
   /** Calls `fn` once the bytes of the answer are no longer used. It may never be called; a later `fn` replaces it. */
   afterSent(fn: () => void): void;
 }

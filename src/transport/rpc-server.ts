@@ -6,8 +6,8 @@ import type {
   Clock,
   Connection,
   ConnectionHandlers,
-  HttpAnswer,
   HttpRequest,
+  HttpResponse,
   Listener,
   ListenOptions,
   Logger,
@@ -18,7 +18,7 @@ import type {
 import { ERROR_CODE } from '../protocol/errors.ts';
 import { MESSAGE_LIMITS } from '../protocol/message-limits.ts';
 import { ApiVersions, type ApiVersionsResponse } from '../protocol/messages/api-versions.ts';
-import { CATALOGUE_VERSION } from '../protocol/protocol-version.ts';
+import { PROTOCOL_VERSION } from '../protocol/protocol-version.ts';
 import type { Principal } from '../security/principal.ts';
 import { ConnectionGate, PROBATION_SOCKETS_MAX, type Slot } from './connection-gate.ts';
 import {
@@ -27,6 +27,7 @@ import {
   ConnectionLimiter,
   type ConnectionLimits,
 } from './connection-limiter.ts';
+import { FairScheduler } from './fair-scheduler.ts';
 import { TRANSPORT_METRICS } from './metrics.ts';
 import { msgpackWire } from './msgpack-wire.ts';
 import { limitedProxy, originalOf } from './proxied-connection.ts';
@@ -35,7 +36,6 @@ import { type PeerRules, RpcConnection, type RpcLimits } from './rpc-connection.
 import { RpcEvents } from './rpc-events.ts';
 import { type Route, route } from './rpc-route.ts';
 import { CLIENT_SOFTWARE_NAME } from './rpc-session.ts';
-import { Turns } from './turns.ts';
 import type { Wire } from './wire.ts';
 
 export interface RpcServerOptions {
@@ -104,7 +104,7 @@ const CONNECTIONS_EXTRA = 100 + PROBATION_SOCKETS_MAX;
 
 const PROBATION_MS_MIN = 2000;
 
-const REFUSALS: Partial<Record<ConnectionLimit, string>> = {
+const REJECTIONS: Partial<Record<ConnectionLimit, string>> = {
   loginTimeoutMs: 'A connection was closed: its caller has not logged in',
   bytesBeforeLoginMax: 'A connection was closed: its caller has not logged in',
   requestBytesMax: 'A request was rejected: it is larger than limits.requestBytesMax',
@@ -140,7 +140,7 @@ export class RpcServer {
   readonly #connections = new Set<Load>();
   readonly #listeners: Listener[] = [];
   readonly #names = new Set<string>();
-  readonly #turns: Turns;
+  readonly #turns: FairScheduler;
   readonly #callerLogger: Logger;
   readonly #limiter = new ConnectionLimiter();
   readonly #refusalLines = new LineLimit();
@@ -150,8 +150,8 @@ export class RpcServer {
     this.#options = options;
     this.#limits = { ...LIMITS, ...options.limits };
     this.#callerLogger = boundedLogger(options.logger, options.clock);
-    this.#turns = new Turns(options.timers);
-    const { catalogueVersion = CATALOGUE_VERSION } = options;
+    this.#turns = new FairScheduler(options.timers);
+    const { catalogueVersion = PROTOCOL_VERSION } = options;
     this.#catalogueVersion = catalogueVersion;
     this.#routes = [...options.routes].filter(({ api }) => api.since <= catalogueVersion);
     options.meter?.onScrape((sample) => this.#sample(sample));
@@ -343,7 +343,7 @@ export class RpcServer {
       [limit]: this.#connectionLimits(remote)[limit],
       ...(suppressed > 0 && { suppressed }),
     };
-    this.#options.logger.warn(fields, REFUSALS[limit] ?? 'A connection was refused: there are too many');
+    this.#options.logger.warn(fields, REJECTIONS[limit] ?? 'A connection was refused: there are too many');
   }
 
   #sample(sample: Sample): void {
@@ -412,8 +412,8 @@ function gated(
 async function answerHttp(
   request: HttpRequest,
   slot: Slot | undefined,
-  onHttp: (request: HttpRequest) => Promise<HttpAnswer>,
-): Promise<HttpAnswer> {
+  onHttp: (request: HttpRequest) => Promise<HttpResponse>,
+): Promise<HttpResponse> {
   const exceeded = slot?.exceeded;
   if (exceeded === undefined) return onHttp(request);
   // A health check must not fail because others have filled the listener, so one request is served.

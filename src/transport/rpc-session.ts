@@ -9,7 +9,7 @@ import {
 import { errorFor } from '../protocol/errors.ts';
 import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
 import { ApiVersions, type ApiVersionsResponse } from '../protocol/messages/api-versions.ts';
-import { agreedVersion, CATALOGUE_VERSION, OLDEST_CATALOGUE_VERSION } from '../protocol/protocol-version.ts';
+import { agreedVersion, OLDEST_PROTOCOL_VERSION, PROTOCOL_VERSION } from '../protocol/protocol-version.ts';
 import type { Login } from './login.ts';
 import { RpcError } from './rpc-error.ts';
 import { totalBytes } from './ws-fragments.ts';
@@ -39,7 +39,7 @@ export interface RpcSessionOptions {
 }
 
 export const SESSION_DEFAULTS = {
-  catalogueVersion: CATALOGUE_VERSION,
+  catalogueVersion: PROTOCOL_VERSION,
   connectTimeoutMs: 5000,
   responseBytesMax: 128 * 2 ** 20,
 };
@@ -51,7 +51,7 @@ export interface SessionHandlers {
   /** True while a call waits for its answer. */
   awaitsAnswer(): boolean;
   /** Takes an answer. It throws when the answer makes no sense, which ends the session. */
-  onAnswer(frame: ResponseFrame): void;
+  onResponse(frame: ResponseFrame): void;
   /** More calls may go out than before. */
   onReady(): void;
   onLoginFailed(error: Error): void;
@@ -87,7 +87,7 @@ export class RpcSession {
   /** The time on the monotonic clock from which on calls wait for another login. */
   #loginDueMs = Number.POSITIVE_INFINITY;
   /** The catalogue version that both ends speak. It is the oldest until the server has told its own. */
-  #catalogueVersion = OLDEST_CATALOGUE_VERSION;
+  #catalogueVersion = OLDEST_PROTOCOL_VERSION;
   /** Something was received since the last check. */
   #heard = false;
   /** The bytes that the connection buffered at the last check. */
@@ -188,7 +188,7 @@ export class RpcSession {
     try {
       const frame = decodeResponseHeader(parts);
       if (this.#served === undefined) this.#agree(frame);
-      else this.#handlers.onAnswer(frame);
+      else this.#handlers.onResponse(frame);
     } catch (error) {
       const message = `${this.#options.url} answered nonsense: ${(error as Error).message}`;
       this.#drop({ code: 'protocol', message });

@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { extname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
-import type { HttpAnswer } from '../platform/ports.ts';
+import type { HttpResponse } from '../platform/ports.ts';
 
 const TYPES: Readonly<Record<string, string>> = {
   '.html': 'text/html; charset=utf-8',
@@ -32,7 +32,7 @@ export class StaticFiles {
     this.#headers = headers;
   }
 
-  async answer(name: string, asked: Readonly<Record<string, string>>): Promise<HttpAnswer> {
+  async answer(name: string, asked: Readonly<Record<string, string>>): Promise<HttpResponse> {
     const contentType = TYPES[extname(name)];
     const file = contentType && NAME.test(name) ? await this.#file(name) : undefined;
     if (!contentType || !file) return { status: 404, body: 'not found\n' };

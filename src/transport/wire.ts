@@ -1,4 +1,4 @@
-import type { AnyApi, Refusal, Versions } from '../protocol/api.ts';
+import type { AnyApi, Rejection, Versions } from '../protocol/api.ts';
 import type { Encoding } from '../protocol/encoding.ts';
 import type { EntryBudget, MessageLimits } from '../protocol/message-limits.ts';
 
@@ -33,7 +33,7 @@ export interface WireRequest {
    * Returns undefined if the protocol has no words for the refusal; the connection is closed then.
    */
   encodeRefusal(
-    refusal: Refusal,
+    refusal: Rejection,
     api: AnyApi | undefined,
     catalogueVersion: number,
     limits?: MessageLimits,

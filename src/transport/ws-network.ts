@@ -16,7 +16,7 @@ import { type WebSocket, WebSocketServer } from 'ws';
 import type {
   CloseReason,
   ConnectionHandlers,
-  HttpAnswer,
+  HttpResponse,
   Listener,
   ListenOptions,
   Logger,
@@ -233,7 +233,7 @@ class WsListener implements Listener {
     }
   }
 
-  async #httpAnswer(request: IncomingMessage): Promise<HttpAnswer> {
+  async #httpAnswer(request: IncomingMessage): Promise<HttpResponse> {
     const { method = '', url = '' } = request;
     const { onHttp } = this.#options;
     if (!onHttp) return { status: 404, body: 'not found\n' };
@@ -258,7 +258,7 @@ class WsListener implements Listener {
   }
 }
 
-function respond(response: ServerResponse, { status, body, contentType, headers }: HttpAnswer): void {
+function respond(response: ServerResponse, { status, body, contentType, headers }: HttpResponse): void {
   response.writeHead(status, {
     'content-type': contentType ?? 'text/plain; charset=utf-8',
     'content-length': Buffer.byteLength(body),

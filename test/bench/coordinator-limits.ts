@@ -12,7 +12,7 @@ import { MetadataImage } from '../../src/metadata/image.ts';
 import type { MetadataRecord } from '../../src/metadata/records.ts';
 import { decodeSnapshot, encodeSnapshot } from '../../src/metadata/snapshot.ts';
 import { PrometheusMeter } from '../../src/platform/metrics/prometheus.ts';
-import { CATALOGUE_VERSION } from '../../src/protocol/protocol-version.ts';
+import { PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts';
 import { FakeLog, FakeTime, fakeRandom, settled, topicRecords } from '../coordinator/support/fakes.ts';
 
 const TOPIC = 'AQEBAQEBAQEBAQEBAQEBAQ';
@@ -78,7 +78,7 @@ await measure('delete a topic without offsets', () => {
 
 function filledImage(): MetadataImage {
   const topics = [...topicRecords('read', TOPIC, PARTITIONS), ...topicRecords('other', OTHER_TOPIC, 1)];
-  let image = MetadataImage.EMPTY.apply([{ type: 'CatalogueLevel', level: CATALOGUE_VERSION }, ...topics], 1);
+  let image = MetadataImage.EMPTY.apply([{ type: 'CatalogueLevel', level: PROTOCOL_VERSION }, ...topics], 1);
   const add = (...records: MetadataRecord[]) => {
     image = image.apply(records, image.index + 1);
   };

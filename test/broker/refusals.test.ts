@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { Refusals } from '../../src/broker/refusals.ts';
+import { Rejections } from '../../src/broker/refusals.ts';
 import { ERROR_CODE } from '../../src/protocol/errors.ts';
 import { FakeLogger, FakeTime } from '../coordinator/support/fakes.ts';
 import { CLIENT } from './support/fake-broker.ts';
@@ -10,7 +10,7 @@ it.each([
   ['UNKNOWN_MEMBER_ID', 'info'],
 ] as const)('a member that is told %s is logged at %s', (error, level) => {
   const logger = new FakeLogger();
-  const refusals = new Refusals({ clock: new FakeTime(), logger });
+  const refusals = new Rejections({ clock: new FakeTime(), logger });
   refusals.inAnswer('JoinGroup', { groupId: 'g' }, { errorCode: ERROR_CODE[error] }, CLIENT);
   expect(logger.lines).toMatchObject([{ level, fields: { error, groupId: 'g' } }]);
 });

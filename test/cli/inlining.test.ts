@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { followInlining } from '../../src/cli/inlining.ts';
 import { encodeRecords, type MetadataRecord } from '../../src/metadata/records.ts';
-import { CATALOGUE_VERSION } from '../../src/protocol/protocol-version.ts';
+import { PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts';
 import { uuidFrom } from '../../src/protocol/uuid.ts';
 import { MetadataStore } from '../../src/server/metadata-store.ts';
 
@@ -17,10 +17,10 @@ const led = {
 };
 
 function cluster() {
-  const store = new MetadataStore(CATALOGUE_VERSION);
+  const store = new MetadataStore(PROTOCOL_VERSION);
   let index = 0;
   const apply = (records: MetadataRecord[]) =>
-    store.apply([{ index: ++index, payload: encodeRecords(records, CATALOGUE_VERSION) }]);
+    store.apply([{ index: ++index, payload: encodeRecords(records, PROTOCOL_VERSION) }]);
   const create = (n: number, partitions: number) =>
     apply([
       { type: 'Topic', name: `topic-${n}`, topicId: idOf(n) },

@@ -120,7 +120,7 @@ describe('a batch that is too large for its topic (KIP-126)', () => {
       const work = sent[at];
       const [batch] = work?.batches ?? [];
       if (work === undefined || batch === undefined) throw new Error(`no request ${at}`);
-      core.onAnswer(work, batch, { errorCode, baseOffset: at, logAppendTimeMs: -1, errorMessage: null }, 0);
+      core.onResponse(work, batch, { errorCode, baseOffset: at, logAppendTimeMs: -1, errorMessage: null }, 0);
       core.onRequestDone(work);
     };
     expect(pump()).toEqual([0, 1, 2, 3, 4]);

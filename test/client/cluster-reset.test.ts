@@ -3,7 +3,7 @@
 import { describe, expect, test } from 'vitest';
 import type { ClusterNode } from '../../chaos/cluster/sim-cluster.ts';
 import { type Producer, string } from '../../src/client/index.ts';
-import { makeFolder } from '../../src/log/file-helpers.ts';
+import { makeDirectory } from '../../src/log/file-helpers.ts';
 import { simulated } from './support/simulated.ts';
 
 const send = (producer: Producer, ...values: string[]) =>
@@ -36,7 +36,7 @@ async function setUp(nodes: 1 | 3, seed = 1) {
         cluster.wipe(member);
         const { disk } = member.machine.restart();
         for (const { path, bytes } of copies[i] ?? []) {
-          await run(makeFolder(disk, path.slice(0, path.lastIndexOf('/'))));
+          await run(makeDirectory(disk, path.slice(0, path.lastIndexOf('/'))));
           const file = await run(disk.open(path, { create: true }));
           await run(file.write(0, [bytes]));
           await run(file.close());

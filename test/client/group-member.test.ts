@@ -36,11 +36,11 @@ function owner(): GroupMember {
   const member = new GroupMember(OPTIONS);
   member.subscribe({ names: ['t'] }, 0);
   member.heartbeat(0);
-  member.onAnswer(answer([0]), 1);
+  member.onResponse(answer([0]), 1);
   const step = member.begin();
   if (step) member.completed(step, 2);
   member.heartbeat(1_000);
-  member.onAnswer(answer(null), 1_010);
+  member.onResponse(answer(null), 1_010);
   return member;
 }
 
@@ -55,7 +55,7 @@ test('a member that is not answered owns its partitions for a session, then lose
   expect(step).toMatchObject({ kind: 'lost', partitions: [{ partition: 0 }] });
   if (step) member.completed(step, 7_001);
   // The answer to the heartbeat of the old membership comes late, and says nothing any more.
-  member.onAnswer(answer([0]), 7_002);
+  member.onResponse(answer([0]), 7_002);
   expect(member.begin()).toBeUndefined();
   expect(member.answerTimeoutMs).toBe(Number.POSITIVE_INFINITY);
   expect(member.heartbeat(7_002)).toMatchObject({ memberEpoch: 0, topicPartitions: [] });
@@ -71,7 +71,7 @@ test.each(['NETWORK_EXCEPTION', 'BROKER_NOT_AVAILABLE'] as const)(
     expect(member.ownsUntilMs).toBe(1_000 + DISCONNECT_GRACE_MS);
     expect(member.expire(3_000)).toBe(false);
     member.heartbeat(3_000);
-    member.onAnswer(answer(null), 3_010);
+    member.onResponse(answer(null), 3_010);
     expect(member.ownsUntilMs).toBe(3_000 + SESSION_TIMEOUT_MS / 2);
     expect(member.begin()).toBeUndefined();
   },
@@ -80,18 +80,18 @@ test.each(['NETWORK_EXCEPTION', 'BROKER_NOT_AVAILABLE'] as const)(
 test('what a member said not to own it takes up only when it is granted again', () => {
   const member = owner();
   member.heartbeat(1_600);
-  member.onAnswer(answer([0, 1]), 1_610);
+  member.onResponse(answer([0, 1]), 1_610);
   expect(member.heartbeat(2_200)?.topicPartitions).toEqual([{ topicId: TOPIC, partitions: [0] }]);
   // The coordinator may have given partition 1 to somebody else by now.
   expect(member.begin()).toBeUndefined();
-  member.onAnswer(answer([0, 1]), 2_210);
+  member.onResponse(answer([0, 1]), 2_210);
   expect(member.begin()).toMatchObject({ kind: 'assign', partitions: [{ partition: 1 }] });
 });
 
 test('partitions that are being taken up are told as owned: left out, they would count as given up', () => {
   const member = owner();
   member.heartbeat(1_600);
-  member.onAnswer(answer([0, 1]), 1_610);
+  member.onResponse(answer([0, 1]), 1_610);
   expect(member.begin()).toMatchObject({ kind: 'assign', partitions: [{ partition: 1 }] });
   member.heartbeat(1_700);
   member.onFailure(new KafkaError('REQUEST_TIMED_OUT'), 1_800, 1_800);

@@ -24,7 +24,7 @@ test('a batch behind one that takes long is not refused in a tight loop', () => 
   for (; second && refused < 50; refused += 1) {
     const [batch] = second.batches;
     if (!batch) throw new Error('an empty request');
-    core.onAnswer(second, batch, { ...refusal, baseOffset: -1, logAppendTimeMs: -1 }, retryAtMs);
+    core.onResponse(second, batch, { ...refusal, baseOffset: -1, logAppendTimeMs: -1 }, retryAtMs);
     core.onRequestDone(second);
     [second] = core.plan(leaders, 0).requests;
   }
@@ -32,7 +32,7 @@ test('a batch behind one that takes long is not refused in a tight loop', () => 
   expect(core.plan(leaders, 0).wakeAtMs).toBe(retryAtMs);
   const [ahead] = first?.batches ?? [];
   if (!first || !ahead) throw new Error('nothing is ahead');
-  core.onAnswer(first, ahead, { errorCode: ERROR_CODE.NONE, baseOffset: 0, logAppendTimeMs: -1 }, 0);
+  core.onResponse(first, ahead, { errorCode: ERROR_CODE.NONE, baseOffset: 0, logAppendTimeMs: -1 }, 0);
   core.onRequestDone(first);
   expect(core.plan(leaders, 0).requests).toHaveLength(1);
 });

@@ -28,7 +28,7 @@ function producerOf(createdAtMs: readonly number[]) {
     const [batch] = work?.batches ?? [];
     if (!work || !batch) throw new Error('no request to answer');
     const errorCode = ERROR_CODE[error];
-    core.onAnswer(work, batch, { errorCode, errorMessage: null, baseOffset: 0, logAppendTimeMs: -1 }, 0);
+    core.onResponse(work, batch, { errorCode, errorMessage: null, baseOffset: 0, logAppendTimeMs: -1 }, 0);
     core.onRequestDone(work);
   };
   /** Those that go out now, by epoch and sequence. */

@@ -31,7 +31,7 @@ function movedBatch() {
     if (!batch) throw new Error('an empty request');
     const { producerEpoch } = core.accumulator.queue('t', 0);
     nowMs += 100;
-    core.onAnswer(work, batch, { ...REFUSAL, errorCode: ERROR_CODE[code] }, nowMs);
+    core.onResponse(work, batch, { ...REFUSAL, errorCode: ERROR_CODE[code] }, nowMs);
     core.onRequestDone(work);
     return { producerEpoch, nodeId: work.nodeId };
   };

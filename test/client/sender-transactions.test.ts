@@ -30,7 +30,7 @@ test('within a transaction a hole in the sequence fails the batch, and only the 
   const answer = (work: ProduceWork, code: keyof typeof ERROR_CODE) => {
     const [batch] = work.batches;
     const answered = { errorCode: ERROR_CODE[code], baseOffset: 0, logAppendTimeMs: -1 };
-    if (batch) core.onAnswer(work, batch, answered, 0);
+    if (batch) core.onResponse(work, batch, answered, 0);
     core.onRequestDone(work);
     return core.takeSettled().map(({ error }) => error?.code);
   };

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { decodeRecords } from '../../src/metadata/records.ts';
-import { CATALOGUE_VERSION } from '../../src/protocol/protocol-version.ts';
+import { PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts';
 import { Harness } from './support/harness.ts';
 
 describe('the level of the catalogue', () => {
@@ -22,7 +22,7 @@ describe('the level of the catalogue', () => {
   test('is that of a fresh cluster from the first registration on', async () => {
     const h = new Harness();
     await h.register(1);
-    expect(h.image.catalogueLevel).toBe(CATALOGUE_VERSION);
+    expect(h.image.catalogueLevel).toBe(PROTOCOL_VERSION);
   });
 
   test('may rise by more than one', async () => {

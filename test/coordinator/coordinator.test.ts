@@ -3,7 +3,7 @@ import { GroupCoordinator } from '../../src/coordinator/coordinator.ts';
 import { GROUP_LIMITS, type GroupLimits } from '../../src/coordinator/limits.ts';
 import { encodeRecords, type MetadataRecord } from '../../src/metadata/records.ts';
 import { ERROR_CODE, KafkaError } from '../../src/protocol/errors.ts';
-import { CATALOGUE_VERSION } from '../../src/protocol/protocol-version.ts';
+import { PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts';
 import { FakeLog, FakeLogger, FakeTime, fakeRandom, settled, topicRecords } from './support/fakes.ts';
 
 const TOPIC = 'AQEBAQEBAQEBAQEBAQEBAQ';
@@ -74,7 +74,7 @@ const fetch = (groupId: string) =>
 
 /** `proposalBytesMax` of the quorum. */
 const ENTRY_BYTES_MAX = 4 * 1024 * 1024;
-const entryBytes = (records: readonly MetadataRecord[]) => encodeRecords(records, CATALOGUE_VERSION).length;
+const entryBytes = (records: readonly MetadataRecord[]) => encodeRecords(records, PROTOCOL_VERSION).length;
 
 /** Whether a promise has settled, without waiting for it. */
 async function isDone(promise: Promise<unknown>): Promise<boolean> {

@@ -3,7 +3,7 @@
 import { beforeEach, expect, test } from 'vitest';
 import { GroupCoordinator } from '../../src/coordinator/coordinator.ts';
 import { ERROR_CODE } from '../../src/protocol/errors.ts';
-import { CATALOGUE_VERSION } from '../../src/protocol/protocol-version.ts';
+import { PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts';
 import { FakeLog, FakeLogger, FakeTime, fakeRandom, topicRecords } from './support/fakes.ts';
 
 const TOPIC = 'AQEBAQEBAQEBAQEBAQEBAQ';
@@ -23,7 +23,7 @@ beforeEach(async () => {
     random: fakeRandom,
     logger: new FakeLogger(),
   });
-  await log.propose([{ type: 'CatalogueLevel', level: CATALOGUE_VERSION }, ...topicRecords('t', TOPIC, 4)]);
+  await log.propose([{ type: 'CatalogueLevel', level: PROTOCOL_VERSION }, ...topicRecords('t', TOPIC, 4)]);
   coordinator.onLeader();
 });
 

@@ -6,7 +6,7 @@ import type { MetadataRecord } from '../../src/metadata/records.ts';
 import { writeSubscription } from '../../src/protocol/consumer-protocol.ts';
 import type { ERROR_CODE } from '../../src/protocol/errors.ts';
 import type { JoinGroupResponse } from '../../src/protocol/messages/join-group.ts';
-import { CATALOGUE_VERSION } from '../../src/protocol/protocol-version.ts';
+import { PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts';
 import { topicRecords } from './support/fakes.ts';
 
 const TOPIC = 'AQEBAQEBAQEBAQEBAQEBAQ';
@@ -19,7 +19,7 @@ let nowMs: number;
 
 beforeEach(() => {
   nowMs = 1_000;
-  const level: MetadataRecord = { type: 'CatalogueLevel', level: CATALOGUE_VERSION };
+  const level: MetadataRecord = { type: 'CatalogueLevel', level: PROTOCOL_VERSION };
   image = MetadataImage.EMPTY.apply([level, ...topicRecords('t', TOPIC, 4)], 1);
   core = new GroupCoordinatorCore(GROUP_LIMITS);
   core.reset(image, now());

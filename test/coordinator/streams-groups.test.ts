@@ -11,7 +11,7 @@ import {
   type Tasks,
   type Topology,
 } from '../../src/protocol/messages/streams-group-heartbeat.ts';
-import { CATALOGUE_VERSION } from '../../src/protocol/protocol-version.ts';
+import { PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts';
 import { uuidFromBytes } from '../../src/protocol/uuid.ts';
 import { topicRecords } from './support/fakes.ts';
 
@@ -55,7 +55,7 @@ let topics: number;
 
 beforeEach(() => {
   topics = 0;
-  image = MetadataImage.EMPTY.apply([{ type: 'CatalogueLevel', level: CATALOGUE_VERSION }], 1);
+  image = MetadataImage.EMPTY.apply([{ type: 'CatalogueLevel', level: PROTOCOL_VERSION }], 1);
   core = new GroupCoordinatorCore(GROUP_LIMITS);
   core.reset(image, NOW);
 });

@@ -1,10 +1,10 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
-  type Damage,
+  type Corruption,
+  classifyCorruption,
   findValidBatch,
   isCutShort,
-  judgeDamage,
   scanBatches,
 } from '../../src/log/batch-scan.ts';
 import { stampBatch } from '../../src/protocol/record-batch.ts';
@@ -78,7 +78,7 @@ describe('a write that was cut short', () => {
 });
 
 describe('damage', () => {
-  const none: Damage = {
+  const none: Corruption = {
     offset: 50,
     recoveryPoint: 50,
     validBehind: false,
@@ -88,7 +88,7 @@ describe('damage', () => {
     pageCacheLost: true,
     flush: 'sync',
   };
-  test.each<[string, Partial<Damage>, string]>([
+  test.each<[string, Partial<Corruption>, string]>([
     ['at the very end', {}, 'torn'],
     ['at the very end, cut short', { pageCacheLost: false, isCutShort: true }, 'torn'],
     ['at the very end, whole, and the power never failed', { pageCacheLost: false }, 'corrupt'],
@@ -110,6 +110,6 @@ describe('damage', () => {
       'corrupt',
     ],
   ])('%s', (_, changes, verdict) => {
-    expect(judgeDamage({ ...none, ...changes }).verdict).toBe(verdict);
+    expect(classifyCorruption({ ...none, ...changes }).verdict).toBe(verdict);
   });
 });

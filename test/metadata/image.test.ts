@@ -12,7 +12,7 @@ import {
 } from '../../src/metadata/snapshot.ts';
 import { TOPIC_CONFIGS, topicConfigOf, topicConfigProblem } from '../../src/metadata/topic-config.ts';
 import { topicNameProblem } from '../../src/metadata/topic-name.ts';
-import { CATALOGUE_VERSION } from '../../src/protocol/protocol-version.ts';
+import { PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts';
 import { uuidFrom } from '../../src/protocol/uuid.ts';
 
 const id = (n: number) => uuidFrom(new Uint8Array(16).fill(n));
@@ -106,7 +106,7 @@ describe('image', () => {
     const partitions = [{ topicId: id(0), partitions: [1] }];
     const group = { groupId: 'g', memberId: 'm' };
     const records: MetadataRecord[] = [
-      { type: 'CatalogueLevel', level: CATALOGUE_VERSION },
+      { type: 'CatalogueLevel', level: PROTOCOL_VERSION },
       {
         type: 'RegisterBroker',
         ...broker,

@@ -4,7 +4,7 @@ import { RecordCodec } from '../../src/metadata/record-codec.ts';
 import { decodeRecords, encodeRecords, type MetadataRecord, RECORDS } from '../../src/metadata/records.ts';
 import type { RecordIn } from '../../src/metadata/section.ts';
 import { ProtocolError } from '../../src/protocol/protocol-error.ts';
-import { CATALOGUE_VERSION } from '../../src/protocol/protocol-version.ts';
+import { PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts';
 import { array, bytes, int32, string, struct } from '../../src/protocol/schema.ts';
 import { uuidFrom } from '../../src/protocol/uuid.ts';
 
@@ -67,14 +67,14 @@ describe('metadata records', () => {
   });
 
   test('a field is not written before the level that it came with, and has its default until then', () => {
-    const member = struct({ id: string(), metadata: bytes().sinceCatalogue(5) });
+    const member = struct({ id: string(), metadata: bytes().sinceProtocol(5) });
     const grown = {
       Grown: {
         id: 1,
         fields: struct({
           members: array(member),
-          protocolType: string().default('consumer').sinceCatalogue(4),
-          generation: int32().default(-1).sinceCatalogue(5),
+          protocolType: string().default('consumer').sinceProtocol(4),
+          generation: int32().default(-1).sinceProtocol(5),
         }),
       },
     };
@@ -105,7 +105,7 @@ describe('metadata records', () => {
   });
 
   test('an entry decodes to the records that it was made from', () => {
-    expect(decodeRecords(encodeRecords(samples, CATALOGUE_VERSION))).toEqual(samples);
+    expect(decodeRecords(encodeRecords(samples, PROTOCOL_VERSION))).toEqual(samples);
   });
 
   test('the no-op of an epoch has no records', () => {
@@ -113,7 +113,7 @@ describe('metadata records', () => {
   });
 
   test('a damaged entry throws a ProtocolError and nothing else', () => {
-    const bytes = encodeRecords(samples, CATALOGUE_VERSION);
+    const bytes = encodeRecords(samples, PROTOCOL_VERSION);
     fc.assert(
       fc.property(fc.nat(bytes.length - 1), fc.nat(255), fc.boolean(), (at, value, cut) => {
         const damaged = cut ? bytes.slice(0, at + 1) : bytes.slice();

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { buildSync } from 'esbuild';
 import { expect, test } from 'vitest';
-import { lockFolder } from '../../src/platform/disk/directory-lock.ts';
+import { lockDirectory } from '../../src/platform/disk/directory-lock.ts';
 
 const canUnshare = spawnSync('unshare', ['-rn', 'true']).status === 0;
 
@@ -34,11 +34,11 @@ test.runIf(canUnshare)(
   async () => {
     const dir = await mkdtemp(join(tmpdir(), 'odradek-'));
     const other = await lockedElsewhere(dir);
-    await expect(lockFolder(dir)).rejects.toMatchObject({ code: 'EBUSY' });
+    await expect(lockDirectory(dir)).rejects.toMatchObject({ code: 'EBUSY' });
     other.kill('SIGKILL');
     await once(other, 'exit');
-    await lockFolder(dir);
-    await expect(lockFolder(dir)).rejects.toMatchObject({ code: 'EBUSY' });
+    await lockDirectory(dir);
+    await expect(lockDirectory(dir)).rejects.toMatchObject({ code: 'EBUSY' });
     await rm(dir, { recursive: true });
   },
 );

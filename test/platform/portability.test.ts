@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { blockingDisk } from '../../src/platform/disk/blocking-disk.ts';
-import { lockFolder } from '../../src/platform/disk/directory-lock.ts';
+import { lockDirectory } from '../../src/platform/disk/directory-lock.ts';
 import { spaceFrom } from '../../src/platform/disk/disk-space.ts';
 import { nodeDisk } from '../../src/platform/disk/node-disk.ts';
 
@@ -17,7 +17,7 @@ function temporaryDirectory(): string {
 test('other users have no access to the directories and files that a node creates', async () => {
   const dir = temporaryDirectory();
   await nodeDisk.mkdir(join(dir, 'data/log'));
-  await lockFolder(join(dir, 'data'));
+  await lockDirectory(join(dir, 'data'));
   await (await nodeDisk.open(join(dir, 'data/node.json'), { create: true })).close();
   await (await blockingDisk.open(join(dir, 'data/log/compacted'), { create: true })).close();
   const names = readdirSync(dir, { recursive: true, encoding: 'utf8' });

@@ -9,7 +9,7 @@ import {
   encodeRequest,
   encodeResponse,
 } from '../../src/protocol/codec.ts';
-import { CATALOGUE_VERSION, OLDEST_CATALOGUE_VERSION } from '../../src/protocol/protocol-version.ts';
+import { OLDEST_PROTOCOL_VERSION, PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts';
 import { array, bytes, int32, type Schema, string, struct } from '../../src/protocol/schema.ts';
 import { catalogue } from './support/catalogue.ts';
 
@@ -20,12 +20,12 @@ const Grown = api({
   maxVersion: 0,
   access: 'everybody',
   request: struct({
-    later: int32().sinceCatalogue(4),
+    later: int32().sinceProtocol(4),
     id: int32(),
-    entries: array(struct({ payload: bytes(), mark: bytes().sinceCatalogue(3) })),
-    hint: string().default('none').sinceCatalogue(3, { ignorable: true }),
+    entries: array(struct({ payload: bytes(), mark: bytes().sinceProtocol(3) })),
+    hint: string().default('none').sinceProtocol(3, { ignorable: true }),
   }),
-  response: struct({ ok: int32(), more: array(int32()).sinceCatalogue(3) }),
+  response: struct({ ok: int32(), more: array(int32()).sinceProtocol(3) }),
 });
 const request = {
   id: 1,
@@ -83,13 +83,13 @@ describe('every declaration', () => {
 
   test.each([...messages, ...records])('%s has fields of versions that there are', (_name, schema) => {
     const versions = structsIn(schema).flatMap((fields) => fields.map((field) => field.marks.catalogue));
-    for (const version of versions) expect(version).toBeLessThanOrEqual(CATALOGUE_VERSION);
+    for (const version of versions) expect(version).toBeLessThanOrEqual(PROTOCOL_VERSION);
   });
 
   test('an API or a record came with a version that there is; those of the oldest say nothing of it', () => {
     for (const { since = 0 } of [...catalogue.values(), ...Object.values(RECORDS)]) {
-      expect(since === 0 || since > OLDEST_CATALOGUE_VERSION).toBe(true);
-      expect(since).toBeLessThanOrEqual(CATALOGUE_VERSION);
+      expect(since === 0 || since > OLDEST_PROTOCOL_VERSION).toBe(true);
+      expect(since).toBeLessThanOrEqual(PROTOCOL_VERSION);
     }
   });
 });

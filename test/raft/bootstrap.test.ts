@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { decideBootstrap, type PeerAnswer } from '../../src/raft/bootstrap.ts';
+import { decideBootstrap, type PeerResponse } from '../../src/raft/bootstrap.ts';
 
 const self = { id: 1, directoryId: 'd1' };
-const blank = (id: number): [number, PeerAnswer] => [id, { directoryId: `d${id}`, cluster: undefined }];
-const member = (id: number, clusterId: string): [number, PeerAnswer] => [
+const blank = (id: number): [number, PeerResponse] => [id, { directoryId: `d${id}`, cluster: undefined }];
+const member = (id: number, clusterId: string): [number, PeerResponse] => [
   id,
   { directoryId: `d${id}`, cluster: { clusterId, voters: [self] } },
 ];

@@ -45,14 +45,14 @@ describe('a replica whose log is damaged', () => {
 
   test('is not replaced before the cluster knows: what it fetched would prove the new one to be in sync', async () => {
     const cluster = await withRecords({ minInSyncReplicas: 2 });
-    cluster.isDamageKnown = false;
+    cluster.isCorruptionKnown = false;
     cluster.powerLoss(2);
     damage(cluster, 2);
     await cluster.restart(2);
     await cluster.run(5_000);
     expect(cluster.controllers[0]?.state.isr).toEqual([1, 3]);
     expect(cluster.partition(2).state).toBe('corrupt');
-    cluster.isDamageKnown = true;
+    cluster.isCorruptionKnown = true;
     await cluster.run(5_000);
     expect(cluster.controllers[0]?.state.isr).toEqual([1, 2, 3]);
   });

@@ -7,9 +7,9 @@ import { InitProducerId } from '../../src/protocol/messages/init-producer-id.ts'
 import { ListGroups } from '../../src/protocol/messages/list-groups.ts';
 import { Metadata } from '../../src/protocol/messages/metadata.ts';
 import { OffsetFetch } from '../../src/protocol/messages/offset-fetch.ts';
-import { refusalTo } from '../../src/protocol/refusal.ts';
+import { rejectionFor } from '../../src/protocol/rejection.ts';
 import { ZERO_UUID } from '../../src/protocol/uuid.ts';
-import { admit, type Fields, type Judge, withoutHidden, withRefused } from '../../src/security/admission.ts';
+import { admit, type Fields, type Judge, withoutHidden, withRejected } from '../../src/security/admission.ts';
 
 const MINE = 'AQEBAQEBAQEBAQEBAQEBAQ';
 const THEIRS = 'AgICAgICAgICAgICAgICAg';
@@ -69,8 +69,8 @@ test('a group with topics of which some are refused is answered as one', () => {
     ],
   };
   const joined = refused
-    .map((part) => refusalTo(OffsetFetch as AnyApi, part.request, part.error) as Fields)
-    .reduce(withRefused, withoutHidden(rulesOf(OffsetFetch), answer, judge));
+    .map((part) => rejectionFor(OffsetFetch as AnyApi, part.request, part.error) as Fields)
+    .reduce(withRejected, withoutHidden(rulesOf(OffsetFetch), answer, judge));
   expect(joined).toMatchObject({
     errorCode: 0,
     groups: [

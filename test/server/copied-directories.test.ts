@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { SimCluster } from '../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
-import { makeFolder } from '../../src/log/file-helpers.ts';
+import { makeDirectory } from '../../src/log/file-helpers.ts';
 import type { Platform } from '../../src/platform/ports.ts';
 import { locate } from '../../src/server/relocation.ts';
 
@@ -50,7 +50,7 @@ async function production() {
       (path) => [path, from.machine.disk.peek(path)?.slice()] as const,
     );
     for (const [path, bytes = new Uint8Array(0)] of files) {
-      await world.settle(makeFolder(disk, path.slice(0, path.lastIndexOf('/'))));
+      await world.settle(makeDirectory(disk, path.slice(0, path.lastIndexOf('/'))));
       const file = await world.settle(disk.open(path, { create: true }));
       await world.settle(file.write(0, [bytes]));
       await world.settle(file.close());

@@ -37,12 +37,12 @@ test('a node that is started twice on a new folder has the identity that the fol
     const world = new SimWorld({ seed });
     const { platform } = world.node('n1');
     let isLocked = false;
-    const lockFolder = async () => {
+    const lockDirectory = async () => {
       if (isLocked) throw new Error('in use');
       isLocked = true;
     };
     const config = nodeConfig({ nodeId: 1, dataDir: 'data', voters: ['1@n1:7001'] });
-    const start = () => OdradekNode.open(config, { ...platform, lockFolder });
+    const start = () => OdradekNode.open(config, { ...platform, lockDirectory });
     const starts = await world.settle(Promise.allSettled([start(), start()]));
     const [node] = starts.flatMap((each) => (each.status === 'fulfilled' ? each.value : []));
     const bytes = world.node('n1').disk.peek('data/node.json');

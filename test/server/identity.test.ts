@@ -5,12 +5,12 @@ import {
   type Identity,
   IdentityError,
   loadIdentity,
-  makeDataFolder,
+  makeDataDirectory,
   saveIdentity,
 } from '../../src/server/identity.ts';
 
 async function openFolder(disk: Disk, random: Random, dir: string, nodeId: number): Promise<Identity> {
-  await makeDataFolder(disk, dir);
+  await makeDataDirectory(disk, dir);
   return loadIdentity(disk, random, dir, nodeId);
 }
 

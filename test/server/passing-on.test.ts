@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { silentLogger } from '../../src/client/cluster/rpc.ts';
 import type { Connection, ConnectionHandlers } from '../../src/platform/ports.ts';
-import { PassingOn } from '../../src/server/passing-on.ts';
+import { ConnectionProxy } from '../../src/server/connection-proxy.ts';
 
 class FakeConnection implements Connection {
   readonly remote = '10.0.0.1:5';
@@ -27,7 +27,7 @@ const message = (text: string) => [Buffer.from(text)];
 async function connected() {
   const [client, node] = [new FakeConnection(), new FakeConnection()];
   let ofNode: ConnectionHandlers | undefined;
-  const passingOn = new PassingOn(
+  const passingOn = new ConnectionProxy(
     {
       connectFor: async (id, original, handlers) => {
         expect([id, original]).toEqual([

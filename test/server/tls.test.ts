@@ -12,7 +12,7 @@ import { Odradek } from '../../src/client/node.ts';
 import { nodeClock } from '../../src/platform/time/clock.ts';
 import { nodeTimers } from '../../src/platform/time/timers.ts';
 import { QuorumHello } from '../../src/protocol/messages/quorum-hello.ts';
-import { CATALOGUE_VERSION } from '../../src/protocol/protocol-version.ts';
+import { PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts';
 import { ZERO_UUID } from '../../src/protocol/uuid.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 import { RpcClient } from '../../src/transport/rpc-client.ts';
@@ -118,7 +118,7 @@ describe.skipIf(!hasOpenssl)('nodes with certificates (needs openssl)', () => {
           directoryId: ZERO_UUID,
           observe: false,
           lastIndex: 0,
-          catalogueVersion: CATALOGUE_VERSION,
+          catalogueVersion: PROTOCOL_VERSION,
         });
       } finally {
         client.close();

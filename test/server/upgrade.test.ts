@@ -3,7 +3,7 @@ import { SimCluster } from '../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
 import { string } from '../../src/client/index.ts';
-import { CATALOGUE_VERSION, OLDEST_CATALOGUE_VERSION } from '../../src/protocol/protocol-version.ts';
+import { OLDEST_PROTOCOL_VERSION, PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts';
 import type { NodeConfigInput } from '../../src/server/config.ts';
 
 const TOPIC = 'work';
@@ -85,14 +85,14 @@ describe('a rolling upgrade', () => {
   test.each(ORDERS)('in the order %i, %i, %i goes on under work and faults', async (...order) => {
     const [a, b, c] = order;
     const seed = 100 * a + 10 * b + c;
-    const all = await started(3, OLDEST_CATALOGUE_VERSION, seed);
+    const all = await started(3, OLDEST_PROTOCOL_VERSION, seed);
     const { world, cluster, admin, levels, untilReady, restart } = all;
     await world.settle(admin.createTopic({ name: TOPIC, partitions: 1, replicationFactor: 3 }));
     const working = work(all);
     expect(levels()).toEqual([2, 2, 2]);
     for (const [step, id] of order.entries()) {
       expect(levels()).toEqual([2, 2, 2]);
-      await restart(id, CATALOGUE_VERSION, (['stop', 'process', 'power'] as const)[(step + a) % 3] ?? 'stop');
+      await restart(id, PROTOCOL_VERSION, (['stop', 'process', 'power'] as const)[(step + a) % 3] ?? 'stop');
       // Whoever leads now dies, whatever it speaks, while the restarted one catches up.
       await world.run(world.nowMs + 300);
       const leader = cluster.controller;
@@ -100,7 +100,7 @@ describe('a rolling upgrade', () => {
       await untilReady();
       await world.settle(admin.createTopic({ name: `after-${step}`, partitions: 2, replicationFactor: 3 }));
     }
-    expect(await world.runUntil(() => levels().every((level) => level === CATALOGUE_VERSION), 5000)).toBe(
+    expect(await world.runUntil(() => levels().every((level) => level === PROTOCOL_VERSION), 5000)).toBe(
       true,
     );
     const before = working.acknowledged.length;
@@ -114,24 +114,24 @@ describe('a rolling upgrade', () => {
   });
 
   test('a voter that was wiped half-way gets its seat back once the last node is upgraded', async () => {
-    const { world, cluster, levels, restart } = await started(3, OLDEST_CATALOGUE_VERSION);
-    await restart(1, CATALOGUE_VERSION, 'stop');
+    const { world, cluster, levels, restart } = await started(3, OLDEST_PROTOCOL_VERSION);
+    await restart(1, PROTOCOL_VERSION, 'stop');
     const wiped = cluster.member(2);
     cluster.kill(wiped, 'power');
     wiped.machine.disk.wipe();
-    wiped.config = { catalogueVersion: CATALOGUE_VERSION };
+    wiped.config = { catalogueVersion: PROTOCOL_VERSION };
     cluster.start(wiped);
     await world.run(world.nowMs + 20_000);
     // Node 3 could not read that the voters change: it would go on counting the old ones.
     expect(levels()).toEqual([2, 2, 2]);
     expect(wiped.node?.raft.isVoter).toBe(false);
-    await restart(3, CATALOGUE_VERSION, 'process');
+    await restart(3, PROTOCOL_VERSION, 'process');
     expect(await world.runUntil(() => wiped.node?.raft.isVoter ?? false, 40_000)).toBe(true);
-    expect(levels()).toEqual([CATALOGUE_VERSION, CATALOGUE_VERSION, CATALOGUE_VERSION]);
+    expect(levels()).toEqual([PROTOCOL_VERSION, PROTOCOL_VERSION, PROTOCOL_VERSION]);
   });
 
   test('can be taken back until the last node is through', async () => {
-    const all = await started(3, OLDEST_CATALOGUE_VERSION);
+    const all = await started(3, OLDEST_PROTOCOL_VERSION);
     const { world, admin, levels, untilReady, restart, cluster } = all;
     await world.settle(admin.createTopic({ name: TOPIC, partitions: 1, replicationFactor: 3 }));
     const working = work(all);
@@ -156,8 +156,8 @@ describe('a mixed cluster', () => {
     ['an upgraded', 1],
     ['an old', 2],
   ])('with %s controller refuses to change the voters, and says what to do', async (_which, leader) => {
-    const { world, cluster, admin, untilReady, restart } = await started(4, OLDEST_CATALOGUE_VERSION);
-    for (const id of [1, 4]) await restart(id, CATALOGUE_VERSION, 'stop');
+    const { world, cluster, admin, untilReady, restart } = await started(4, OLDEST_PROTOCOL_VERSION);
+    for (const id of [1, 4]) await restart(id, PROTOCOL_VERSION, 'stop');
     await untilReady();
     for (let tries = 0; cluster.controller?.id !== leader && tries < 30; tries++) {
       const { id, config } = cluster.controller ?? cluster.member(1);
@@ -181,10 +181,10 @@ describe('a mixed cluster', () => {
 
 describe('a node that is held back', () => {
   test('refuses to start where the cluster has left its version behind, and leaves its log as it is', async () => {
-    const { world, cluster, levels, untilReady, restart } = await started(3, CATALOGUE_VERSION);
-    expect(levels()).toEqual([CATALOGUE_VERSION, CATALOGUE_VERSION, CATALOGUE_VERSION]);
+    const { world, cluster, levels, untilReady, restart } = await started(3, PROTOCOL_VERSION);
+    expect(levels()).toEqual([PROTOCOL_VERSION, PROTOCOL_VERSION, PROTOCOL_VERSION]);
     const { machine } = cluster.member(2);
-    await restart(2, OLDEST_CATALOGUE_VERSION, 'process');
+    await restart(2, OLDEST_PROTOCOL_VERSION, 'process');
     expect(await world.runUntil(() => !machine.running, 5000)).toBe(true);
     expect(machine.crashes).toMatchObject([
       { code: 'CATALOGUE_TOO_OLD', message: expect.stringContaining('raise catalogueVersion') },
@@ -195,25 +195,25 @@ describe('a node that is held back', () => {
   });
 
   test('is not let in where it is new', async () => {
-    const { world, cluster } = await started(4, CATALOGUE_VERSION);
+    const { world, cluster } = await started(4, PROTOCOL_VERSION);
     const member = cluster.member(4);
     cluster.kill(member, 'power');
     member.machine.disk.wipe();
-    member.config = { catalogueVersion: OLDEST_CATALOGUE_VERSION };
+    member.config = { catalogueVersion: OLDEST_PROTOCOL_VERSION };
     cluster.start(member);
     expect(await world.runUntil(() => !member.machine.running, 5000)).toBe(true);
     expect(member.machine.crashes).toMatchObject([{ code: 'CATALOGUE_TOO_OLD' }]);
   });
 
   test('does not come back into a cluster that was upgraded while it was away', async () => {
-    const { world, cluster, levels, restart } = await started(3, OLDEST_CATALOGUE_VERSION);
-    await restart(1, CATALOGUE_VERSION, 'stop');
-    await restart(2, CATALOGUE_VERSION, 'stop');
+    const { world, cluster, levels, restart } = await started(3, OLDEST_PROTOCOL_VERSION);
+    await restart(1, PROTOCOL_VERSION, 'stop');
+    await restart(2, PROTOCOL_VERSION, 'stop');
     await world.run(world.nowMs + 3000);
-    await restart(3, CATALOGUE_VERSION, 'stop');
+    await restart(3, PROTOCOL_VERSION, 'stop');
     // The last one tells that it can, and is back at the old version before it hears what follows from it.
     await world.runUntil(() => levels()[0] === 3, 10_000);
-    await restart(3, OLDEST_CATALOGUE_VERSION, 'power');
+    await restart(3, OLDEST_PROTOCOL_VERSION, 'power');
     expect(await world.runUntil(() => cluster.member(3).machine.crashes.length > 0, 20_000)).toBe(true);
     expect(cluster.member(3).machine.crashes).toMatchObject([{ code: 'CATALOGUE_TOO_OLD' }]);
   });

@@ -9,7 +9,7 @@ import { RpcServer } from '../../src/transport/rpc-server.ts';
 
 const fields = struct({
   id: int32(),
-  more: int32().default(-1).sinceCatalogue(3, { ignorable: true }),
+  more: int32().default(-1).sinceProtocol(3, { ignorable: true }),
 });
 const access = 'everybody' as const;
 const versions = { minVersion: 0, maxVersion: 0, access, request: fields, response: fields };

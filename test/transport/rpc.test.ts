@@ -170,7 +170,7 @@ describe('RpcClient and RpcServer', () => {
     const granted: number[] = [];
     const { waiting, handler } = gate();
     const reserving: ProduceHandler = (request, context) => {
-      granted.push(context.reserveAnswer(800));
+      granted.push(context.reserveResponse(800));
       return handler(request, context);
     };
     const { world, produce } = await setup(reserving, { limits: { bufferedBytesMax: 1000 } });
@@ -187,8 +187,8 @@ describe('RpcClient and RpcServer', () => {
 
   test('a reservation can be given back, and is taken down to what fits', async () => {
     const granted: number[][] = [];
-    const handler: ProduceHandler = (request, { reserveAnswer }) => {
-      granted.push([1500, 300, 0, 900].map((bytes) => reserveAnswer(bytes)));
+    const handler: ProduceHandler = (request, { reserveResponse }) => {
+      granted.push([1500, 300, 0, 900].map((bytes) => reserveResponse(bytes)));
       return produceResponse(request);
     };
     const { world, produce } = await setup(handler, { limits: { bufferedBytesMax: 1000 } });

@@ -5,7 +5,7 @@ export const UPGRADE_BUGS: readonly PlantedBug[] = [
   {
     name: 'level raised without the silent',
     row: 'rolling upgrade',
-    file: 'src/controller/catalogue-levels.ts',
+    file: 'src/controller/feature-levels.ts',
     replace: 'this.#versions.get(id) ?? before));',
     by: 'this.#versions.get(id) ?? Number.POSITIVE_INFINITY));',
     scenario: 'upgrades',

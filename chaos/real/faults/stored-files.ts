@@ -11,7 +11,7 @@ import { anyNode, type Fault, type FaultContext } from './fault.ts';
 export const nodeToDamage = (context: FaultContext): RealNode =>
   context.cluster.nodes.find(({ isDamaged }) => isDamaged) ?? anyNode(context);
 
-interface Damage {
+interface Corruption {
   readonly name: string;
   readonly timesMax: number;
   /** Files that are never damaged. */
@@ -21,7 +21,7 @@ interface Damage {
 }
 
 /** A fault that damages files of a killed node before it comes back. */
-export const damaging = ({ name, timesMax, isSpared = () => false, damage }: Damage): Fault => ({
+export const damaging = ({ name, timesMax, isSpared = () => false, damage }: Corruption): Fault => ({
   name,
   kind: 'disk',
   lastsMs: [100, 2000],

@@ -14,7 +14,7 @@ import type { AnyApi } from '../../protocol/api.ts';
 import { type ErrorName, KafkaError } from '../../protocol/errors.ts';
 import { Fetch, type FetchRequest, type FetchResponse } from '../../protocol/messages/fetch.ts';
 import { Produce, type ProduceRequest } from '../../protocol/messages/produce.ts';
-import { refusalTo } from '../../protocol/refusal.ts';
+import { rejectionFor } from '../../protocol/rejection.ts';
 import { isPeer, type RequestContext } from '../caller.ts';
 import type { BrokerRoute } from '../handlers.ts';
 import { loggable } from '../loggable.ts';
@@ -141,14 +141,14 @@ export class ClientThrottle {
   /** Fetches no records for a client in debt, and otherwise at most the quota's window, or one batch. */
   #fetch(handler: BrokerRoute['handler'], request: FetchRequest, from: RequestContext): unknown {
     // This is asked again whenever a waiting fetch reads, since other connections may share the quota.
-    const reserveAnswer = (bytesMax: number): number => {
+    const reserveResponse = (bytesMax: number): number => {
       const balance = this.#balance(from, 'consumer_byte_rate');
-      if (!balance) return from.reserveAnswer(bytesMax);
+      if (!balance) return from.reserveResponse(bytesMax);
       const windowBytes = Math.ceil((balance.quota * BURST_MS) / 1000);
-      return from.reserveAnswer(balance.debtMs > 0 ? 0 : Math.min(bytesMax, windowBytes));
+      return from.reserveResponse(balance.debtMs > 0 ? 0 : Math.min(bytesMax, windowBytes));
     };
     // A fetch that asks for no bytes at all would get its first batch whatever is reserved.
-    return handler({ ...request, maxBytes: Math.max(1, request.maxBytes) }, { ...from, reserveAnswer });
+    return handler({ ...request, maxBytes: Math.max(1, request.maxBytes) }, { ...from, reserveResponse });
   }
 
   /** Of the connections that share a quota, those that have gone without records longest resume first. */
@@ -241,7 +241,7 @@ const usedUp = ({ key, quota, waitMs }: Throttle): string =>
   `the quota ${key}=${quota} is used up for the next ${Math.ceil(waitMs)} ms`;
 
 function rejection(api: AnyApi, request: unknown, error: ErrorName, throttle: Throttle): unknown {
-  const refusal = refusalTo(api, request, new KafkaError(error, usedUp(throttle)));
+  const refusal = rejectionFor(api, request, new KafkaError(error, usedUp(throttle)));
   return { ...(refusal as object), throttleTimeMs: Math.ceil(throttle.waitMs) };
 }
 

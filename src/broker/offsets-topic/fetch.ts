@@ -1,8 +1,8 @@
 import { OFFSETS_TOPIC_ID } from '../../metadata/offsets-topic.ts';
 import { ERROR_CODE } from '../../protocol/errors.ts';
 import type { FetchRequest, FetchResponse } from '../../protocol/messages/fetch.ts';
-import type { ReserveAnswer } from '../../replication/fetch-purgatory.ts';
-import { fetchRefusal } from '../../replication/refusals.ts';
+import type { ReserveResponse } from '../../replication/fetch-purgatory.ts';
+import { fetchRejection } from '../../replication/refusals.ts';
 import type { BrokerContext } from '../context.ts';
 import { isAnswer } from '../fetch-sessions/session.ts';
 import { RENEWAL_MS } from './log.ts';
@@ -21,7 +21,7 @@ const WAIT_MS_MAX = 1_000;
 export async function fetchAll(
   context: BrokerContext,
   request: FetchRequest,
-  reserve: ReserveAnswer,
+  reserve: ReserveResponse,
 ): Promise<FetchResponse> {
   const { replicas, clock } = context;
   const ofOffsets = request.topics.filter(({ topicId }) => topicId === OFFSETS_TOPIC_ID);
@@ -53,10 +53,10 @@ function readOffsets(
   const responses = topics.map(({ topicId, partitions }) => ({
     topicId,
     partitions: partitions.map((asked): FetchedPartition => {
-      if (asked.fetchOffset < 0) return fetchRefusal(undefined, asked, 'OFFSET_OUT_OF_RANGE');
+      if (asked.fetchOffset < 0) return fetchRejection(undefined, asked, 'OFFSET_OUT_OF_RANGE');
       const partitionBytesMax = Math.min(asked.partitionMaxBytes, bytesMax - bytes);
       const read = offsetsLog.read(asked.partition, asked.fetchOffset, partitionBytesMax);
-      if (!read) return fetchRefusal(undefined, asked, 'UNKNOWN_TOPIC_OR_PARTITION');
+      if (!read) return fetchRejection(undefined, asked, 'UNKNOWN_TOPIC_OR_PARTITION');
       for (const { length } of read.records) bytes += length;
       const { endOffset, records } = read;
       return {

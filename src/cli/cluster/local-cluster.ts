@@ -1,7 +1,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { UsageError } from '../run.ts';
-import { makeFolder } from './make-folder.ts';
+import { makeDirectory } from './make-directory.ts';
 import type { NodeStatus } from './node-process.ts';
 import { NodeProcess } from './node-process.ts';
 import { BASE_PORT, KAFKA_PORT_OFFSET, REGISTRY_PORT_OFFSET } from './ports.ts';
@@ -78,7 +78,7 @@ export class LocalCluster {
     const kept = keptLayout(dir);
     if (kept) refuseOther(dir, kept, layout);
     else {
-      makeFolder(dir);
+      makeDirectory(dir);
       const whole = { ...layout, nodes: layout.nodes ?? NODES, basePort: layout.basePort ?? BASE_PORT };
       writeFileSync(join(dir, LAYOUT_FILE), `${JSON.stringify(whole)}\n`);
     }

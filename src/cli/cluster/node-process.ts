@@ -4,7 +4,7 @@ import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { packageRoot } from '../../platform/process/package.ts';
 import { addressText } from '../../platform/text/address.ts';
-import { makeFolder } from './make-folder.ts';
+import { makeDirectory } from './make-directory.ts';
 import { askReadiness, isListening } from './readiness.ts';
 
 type NodeState = 'ready' | 'starting' | 'stopped';
@@ -127,7 +127,7 @@ export class NodeProcess {
         `port ${port}, which node ${this.id} needs, is in use by another process; stop that one or choose other ports (${option}, with another --dir)`,
       );
     }
-    makeFolder(this.#dir);
+    makeDirectory(this.#dir);
     const port = this.#registryPort;
     const isFree = port !== undefined && !(await isListening(this.host, port));
     if (isFree) writeFileSync(this.#registryFile, `http://${addressText(this.host, port)}`);

@@ -4,7 +4,7 @@
  * Damage is reported in its place, and the dump continues behind it.
  */
 
-import { judgeDamage } from '../../log/batch-scan.ts';
+import { classifyCorruption } from '../../log/batch-scan.ts';
 import type { ProducerSnapshot } from '../../log/checkpoint-format.ts';
 import type { LogFiles } from '../../log/log-files.ts';
 import { asError } from '../../platform/as-error.ts';
@@ -151,7 +151,7 @@ export class LogDump {
   ): Promise<boolean> {
     const { position, endPosition, offset, problem } = damage;
     const hasNext = log.nextBase !== undefined;
-    const { verdict, reason } = judgeDamage({
+    const { verdict, reason } = classifyCorruption({
       offset,
       recoveryPoint: log.recoveryPoint,
       validBehind: damage.validBehind || hasNext,

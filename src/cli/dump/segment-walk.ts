@@ -2,7 +2,7 @@
 
 import { scanBatches } from '../../log/batch-scan.ts';
 import type { LogFiles } from '../../log/log-files.ts';
-import { inspectDamage } from '../../log/segment-scan.ts';
+import { inspectCorruption } from '../../log/segment-scan.ts';
 import {
   RECORD_BATCH_HEADER_BYTES,
   type RecordBatchHeader,
@@ -62,7 +62,7 @@ export async function* walkSegment(
     }
     const problem = scan.problem || `the file ends inside a batch, ${sizeBytes - position} bytes into it`;
     const at = { position, offset, endPosition: sizeBytes };
-    const { validAt, ...found } = await inspectDamage(files, baseOffset, at);
+    const { validAt, ...found } = await inspectCorruption(files, baseOffset, at);
     const { validBehind } = found;
     const endPosition = validBehind ? validAt : sizeBytes;
     yield { batches, damage: { position, endPosition, offset, problem, ...found } };

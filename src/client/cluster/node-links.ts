@@ -131,7 +131,7 @@ export class NodeLinks {
     try {
       const response = await this.#link(channel, url).send(api, request, options);
       this.#failedAtMs.delete(url);
-      this.#onAnswer(channel, url, api, response, clock.monotonicMs() - sentAtMs);
+      this.#onResponse(channel, url, api, response, clock.monotonicMs() - sentAtMs);
       return response;
     } catch (error) {
       this.#stats.requestsFailed++;
@@ -147,7 +147,7 @@ export class NodeLinks {
     }
   }
 
-  #onAnswer(channel: string, url: string, api: AnyApi, response: unknown, latencyMs: number): void {
+  #onResponse(channel: string, url: string, api: AnyApi, response: unknown, latencyMs: number): void {
     this.#stats.latencyMs.observe(latencyMs);
     if (!this.#connected.has(channel) && response !== undefined) {
       this.#connected.add(channel);

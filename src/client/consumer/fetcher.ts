@@ -24,7 +24,7 @@ interface Asked {
   readonly generation: number;
 }
 
-type PartitionAnswer = FetchResponse['responses'][number]['partitions'][number];
+type PartitionResponse = FetchResponse['responses'][number]['partitions'][number];
 
 /** Two, so that a partition that becomes ready during a long poll of the others need not wait for its end. */
 const FETCHES_PER_NODE_MAX = 2;
@@ -152,7 +152,7 @@ export class Fetcher {
       });
       stats.fetchLatencyMs.observe(clock.monotonicMs() - sentAtMs);
       if (response.errorCode !== ERROR_CODE.NONE) throw errorFor(response.errorCode);
-      const answers = new Map<string, PartitionAnswer>();
+      const answers = new Map<string, PartitionResponse>();
       for (const { topicId, partitions } of response.responses) {
         for (const answer of partitions) answers.set(`${topicId}:${answer.partitionIndex}`, answer);
       }
@@ -163,7 +163,7 @@ export class Fetcher {
         if (state.generation !== generation) continue;
         state.busy = false;
         const answer = answers.get(`${state.topicId}:${state.partition}`);
-        if (answer !== undefined) this.#onAnswer(state, answer);
+        if (answer !== undefined) this.#onResponse(state, answer);
       }
     } catch (error) {
       // The fetch is repeated, because the response may have been another consumer's. But that may never succeed.
@@ -176,7 +176,7 @@ export class Fetcher {
     }
   }
 
-  #onAnswer(state: PartitionState, answer: PartitionAnswer): void {
+  #onResponse(state: PartitionState, answer: PartitionResponse): void {
     const { errorCode, divergingEpoch, currentLeader, logStartOffset, preferredReadReplica } = answer;
     if (errorCode === ERROR_CODE.NONE && preferredReadReplica >= 0) {
       const { clock } = this.#cluster.runtime;
@@ -240,7 +240,7 @@ export class Fetcher {
 }
 
 /** Returns the compressions in these answers that cannot be read yet. */
-function missingCodecs(answers: readonly PartitionAnswer[]): number[] {
+function missingCodecs(answers: readonly PartitionResponse[]): number[] {
   const missing = new Set<number>();
   for (const { records } of answers) {
     for (const run of records) for (const id of compressionsIn(run)) if (!hasCodec(id)) missing.add(id);

@@ -252,7 +252,7 @@ export class GroupMember {
     this.#lose(nowMs);
   }
 
-  onAnswer(response: ConsumerGroupHeartbeatResponse, nowMs: number): void {
+  onResponse(response: ConsumerGroupHeartbeatResponse, nowMs: number): void {
     this.#inFlight = false;
     if (this.#isIgnored() || (this.#phase !== 'joining' && this.#phase !== 'member')) return;
     this.#phase = 'member';

@@ -89,7 +89,7 @@ export class GroupSession {
       const response = await this.#exchange(request);
       if (response.errorCode !== ERROR_CODE.NONE) throw errorFor(response.errorCode, response.errorMessage);
       this.#failures = 0;
-      this.#member.onAnswer(response, clock.monotonicMs());
+      this.#member.onResponse(response, clock.monotonicMs());
     } catch (error) {
       logger.info({ group: this.#groupId, err: error }, 'A heartbeat failed and is tried again');
       this.#member.onFailure(error, clock.monotonicMs(), retryAtMs());

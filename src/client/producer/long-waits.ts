@@ -16,7 +16,7 @@ const PATIENCE_MS = 3_000;
 export const PATIENCE_GROWTH = 4;
 
 /** Returns the reason why a batch is not acknowledged yet, or its last failure; undefined without one. */
-export function refusalOf(batch: ProducerBatch, leaders: LeaderView, nowMs: number): Error | undefined {
+export function rejectionOf(batch: ProducerBatch, leaders: LeaderView, nowMs: number): Error | undefined {
   const { topic, partition, state, sentTo, sentAtMs, lastError } = batch;
   if (leaders.leaderOf(topic, partition) === undefined) return leaders.whyNone(topic, partition);
   const silentMs = Math.round(nowMs - sentAtMs);
@@ -32,7 +32,7 @@ function longWaits(queues: Iterable<PartitionQueue>, leaders: LeaderView, nowMs:
     const { oldest, topic, partition } = queue;
     const waitedMs = oldest === undefined ? 0 : Math.round(nowMs - oldest.createdAtMs);
     if (waitedMs < PATIENCE_MS || queue.patienceMs === 0) queue.patienceMs = PATIENCE_MS;
-    const error = oldest && waitedMs >= queue.patienceMs && refusalOf(oldest, leaders, nowMs);
+    const error = oldest && waitedMs >= queue.patienceMs && rejectionOf(oldest, leaders, nowMs);
     if (!error) continue;
     while (queue.patienceMs <= waitedMs) queue.patienceMs *= PATIENCE_GROWTH;
     const records = [...queue.inFlight, ...queue.waiting].reduce((sum, { count }) => sum + count, 0);
@@ -78,7 +78,7 @@ export class LongWaits {
   get refusal(): Error | undefined {
     const nowMs = this.#runtime.clock.monotonicMs();
     for (const { oldest } of this.#queues) {
-      const refusal = oldest && refusalOf(oldest, this.#leaders, nowMs);
+      const refusal = oldest && rejectionOf(oldest, this.#leaders, nowMs);
       if (refusal !== undefined) return refusal;
     }
     return undefined;

@@ -125,7 +125,7 @@ export class ProduceExchanges {
   #onResponse(work: ProduceWork, exchange: ProduceExchange, response: ProduceResponse): void {
     const retryAtMs = this.#retryAtMs(work);
     for (const { batch, topicId, answer } of answersOf(work, exchange, response)) {
-      this.#core.onAnswer(work, batch, answer, retryAtMs);
+      this.#core.onResponse(work, batch, answer, retryAtMs);
       if (answer.errorCode === ERROR_CODE.NONE) continue;
       const { name, action } = errorDefinition(answer.errorCode);
       const { topic, partition, attempts } = batch;
@@ -155,7 +155,7 @@ export class ProduceExchanges {
 
   #acceptUnseen(work: ProduceWork): void {
     const unseen = { errorCode: ERROR_CODE.NONE, baseOffset: -1, logAppendTimeMs: -1 };
-    for (const batch of work.batches) this.#core.onAnswer(work, batch, unseen, 0);
+    for (const batch of work.batches) this.#core.onResponse(work, batch, unseen, 0);
   }
 
   #retryAtMs(work: ProduceWork): number {

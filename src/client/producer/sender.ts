@@ -31,7 +31,7 @@ import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
 import { type ClientErrorCode, DeliveryError, isRetriable } from '../errors.ts';
 import { addTo } from '../grouping.ts';
 import { Accumulator, halvesOf, type PartitionQueue, type ProducerBatch } from './accumulator.ts';
-import { refusalOf } from './long-waits.ts';
+import { rejectionOf } from './long-waits.ts';
 import {
   type BatchAnswer,
   type LeaderView,
@@ -157,7 +157,7 @@ export class SenderCore {
   }
 
   /** Handles the answer about one batch. It is ignored when the batch was settled or sent again meanwhile. */
-  onAnswer(work: ProduceWork, batch: ProducerBatch, answer: BatchAnswer, retryAtMs: number): void {
+  onResponse(work: ProduceWork, batch: ProducerBatch, answer: BatchAnswer, retryAtMs: number): void {
     if (batch.state !== 'sent' || batch.requestId !== work.requestId) return;
     const { errorCode } = answer;
     if (errorCode === ERROR_CODE.NONE || errorCode === ERROR_CODE.DUPLICATE_SEQUENCE_NUMBER) {
@@ -369,7 +369,7 @@ export class SenderCore {
       // This must be the same sum as in the deadline. A difference may round to just before it, and the
       // wake-up would repeat for ever.
       if (oldest === undefined || nowMs < oldest.createdAtMs + deliveryTimeoutMs) break;
-      const refusal = refusalOf(oldest, leaders, nowMs);
+      const refusal = rejectionOf(oldest, leaders, nowMs);
       const reason = `not acknowledged within ${deliveryTimeoutMs} ms${refusal ? `: ${refusal.message}` : ''}`;
       this.#fail(oldest, 'DELIVERY_TIMEOUT', reason, refusal);
     }

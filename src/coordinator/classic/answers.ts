@@ -9,7 +9,7 @@ import {
   type SyncGroupRequest,
   type SyncGroupResponse,
 } from '../../protocol/messages/sync-group.ts';
-import { refusalTo } from '../../protocol/refusal.ts';
+import { rejectionFor } from '../../protocol/rejection.ts';
 import { JoinRefusal } from './joining.ts';
 import { type ClassicMember, type ClassicState, metadataOf } from './member.ts';
 
@@ -21,7 +21,7 @@ export type Answer =
 /** Refuses to let a member join. */
 export function refusedJoin(request: JoinGroupRequest, error: KafkaError): Answer {
   const memberId = error instanceof JoinRefusal ? error.memberId : request.memberId;
-  return { to: request, response: refusalTo(JoinGroup, { ...request, memberId }, error) };
+  return { to: request, response: rejectionFor(JoinGroup, { ...request, memberId }, error) };
 }
 
 /**
@@ -72,7 +72,7 @@ export class Answers {
     const { syncing } = member;
     member.syncing = undefined;
     if (syncing)
-      this.#due.push({ to: syncing, response: refusalTo(SyncGroup, syncing, new KafkaError(code)) });
+      this.#due.push({ to: syncing, response: rejectionFor(SyncGroup, syncing, new KafkaError(code)) });
   }
 
   /** Refuses whatever a member waits for. */

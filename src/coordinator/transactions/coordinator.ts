@@ -19,7 +19,7 @@ import { EndTxn } from '../../protocol/messages/end-txn.ts';
 import { InitProducerId } from '../../protocol/messages/init-producer-id.ts';
 import { ListTransactions } from '../../protocol/messages/list-transactions.ts';
 import { TxnOffsetCommit } from '../../protocol/messages/txn-offset-commit.ts';
-import { refusalTo } from '../../protocol/refusal.ts';
+import { rejectionFor } from '../../protocol/rejection.ts';
 import type { GroupCoordinator } from '../coordinator.ts';
 import type { Decision } from '../decision.ts';
 import { GroupLog, type MetadataLog } from '../group-log.ts';
@@ -258,7 +258,7 @@ export class TransactionCoordinator {
     } catch (error) {
       const { transactionalId }: { transactionalId?: unknown } = request;
       this.#refused(error, { api: api.name, transactionalId });
-      return refusalTo(api, request, error);
+      return rejectionFor(api, request, error);
     }
   }
 

@@ -13,7 +13,7 @@ import { inOrder, inStableOrder } from '../in-order.ts';
 import { type PersistentMap, persistentMap } from '../persistent-map.ts';
 import { type Entry, type FieldsOf, section } from '../section.ts';
 import { addShare, internedOwner, NO_SHARES, type Shares } from '../shares.ts';
-import { catalogueLevel } from './catalogue-level.ts';
+import { catalogueLevel } from './feature-level.ts';
 import { topics } from './topics.ts';
 
 /** `offsets.topic.num.partitions`: tools compute the partition of a group from Kafka's default. */
@@ -53,7 +53,7 @@ const records = {
         leaderId: string().nullable(),
       })
         .nullable()
-        .sinceCatalogue(FEATURE_LEVEL.classicGroups),
+        .sinceProtocol(FEATURE_LEVEL.classicGroups),
     }),
   },
   GroupMember: {
@@ -74,7 +74,7 @@ const records = {
       /** The assignor that the member asks for. Null stands for the default. */
       serverAssignor: string().nullable(),
       /** The member may be silent for so long; -1 stands for the time that the coordinator tells our own clients. */
-      sessionTimeoutMs: int32().default(-1).sinceCatalogue(FEATURE_LEVEL.classicGroups),
+      sessionTimeoutMs: int32().default(-1).sinceProtocol(FEATURE_LEVEL.classicGroups),
       /** Set for a member that speaks the classic protocol. */
       classic: struct({
         protocols: array(struct({ name: string(), metadata: bytes() })),
@@ -82,13 +82,13 @@ const records = {
         assignment: bytes(),
       })
         .nullable()
-        .sinceCatalogue(FEATURE_LEVEL.classicGroups),
+        .sinceProtocol(FEATURE_LEVEL.classicGroups),
       /** A pattern of topic names besides the list, in the syntax of RE2. */
-      subscribedTopicRegex: string().nullable().sinceCatalogue(FEATURE_LEVEL.patternSubscriptions),
+      subscribedTopicRegex: string().nullable().sinceProtocol(FEATURE_LEVEL.patternSubscriptions),
       /** The identity by whose rights the pattern is resolved, such as `User:alice`; null where rights do not matter. */
       principal: string()
         .nullable()
-        .sinceCatalogue(FEATURE_LEVEL.memberPrincipals, { ignorable: true })
+        .sinceProtocol(FEATURE_LEVEL.memberPrincipals, { ignorable: true })
         .optional(),
     }),
   },

@@ -34,7 +34,7 @@ const records = {
        */
       reassignment: struct({ original: array(int32()), target: array(int32()) })
         .nullable()
-        .sinceCatalogue(FEATURE_LEVEL.reassignment),
+        .sinceProtocol(FEATURE_LEVEL.reassignment),
     }),
   },
   /** A null removes the config, so that its default is in force. */

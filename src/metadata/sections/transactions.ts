@@ -54,7 +54,7 @@ const records = {
       /** The producer that the markers name, until all are written. */
       marker: struct(producer).nullable(),
       /** The principal that created the id, such as `User:alice`; null if it counts against no principal's limit. */
-      owner: string().nullable().sinceCatalogue(FEATURE_LEVEL.owners).optional(),
+      owner: string().nullable().sinceProtocol(FEATURE_LEVEL.owners).optional(),
     }),
   },
   RemoveTransaction: {

@@ -1,4 +1,4 @@
-import { createHash, createHash, createHmac, pbkdf2, pbkdf2Sync } from 'node:crypto';
+import { createHash, createHmac, pbkdf2, pbkdf2Sync } from 'node:crypto';
 import { promisify } from 'node:util';
 import type { Digests, Platform } from '../ports.ts';
 

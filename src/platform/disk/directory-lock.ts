@@ -11,7 +11,7 @@ import { FILE_MODE } from './file-modes.ts';
  * only finds its own port taken.
  * @throws DiskError if another process has the folder
  */
-export async function lockFolder(path: string): Promise<void> {
+export async function lockDirectory(path: string): Promise<void> {
   if (process.platform !== 'linux') return;
   const { dev, ino } = await stat(path, { bigint: true });
   const folder = await open(path);

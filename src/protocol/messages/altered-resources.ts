@@ -1,4 +1,4 @@
-import type { Refusal } from '../api.ts';
+import type { Rejection } from '../api.ts';
 import { array, int8, int16, int32, string, struct } from '../schema.ts';
 
 /** The response to both requests that change configs: each resource has an error of its own. */
@@ -22,7 +22,7 @@ interface Resource {
 
 export const refuseResources = (
   { resources }: { readonly resources: readonly Resource[] },
-  { code, message }: Refusal,
+  { code, message }: Rejection,
 ) => ({
   throttleTimeMs: 0,
   responses: resources.map(({ resourceType, resourceName }) => ({

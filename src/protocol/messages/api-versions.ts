@@ -34,7 +34,7 @@ export const ApiVersions = api({
     zkMigrationReady: bool().since(3).tagged(3).optional(),
     catalogueVersion: int32().notInKafka(),
     /** The id of the node that answers. */
-    nodeId: int32().notInKafka().sinceCatalogue(3, { ignorable: true }).default(-1).optional(),
+    nodeId: int32().notInKafka().sinceProtocol(3, { ignorable: true }).default(-1).optional(),
   }),
   // The only refusal is that of an unknown version, and the listener answers it by itself (KIP-511).
   refusal: () => undefined,

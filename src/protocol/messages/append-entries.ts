@@ -20,7 +20,7 @@ export const AppendEntries = api({
     prevEpoch: int32(),
     commitIndex: int64(),
     /** `voterSet` has the voters from this entry on, as JSON. It is empty if they stay the same. */
-    entries: array(struct({ epoch: int32(), payload: bytes(), voterSet: bytes().sinceCatalogue(3) })),
+    entries: array(struct({ epoch: int32(), payload: bytes(), voterSet: bytes().sinceProtocol(3) })),
   }),
   response: struct({
     errorCode: int16(),

@@ -1,7 +1,7 @@
 import { NODES_ONLY } from '../access.ts';
 import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
-import { OLDEST_CATALOGUE_VERSION } from '../protocol-version.ts';
+import { OLDEST_PROTOCOL_VERSION } from '../protocol-version.ts';
 import { array, bool, int16, int32, int64, string, struct, uuid } from '../schema.ts';
 
 /**
@@ -22,13 +22,13 @@ export const BrokerHeartbeat = api({
     wantFence: bool(),
     wantShutDown: bool(),
     /** The same as in the broker's registration. A new controller learns it here. */
-    catalogueVersion: int32().default(OLDEST_CATALOGUE_VERSION).sinceCatalogue(3, { ignorable: true }),
+    catalogueVersion: int32().default(OLDEST_PROTOCOL_VERSION).sinceProtocol(3, { ignorable: true }),
     /** All replicas of the broker whose copy is damaged (compare the offline directories of KIP-858). */
-    offlineReplicas: array(struct({ topicId: uuid(), partition: int32() })).sinceCatalogue(3, {
+    offlineReplicas: array(struct({ topicId: uuid(), partition: int32() })).sinceProtocol(3, {
       ignorable: true,
     }),
     /** The machine that the broker shares with others. Not in the registration, which may come before the level. */
-    machine: string().nullable().sinceCatalogue(6, { ignorable: true }).optional(),
+    machine: string().nullable().sinceProtocol(6, { ignorable: true }).optional(),
   }),
   response: struct({
     throttleTimeMs: int32(),

@@ -1,7 +1,7 @@
 import { NODES_ONLY } from '../access.ts';
 import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
-import { OLDEST_CATALOGUE_VERSION } from '../protocol-version.ts';
+import { OLDEST_PROTOCOL_VERSION } from '../protocol-version.ts';
 import { array, bool, int16, int32, int64, string, struct, uuid } from '../schema.ts';
 
 /** A broker that started introduces itself; the answer is its broker epoch. */
@@ -25,7 +25,7 @@ export const BrokerRegistration = api({
      * The newest version of the catalogue that the broker can read. The cluster's level rises to the newest
      * one that all can read.
      */
-    catalogueVersion: int32().default(OLDEST_CATALOGUE_VERSION).sinceCatalogue(3, { ignorable: true }),
+    catalogueVersion: int32().default(OLDEST_PROTOCOL_VERSION).sinceProtocol(3, { ignorable: true }),
   }),
   response: struct({
     throttleTimeMs: int32(),

@@ -19,7 +19,7 @@ export const ConsumerGroupDescribe = api({
   distinct: { request: ['groupIds'] },
   request: struct({
     groupIds: array(string()),
-    includeAuthorizedOperations: bool().sinceCatalogue(4, { ignorable: true }).optional(),
+    includeAuthorizedOperations: bool().sinceProtocol(4, { ignorable: true }).optional(),
   }),
   response: struct({
     throttleTimeMs: int32(),
@@ -41,14 +41,14 @@ export const ConsumerGroupDescribe = api({
             clientId: string(),
             clientHost: string(),
             subscribedTopicNames: array(string()),
-            subscribedTopicRegex: string().nullable().sinceCatalogue(4, { ignorable: true }).optional(),
+            subscribedTopicRegex: string().nullable().sinceProtocol(4, { ignorable: true }).optional(),
             assignment: assignment(),
             targetAssignment: assignment(),
             /** 0: a member of the classic protocol; 1: of the consumer protocol; -1: unknown (KIP-1099). */
-            memberType: int8().since(1).default(-1).sinceCatalogue(4, { ignorable: true }).optional(),
+            memberType: int8().since(1).default(-1).sinceProtocol(4, { ignorable: true }).optional(),
           }),
         ),
-        authorizedOperations: authorizedOperations().sinceCatalogue(4, { ignorable: true }),
+        authorizedOperations: authorizedOperations().sinceProtocol(4, { ignorable: true }),
       }),
     ),
   }),

@@ -30,12 +30,12 @@ export const ConsumerGroupHeartbeat = api({
     /** null: unchanged since the last heartbeat. */
     subscribedTopicNames: array(string()).nullable(),
     /** A pattern of topic names besides the list, in RE2's syntax. */
-    subscribedTopicRegex: string().since(1).nullable().sinceCatalogue(4).optional(),
+    subscribedTopicRegex: string().since(1).nullable().sinceProtocol(4).optional(),
     serverAssignor: string().nullable(),
     /** The partitions that the member owns now; null: unchanged since the last heartbeat. */
     topicPartitions: array(struct({ topicId: uuid(), partitions: array(int32()) })).nullable(),
     /** The requested session timeout; -1 for the shortest. The response has the one that applies. */
-    sessionTimeoutMs: int32().default(-1).notInKafka().sinceCatalogue(10, { ignorable: true }).optional(),
+    sessionTimeoutMs: int32().default(-1).notInKafka().sinceProtocol(10, { ignorable: true }).optional(),
   }),
   response: struct({
     throttleTimeMs: int32(),

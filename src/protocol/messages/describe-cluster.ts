@@ -32,7 +32,7 @@ export const DescribeCluster = api({
         rack: string().nullable(),
         isFenced: bool().since(2),
         /** Ours: the machine that the broker shares with others, by its name within the rack. */
-        machine: string().nullable().notInKafka().sinceCatalogue(6, { ignorable: true }).optional(),
+        machine: string().nullable().notInKafka().sinceProtocol(6, { ignorable: true }).optional(),
       }),
     ),
     clusterAuthorizedOperations: authorizedOperations(),

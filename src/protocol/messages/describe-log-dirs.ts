@@ -41,9 +41,9 @@ export const DescribeLogDirs = api({
         totalBytes: int64().since(4).default(-1),
         usableBytes: int64().since(4).default(-1),
         /** The folder takes no new replicas (KIP-1066). */
-        isCordoned: bool().since(5).sinceCatalogue(4, { ignorable: true }).optional(),
+        isCordoned: bool().since(5).sinceProtocol(4, { ignorable: true }).optional(),
         /** Ours: the volume has no room for more records, so writes are refused. */
-        isFull: bool().notInKafka().sinceCatalogue(6, { ignorable: true }).optional(),
+        isFull: bool().notInKafka().sinceProtocol(6, { ignorable: true }).optional(),
       }),
     ),
   }),

@@ -1,6 +1,6 @@
 import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
-import { OLDEST_CATALOGUE_VERSION } from '../protocol-version.ts';
+import { OLDEST_PROTOCOL_VERSION } from '../protocol-version.ts';
 import { array, int16, int32, int64, string, struct, uint16, uuid } from '../schema.ts';
 
 const replicas = () =>
@@ -34,12 +34,12 @@ export const DescribeQuorum = api({
   distinct: { request: ['topics.partitions'] },
   request: struct({
     topics: array(struct({ topicName: string(), partitions: array(struct({ partitionIndex: int32() })) }))
-      .sinceCatalogue(4, { ignorable: true })
+      .sinceProtocol(4, { ignorable: true })
       .optional(),
   }),
   response: struct({
     errorCode: int16(),
-    errorMessage: string().since(2).nullable().sinceCatalogue(4, { ignorable: true }).optional(),
+    errorMessage: string().since(2).nullable().sinceProtocol(4, { ignorable: true }).optional(),
     topics: array(
       struct({
         topicName: string(),
@@ -57,7 +57,7 @@ export const DescribeQuorum = api({
         ),
       }),
     )
-      .sinceCatalogue(4, { ignorable: true })
+      .sinceProtocol(4, { ignorable: true })
       .optional(),
     nodes: array(
       struct({
@@ -66,7 +66,7 @@ export const DescribeQuorum = api({
       }),
     )
       .since(2)
-      .sinceCatalogue(4, { ignorable: true })
+      .sinceProtocol(4, { ignorable: true })
       .optional(),
     leaderId: int32().notInKafka().default(-1),
     leaderEpoch: int32().notInKafka(),
@@ -76,10 +76,10 @@ export const DescribeQuorum = api({
     /** The version of the catalogue that the cluster has reached, by the active controller's account. */
     catalogueLevel: int32()
       .notInKafka()
-      .default(OLDEST_CATALOGUE_VERSION)
-      .sinceCatalogue(3, { ignorable: true }),
+      .default(OLDEST_PROTOCOL_VERSION)
+      .sinceProtocol(3, { ignorable: true }),
     /** The nodes that the next level waits for, since they have not said (yet) that they can read it. */
-    catalogueHeldBackBy: array(int32()).notInKafka().sinceCatalogue(3, { ignorable: true }),
+    catalogueHeldBackBy: array(int32()).notInKafka().sinceProtocol(3, { ignorable: true }),
   }),
   refusal: (_, { code, message }) => ({
     errorCode: code,
@@ -89,7 +89,7 @@ export const DescribeQuorum = api({
     highWatermark: 0,
     currentVoters: [],
     observers: [],
-    catalogueLevel: OLDEST_CATALOGUE_VERSION,
+    catalogueLevel: OLDEST_PROTOCOL_VERSION,
     catalogueHeldBackBy: [],
   }),
 });

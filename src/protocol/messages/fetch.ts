@@ -115,7 +115,7 @@ export const Fetch = api({
              * For a follower that starts over at the log start: the state of the producers of the deleted
              * records, in the format of a log's snapshot.
              */
-            producerSnapshot: bytes().notInKafka().sinceCatalogue(3, { ignorable: true }).optional(),
+            producerSnapshot: bytes().notInKafka().sinceProtocol(3, { ignorable: true }).optional(),
           }),
         ),
       }),

@@ -24,7 +24,7 @@ export const InstallSnapshot = api({
     crc: int64(),
     chunk: bytes(),
     /** The voters as of the last entry, as JSON. It is empty if they have never changed. */
-    voterSet: bytes().sinceCatalogue(3),
+    voterSet: bytes().sinceProtocol(3),
   }),
   response: struct({
     errorCode: int16(),

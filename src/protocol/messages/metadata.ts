@@ -56,7 +56,7 @@ export const Metadata = api({
      * The offset up to which the answering broker has applied the metadata log. Of two answers, the one with
      * the higher offset is newer.
      */
-    metadataOffset: int64().notInKafka().sinceCatalogue(3, { ignorable: true }).default(-1).optional(),
+    metadataOffset: int64().notInKafka().sinceProtocol(3, { ignorable: true }).default(-1).optional(),
     /**
      * The latest registration of every broker as of `metadataOffset`. Each has a random id and a place in the
      * metadata log, so a client can detect that the log was replaced by an older copy.
@@ -71,7 +71,7 @@ export const Metadata = api({
       }),
     )
       .notInKafka()
-      .sinceCatalogue(10, { ignorable: true })
+      .sinceProtocol(10, { ignorable: true })
       .optional(),
   }),
   refusal: ({ topics }, { code }) => ({

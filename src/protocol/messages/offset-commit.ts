@@ -3,7 +3,7 @@ import { api } from '../api.ts';
 import { array, int16, int32, int64, string, struct, uuid } from '../schema.ts';
 
 /** The name, by which a topic is meant in Kafka's versions without topic ids. */
-const topicName = () => string().until(9).sinceCatalogue(4, { ignorable: true }).optional();
+const topicName = () => string().until(9).sinceProtocol(4, { ignorable: true }).optional();
 
 /** Commits consumed positions of a group. */
 export const OffsetCommit = api({
@@ -24,7 +24,7 @@ export const OffsetCommit = api({
     memberId: string(),
     groupInstanceId: string().since(7).nullable(),
     /** Ignored: the cluster's own retention time holds, as in Kafka since version 5. */
-    retentionTimeMs: int64().since(2).until(4).default(-1).sinceCatalogue(4, { ignorable: true }).optional(),
+    retentionTimeMs: int64().since(2).until(4).default(-1).sinceProtocol(4, { ignorable: true }).optional(),
     topics: array(
       struct({
         name: topicName(),

@@ -13,7 +13,7 @@ const fetchedPartition = () =>
   });
 
 /** The name, by which a topic is meant in Kafka's versions without topic ids. */
-const topicName = () => string().until(9).sinceCatalogue(4, { ignorable: true }).optional();
+const topicName = () => string().until(9).sinceProtocol(4, { ignorable: true }).optional();
 
 const refusedTopic = <Topic extends { readonly partitionIndexes: readonly number[] }>(
   { partitionIndexes, ...topic }: Topic,
@@ -47,11 +47,11 @@ export const OffsetFetch = api({
   ],
   distinct: { request: ['topics.partitionIndexes', 'groups.topics.partitionIndexes'] },
   request: struct({
-    groupId: string().until(7).sinceCatalogue(4, { ignorable: true }).optional(),
+    groupId: string().until(7).sinceProtocol(4, { ignorable: true }).optional(),
     topics: array(struct({ name: string(), partitionIndexes: array(int32()) }))
       .until(7)
       .nullable({ since: 2 })
-      .sinceCatalogue(4, { ignorable: true })
+      .sinceProtocol(4, { ignorable: true })
       .optional(),
     groups: array(
       struct({
@@ -69,9 +69,9 @@ export const OffsetFetch = api({
     throttleTimeMs: int32().since(3),
     topics: array(struct({ name: string(), partitions: array(fetchedPartition()) }))
       .until(7)
-      .sinceCatalogue(4, { ignorable: true })
+      .sinceProtocol(4, { ignorable: true })
       .optional(),
-    errorCode: int16().since(2).until(7).sinceCatalogue(4, { ignorable: true }).optional(),
+    errorCode: int16().since(2).until(7).sinceProtocol(4, { ignorable: true }).optional(),
     groups: array(
       struct({
         groupId: string(),

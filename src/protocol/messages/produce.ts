@@ -34,7 +34,7 @@ export const Produce = api({
             index: int32(),
             records: records(),
             /** The batch is refused unless it begins at this offset (KAFKA-2260); -1: wherever the log ends. */
-            expectedEndOffset: int64().notInKafka().sinceCatalogue(6).default(-1).optional(),
+            expectedEndOffset: int64().notInKafka().sinceProtocol(6).default(-1).optional(),
           }),
         ),
       }),

@@ -1,6 +1,6 @@
 import { NODES_ONLY } from '../access.ts';
 import { api } from '../api.ts';
-import { OLDEST_CATALOGUE_VERSION } from '../protocol-version.ts';
+import { OLDEST_PROTOCOL_VERSION } from '../protocol-version.ts';
 import { array, bool, int16, int32, int64, string, struct, uuid } from '../schema.ts';
 
 /**
@@ -24,13 +24,13 @@ export const QuorumHello = api({
      * The address of the sender. It may have moved, and then only the node that learns the new address from
      * this can tell it who leads.
      */
-    host: string().sinceCatalogue(3, { ignorable: true }).optional(),
-    port: int32().sinceCatalogue(3, { ignorable: true }).optional(),
+    host: string().sinceProtocol(3, { ignorable: true }).optional(),
+    port: int32().sinceProtocol(3, { ignorable: true }).optional(),
     /**
      * The newest version of the catalogue that the sender can read. If the cluster's level is above it, the
      * sender is refused with UNSUPPORTED_VERSION.
      */
-    catalogueVersion: int32().default(OLDEST_CATALOGUE_VERSION).sinceCatalogue(3, { ignorable: true }),
+    catalogueVersion: int32().default(OLDEST_PROTOCOL_VERSION).sinceProtocol(3, { ignorable: true }),
   }),
   response: struct({
     errorCode: int16(),
@@ -42,8 +42,8 @@ export const QuorumHello = api({
       struct({
         id: int32(),
         directoryId: uuid(),
-        host: string().sinceCatalogue(3, { ignorable: true }),
-        port: int32().sinceCatalogue(3, { ignorable: true }),
+        host: string().sinceProtocol(3, { ignorable: true }),
+        port: int32().sinceProtocol(3, { ignorable: true }),
       }),
     ),
     leaderId: int32().default(-1),

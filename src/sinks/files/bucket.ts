@@ -3,11 +3,11 @@ import { SinkError } from '../errors.ts';
 import { AccessDenied } from './place.ts';
 
 /** The status with which a store refused, and the reason if no repetition helps. */
-export type Refusal = readonly [status: unknown, reason: string | undefined];
+export type Rejection = readonly [status: unknown, reason: string | undefined];
 
 /** Returns a function that makes requests about a bucket. It returns the status instead of throwing where it is the expected one. */
 export const requestsAbout =
-  (bucket: string, refusalOf: (error: Error) => Refusal) =>
+  (bucket: string, rejectionOf: (error: Error) => Rejection) =>
   async <Answer, Expected extends number = never>(
     request: () => Promise<Answer>,
     expected?: Expected,
@@ -15,7 +15,7 @@ export const requestsAbout =
     try {
       return await request();
     } catch (error) {
-      const [status, reason] = refusalOf(asError(error));
+      const [status, reason] = rejectionOf(asError(error));
       if (status === expected && expected !== undefined) return expected;
       if (reason === undefined) throw error;
       const message = `bucket ${bucket}: ${reason}`;

@@ -1,6 +1,6 @@
 import { pipeline } from 'node:stream/promises';
 import type { Bucket, GetFilesOptions, Storage } from '@google-cloud/storage';
-import { type Refusal, requestsAbout } from './bucket.ts';
+import { type Rejection, requestsAbout } from './bucket.ts';
 import type { Metadata, Place } from './place.ts';
 import type { ScratchFile } from './scratch-file.ts';
 
@@ -13,7 +13,7 @@ export class GcsPlace implements Place {
   constructor(storage: Storage, bucket: string, contentType: string) {
     this.#bucket = storage.bucket(bucket);
     this.#contentType = contentType;
-    this.#ask = requestsAbout(this.#bucket.name, refusalOf);
+    this.#ask = requestsAbout(this.#bucket.name, rejectionOf);
   }
 
   /** @throws SinkError where the bucket can't be used */
@@ -63,10 +63,10 @@ export class GcsPlace implements Place {
   async close(): Promise<void> {}
 }
 
-const REFUSALS: ReadonlySet<unknown> = new Set([401, 403, 404]);
+const REJECTIONS: ReadonlySet<unknown> = new Set([401, 403, 404]);
 const NO_CREDENTIALS = 'Could not load the default credentials';
 
-function refusalOf(error: Error): Refusal {
+function rejectionOf(error: Error): Rejection {
   const { code } = error as { readonly code?: unknown };
-  return [code, REFUSALS.has(code) || error.message.includes(NO_CREDENTIALS) ? error.message : undefined];
+  return [code, REJECTIONS.has(code) || error.message.includes(NO_CREDENTIALS) ? error.message : undefined];
 }

@@ -10,7 +10,7 @@ import {
 } from '@aws-sdk/client-s3';
 import { asError } from '../../platform/as-error.ts';
 import { SinkError } from '../errors.ts';
-import { type Refusal, requestsAbout } from './bucket.ts';
+import { type Rejection, requestsAbout } from './bucket.ts';
 import type { Metadata, Place } from './place.ts';
 import type { ScratchFile } from './scratch-file.ts';
 
@@ -28,7 +28,7 @@ export class S3Place implements Place {
     this.#client = client;
     this.#bucket = bucket;
     this.#contentType = contentType;
-    this.#ask = requestsAbout(bucket, refusalOf);
+    this.#ask = requestsAbout(bucket, rejectionOf);
   }
 
   /** @throws SinkError where the bucket can't be used */
@@ -112,7 +112,7 @@ async function crc32Of(content: ScratchFile): Promise<string> {
   return bytes.toString('base64');
 }
 
-const REFUSALS: ReadonlyMap<number, string> = new Map([
+const REJECTIONS: ReadonlyMap<number, string> = new Map([
   [301, 'it is in another region'],
   [401, 'these credentials may not use it'],
   [403, 'these credentials may not use it'],
@@ -120,10 +120,10 @@ const REFUSALS: ReadonlyMap<number, string> = new Map([
   [501, 'the store does not implement a header of the request, such as If-None-Match'],
 ]);
 
-function refusalOf(error: Error): Refusal {
+function rejectionOf(error: Error): Rejection {
   const { $metadata } = error as { readonly $metadata?: { readonly httpStatusCode?: number } };
   const status = $metadata?.httpStatusCode;
-  const reason = REFUSALS.get(status ?? 0);
+  const reason = REJECTIONS.get(status ?? 0);
   return [status, reason && `${reason} (${error.name})`];
 }
 

@@ -10,7 +10,7 @@ import { FetchSessionCache } from '../../../src/broker/fetch-sessions/cache.ts';
 import { brokerRoutes } from '../../../src/broker/handlers.ts';
 import { Logins } from '../../../src/broker/logins.ts';
 import { OffsetsLog } from '../../../src/broker/offsets-topic/log.ts';
-import { Refusals } from '../../../src/broker/refusals.ts';
+import { Rejections } from '../../../src/broker/refusals.ts';
 import { SchemaValidator } from '../../../src/broker/schema-validator.ts';
 import { GroupCoordinator } from '../../../src/coordinator/coordinator.ts';
 import { TransactionCoordinator } from '../../../src/coordinator/transactions/coordinator.ts';
@@ -140,7 +140,7 @@ export function resetWorld(): void {
     clock: time,
     timers,
     logger,
-    refusals: new Refusals({ clock: time, logger }),
+    refusals: new Rejections({ clock: time, logger }),
     audit: new Audit({ clock: time, logger }),
     access: new AccessControl(EVERYBODY_MAY, () => world.image, logger),
     logins: new Logins({
@@ -269,7 +269,7 @@ export function batchOfMagic(magic: number): Uint8Array {
 export const CLIENT: RequestContext = {
   clientId: 'test',
   apiVersion: 0,
-  reserveAnswer: (bytesMax) => bytesMax,
+  reserveResponse: (bytesMax) => bytesMax,
   caller: {
     connectionId: 1,
     remote: '127.0.0.1:5',

@@ -65,7 +65,7 @@ export class FakeLink implements NodeLink {
         if (fault.kind === 'lose-request') return this.breakAll();
         const answer =
           fault.kind === 'refuse' && fault.error !== undefined
-            ? Promise.resolve(refusalOf(api.name, request, ERROR_CODE[fault.error]))
+            ? Promise.resolve(rejectionOf(api.name, request, ERROR_CODE[fault.error]))
             : this.#carryOut(api.name, request);
         answer.then((response) => {
           world.schedule(
@@ -94,7 +94,7 @@ export class FakeLink implements NodeLink {
   }
 }
 
-function refusalOf(name: string, request: unknown, errorCode: number): unknown {
+function rejectionOf(name: string, request: unknown, errorCode: number): unknown {
   if (name !== 'Produce')
     return { throttleTimeMs: 0, errorCode, errorMessage: null, topics: [], groups: [], coordinators: [] };
   return {

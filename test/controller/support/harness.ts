@@ -17,7 +17,7 @@ import {
 import { BrokerRegistration } from '../../../src/protocol/messages/broker-registration.ts';
 import { CreateTopics, type CreateTopicsRequest } from '../../../src/protocol/messages/create-topics.ts';
 import { IncrementalAlterConfigs } from '../../../src/protocol/messages/incremental-alter-configs.ts';
-import { CATALOGUE_VERSION } from '../../../src/protocol/protocol-version.ts';
+import { PROTOCOL_VERSION } from '../../../src/protocol/protocol-version.ts';
 import { uuidFrom } from '../../../src/protocol/uuid.ts';
 import { checkInvariants } from './invariants.ts';
 
@@ -194,7 +194,7 @@ export class Harness {
   ): Promise<TestBroker> {
     const incarnation = ++this.#incarnations;
     const { directory = id, rack = null, clean = true, clusterId = CLUSTER_ID } = options;
-    const { catalogueVersion = CATALOGUE_VERSION } = options;
+    const { catalogueVersion = PROTOCOL_VERSION } = options;
     const response = await this.call(BrokerRegistration, {
       brokerId: id,
       clusterId,

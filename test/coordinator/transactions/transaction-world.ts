@@ -10,7 +10,7 @@ import type {
   WriteTxnMarkersResponse,
 } from '../../../src/coordinator/transactions/markers.ts';
 import { ERROR_CODE, errorDefinition, KafkaError } from '../../../src/protocol/errors.ts';
-import { CATALOGUE_VERSION } from '../../../src/protocol/protocol-version.ts';
+import { PROTOCOL_VERSION } from '../../../src/protocol/protocol-version.ts';
 import { FakeLog, FakeLogger, FakeTime, fakeRandom, topicRecords } from '../support/fakes.ts';
 
 type Marker = WriteTxnMarkersRequest['markers'][number];
@@ -96,7 +96,7 @@ export class TransactionWorld {
     const ports = { clock: this.time, timers: this.time, random: fakeRandom, logger: new FakeLogger() };
     this.#groups = new GroupCoordinator({ log: this.log, ...ports });
     void this.log.propose([
-      { type: 'CatalogueLevel', level: CATALOGUE_VERSION },
+      { type: 'CatalogueLevel', level: PROTOCOL_VERSION },
       ...topicRecords('t', TOPIC, PARTITIONS),
       ...topicRecords('input', INPUT, INPUT_PARTITIONS),
     ]);

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 
 /** A change of some bytes: the kind of damage that disks, networks and attackers do. */
-export type Damage =
+export type Corruption =
   | { readonly kind: 'set'; readonly at: number; readonly byte: number }
   | { readonly kind: 'insert'; readonly at: number; readonly bytes: Uint8Array }
   | { readonly kind: 'overwrite'; readonly at: number; readonly bytes: Uint8Array }
@@ -25,7 +25,7 @@ const hostile = fc.constantFrom(
   Uint8Array.of(0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01),
 );
 
-export const damages: fc.Arbitrary<Damage[]> = fc.array(
+export const damages: fc.Arbitrary<Corruption[]> = fc.array(
   fc.oneof(
     fc.record({ kind: fc.constant('set' as const), at: fc.nat(), byte: fc.nat(255) }),
     fc.record({
@@ -38,7 +38,7 @@ export const damages: fc.Arbitrary<Damage[]> = fc.array(
   { minLength: 1, maxLength: 4 },
 );
 
-export function damage(original: Uint8Array, damages: readonly Damage[]): Uint8Array {
+export function damage(original: Uint8Array, damages: readonly Corruption[]): Uint8Array {
   const bytes = [...original];
   for (const each of damages) {
     const at = each.at % (bytes.length + 1);

@@ -1,12 +1,12 @@
 import { PartsReader } from '../../../src/protocol/message-parts.ts';
 import { packArrays, readMsgpack } from '../../../src/protocol/msgpack.ts';
-import { CATALOGUE_VERSION } from '../../../src/protocol/protocol-version.ts';
+import { PROTOCOL_VERSION } from '../../../src/protocol/protocol-version.ts';
 import type { Schema } from '../../../src/protocol/schema.ts';
 import { compile } from '../../../src/protocol/schema-compiler.ts';
 
 /** Packs one value by its schema, without a message around it. */
 export function encodeValue<T>(schema: Schema<T>, name: string, value: T): Uint8Array {
-  return packArrays(compile(schema, name).encode(value, [], CATALOGUE_VERSION));
+  return packArrays(compile(schema, name).encode(value, [], PROTOCOL_VERSION));
 }
 
 export function decodeValue<T>(schema: Schema<T>, name: string, bytes: Uint8Array): T {

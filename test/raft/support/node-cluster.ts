@@ -1,7 +1,7 @@
 import { SimWorld } from '../../../chaos/sim/world.ts';
 import type { Disk } from '../../../src/platform/ports.ts';
 import type { AnyApi } from '../../../src/protocol/api.ts';
-import { CATALOGUE_VERSION } from '../../../src/protocol/protocol-version.ts';
+import { PROTOCOL_VERSION } from '../../../src/protocol/protocol-version.ts';
 import { uuidFrom } from '../../../src/protocol/uuid.ts';
 import { RaftNode, type RaftNodeLimits, type StateMachine } from '../../../src/raft/raft-node.ts';
 
@@ -14,7 +14,7 @@ class TextLog implements StateMachine {
     this.leading = epoch;
   }
   catalogueLevel(): number {
-    return CATALOGUE_VERSION;
+    return PROTOCOL_VERSION;
   }
   check(): void {}
   onNotLeader(): void {

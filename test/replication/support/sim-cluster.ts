@@ -12,7 +12,7 @@ import { Fetch, type FetchRequest, type FetchResponse } from '../../../src/proto
 import { splitBatches } from '../../../src/protocol/record-batch.ts';
 import { RecordBatchBuilder } from '../../../src/protocol/record-batch-builder.ts';
 import { decodeRecords } from '../../../src/protocol/record-decoder.ts';
-import type { ReserveAnswer } from '../../../src/replication/fetch-purgatory.ts';
+import type { ReserveResponse } from '../../../src/replication/fetch-purgatory.ts';
 import type { Partition } from '../../../src/replication/partition.ts';
 import type { ProducedPartition } from '../../../src/replication/partition-leader.ts';
 import { ReplicaManager } from '../../../src/replication/replica-manager.ts';
@@ -51,7 +51,7 @@ export class SimCluster {
   readonly fetches: { from: number; to: number; request: FetchRequest; response: FetchResponse }[] = [];
   readonly cannotLead: number[] = [];
   /** Whether committed metadata tells which copies are damaged. */
-  isDamageKnown = true;
+  isCorruptionKnown = true;
   /** Directed links, `from>to`, that lose everything. */
   readonly cut = new Set<string>();
   isControllerReachable = true;
@@ -115,7 +115,7 @@ export class SimCluster {
       alterPartition: (request) => this.#call(id, 0, () => Promise.resolve(this.#alter(id, request))),
       fetchFrom: (to, request) => this.#fetchFrom(id, to, request),
       onCannotLead: () => this.cannotLead.push(id),
-      isDamageKnown: () => this.isDamageKnown,
+      isCorruptionKnown: () => this.isCorruptionKnown,
     });
     const broker = { id, platform, logs, manager };
     this.brokers.set(id, broker);
@@ -193,7 +193,7 @@ export class SimCluster {
   fetch(
     id: number,
     fields: Partial<FetchRequest> & { offset: number; epoch?: number; partition?: number },
-    reserve?: ReserveAnswer,
+    reserve?: ReserveResponse,
   ) {
     return this.broker(id).manager.fetch(fetchRequest(fields), reserve);
   }

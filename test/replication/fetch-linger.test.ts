@@ -2,7 +2,7 @@
 
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { SimWorld } from '../../chaos/sim/world.ts';
-import { Gathering } from '../../src/replication/gathering.ts';
+import { FetchLinger } from '../../src/replication/fetch-linger.ts';
 import { batch, errorOf, SimCluster, type SimClusterOptions } from './support/sim-cluster.ts';
 
 const SYNC_MS = 8;
@@ -54,7 +54,7 @@ async function waitAfter(round: Round) {
   const world = new SimWorld({ seed: 1 });
   const { clock, timers } = world.node('n1').platform;
   const waitsMs: number[] = [];
-  const gathering = new Gathering(clock, timers, () => waitsMs.push(world.nowMs - roundMs));
+  const gathering = new FetchLinger(clock, timers, () => waitsMs.push(world.nowMs - roundMs));
   gathering.sent(batches, bytes);
   gathering.appended(lateBatches);
   world.schedule(roundMs + (commitMs ?? 0), 'commit', () => gathering.committed());
@@ -74,8 +74,8 @@ describe('gathering', () => {
 
   test('learns what each follower is sent, and that it was committed', async () => {
     const cluster = await withSlowSyncs();
-    const sent = vi.spyOn(Gathering.prototype, 'sent');
-    const committed = vi.spyOn(Gathering.prototype, 'committed');
+    const sent = vi.spyOn(FetchLinger.prototype, 'sent');
+    const committed = vi.spyOn(FetchLinger.prototype, 'committed');
     onTestFinished(() => void vi.restoreAllMocks());
     const bytes = batch(1);
     await cluster.world.settle(cluster.produce(1, { bytes }));

@@ -3,7 +3,7 @@ import { codeOf } from './errors.ts';
 import type { Complete } from './schema.ts';
 
 /** Returns the response by which an API refuses a request as a whole. Throws the error if there is none. */
-export function refusalTo<Request, Response>(
+export function rejectionFor<Request, Response>(
   api: Api<Request, Response>,
   request: Request,
   error: unknown,

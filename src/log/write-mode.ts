@@ -8,11 +8,11 @@ import type { LogConfig } from './log-config.ts';
 import type { LogContext } from './log-context.ts';
 
 /** A `direct` write is synced too, and leaves padding. */
-export type WriteWay = 'unsynced' | 'synced' | 'direct';
+export type WriteMode = 'unsynced' | 'synced' | 'direct';
 
 const SECOND_MS = 1000;
 
-export class WriteWays {
+export class WriteModeSelector {
   /** The last batches came from another replica. */
   isFollowing = false;
   readonly #context: Pick<LogContext, 'clock' | 'limits' | 'mayPad'>;
@@ -25,7 +25,7 @@ export class WriteWays {
   }
 
   /** A segment that `isPadded` stays with direct writes for as long as the replica follows. */
-  next(flush: LogConfig['flush'], bytes: number, isPadded: boolean): WriteWay {
+  next(flush: LogConfig['flush'], bytes: number, isPadded: boolean): WriteMode {
     if (flush !== 'sync') return 'unsynced';
     const { clock, limits, mayPad } = this.#context;
     if (!this.isFollowing || limits.directBytesPerSecondMin === 0) return 'synced';

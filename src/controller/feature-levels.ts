@@ -9,7 +9,7 @@ import type { MetadataImage } from '../metadata/image.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import type { Draft } from './draft.ts';
 
-export class CatalogueLevels {
+export class FeatureLevels {
   readonly #voterIds: () => readonly number[];
   /** The version that each node can read, as it told this controller. */
   readonly #versions = new Map<number, number>();

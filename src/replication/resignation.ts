@@ -20,7 +20,7 @@ interface ServingReplica extends PartitionId {
  */
 const STUCK_TICKS = 200;
 
-export class Relief {
+export class Resignation {
   readonly #host: PartitionHost;
   readonly #replica: ServingReplica;
   /** The leader epoch that this broker asked to be relieved of. */
@@ -45,7 +45,7 @@ export class Relief {
     // During an upgrade, the controller may not understand that a single replica is damaged. It can still fence
     // the whole broker, and then elects another leader.
     const isDue = isCorrupt
-      ? isFirst && leader === nodeId && !this.#host.canTellDamage()
+      ? isFirst && leader === nodeId && !this.#host.canReportCorruption()
       : isr.includes(nodeId) && !this.#canWrite;
     if (!isDue || isr.length < 2) return;
     // A full disk concerns all partitions, and has a line of its own.

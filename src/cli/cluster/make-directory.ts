@@ -6,8 +6,8 @@ import { DIRECTORY_MODE } from '../../platform/disk/file-modes.ts';
  * Makes a folder and its parents. The recursive `mkdir` of Node.js never returns on a file system that takes
  * no folders, such as `/proc`.
  */
-export function makeFolder(path: string): void {
+export function makeDirectory(path: string): void {
   if (existsSync(path)) return;
-  makeFolder(dirname(path));
+  makeDirectory(dirname(path));
   mkdirSync(path, DIRECTORY_MODE);
 }

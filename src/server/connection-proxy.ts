@@ -10,7 +10,7 @@ import type { Peers } from './peers.ts';
 /** Reading from one side pauses while the other has not taken this much. */
 const BUFFERED_BYTES_MAX = 1024 * 1024;
 
-export class PassingOn {
+export class ConnectionProxy {
   readonly #peers: Pick<Peers, 'connectFor'>;
   readonly #logger: Logger;
 

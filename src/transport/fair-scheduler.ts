@@ -11,7 +11,7 @@ const STARTS_PER_TURN = 16;
  * peers, whose messages wait for no turn: however many clients ask at once, votes, commits and fencing go on. The
  * answers that were begun also show in the connections' buffers before the next requests start.
  */
-export class Turns {
+export class FairScheduler {
   readonly #timers: Timers;
   /** The connections that wait for a turn, in the order in which they came. */
   readonly #waiting = new Set<() => void>();

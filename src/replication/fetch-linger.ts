@@ -20,7 +20,7 @@ const PAUSE_ROUNDS = 0.5;
 /** Producers that sent much, and then hardly anything during the round, wait for their answers. Their next burst is worth more time. */
 const BURST = { bytesMin: 96 * 1024, lateShareMax: 0.25, rounds: 2 };
 
-export class Gathering {
+export class FetchLinger {
   readonly #clock: Clock;
   readonly #timers: Timers;
   readonly #onOver: () => void;
