@@ -9,36 +9,39 @@ import { ANONYMOUS, NODE, type Principal } from '../security/principal.ts';
 import { claimsToBePeer, isPeer, type RequestContext } from './caller.ts';
 
 export interface AccessControlOptions extends PermissionOptions {
-  /** Without this, clients may do everything. */
+  /** Whether ACLs are enforced. If false, clients may perform every operation. */
   readonly acls: boolean;
-  /** Clients that have not logged in may do nothing. */
+  /** Whether requests from unauthenticated clients are denied. */
   readonly loginRequired: boolean;
-  /** The same for the clients of each listener, by its name. */
+  /** Overrides `loginRequired` by listener name. */
   readonly loginRequiredAt?: ReadonlyMap<string, boolean>;
-  /** Nodes prove who they are, by a secret or by certificates. Otherwise they are known by their client ids. */
+  /**
+   * True if nodes authenticate with the cluster secret or certificates. Otherwise their client ids identify
+   * them.
+   */
   readonly haveNodesProof: boolean;
-  /** Nodes that do not prove it are let in as well, while one after the other gets its proof. */
+  /** Also accepts unauthenticated nodes, so that credentials can be introduced in a rolling restart. */
   readonly acceptUnprovenNodes: boolean;
 }
 
 const NOTHING: Judge = { may: () => false, mayOnAnyTopic: () => false, topicName: () => undefined };
 
-/** For clients that may do everything, but not pretend to be a node. */
+/** Allows every operation except `clusterAction`, which is reserved for nodes. */
 const ALL_THAT_CLIENTS_DO: Judge = {
   may: (operation) => operation !== 'clusterAction',
   mayOnAnyTopic: () => true,
   topicName: (topicId) => topicId,
 };
 
-/** Knows what each caller may do, by the access control list of the metadata. */
+/** Authorizes callers against the ACLs in the cluster metadata. */
 export class AccessControl {
   readonly #options: AccessControlOptions;
   readonly #image: () => MetadataImage;
   readonly #logger: Logger;
-  /** Callers that have been reported. */
+  /** Connections already logged for using a node's client id without authenticating as a node. */
   readonly #impostors = new WeakSet<RequestContext['caller']>();
   #permissions: Permissions;
-  /** The list that `#permissions` is made of. */
+  /** The ACLs from which `#permissions` was built. */
   #acls: MetadataImage['acls'];
 
   constructor(options: AccessControlOptions, image: () => MetadataImage, logger: Logger) {
@@ -53,19 +56,22 @@ export class AccessControl {
     return this.#options.acls;
   }
 
-  /** Where callers have rights of their own, only nodes that have proved themselves speak for them. */
+  /**
+   * Returns whether a proxy's statement of its client's identity is trusted. If ACLs or authentication are
+   * enabled, only authenticated nodes are trusted.
+   */
   maySpeakForOthers({ type }: Principal): boolean {
     const { acls, loginRequired, loginRequiredAt } = this.#options;
     const logins = [loginRequired, ...(loginRequiredAt?.values() ?? [])];
     return type === NODE || !(acls || logins.includes(true));
   }
 
-  /** Returns whether the caller may do that, for the few handlers that have to ask. */
+  /** Checks a single permission, for handlers that need more than their API's declared access rules. */
   may(from: RequestContext, operation: Operation, resource: Resource, name: string): boolean {
     return this.judgeOf(from)?.may(operation, resource, name) ?? true;
   }
 
-  /** Returns whether somebody who is not calling, but was known by this name, may know of a topic. */
+  /** Returns whether a stored principal, such as that of a group member, may describe a topic. */
   mayKnow(principal: string, host: string, topic: string): boolean {
     const [type = '', name = ''] = principal.split(/:(.*)/s);
     if (!this.#options.acls || type === NODE) return true;
@@ -86,7 +92,7 @@ export class AccessControl {
     );
   }
 
-  /** Returns who answers for the rights of a caller; nobody for one who may do everything. */
+  /** Returns the authorizer for a caller, or undefined if the caller is unrestricted. */
   judgeOf(from: RequestContext): Judge | undefined {
     if (this.#isNode(from)) return undefined;
     const { acls, haveNodesProof } = this.#options;
@@ -111,7 +117,7 @@ export class AccessControl {
     if (!this.#impostors.has(caller)) {
       this.#impostors.add(caller);
       const fields = { clientId, remote: caller.remote, configKey: 'security.clusterSecret' };
-      this.#logger.warn(fields, 'A caller says that it is a node, but does not prove it');
+      this.#logger.warn(fields, 'A caller uses the client id of a node but has not authenticated as one');
     }
     return false;
   }
@@ -126,7 +132,7 @@ export class AccessControl {
   }
 }
 
-/** The address without the port. */
+/** Returns the caller's principal and its IP address without the port. */
 const senderOf = ({ caller }: RequestContext): Sender => ({
   principal: caller.principal,
   host: canonicalAddress(caller.remote.replace(/:\d+$/, '')),

@@ -1,5 +1,3 @@
-/** The APIs by which administrators look after the access control list. */
-
 import { type AclImage, filterProblem, isWanted } from '../metadata/acls.ts';
 import { ERROR_CODE, KafkaError } from '../protocol/errors.ts';
 import { CreateAcls } from '../protocol/messages/create-acls.ts';
@@ -9,13 +7,13 @@ import { isPeer } from './caller.ts';
 import { passedOn } from './forward.ts';
 import { type ServedApi, serves } from './serves.ts';
 
-/** Refuses to look after entries that this node does not heed. */
+/** Wraps an ACL API so that clients get SECURITY_DISABLED if this node does not enforce ACLs. */
 function ifHeeded(served: ServedApi): ServedApi {
   const handler: ServedApi['handler'] = (context, request, from) => {
     if (!context.access.isOn && !isPeer(from))
       throw new KafkaError(
         'SECURITY_DISABLED',
-        'this node checks no permissions; set security.acls in its config',
+        'ACLs are disabled on this node; set security.acls in its config',
       );
     return served.handler(context, request, from);
   };

@@ -12,7 +12,7 @@ import type { Change } from './audit.ts';
 
 const CHANGING: ReadonlySet<Operation> = new Set(['create', 'delete', 'alter', 'alterConfigs']);
 
-/** Returns the rule by which an API counts as administrative; undefined for all other APIs. */
+/** Returns the access rule that makes an API administrative, or undefined if it has none. */
 export const changingRuleOf = ({ access }: AnyApi): Rule | undefined =>
   access === 'everybody' ? undefined : access.find(({ operation }) => CHANGING.has(operation));
 
@@ -36,7 +36,7 @@ export function changesIn(rule: Rule, request: Fields, response: Fields): Change
     const text = JSON.stringify(item);
     if (reported.has(text)) return [];
     reported.add(text);
-    // An unclean election can lose records, so its type belongs to the change.
+    // An unclean election can lose records, so the audit entry includes the election type.
     const detail = isFields(item) ? { ...item, electionType: request.electionType } : undefined;
     return [{ operation: rule.operation, ...resourceOf(rule, request, item, result), detail, outcome }];
   });
@@ -65,7 +65,7 @@ function outcomeOf(result: Fields): Change['outcome'] | undefined {
   return lists.length === 0 || parts.includes('done') ? 'done' : parts.find(Boolean);
 }
 
-/** The values by which an item of a request and its result find each other. */
+/** Returns the keys used to match a request item with its result in the response. */
 function keysOf(item: unknown): string[] {
   const { resourceType = '', topicId = ZERO_UUID, entity } = isFields(item) ? item : {};
   const name = entity === undefined ? nameOf(item) : JSON.stringify(entity);

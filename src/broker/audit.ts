@@ -30,7 +30,7 @@ export interface AuditOptions {
   readonly meter?: Meter | undefined;
 }
 
-/** A request may name many resources. Its line lists this many, and counts the rest. */
+/** The maximum number of denied resources listed in one log line. Further ones are only counted. */
 const DENIALS_LISTED_MAX = 10;
 
 export class Audit {
@@ -49,7 +49,7 @@ export class Audit {
     if (!first) return;
     const { clock, logger } = this.#options;
     this.#meter.counter(BROKER_METRICS.deniedRequests, api).add();
-    // Anyone who reaches the port is anonymous, and must not be able to fill the disk.
+    // Rate-limit the lines for anonymous callers, or anyone who can reach the port could fill the disk.
     const isAnonymous = from.caller.principal === ANONYMOUS;
     const suppressed = isAnonymous ? this.#anonymousLines.admit(api, clock.monotonicMs()) : 0;
     if (suppressed === undefined) return;

@@ -2,7 +2,7 @@ import { CLUSTER_NAME, OPERATION, type Operation, type Resource } from '../proto
 import type { RequestContext } from './caller.ts';
 import type { BrokerContext } from './context.ts';
 
-/** The operations that there are on each type of resource. */
+/** The operations that apply to each resource type. */
 const OPERATIONS: Readonly<Record<Exclude<Resource, 'transactionalId'>, readonly Operation[]>> = {
   topic: ['read', 'write', 'create', 'delete', 'alter', 'describe', 'describeConfigs', 'alterConfigs'],
   group: ['read', 'delete', 'describe', 'describeConfigs', 'alterConfigs'],
@@ -12,7 +12,7 @@ const OPERATIONS: Readonly<Record<Exclude<Resource, 'transactionalId'>, readonly
   ],
 };
 
-/** The operations that the caller may carry out, a bit for each by its number in Kafka (KIP-430). */
+/** Returns the caller's authorized operations as a bit field indexed by Kafka's operation codes (KIP-430). */
 export function authorizedOperations(
   context: BrokerContext,
   from: RequestContext,

@@ -7,39 +7,41 @@ export interface RequestContext {
   readonly clientId: string | null;
   /** The version of the API, numbered as in the protocol that the caller speaks (ours or Kafka's). */
   readonly apiVersion: number;
-  /** Announces how large the answer may get. Returns how many of these bytes may be sent to the caller. */
+  /** Reserves buffer space for a response of up to `bytesMax` bytes. Returns the number of bytes granted. */
   reserveResponse(bytesMax: number): number;
-  /** Calls `fn` once the answer has left, if it ever does. */
+  /** Calls `fn` after the response has been sent. It is not called if no response is sent. */
   afterSent?(fn: () => void): void;
   /**
-   * Charges topics that a handler creates on the side to the caller's mutation quota, given their partition counts
-   * (-1 for the default). Returns how many of the first may be created. Left out where no quota applies.
+   * Charges auto-created topics to the caller's mutation quota, given their partition counts (-1 for the
+   * default). Returns how many topics, from the start of the list, may be created. Undefined if no quota
+   * applies.
    */
   admitTopics?(partitionCounts: readonly number[]): number;
   readonly caller: {
-    /** Ids rise in the order in which connections were made. */
+    /** Connection ids increase in the order in which connections were opened. */
     readonly connectionId: number;
     readonly remote: string;
-    /** The name of the listener by which the caller came. The addresses that it is told are of this listener. */
+    /** The name of the listener that accepted the connection. Responses advertise addresses of this listener. */
     readonly listener: string;
-    /** The encoding that the caller speaks. */
+    /** The wire encoding of the connection. */
     readonly encoding: Encoding;
-    /** Nobody can listen on the way. */
+    /** True if the connection uses TLS. */
     readonly isEncrypted: boolean;
-    /** The identity that the caller has proved; `ANONYMOUS` until then. */
+    /** The authenticated principal, or `ANONYMOUS` before authentication. */
     readonly principal: Principal;
     /**
-     * True when a node's client id does not make this caller a node: it came by a listener for clients, has declared
-     * itself a client, or has not authenticated as a node although the nodes of this cluster do.
+     * True if the caller is treated as a client even if it sends a node's client id: it connected to a client
+     * listener, declared itself a client, or has not authenticated as a node although this cluster requires
+     * that.
      */
     readonly isClient?: boolean;
-    /** Takes note of the identity that the caller has proved. */
+    /** Sets the principal after successful authentication. */
     identify(principal: Principal): void;
-    /** Gives the connection to another caller, whose messages follow. */
+    /** Attributes all further messages on this connection to the client that is being proxied. */
     handOver(to: OriginalCaller): void;
     readonly closed: boolean;
     readonly timedOut?: boolean;
-    /** Calls `fn` when the connection ends (at once if it has). */
+    /** Calls `fn` when the connection closes, or immediately if it is already closed. */
     onClose(fn: () => void): void;
     close(reason: string): void;
   };
@@ -59,8 +61,8 @@ export function claimsToBePeer(from: RequestContext): boolean {
 }
 
 /**
- * True when the request came from another node. Such a request is never passed on again, or two nodes could
- * pass it to and fro.
+ * True if the request came from another node. Such a request is never forwarded again, which prevents
+ * forwarding loops.
  */
 export function isPeer(from: RequestContext): boolean {
   return !from.caller.isClient && claimsToBePeer(from);

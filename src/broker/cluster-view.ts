@@ -10,9 +10,9 @@ type PartitionResponse = MetadataResponse['topics'][number]['partitions'][number
 
 export interface ClusterView {
   readonly image: MetadataImage;
-  /** The brokers to list, all of which have a listener of the name by which the caller came. */
+  /** The brokers to list. Each has a listener with the same name as the one that the caller connected to. */
   readonly brokers: MetadataResponse['brokers'];
-  /** The ids of those that are not fenced. */
+  /** The ids of the listed brokers that are not fenced. */
   readonly reachable: ReadonlySet<number>;
 }
 

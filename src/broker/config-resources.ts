@@ -10,7 +10,10 @@ const BROKER_LOGGER_RESOURCE = 8;
 export const CLIENT_METRICS_RESOURCE = 16;
 const GROUP_RESOURCE = 32;
 
-/** The names of the resources of each type. Loggers, subscriptions to clients' metrics and groups have no configs. */
+/**
+ * Lists the resource names of each type. Broker loggers, client metrics subscriptions and groups have no
+ * configs.
+ */
 const NAMES: ReadonlyMap<number, (image: MetadataImage) => string[]> = new Map([
   [TOPIC_RESOURCE, (image: MetadataImage) => image.sortedTopics().map(({ name }) => name)],
   [BROKER_RESOURCE, (image: MetadataImage) => image.sortedBrokers().map(({ id }) => String(id))],
@@ -26,7 +29,7 @@ export const listConfigResources = serves(ListConfigResources, (context, { resou
   const wanted = resourceTypes.length > 0 ? [...new Set(resourceTypes)] : all;
   const configResources = wanted.flatMap((resourceType) => {
     const namesOf = NAMES.get(resourceType);
-    if (!namesOf) throw new KafkaError('UNSUPPORTED_VERSION', `there is no resource type ${resourceType}`);
+    if (!namesOf) throw new KafkaError('UNSUPPORTED_VERSION', `unknown resource type ${resourceType}`);
     return namesOf(context.image()).map((resourceName) => ({ resourceName, resourceType }));
   });
   return { throttleTimeMs: 0, errorCode: ERROR_CODE.NONE, configResources };

@@ -1,8 +1,8 @@
 /**
- * The broker layer: one file per API that validates a request, calls the layer below and answers. APIs that
- * the layer below answers alone share `controller-apis.ts` and `group-apis.ts`. May import coordinator/,
- * controller/, metadata/, replication/, protocol/ and platform/; it knows nothing of sockets. Begin with
- * `apis.ts`, the table of all APIs.
+ * The broker layer. `apis/` has one file per API, which validates the request, calls the layer below and
+ * builds the response. Start with `apis/index.ts`, which lists them, and `routes.ts`, which adds the checks
+ * common to all requests. This layer may import coordinator/, controller/, metadata/, replication/,
+ * security/, protocol/ and platform/. It has no access to sockets.
  */
 
 import type { GroupCoordinator } from '../coordinator/coordinator.ts';
@@ -24,7 +24,7 @@ import type { OffsetsLog } from './offsets-topic/log.ts';
 import type { Rejections } from './refusals.ts';
 import type { SchemaValidator } from './schema-validator.ts';
 
-/** Everything that handlers work with. The server assembles it, and tests fake it. */
+/** The dependencies of the API handlers. The server assembles them, and tests use fakes. */
 export interface BrokerContext {
   readonly nodeId: number;
   readonly config: BrokerConfig;
@@ -44,7 +44,7 @@ export interface BrokerContext {
   readonly slabs: Slabs;
   readonly offsetsLog: OffsetsLog;
   readonly catchUp: Pick<MetadataCatchUp, 'until'>;
-  /** Both answer NOT_COORDINATOR by themselves wherever this node is not the active controller. */
+  /** Both coordinators respond with NOT_COORDINATOR unless this node is the active controller. */
   readonly coordinator: GroupCoordinator;
   readonly transactions: TransactionCoordinator;
   readonly controller: ControllerAccess;
@@ -52,7 +52,7 @@ export interface BrokerContext {
   image(): MetadataImage;
   /** Undefined until the cluster is bootstrapped or joined. */
   clusterId(): string | undefined;
-  /** The epoch of this broker's registration; -1 before. */
+  /** The epoch of this broker's registration, or -1 before it has registered. */
   brokerEpoch(): number;
   /** The quorum as this node sees it; meaningful on the leader. */
   describeQuorum(): DescribeQuorumResponse;
@@ -72,15 +72,18 @@ type Replicas = Pick<
   | 'unverified'
 >;
 
-/** Access to the active controller, on whichever node it is. */
+/** Access to the active controller, whether it is local or remote. */
 interface ControllerAccess {
-  /** The id of the node that this one takes for the active controller. */
+  /** The id of the active controller, as far as this node knows. */
   controllerId(): number | undefined;
-  /** True for the active controller, and for a node that was it until a few seconds ago. */
+  /** True if the node is the active controller, or was until a few seconds ago. */
   isRecentCoordinator(nodeId: number): boolean;
   /** Handles the request on this node; rejects with NOT_CONTROLLER when it is not the active controller. */
   handle<Request, Response>(api: Api<Request, Response>, request: Request): Promise<Response>;
-  /** Sends a request to the active controller once; rejects when no answer comes within `timeoutMs`. */
+  /**
+   * Sends a request to the active controller without retrying. Rejects if no response arrives within
+   * `timeoutMs`.
+   */
   send<Request, Response>(
     api: Api<Request, Response>,
     request: Request,
@@ -89,12 +92,12 @@ interface ControllerAccess {
 }
 
 export interface BrokerConfig {
-  /** Creates a topic when a client asks for its metadata and allows the creation. */
+  /** Whether a Metadata request that allows auto-creation creates missing topics. */
   readonly autoCreateTopics: boolean;
-  /** The longest time that a request waits for the controller, whatever the client asks for. */
+  /** The maximum time that a request waits for the controller, regardless of the client's timeout. */
   readonly controllerTimeoutMsMax: number;
   readonly controllerRetryIntervalMs: number;
-  /** The folder of the partitions' logs, for `DescribeLogDirs`. */
+  /** The directory of the partition logs, as reported by `DescribeLogDirs`. */
   readonly logDir: string;
   /** The configs that `DescribeConfigs` shows for this node. */
   readonly shown: readonly ShownConfig[];
@@ -116,10 +119,7 @@ export const BROKER_DEFAULTS: BrokerConfig = {
   shown: [],
 };
 
-/**
- * The address at which the caller reaches a broker: that of the broker's listener of the same name. Undefined
- * when the broker has none.
- */
+/** Returns the broker's listener with the same name as the one that the caller connected to, if it has one. */
 export function listenerOf(
   broker: BrokerImage,
   from: RequestContext,
@@ -127,7 +127,10 @@ export function listenerOf(
   return broker.listeners.find(({ name }) => name === from.caller.listener);
 }
 
-/** KIP-951: the leader that the client should ask instead, as far as this broker knows. */
+/**
+ * Returns the current leader of a partition, as a hint for a client that contacted the wrong broker
+ * (KIP-951).
+ */
 export function currentLeaderOf(
   context: BrokerContext,
   topicId: string,

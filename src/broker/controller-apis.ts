@@ -1,6 +1,6 @@
 /**
- * The APIs that the controller decides. Those for clients are accepted by any broker and passed on; those for
- * brokers are served by the controller alone.
+ * APIs that the controller handles and that need no logic in the broker. Any broker accepts the client APIs
+ * and forwards them. The inter-broker APIs are served only by the controller.
  */
 
 import { KafkaError } from '../protocol/errors.ts';
@@ -22,7 +22,7 @@ import { ARRAY_LENGTH_MAX } from '../protocol/schema.ts';
 import { ZERO_UUID } from '../protocol/uuid.ts';
 import { controllerOnly, passedOn } from './forward.ts';
 
-/** Older versions of Kafka's protocol send names alone. They are treated as topics with an unknown id. */
+/** Deletes topics. Older Kafka versions send only names, which are forwarded with a zero topic id. */
 export const deleteTopics = passedOn(DeleteTopics, ({ topics, topicNames, timeoutMs }) => {
   if (topics.length + topicNames.length > ARRAY_LENGTH_MAX)
     throw new KafkaError('INVALID_REQUEST', `a request can delete at most ${ARRAY_LENGTH_MAX} topics`);

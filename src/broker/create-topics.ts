@@ -5,7 +5,10 @@ import type { ServedApi } from './serves.ts';
 
 const forwarded = passedOn(CreateTopics);
 
-/** Creates topics. The response describes each one only as far as the caller may describe it (KIP-525). */
+/**
+ * Creates topics. The response omits configs and sizes that the caller is not authorized to describe
+ * (KIP-525).
+ */
 export const createTopics: ServedApi = {
   ...forwarded,
   async handler(context, request, from) {

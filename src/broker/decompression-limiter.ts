@@ -1,10 +1,10 @@
 /**
- * Bounds the decompression that produce requests cause. Validation runs on the event loop, and 58 kB of gzip can expand
- * to 60 MB, so each batch gets its allowance before its codec starts.
+ * Bounds the decompression that produce requests cause. Validation runs on the event loop, and 58 kB of gzip
+ * can expand to 60 MB, so each batch's output limit is set before decompression starts.
  *
- * Two budgets apply, both `limits.decompressedBytesMax`: one per request, and one per second for the whole node, so
- * that many requests cannot do what one cannot. The node's budget counts only output beyond
- * `ORDINARY_RATIO_MAX` times the input: ordinary producers neither use it nor notice when it is spent.
+ * Two budgets of `limits.decompressedBytesMax` apply: one per request, and one per second for the whole node,
+ * so that the limit cannot be evaded with many requests. The node's budget counts only output beyond
+ * `ORDINARY_RATIO_MAX` times the input, so ordinary producers are unaffected by it.
  */
 
 import { silentMeter } from '../platform/metrics/silent-meter.ts';
@@ -18,7 +18,7 @@ import type { ProduceRequest } from '../protocol/messages/produce.ts';
 import { compressionOf, RECORD_BATCH_HEADER_BYTES } from '../protocol/record-batch.ts';
 import { BROKER_METRICS } from './metrics.ts';
 
-/** Starting a codec takes about as long as decoding this much. */
+/** The minimum charge per batch. Starting a codec takes about as long as decoding this many bytes. */
 const BATCH_COST_BYTES_MIN = 4096;
 
 export interface DecompressionOptions {
@@ -71,7 +71,7 @@ export class DecompressionLimiter {
       const nodeBytesLeft = this.#chargeNode(0) > 0 ? freeBytes : batchBytesMax;
       const allowance = Math.min(batchBytesMax, requestBytesLeft, nodeBytesLeft);
       if (allowance <= 0) throw this.#rejection('request');
-      // A codec that fails does not report how far it got.
+      // A codec that fails does not report its output size, so a failure is charged the whole allowance.
       let costBytes = allowance;
       try {
         const decompressed = decompressWithin(compression, body, allowance);

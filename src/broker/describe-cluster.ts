@@ -14,7 +14,7 @@ export const describeCluster = serves(DescribeCluster, (context, request, from) 
   if (endpointType !== BROKER_ENDPOINT) {
     const code =
       endpointType === CONTROLLER_ENDPOINT ? 'MISMATCHED_ENDPOINT_TYPE' : 'UNSUPPORTED_ENDPOINT_TYPE';
-    const message = `endpoints of type ${endpointType} are not here: ask for brokers, type ${BROKER_ENDPOINT}`;
+    const message = `endpoint type ${endpointType} is not supported; request brokers (type ${BROKER_ENDPOINT})`;
     throw new KafkaError(code, message);
   }
   const brokers = context

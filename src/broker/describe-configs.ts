@@ -15,7 +15,10 @@ import { BROKER_RESOURCE, CLIENT_METRICS_RESOURCE, TOPIC_RESOURCE } from './conf
 import type { BrokerContext, ShownConfig } from './context.ts';
 import { serves } from './serves.ts';
 
-/** A message quotes the resource's name, whose escapes can exceed the 32,767 bytes of a string in the response. */
+/**
+ * Error messages are truncated, because a quoted resource name can exceed the protocol's 32,767-byte string
+ * limit.
+ */
 const MESSAGE_LENGTH_MAX = 2_000;
 
 /** Kafka's ConfigType. */
@@ -51,25 +54,25 @@ function describe(context: BrokerContext, resource: Resource, request: DescribeC
     case TOPIC_RESOURCE: {
       const topic = topicAsked(context.image(), ZERO_UUID, resourceName);
       if (!topic)
-        return answer('UNKNOWN_TOPIC_OR_PARTITION', `there is no topic ${JSON.stringify(resourceName)}`);
+        return answer('UNKNOWN_TOPIC_OR_PARTITION', `topic ${JSON.stringify(resourceName)} does not exist`);
       return answer('NONE', null, topicEntries(topic, context.image().topicDefaults));
     }
     case BROKER_RESOURCE:
-      // Each broker knows only its own configs. The empty name asks for those that are set for all brokers.
+      // Each broker knows only its own configs. An empty name requests the cluster-wide defaults.
       if (resourceName === '') return answer('NONE', null, commonEntries(context.image()));
       if (resourceName !== String(context.nodeId))
         return answer(
           'INVALID_REQUEST',
-          `ask broker ${resourceName} itself; this is broker ${context.nodeId}`,
+          `this is broker ${context.nodeId}; send the request to broker ${resourceName}`,
         );
       return answer('NONE', null, brokerEntries(context));
     case CLIENT_METRICS_RESOURCE:
-      // Kafka describes subscriptions that do not exist as ones without configs.
+      // Kafka describes an unknown client metrics subscription as having no configs.
       return answer('NONE', null);
     default:
       return answer(
         'INVALID_REQUEST',
-        `resource type ${resourceType} has no configs; topics are 2, brokers 4`,
+        `resource type ${resourceType} has no configs; use 2 (topic) or 4 (broker)`,
       );
   }
 }
@@ -84,7 +87,7 @@ function topicEntries(topic: TopicImage, defaults: MetadataImage['topicDefaults'
       readOnly: false,
       configSource: source,
       isSensitive: false,
-      // A default has the name of the broker config that sets it in Kafka.
+      // As in Kafka, a default is listed under the name of the broker config that sets it.
       synonyms: [
         ...(source === CONFIG_SOURCE.topic ? [{ name, value, source }] : []),
         ...(common === undefined
@@ -98,14 +101,14 @@ function topicEntries(topic: TopicImage, defaults: MetadataImage['topicDefaults'
   });
 }
 
-/** The configs that are set for all brokers that do not have their own. */
+/** Returns the cluster-wide defaults of dynamic broker configs. */
 function commonEntries({ brokerConfigs }: MetadataImage): Entry[] {
   return inOrder(brokerConfigs.get(ALL_BROKERS) ?? persistentMap<string, string>()).map(([name, value]) =>
     dynamicEntry(name, [{ name, value, source: CONFIG_SOURCE.dynamicDefault }]),
   );
 }
 
-/** Of each config, all values that are set for this broker, the one in force first. */
+/** Returns this broker's configs. Each lists its values from all sources, starting with the effective one. */
 function brokerEntries({ config, image, nodeId }: BrokerContext): Entry[] {
   const { brokerConfigs } = image();
   const [own, common] = [brokerConfigs.get(nodeId), brokerConfigs.get(ALL_BROKERS)];
@@ -131,7 +134,7 @@ interface Synonym {
   readonly source: number;
 }
 
-/** A config that an administrator sets while the broker runs. */
+/** Describes a dynamic config, which can be altered while the broker runs. */
 function dynamicEntry(name: string, synonyms: readonly Synonym[]): Entry {
   const { type = 'string', doc = null } = BROKER_CONFIGS.get(name) ?? {};
   return {

@@ -5,7 +5,10 @@ import { ZERO_UUID } from '../protocol/uuid.ts';
 import type { BrokerContext } from './context.ts';
 import { serves } from './serves.ts';
 
-/** Lists the producers that the partitions led here know, so that a transaction which holds readers up is found. */
+/**
+ * Lists the active producers of partitions that this broker leads. Operators use it to find hanging
+ * transactions.
+ */
 export const describeProducers = serves(DescribeProducers, (context, request) => ({
   throttleTimeMs: 0,
   topics: request.topics.map(({ name, partitionIndexes }) => ({

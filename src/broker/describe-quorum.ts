@@ -11,12 +11,15 @@ import { serves } from './serves.ts';
 type TopicResponse = NonNullable<DescribeQuorumResponse['topics']>[number];
 type Replicas = DescribeQuorumResponse['currentVoters'];
 
-/** The time that another node may take to describe the quorum, while an operator waits. */
+/** The timeout for forwarding the request to the quorum leader. */
 const TIMEOUT_MS = 5_000;
 /** Kafka's name for the log of the quorum, which has one partition. */
 const METADATA_TOPIC = '__cluster_metadata';
 
-/** Describes the quorum. Its leader knows how far each replica is, so it answers, and other nodes ask it. */
+/**
+ * Describes the metadata quorum. Only the leader knows each replica's progress, so other nodes forward the
+ * request.
+ */
 export const describeQuorum = serves(
   DescribeQuorum,
   async (context, request, from) => {
@@ -63,7 +66,7 @@ function inKafkasTerms(
     ),
     nodes: quorum.currentVoters.map(({ replicaId }) => ({
       nodeId: replicaId,
-      // Java's admin client throws away an answer with a name that is not in upper case.
+      // The Java admin client discards a response whose listener names are not in upper case.
       listeners: (brokers.get(replicaId)?.listeners ?? []).map(({ name, host, port }) => ({
         name: name.toUpperCase(),
         host,
@@ -77,7 +80,10 @@ function isMetadata(topicName: string, partitions: readonly { readonly partition
   return topicName === METADATA_TOPIC && partitions.length === 1 && partitions[0]?.partitionIndex === 0;
 }
 
-/** A replica is known to be caught up only at its last sign of life, and only if it has everything by then. */
+/**
+ * Converts replica states to Kafka's format. `lastCaughtUpTimestamp` is known only for a replica that has the
+ * leader's whole log, and is then the time of its last response.
+ */
 function replicaStates(
   replicas: Replicas,
   { currentVoters, leaderId }: DescribeQuorumResponse,

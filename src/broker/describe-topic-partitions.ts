@@ -14,12 +14,12 @@ import { serves } from './serves.ts';
 
 type TopicResponse = DescribeTopicPartitionsResponse['topics'][number];
 
-/** The most partitions in one answer: Kafka's `max.request.partition.size.limit`. */
+/** The maximum number of partitions per response, like Kafka's `max.request.partition.size.limit`. */
 const PARTITIONS_MAX = 2_000;
 
 /**
- * Describes partitions by the names of their topics, in order, from the cursor on. When the limit is reached, the
- * answer has the cursor for the next request. Topics that do not exist are named only if they were asked for.
+ * Describes partitions in order of topic name, starting at the cursor. If the limit is reached, the response
+ * contains the cursor for the next page. Unknown topics are reported only if the request names them.
  */
 export const describeTopicPartitions = serves(DescribeTopicPartitions, (context, request, from) => {
   const view = viewOf(context, from);
@@ -61,7 +61,7 @@ export const describeTopicPartitions = serves(DescribeTopicPartitions, (context,
   return answer(null);
 });
 
-/** The names of the topics from the cursor on, each once. No topics in the request means all. */
+/** Returns the distinct, sorted topic names from the cursor onwards. An empty topic list means all topics. */
 function namesFrom({ image }: ClusterView, { topics, cursor }: DescribeTopicPartitionsRequest): string[] {
   const isAll = topics.length === 0;
   const names = isAll ? allTopics(image).map(({ name }) => name) : topics.map(({ name }) => name);
@@ -69,10 +69,13 @@ function namesFrom({ image }: ClusterView, { topics, cursor }: DescribeTopicPart
   if (!isAll && !names.includes(cursor.topicName))
     throw new KafkaError(
       'INVALID_REQUEST',
-      `the cursor's topic ${cursor.topicName} is none of those asked for`,
+      `the cursor's topic ${cursor.topicName} is not among the requested topics`,
     );
   if (cursor.partitionIndex < 0)
-    throw new KafkaError('INVALID_REQUEST', `the cursor's partition is ${cursor.partitionIndex}`);
+    throw new KafkaError(
+      'INVALID_REQUEST',
+      `the cursor's partition must not be negative, but is ${cursor.partitionIndex}`,
+    );
   return [...new Set(names)].filter((name) => name >= cursor.topicName).sort();
 }
 

@@ -1,6 +1,6 @@
 /**
- * Kafka's feature levels (KIP-584), by which tools tell what a cluster can do. Each release has one level of each:
- * it changes by upgrading the nodes, never by a request.
+ * Kafka's feature flags (KIP-584), which tools use to detect a cluster's capabilities. Each Odradek release
+ * supports exactly one level of each feature, so levels change by upgrading the nodes, never by a request.
  */
 
 import { ERROR_CODE, KafkaError } from '../protocol/errors.ts';
@@ -9,20 +9,20 @@ import { UpdateFeatures } from '../protocol/messages/update-features.ts';
 import { PROTOCOL_VERSION } from '../protocol/protocol-version.ts';
 import { serves } from './serves.ts';
 
-/** The release of Kafka whose administration is served. Tools choose their requests by it. */
+/** The Kafka release whose admin APIs are implemented. Tools use it to choose their requests. */
 export const METADATA_VERSION = { name: '4.0-IV3', level: 25 } as const;
 
 const LEVELS: ReadonlyMap<string, number> = new Map([
   ['metadata.version', METADATA_VERSION.level],
-  /** The coordinator can assign partitions (KIP-848). */
+  /** Server-side partition assignment (KIP-848). */
   ['group.version', 1],
-  /** Epochs rise with each transaction, and partitions join it by themselves (KIP-890). */
+  /** The producer epoch is bumped with each transaction, and partitions are added implicitly (KIP-890). */
   ['transaction.version', 2],
-  /** KIP-966. */
+  /** Eligible leader replicas (KIP-966). */
   ['eligible.leader.replicas.version', 1],
 ]);
 
-/** The features as `ApiVersions` tells of them. */
+/** The features as reported by `ApiVersions`. */
 export const FEATURES: Pick<
   ApiVersionsResponse,
   'supportedFeatures' | 'finalizedFeatures' | 'finalizedFeaturesEpoch'
@@ -33,19 +33,19 @@ export const FEATURES: Pick<
     minVersionLevel: level,
     maxVersionLevel: level,
   })),
-  // Clients believe the highest epoch that they hear of, so that of a newer release has to be higher.
+  // Clients use the features with the highest epoch, so the epoch must increase with each release.
   finalizedFeaturesEpoch: PROTOCOL_VERSION,
 };
 
-/** Agrees to the levels that are in force, and refuses any other. */
+/** Accepts updates that keep the current feature levels, and rejects all others. */
 export const updateFeatures = serves(UpdateFeatures, (_, { featureUpdates }) => {
   for (const { feature, maxVersionLevel } of featureUpdates) {
-    // Kafka's name for a feature that is not there is level 0.
+    // In Kafka, level 0 means that a feature is absent.
     const level = LEVELS.get(feature) ?? 0;
     if (level === maxVersionLevel) continue;
     throw new KafkaError(
       'INVALID_UPDATE_VERSION',
-      `the level of ${feature} is ${level}, not ${maxVersionLevel}; it changes with the release of the nodes`,
+      `the level of ${feature} is ${level}, not ${maxVersionLevel}; it changes only when the nodes are upgraded`,
     );
   }
   const results = featureUpdates.map(({ feature }) => ({

@@ -19,25 +19,24 @@ import { serves } from './serves.ts';
 type TopicResponse = FetchResponse['responses'][number];
 type FetchedPartition = TopicResponse['partitions'][number];
 
-/** KIP-110: consumers that speak an older version of Fetch cannot read zstd. */
+/** The first version of Fetch whose consumers can read zstd (KIP-110). */
 const ZSTD_SINCE = 10;
-/** KAFKA_STORAGE_ERROR is an unknown error, which ends a consumer, to those that speak an older version. */
+/** The first version of Fetch with KAFKA_STORAGE_ERROR. Older consumers treat it as an unknown, fatal error. */
 const STORAGE_ERROR_SINCE = 6;
-/** The version of our own encoding in which a consumer reads from the replica that it is sent to (KIP-392). */
+/** The first WebSocket version of Fetch whose consumers follow `preferredReadReplica` (KIP-392). */
 const GOES_ELSEWHERE_SINCE = 1;
-/** KIP-516: topics are named by their ids from this version on. */
+/** The first version of Fetch that identifies topics by id (KIP-516). */
 const TOPIC_IDS_SINCE = 13;
 
-/** Reads for consumers and followers: all that the request names, or what its session has. */
+/** Serves fetches from consumers and followers, for the partitions in the request or in its fetch session. */
 export const fetch = serves(
   Fetch,
   async (context, request, from) => {
-    // Brokers follow each other over WebSockets, so in Kafka's encoding a replica can only be somebody who
-    // pretends to be one.
+    // Followers replicate over WebSockets, so a replica id on a Kafka listener cannot be legitimate.
     if (from.caller.encoding === 'kafka' && request.replicaState.replicaId >= 0) {
       throw new KafkaError('CLUSTER_AUTHORIZATION_FAILED', 'replicas do not fetch from this listener');
     }
-    // The sessions of followers are kept with the partitions that they watch.
+    // Followers have their own fetch sessions, which the replication layer manages.
     if (request.replicaState.replicaId >= 0) return readPermitted(context, request, from);
     const usesTopicIds = !isOlder(from, TOPIC_IDS_SINCE);
     const begun = context.fetchSessions.begin(
@@ -48,9 +47,10 @@ export const fetch = serves(
     );
     if (typeof begun === 'string') return { throttleTimeMs: 0, errorCode: ERROR_CODE[begun], responses: [] };
     const { topics, answer } = begun;
-    // A session that ends has nothing to wait for.
+    // A fetch without partitions, such as one that closes its session, returns immediately.
     const maxWaitMs = topics.length > 0 ? request.maxWaitMs : 0;
-    // Older releases of our client name their rack, but do not go where they are sent.
+    // Older Odradek clients send their rack but ignore `preferredReadReplica`, so they must not be
+    // redirected.
     const rackId =
       from.caller.encoding === 'kafka' || from.apiVersion >= GOES_ELSEWHERE_SINCE ? request.rackId : '';
     const fetched = await readPermitted(context, { ...request, topics, maxWaitMs, rackId }, from);
@@ -63,8 +63,8 @@ export const fetch = serves(
 const readPermitted = guarded(Fetch, (context, request, from) => read(context, request, from));
 
 /**
- * The replica manager keeps to the limits of the whole request and waits for `minBytes`. This adds what only
- * the cluster's metadata knows, such as topic names and current leaders.
+ * Reads the requested partitions. The replica manager enforces the size limits and waits for `minBytes`. This
+ * function adds information from the cluster metadata, such as topic names and current leaders.
  */
 async function read(
   context: BrokerContext,
@@ -99,7 +99,10 @@ async function read(
   return { throttleTimeMs, errorCode, sessionId, responses, nodeEndpoints };
 }
 
-/** The batches that were read from the disk for a partition lie in one slab, the first perhaps apart. */
+/**
+ * Returns read buffers to the pool. A partition's batches from disk share one slab, except possibly the first
+ * batch.
+ */
 function giveBack(slabs: Slabs, { responses }: FetchResponse): void {
   for (const { partitions } of responses) {
     for (const { records } of partitions) {
@@ -116,9 +119,9 @@ function isOlder({ caller, apiVersion }: RequestContext, version: number): boole
 
 interface Resolved {
   readonly asked: FetchRequest;
-  /** The names of the topics that were asked for by name, keyed by topic id. */
+  /** The names of the topics that were requested by name, keyed by topic id. */
   readonly names: ReadonlyMap<string, string> | undefined;
-  /** The answers for names that no topic has, which the replica manager never sees. */
+  /** Error responses for unknown topic names, which are not passed to the replica manager. */
   readonly unknown: readonly TopicResponse[];
 }
 
@@ -145,7 +148,10 @@ function byId(context: BrokerContext, request: Complete<FetchRequest>): Resolved
   return { asked: { ...request, topics, maxWaitMs }, names, unknown };
 }
 
-/** Cuts an answer off before the first zstd batch. When no batch is left, the answer is an error. */
+/**
+ * Truncates each partition's records before the first zstd batch. If no batch remains, the partition gets an
+ * error.
+ */
 function upToZstd(topic: TopicResponse): TopicResponse {
   const partitions = topic.partitions.map((partition) => {
     // Each item of `records` is one batch.

@@ -24,7 +24,7 @@ function coordinatorOf(
 ): Omit<Coordinator, 'key'> {
   const nobody = { nodeId: -1, host: '', port: -1 };
   if (keyType !== GROUP_KEY && keyType !== TRANSACTION_KEY) {
-    const errorMessage = `key type ${keyType} is not served; groups are type ${GROUP_KEY}, transactions ${TRANSACTION_KEY}`;
+    const errorMessage = `key type ${keyType} is not supported; use ${GROUP_KEY} (group) or ${TRANSACTION_KEY} (transaction)`;
     return { ...nobody, errorCode: ERROR_CODE.INVALID_REQUEST, errorMessage };
   }
   const controllerId = context.controller.controllerId();
@@ -33,7 +33,7 @@ function coordinatorOf(
   if (!broker || !listener) {
     const errorMessage = broker
       ? `the active controller, node ${broker.id}, has no listener ${from.caller.listener}`
-      : 'no active controller is known; ask again shortly';
+      : 'no active controller is known; retry shortly';
     return { ...nobody, errorCode: ERROR_CODE.COORDINATOR_NOT_AVAILABLE, errorMessage };
   }
   const { host, port } = listener;

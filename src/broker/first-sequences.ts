@@ -1,22 +1,22 @@
 /**
- * Decides which batch may be the first one that a log accepts from an idempotent producer that it does not
- * know. Kafka accepts any: a producer that was silent for long, or whose topic was deleted and created again,
- * continues its sequence, and some clients cannot begin a new one (KIP-360).
+ * Decides whether a log may accept a batch as the first from an unknown idempotent producer. Kafka accepts
+ * any sequence number: a producer that was idle for long, or whose topic was recreated, continues its
+ * sequence, and some clients cannot restart it (KIP-360).
  *
- * But a new producer sends several batches at once. If its second batch were accepted after its first was
- * refused, the first could never follow, and clients take the acknowledgement of a later batch as one for all
- * earlier batches. So until a refused batch has come again, no later batch of that connection is accepted as
- * the first.
+ * However, a new producer pipelines several batches. If the second were accepted after the first was
+ * rejected, the first could never be appended, and clients treat the acknowledgement of a batch as covering
+ * all earlier ones. So until a rejected batch is resent, no later batch on that connection is accepted as the
+ * first.
  */
 
 import { readInt32, readInt64 } from '../protocol/bytes.ts';
 import { FIELD, RECORD_BATCH_HEADER_BYTES } from '../protocol/record-batch.ts';
 import type { RequestContext } from './caller.ts';
 
-/** The most refused batches that are remembered per connection. The oldest is forgotten first. */
+/** The maximum number of rejected batches tracked per connection. The oldest is evicted first. */
 const REFUSED_MAX = 10_000;
 
-/** For each connection, the sequences of refused batches by partition and producer. */
+/** For each connection, the base sequences of rejected batches, by partition and producer. */
 const refusedOn = new WeakMap<RequestContext['caller'], Map<string, number>>();
 
 export class FirstSequence {
@@ -24,7 +24,7 @@ export class FirstSequence {
   readonly #key: string;
   readonly #sequence: number;
 
-  /** `partition` is the name that the client uses for it. */
+  /** `partition` is a key that identifies the partition as the client named it. */
   constructor(caller: RequestContext['caller'], partition: string, batch: Uint8Array | undefined) {
     const isWhole = batch !== undefined && batch.length >= RECORD_BATCH_HEADER_BYTES;
     this.#refused = refusedOn.get(caller) ?? new Map();
@@ -38,7 +38,7 @@ export class FirstSequence {
     return (this.#refused.get(this.#key) ?? this.#sequence) >= this.#sequence;
   }
 
-  /** Notes the answer to the batch. Call it before the next request of the connection is handled. */
+  /** Records whether the batch was rejected. Call it before the connection's next request is handled. */
   answered(isRefused: boolean): void {
     if (this.#sequence < 0) return;
     if (!isRefused) this.#refused.delete(this.#key);

@@ -7,21 +7,20 @@ import type { BrokerContext } from './context.ts';
 import { type ServedApi, serves } from './serves.ts';
 
 interface AskOptions<Response> {
-  /** True when carrying the request out twice is harmless. It is then repeated even after a lost answer. */
+  /** True if the request is idempotent, so that it can be retried after a lost response. */
   readonly isRepeatable?: boolean;
-  /** The time that one attempt may take. A controller that hangs is soon replaced. */
+  /** The timeout of one attempt. It can be short, because a hung controller is soon replaced. */
   readonly attemptTimeoutMs?: number;
-  /** True for the answer of a node that is not, or no longer, the active controller. */
+  /** Returns true if the response shows that its sender is not the active controller. */
   readonly isMoved?: (response: Response) => boolean;
 }
 
 /**
- * Sends a request to the active controller. While the controller is unknown or moves, it tries again until
- * `timeoutMs` (bounded by the config) have passed; then it refuses the request with REQUEST_TIMED_OUT.
+ * Sends a request to the active controller. While the controller is unknown or changing, it retries for
+ * `timeoutMs` (capped by the config), and then fails with REQUEST_TIMED_OUT.
  *
- * A request whose answer was lost may have been carried out. A client that asks again learns that from the
- * controller (TOPIC_ALREADY_EXISTS). So only requests that were surely refused are repeated here, unless a
- * repetition is harmless.
+ * A request whose response was lost may have been executed, and a retry would then fail, for example with
+ * TOPIC_ALREADY_EXISTS. So a request is retried only if it was definitely rejected or is idempotent.
  */
 export async function askController<Request, Response>(
   context: BrokerContext,
@@ -49,19 +48,18 @@ export async function askController<Request, Response>(
       if ((error as { readonly code?: unknown } | null)?.code === 'unsupported-version') throw notServed(api);
       const mayRepeat = isSurelyRefused(error) || (isRepeatable && isLost(error));
       if (!mayRepeat) throw asTimeout(error);
-      context.logger.debug({ api: api.name, error }, 'The controller could not be asked');
+      context.logger.debug({ api: api.name, error }, 'A request to the controller failed');
     }
     if (clock.monotonicMs() + config.controllerRetryIntervalMs >= deadlineMs) {
-      throw new KafkaError('REQUEST_TIMED_OUT', `no active controller answered within ${waitMs} ms`);
+      throw new KafkaError('REQUEST_TIMED_OUT', `no active controller responded within ${waitMs} ms`);
     }
     await new Promise<void>((resolve) => context.timers.set(config.controllerRetryIntervalMs, resolve));
   }
 }
 
 /**
- * Serves an API for clients that the controller decides: any broker accepts it and passes it on, for as long
- * as the `timeoutMs` in the request allows. `translate` turns what older versions send into what the
- * controller reads.
+ * Serves a client API by forwarding it to the controller, within the request's `timeoutMs`. `translate`
+ * converts requests of older versions to the form that the controller expects.
  */
 export function passedOn<Request, Response>(
   api: Api<Request, Response>,
@@ -76,8 +74,8 @@ export function passedOn<Request, Response>(
         return await askController(context, api, translated, timeoutMs);
       }
       return await context.controller.handle(api, translated).catch((error: unknown) => {
-        // When the outcome of a change is unknown, the error must not be NOT_CONTROLLER: the peer would take
-        // that for a refusal and send the request again.
+        // If the outcome of a change is unknown, the error must not be NOT_CONTROLLER: the forwarding node
+        // would treat that as a definite rejection and resend the request.
         throw asTimeout(error);
       });
     },
@@ -91,13 +89,13 @@ export function controllerOnly<Request, Response>(api: Api<Request, Response>): 
 }
 
 /**
- * The error when the controller does not serve an API, because its release is older or its catalogue level is
- * held back. The level of the whole cluster is then too low as well.
+ * Builds the error for an API that the controller does not support, because it runs an older release or its
+ * protocol version is pinned. In both cases the cluster's feature level is too low.
  */
 function notServed({ name, since }: AnyApi): KafkaError {
   const message =
-    `the active controller does not serve ${name} yet; it takes catalogue level ${since}, ` +
-    'and so the upgrade of all nodes that "odradek cluster describe" names';
+    `the active controller does not support ${name} yet; it requires feature level ${since}, ` +
+    'so upgrade the nodes that "odradek cluster describe" lists';
   return new KafkaError('UNSUPPORTED_VERSION', message);
 }
 
@@ -106,7 +104,7 @@ function isNotController(response: unknown): boolean {
   return errorCode === ERROR_CODE.NOT_CONTROLLER;
 }
 
-/** True when the request was not carried out: refused by name, or never sent on its connection. */
+/** True if the request was definitely not executed: it was explicitly rejected or never sent. */
 function isSurelyRefused(error: unknown): boolean {
   if (error instanceof UndecidedChange) return false;
   if (error instanceof KafkaError)
@@ -126,7 +124,7 @@ function asTimeout(error: unknown): unknown {
   if (!isLost(error)) return error;
   return new KafkaError(
     'REQUEST_TIMED_OUT',
-    'the controller did not answer; it may have carried the request out',
+    'the controller did not respond; the request may have been executed',
     {
       cause: error,
     },

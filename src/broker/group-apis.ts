@@ -1,8 +1,3 @@
-/**
- * The APIs about committed offsets, and those by which administrators look after groups. The group coordinator
- * answers them by itself.
- */
-
 import { ERROR_CODE } from '../protocol/errors.ts';
 import {
   ConsumerGroupDescribe,
@@ -32,7 +27,7 @@ export const offsetCommit = serves(OffsetCommit, (context, request, from) =>
   context.coordinator.commitOffsets(request, from.caller.connectionId, ownerOf(context, from)),
 );
 
-/** Older versions ask for the offsets of one group, which then stand in the response itself. */
+/** Fetches committed offsets. Older versions query a single group and return its offsets in top-level fields. */
 export const offsetFetch = serves(OffsetFetch, async (context, request, from) => {
   const { groupId, topics, requireStable } = request;
   if (groupId === '') return await fetchOffsets(context, request, from);
@@ -43,12 +38,12 @@ export const offsetFetch = serves(OffsetFetch, async (context, request, from) =>
   return { ...answer, topics: named, errorCode: found?.errorCode ?? ERROR_CODE.NONE };
 });
 
-/** Shorter than the session of a member, whose heartbeats wait on the same connection. */
+/** The forwarding timeout. It is below the session timeout, because heartbeats queue on the same connection. */
 const PASSED_ON_MS_MAX = 3_000;
 
 /**
- * Passes the request of a Kafka client on when another node coordinates by now. librdkafka would never read the
- * partitions that it asked about if it were answered NOT_COORDINATOR.
+ * Fetches offsets, and forwards a Kafka client's request if the coordinator has moved. After a
+ * NOT_COORDINATOR response, librdkafka would never start consuming the requested partitions.
  */
 async function fetchOffsets(
   context: BrokerContext,
@@ -70,14 +65,20 @@ export const offsetDelete = serves(OffsetDelete, ({ coordinator }, request) =>
   coordinator.deleteOffsets(request),
 );
 
-/** Kafka's clients ask all brokers, each of which tells of the groups that it coordinates. */
+/**
+ * Lists groups. Kafka clients query every broker, so a node that is not the coordinator returns an empty
+ * list.
+ */
 export const listGroups = serves(ListGroups, async ({ coordinator }, request, { caller }) => {
   const answer = await coordinator.listGroups(request);
   const hasNone = caller.encoding === 'kafka' && answer.errorCode === ERROR_CODE.NOT_COORDINATOR;
   return hasNone ? { ...answer, errorCode: ERROR_CODE.NONE } : answer;
 });
 
-/** Kafka's clients ask by another API for groups that assign for themselves. */
+/**
+ * Describes groups. Classic groups are included only for Odradek clients; Kafka clients use DescribeGroups
+ * for them.
+ */
 export const consumerGroupDescribe = serves(ConsumerGroupDescribe, async (context, request, from) => {
   const answer = await context.coordinator.describeGroups(request, {
     alsoClassic: from.caller.encoding === 'websocket',

@@ -1,4 +1,6 @@
-/** Tells the group coordinator who a member is, and when its connection ends. */
+/**
+ * Helpers for the group APIs: they identify a member's client and notify the coordinator when it disconnects.
+ */
 
 import type { ClientInfo } from '../coordinator/decision.ts';
 import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
@@ -21,14 +23,15 @@ export function watch(
   if (memberEpoch < 0) onHangUp(caller).delete(key);
   else
     onHangUp(caller).set(key, () => {
-      // A program that blocks its event loop cannot respond to pings. Only its session timeout limits its silence.
+      // A client with a blocked event loop misses pings, so a ping timeout is left to the session timeout to
+      // handle.
       if (!caller.timedOut) coordinator.memberDisconnected(groupId, memberId, caller.connectionId);
     });
 }
 
 /**
- * The principal against whose limits a new group or transactional id counts. Without ACLs, unauthenticated
- * clients are usually all clients, so only the limits of the cluster apply to them.
+ * Returns the principal whose limits a new group or transactional id counts against. Without ACLs, usually
+ * all clients are anonymous, so this returns null for them and only the cluster-wide limits apply.
  */
 export function ownerOf({ access }: BrokerContext, { caller }: RequestContext): string | null {
   const principal = principalText(caller.principal);

@@ -1,8 +1,3 @@
-/**
- * The APIs by which members take part in groups. The group coordinator decides; it runs beside the active
- * controller, and refuses requests on every other node. It is told when the connection of a member ends.
- */
-
 import { ConsumerGroupHeartbeat } from '../protocol/messages/consumer-group-heartbeat.ts';
 import { Heartbeat } from '../protocol/messages/heartbeat.ts';
 import { JoinGroup } from '../protocol/messages/join-group.ts';
@@ -19,9 +14,9 @@ export const consumerGroupHeartbeat = serves(ConsumerGroupHeartbeat, (context, r
   return context.coordinator.heartbeat(request, clientOf(context, from));
 });
 
-/** From this version on, members first ask for an id (KIP-394). */
+/** From this version on, a new member must first obtain a member id (KIP-394). */
 const ASKS_FOR_ID_SINCE = 4;
-/** From this version on, the leader can be told to leave the assignment as it is (KIP-814). */
+/** From this version on, the group leader supports `skipAssignment` (KIP-814). */
 const SKIPS_ASSIGNMENT_SINCE = 9;
 
 export const joinGroup = serves(JoinGroup, (context, request, from) => {
@@ -46,7 +41,10 @@ export const heartbeat = serves(Heartbeat, (context, request, from) =>
 /** From this version on, a request lists its members (KIP-345). */
 const LISTS_MEMBERS_SINCE = 3;
 
-/** Older versions name one member, and are told its error as that of the request. */
+/**
+ * Removes members from a classic group. Older versions name one member, whose error becomes the top-level
+ * error.
+ */
 export const leaveGroup = serves(LeaveGroup, async ({ coordinator }, request, from) => {
   const { memberId } = request;
   if (memberId === '' && isAtLeast(from, LISTS_MEMBERS_SINCE)) return await coordinator.leave(request);

@@ -1,4 +1,4 @@
-/** The one place where permissions are checked: every API is served through `guarded`. */
+/** Authentication and authorization checks. Every API handler is wrapped by `authenticated` and `guarded`. */
 
 import type { Rule } from '../protocol/access.ts';
 import type { Api } from '../protocol/api.ts';
@@ -20,8 +20,8 @@ import type { BrokerContext } from './context.ts';
 import type { Handler } from './serves.ts';
 
 /**
- * Lets a handler see only what its caller has a right to, by the rules in the declaration of the API, and refuses
- * the rest.
+ * Wraps a handler with the access rules declared by its API. The handler receives only the authorized parts
+ * of a request, and the other parts are rejected.
  */
 export function guarded<Request, Response>(
   api: Api<Request, Response>,
@@ -38,8 +38,8 @@ export function guarded<Request, Response>(
 }
 
 /**
- * Keeps callers that have yet to authenticate away from a handler. Rules alone would not: some only filter the
- * response, and a request that names no resource breaks none.
+ * Rejects unauthenticated callers on listeners that require authentication. Access rules alone are not
+ * enough: some only filter the response, and a request that names no resource violates none.
  */
 export function authenticated<Request, Response>(
   { name, access }: Api<Request, Response>,

@@ -1,4 +1,4 @@
-/** Puts the handlers of all served APIs to work. The server registers its routes from them. */
+/** Builds the broker's routes by wrapping each API handler with the checks that all requests pass. */
 
 import type { AnyApi } from '../protocol/api.ts';
 import { codeOf } from '../protocol/errors.ts';
@@ -36,8 +36,7 @@ export function brokerRoutes(context: BrokerContext): BrokerRoute[] {
           return undefined;
         }
         if (!LOGIN_APIS.has(api.key) && context.logins.closeIfEnded(from)) return undefined;
-        // Refusals of a request that another node passed on are reported by that node, since it knows the
-        // client.
+        // The forwarding node logs the rejections of a forwarded request, because only it knows the client.
         const refusals = isPassedOn && isPeer(from) ? undefined : context.refusals;
         try {
           const answer = await permitted(context, request, from);
@@ -52,7 +51,7 @@ export function brokerRoutes(context: BrokerContext): BrokerRoute[] {
   });
 }
 
-/** Logs the changes that an administrative API makes, on the node that knows the client. */
+/** Adds an administrative API's changes to the audit log, on the node that the client is connected to. */
 function audited(api: AnyApi, handler: ServedApi['handler']): ServedApi['handler'] {
   const rule = changingRuleOf(api);
   if (!rule) return handler;
@@ -74,14 +73,14 @@ function audited(api: AnyApi, handler: ServedApi['handler']): ServedApi['handler
   };
 }
 
-/** Nodes log in to each other before they know any users. */
+/** True for a user's SASL handshake. Nodes must be able to authenticate before they have loaded any users. */
 const isLoginOfUser = (api: AnyApi, request: unknown): boolean =>
   api.key === SaslHandshake.key && (request as SaslHandshakeRequest).mechanism !== CLUSTER_SECRET;
 
 /**
- * Returns a function that is true once this node has applied its own registration, and so everything that was
- * decided before it started. Until then it knows outdated topics, leaders and users, or none. Kafka's clients
- * take a missing topic for deleted, and all clients a missing user for a wrong password.
+ * Returns a predicate that becomes true once this node has applied its own registration, and therefore all
+ * metadata committed before it started. Until then its topics, leaders and users may be stale or missing.
+ * Kafka clients would treat a missing topic as deleted, and a missing user would look like a wrong password.
  */
 function untilRegistered({ nodeId, image, brokerEpoch }: BrokerContext): () => boolean {
   let isRegistered = false;

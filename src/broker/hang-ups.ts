@@ -5,8 +5,8 @@ type Caller = RequestContext['caller'];
 const watched = new WeakMap<Caller, Map<unknown, () => void>>();
 
 /**
- * Returns what is to be done when a connection ends, under keys, so that it can be called off. One listener
- * per connection is enough for all of it.
+ * Returns the callbacks to run when a connection closes. They are keyed so that they can be canceled, and
+ * share one close listener per connection.
  */
 export function onHangUp(caller: Caller): Map<unknown, () => void> {
   const known = watched.get(caller);

@@ -1,7 +1,7 @@
 /**
- * Ends transactions that a partition holds open although their coordinator knows them to be over. It takes a lost
- * marker to get there: a log may lose its end, with `flush=os` after a loss of power, or by an unclean election.
- * Readers of committed records would otherwise wait for ever (KIP-664).
+ * Aborts hanging transactions: those still open in a partition although the coordinator has completed them.
+ * They would block `read_committed` consumers forever (KIP-664). A transaction hangs if its marker is lost
+ * with the tail of the log, after a power failure with `flush=os` or after an unclean election.
  */
 
 import { silentMeter } from '../platform/metrics/silent-meter.ts';
@@ -19,7 +19,7 @@ import type { ReplicaManager } from '../replication/replica-manager.ts';
 import { BROKER_METRICS } from './metrics.ts';
 
 const CHECK_INTERVAL_MS = 10_000;
-/** A transaction without a new record for this long is asked about. */
+/** A transaction without a new record for this long is checked with the coordinator. */
 const SILENT_MS = 10_000;
 const REPLICATION_MS_MAX = 2_000;
 
@@ -58,7 +58,7 @@ export class HangingTransactions {
     this.#timer = timers.set(CHECK_INTERVAL_MS, () => {
       this.start();
       this.#check().catch((error: unknown) =>
-        logger.debug({ error }, 'The coordinator could not be asked about open transactions'),
+        logger.debug({ error }, 'Could not check open transactions with the coordinator'),
       );
     });
   }
@@ -87,7 +87,7 @@ export class HangingTransactions {
     });
   }
 
-  /** Returns what the coordinator knows, by producer id. */
+  /** Returns the coordinator's transaction states by producer id. */
   async #describe(producerIdFilters: number[]): Promise<ReadonlyMap<number, Described>> {
     const { ask } = this.#options;
     const filters = { stateFilters: [], durationFilter: -1, transactionalIdPattern: null };
@@ -100,12 +100,16 @@ export class HangingTransactions {
   }
 
   #abort({ partition, entry }: Open): void {
-    // Another entry means that the producer has written since, or that a marker has come.
+    // If the entry was replaced, the producer has written again or a marker has arrived since the check
+    // began.
     if (!partition.led?.describeProducers().includes(entry)) return;
     const { topicId, partition: index } = partition;
     const { producerId, epoch: producerEpoch, txnStartOffset, coordinatorEpoch } = entry;
     const ids = { topicId, partition: index, producerId, producerEpoch, txnStartOffset };
-    this.#options.logger.warn(ids, 'Aborting a transaction that its coordinator knows to be over');
+    this.#options.logger.warn(
+      ids,
+      'Aborting a hanging transaction that its coordinator has already completed',
+    );
     this.#ended.add();
     const marker = { producerId, producerEpoch, isCommit: false, transactionVersion: 0 };
     const coordinator = { coordinatorEpoch: Math.max(coordinatorEpoch, 0) };
@@ -118,7 +122,7 @@ export class HangingTransactions {
   }
 }
 
-/** True when a marker will come: the producer has not ended the transaction, or it is decided and unfinished. */
+/** True if a marker is still to be written: the transaction is ongoing, or is being committed or aborted. */
 function isGoingOn({ partition, entry }: Open, described: Described | undefined): boolean {
   if (!described) return false;
   const { transactionState, producerEpoch, topics } = described;

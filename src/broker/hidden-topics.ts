@@ -1,4 +1,7 @@
-/** The description of a group names topics. As in Kafka, a caller that may not describe all of them gets none of it. */
+/**
+ * A group's description reveals topic names. As in Kafka, it is denied unless the caller may describe all of
+ * them.
+ */
 
 import { CONSUMER_PROTOCOL_TYPE, readAssignment, readSubscription } from '../protocol/consumer-protocol.ts';
 import type { ConsumerGroupDescribeResponse } from '../protocol/messages/consumer-group-describe.ts';
@@ -27,7 +30,7 @@ export const topicsOfGroup = ({ members }: ConsumerGroupDescribeResponse['groups
     ...[...assignment.topicPartitions, ...targetAssignment.topicPartitions].map(({ topicName }) => topicName),
   ]);
 
-/** The members of other protocol types, such as Kafka Connect's workers, exchange no topics. */
+/** Returns the topics of a classic consumer group. Other protocol types, such as Kafka Connect's, have none. */
 export function topicsOfClassicGroup(group: DescribeGroupsResponse['groups'][number]): string[] {
   if (group.protocolType !== CONSUMER_PROTOCOL_TYPE) return [];
   return group.members.flatMap(({ memberMetadata, memberAssignment }) => [

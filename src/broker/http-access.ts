@@ -11,19 +11,22 @@ import { TooManyFailuresError } from './login-limiter.ts';
 type Sent = Pick<HttpRequest, 'remote' | 'isEncrypted' | 'headers'>;
 
 const API = 'HTTP';
-/** A connection's name and password are checked once in this time, since the check is slow on purpose. */
+/**
+ * Verified credentials are cached per connection for this long, because password hashing is deliberately
+ * slow.
+ */
 const KNOWN_FOR_MS = 60_000;
 const KNOWN_MAX = 1_000;
 
 const LOG_IN: HttpResponse = {
   status: 401,
-  body: 'log in with a name and a password\n',
+  body: 'authenticate with a username and password\n',
   headers: { 'www-authenticate': 'Basic realm="odradek", charset="UTF-8"' },
 };
 
 interface Known {
   readonly authorization: string;
-  /** The passwords that it was checked against. */
+  /** The stored credentials at the time of the check. Any change to them invalidates this entry. */
   readonly credentials: MetadataImage['scramCredentials'];
   readonly principal: Principal;
   readonly untilMs: number;
@@ -32,13 +35,16 @@ interface Known {
 type Context = Pick<BrokerContext, 'access' | 'audit' | 'logins' | 'image'>;
 
 /**
- * Knows who asks over HTTP: users prove who they are with each request, by name and password (RFC 7617) or by a token
- * (RFC 6750).
+ * Authenticates and authorizes HTTP requests, with Basic authentication (RFC 7617) or a bearer token (RFC
+ * 6750).
  */
 export class HttpAccess {
   readonly #context: Context;
   readonly #clock: Clock;
-  /** By connection. Were it by address, others there could test guesses against it without any failure counted. */
+  /**
+   * Verified credentials by connection. A cache by IP address would let other clients at that address guess
+   * passwords without their failures being counted.
+   */
   readonly #known = new Map<string, Known>();
 
   constructor(context: Context, clock: Clock) {
@@ -46,7 +52,7 @@ export class HttpAccess {
     this.#clock = clock;
   }
 
-  /** Returns the answer to a caller who has to log in first, or has no right to that; undefined for all others. */
+  /** Returns an error response if the caller is unauthenticated or unauthorized, and undefined otherwise. */
   refusal(
     request: Sent,
     operation: Operation,
@@ -57,8 +63,8 @@ export class HttpAccess {
   }
 
   /**
-   * Carries out a request that changes something, if its caller may, and adds the change to the audit trail.
-   * `reword` gives a refusal the form of the route's own errors.
+   * Authorizes and executes a mutating request, and adds the change to the audit log. `reword` converts a
+   * rejection to the route's own error format.
    */
   async change(
     request: Sent & Pick<HttpRequest, 'method' | 'url'>,
@@ -92,10 +98,13 @@ export class HttpAccess {
     audit.denied(API, from, [action]);
     if (failure) return { ...failure, headers: { ...failure.headers, connection: 'close' } };
     if (from.caller.principal === ANONYMOUS) return LOG_IN;
-    return { status: 403, body: `the caller has no right to ${operation} ${resourceType} ${resource}\n` };
+    return {
+      status: 403,
+      body: `the caller is not authorized to ${operation} ${resourceType} ${resource}\n`,
+    };
   }
 
-  /** Returns the response to a failure. */
+  /** Authenticates the caller. Returns an error response on failure. */
   async #logIn(from: RequestContext, authorization: string): Promise<HttpResponse | undefined> {
     const { caller } = from;
     const { logins, image } = this.#context;
@@ -132,21 +141,21 @@ export class HttpAccess {
   }
 }
 
-/** Turns the header of a request into the message of a login. @throws Error if it has another form */
+/** Converts a Basic `Authorization` header to a SASL PLAIN message. @throws Error if the header is malformed */
 function plainMessage(authorization: string): Uint8Array {
   const [, encoded = ''] = /^Basic +(\S+)$/i.exec(authorization) ?? [];
   const [name, password] = split(atob(encoded));
   return new TextEncoder().encode(`\0${name}\0${password}`);
 }
 
-/** Takes apart what `atob` returns: a character for each byte of UTF-8. */
+/** Decodes the output of `atob` (one character per UTF-8 byte) and splits it into username and password. */
 function split(bytes: string): readonly [name: string, password: string] {
   const credentials = new TextDecoder().decode(Uint8Array.from(bytes, (each) => each.charCodeAt(0)));
   const at = credentials.indexOf(':');
   return at < 0 ? [credentials, ''] : [credentials.slice(0, at), credentials.slice(at + 1)];
 }
 
-/** A request over HTTP, as the checks of the other ports see one. */
+/** Adapts an HTTP request to the `RequestContext` that authentication and authorization expect. */
 function senderOf({ remote, isEncrypted }: Sent): RequestContext {
   let principal = ANONYMOUS;
   return {

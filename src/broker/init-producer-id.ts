@@ -7,16 +7,13 @@ import { ownerOf } from './group-clients.ts';
 import { serves } from './serves.ts';
 import { knownTo } from './versions.ts';
 
-/** From this version on, there is an error of its own for fenced producers. */
+/** The first version of InitProducerId that supports PRODUCER_FENCED. */
 const FENCED_SINCE = 4;
 const PRODUCER_EPOCH_MAX = 32_767;
-/** A producer waits as long for its id as for the answer to any other request. */
+/** Matches a producer's usual request timeout. */
 const ALLOCATION_TIMEOUT_MS = 30_000;
 const ATTEMPT_TIMEOUT_MS = 3_000;
-/**
- * Errors that pass by themselves: the broker registers shortly, for the first time or under a new epoch, and
- * a busy controller will have time again.
- */
+/** Transient allocation errors: the broker is about to register or re-register, or the controller is busy. */
 const PASSING: ReadonlySet<string> = new Set([
   'BROKER_ID_NOT_REGISTERED',
   'STALE_BROKER_EPOCH',
@@ -24,8 +21,8 @@ const PASSING: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * Hands out producer ids from a block of this broker's own, so that the controller is asked once per block.
- * Ids are never reused: the rest of a block is lost with the process.
+ * Assigns producer ids from a block reserved for this broker, so the controller is contacted once per block.
+ * Ids are never reused: the rest of a block is discarded when the process exits.
  */
 class ProducerIdBlock {
   #next = 0;
@@ -71,7 +68,7 @@ export const initProducerId = serves(InitProducerId, async (context, request, fr
       return answer(ERROR_CODE.NONE, producerId, producerEpoch + 1);
     return answer(ERROR_CODE.NONE, await block.take(context), 0);
   } catch (error) {
-    // The producer only has to ask again, and every client does so for this error.
+    // Report transient errors as COORDINATOR_NOT_AVAILABLE, which every client retries.
     if (error instanceof KafkaError && PASSING.has(error.code))
       return answer(ERROR_CODE.COORDINATOR_NOT_AVAILABLE, -1, -1);
     return answer(codeOf(error), -1, -1);

@@ -66,7 +66,7 @@ async function find(
   return replicas.listOffset(topic.id, partitionIndex, timestamp, currentLeaderEpoch, isolationLevel);
 }
 
-/** True when a negative timestamp has a meaning in the version that the caller speaks. */
+/** True if this special (negative) timestamp is defined in the request's version. */
 function isKnownPosition({ caller, apiVersion }: RequestContext, timestamp: number): boolean {
   const since = POSITION_SINCE.get(timestamp);
   return since !== undefined && (caller.encoding === 'websocket' || apiVersion >= since);

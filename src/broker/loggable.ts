@@ -1,8 +1,8 @@
-/** Makes the fields of a request fit for a log line: short, and without secrets. */
+/** Sanitizes request fields for logging: it truncates them and removes secrets. */
 
 /** Longer than a topic name, and than nearly every principal. */
 const STRING_LENGTH_MAX = 300;
-/** The values of one line, in all of its lists and objects together. */
+/** The maximum number of values in one log line, including nested ones. */
 const VALUES_MAX = 100;
 /** Configs with such names hold credentials, in Kafka and in the tools around it. */
 const SECRET_NAME = /password|secret|jaas|\.key$/i;

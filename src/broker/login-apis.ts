@@ -1,5 +1,3 @@
-/** The APIs by which callers log in, and those by which administrators look after users. */
-
 import { ERROR_CODE, KafkaError } from '../protocol/errors.ts';
 import { AlterUserScramCredentials } from '../protocol/messages/alter-user-scram-credentials.ts';
 import {
@@ -17,7 +15,7 @@ export const saslHandshake = serves(SaslHandshake, ({ logins }, { mechanism }, f
     logins.begin(from, mechanism);
     return { errorCode: ERROR_CODE.NONE, mechanisms };
   } catch (error) {
-    // Clients are told what they may choose from.
+    // The error response still lists the supported mechanisms.
     if (error instanceof KafkaError) return { errorCode: error.errorCode, mechanisms };
     throw error;
   }
@@ -40,7 +38,7 @@ export const describeUserScramCredentials = serves(DescribeUserScramCredentials,
   const results = names.map((user): Described => {
     const credentialInfos = found.get(user);
     if (credentialInfos) return { user, errorCode: ERROR_CODE.NONE, errorMessage: null, credentialInfos };
-    const errorMessage = `there is no user ${JSON.stringify(user)}`;
+    const errorMessage = `user ${JSON.stringify(user)} does not exist`;
     return { user, errorCode: ERROR_CODE.RESOURCE_NOT_FOUND, errorMessage, credentialInfos: [] };
   });
   return { throttleTimeMs: 0, errorCode: ERROR_CODE.NONE, errorMessage: null, results };

@@ -2,7 +2,10 @@ import type { Clock } from '../platform/ports.ts';
 import { TokenBucket } from '../platform/time/token-bucket.ts';
 import { KafkaError } from '../protocol/errors.ts';
 
-/** An attempt was rejected unchecked, because too many from its address have failed. */
+/**
+ * An authentication attempt was rejected without being checked, because too many from its address have
+ * failed.
+ */
 export class TooManyFailuresError extends KafkaError {
   constructor(failureRateMax: number) {
     super(
@@ -19,12 +22,12 @@ interface Source {
   queued: number;
 }
 
-/** Longer than a bucket takes to fill up again. */
+/** Idle sources are evicted after this time, by which their token bucket has refilled. */
 const FORGET_AFTER_MS = 5000;
 
 /**
- * Limits the rate at which authentications from one source may fail. The checks of a source run one at a time, so
- * parallel attempts cannot outrun the count, and no source has more than one password waiting to be hashed.
+ * Rate-limits failed authentications per source. A source's checks run one at a time, so parallel attempts
+ * cannot bypass the limit, and each source has at most one password being hashed.
  */
 export class LoginLimiter {
   readonly #clock: Clock;
@@ -37,7 +40,10 @@ export class LoginLimiter {
     this.#failureRateMax = failureRateMax;
   }
 
-  /** Runs a check in its turn, and counts a failure if it throws. @throws TooManyFailuresError */
+  /**
+   * Runs a check after the source's earlier ones, and counts a failure if it throws. @throws
+   * TooManyFailuresError
+   */
   check<Result>(name: string, check: () => Result | Promise<Result>): Promise<Result> {
     const source = this.#sourceOf(name);
     const charge = (count: number) =>

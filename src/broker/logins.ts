@@ -30,11 +30,11 @@ import { LoginLimiter, TooManyFailuresError } from './login-limiter.ts';
 import { BROKER_METRICS } from './metrics.ts';
 
 export interface LoginsOptions {
-  /** Whoever knows one of them may do everything. */
+  /** The accepted cluster secrets. A caller that authenticates with one of them has full access. */
   readonly clusterSecrets: readonly string[];
-  /** Users have to log in again after this time; 0 for never. */
+  /** Users must re-authenticate after this time. 0 disables re-authentication. */
   readonly connectionsMaxReauthMs: number;
-  /** Checks tokens; undefined if nobody logs in by these. */
+  /** Token validation settings; undefined if OAUTHBEARER is disabled. */
   readonly tokens?: TokenCheck | undefined;
   readonly limits?: typeof DEFAULT_LIMITS;
   /** Hashes the passwords of PLAIN and HTTP; on this thread by default. */
@@ -61,26 +61,29 @@ interface Session {
 
 export interface LoginStep {
   readonly answer: Uint8Array;
-  /** The time after which the caller has to log in again; 0 for never, and before the last step. */
+  /**
+   * The time until the caller must re-authenticate. 0 if the session does not expire or the exchange is
+   * incomplete.
+   */
   readonly sessionLifetimeMs: number;
 }
 
 const DEFAULT_LIMITS = { loginFailureRatePerAddressMax: 10, bytesBeforeLoginMax: 2 ** 20 };
 const SALT_BYTES = 16;
-/** A failed login is answered this late, which slows down whoever tries passwords. */
+/** The response to a failed authentication is delayed by this time to slow down password guessing. */
 const FAILURE_DELAY_MS = 500;
 const SCRAM_NAMES = Object.keys(SCRAM_MECHANISMS) as ScramMechanism[];
 
 /**
- * Lets callers prove who they are. A connection stays with the user who logged in first, who may have to do so again
- * before a time (KIP-368).
+ * Authenticates connections with SASL. A connection keeps its first principal, and may have to
+ * re-authenticate before its session expires (KIP-368).
  */
 export class Logins {
   readonly #options: LoginsOptions;
   readonly #crypto: Crypto;
   readonly #attempts = new WeakMap<Caller, Attempt>();
   readonly #sessions = new WeakMap<Caller, Session>();
-  /** Callers whose login failed. They have no other try. */
+  /** Connections on which authentication failed. They get no second attempt. */
   readonly #refused = new WeakSet<Caller>();
   readonly #ofNodes: readonly ScramCredential[];
   /** Callers with a message that is being checked. */
@@ -100,10 +103,10 @@ export class Logins {
     this.#logger = boundedLogger(options.logger, clock);
   }
 
-  /** Begins a login. @throws KafkaError UNSUPPORTED_SASL_MECHANISM, ILLEGAL_SASL_STATE */
+  /** Starts a SASL exchange. @throws KafkaError UNSUPPORTED_SASL_MECHANISM, ILLEGAL_SASL_STATE */
   begin({ caller }: RequestContext, mechanism: string): void {
     if (this.#refused.has(caller))
-      throw new KafkaError('ILLEGAL_SASL_STATE', 'a login has failed on this connection');
+      throw new KafkaError('ILLEGAL_SASL_STATE', 'authentication has already failed on this connection');
     if (this.#checking.has(caller))
       throw new KafkaError('ILLEGAL_SASL_STATE', 'an authentication is in progress on this connection');
     const exchange = this.#exchangeFor(caller, mechanism);
@@ -112,10 +115,10 @@ export class Logins {
     this.#attempts.set(caller, { mechanism, exchange });
   }
 
-  /** The mechanisms by which a caller can log in. */
+  /** Returns the SASL mechanisms available to a caller. */
   offeredTo(caller: Caller): string[] {
     const { tokens } = this.#options;
-    // Otherwise, whoever listens on the way would learn the password or the token.
+    // PLAIN and OAUTHBEARER send the secret itself, so they require TLS or a loopback connection.
     const isPrivate = caller.isEncrypted || isLocal(caller);
     return [
       ...SCRAM_NAMES,
@@ -125,13 +128,14 @@ export class Logins {
     ];
   }
 
-  /** Takes the next message of a login. @throws KafkaError */
+  /** Processes the client's next SASL message. @throws KafkaError */
   async next(from: RequestContext, message: Uint8Array): Promise<LoginStep> {
     const { caller } = from;
     const attempt = this.#attempts.get(caller);
-    // Nobody takes two steps at once.
+    // Remove the attempt during the check, so that a concurrent message on the connection is rejected.
     this.#attempts.delete(caller);
-    if (!attempt) throw new KafkaError('ILLEGAL_SASL_STATE', 'name a mechanism first (SaslHandshake)');
+    if (!attempt)
+      throw new KafkaError('ILLEGAL_SASL_STATE', 'send SaslHandshake first to select a mechanism');
     this.#checking.add(caller);
     try {
       const step = await this.#check(caller, attempt, message);
@@ -152,7 +156,8 @@ export class Logins {
     message: Uint8Array,
   ): Promise<IteratorResult<Uint8Array, Proved>> {
     const { bytesBeforeLoginMax } = this.#options.limits ?? DEFAULT_LIMITS;
-    // Nodes are counted apart, so that a client with a wrong password on their machine does not lock them out.
+    // Node failures are counted separately, so that a client with a wrong password cannot lock out a node on
+    // its host.
     const kind = mechanism === CLUSTER_SECRET ? NODE : USER;
     return this.#limiter.check(`${kind} ${caller.remote.replace(/:\d+$/, '')}`, () => {
       if (message.length > bytesBeforeLoginMax)
@@ -164,14 +169,17 @@ export class Logins {
     });
   }
 
-  /** Closes the connection of a caller who had to log in again and did not, as Kafka does with its next request. */
+  /** Closes the connection if its SASL session has expired. As in Kafka, this is checked on the next request. */
   closeIfEnded({ caller, clientId }: RequestContext): boolean {
     const session = this.#sessions.get(caller);
     const { clock, meter = silentMeter } = this.#options;
     if (session === undefined || clock.monotonicMs() < session.endsAtMs) return false;
-    this.#logger.info({ ...session.principal, clientId, remote: caller.remote }, 'A login has ended');
+    this.#logger.info(
+      { ...session.principal, clientId, remote: caller.remote },
+      'A SASL session has expired',
+    );
     meter.counter(BROKER_METRICS.endedLogins).add();
-    caller.close('the login has ended');
+    caller.close('the SASL session has expired');
     return true;
   }
 
@@ -179,7 +187,7 @@ export class Logins {
     const principal = { type: mechanism === CLUSTER_SECRET ? NODE : USER, name: user };
     const before = this.#sessions.get(caller)?.principal ?? principal;
     if (principalText(before) !== principalText(principal))
-      throw new LoginError(user, 'this connection belongs to another user');
+      throw new LoginError(user, 'this connection is already authenticated as another user');
     const { clock, connectionsMaxReauthMs, logger } = this.#options;
     const lifetimeMs = Math.min(
       untilMs === undefined ? Number.POSITIVE_INFINITY : Math.max(untilMs - clock.wallMs(), 1),
@@ -189,7 +197,7 @@ export class Logins {
     );
     this.#sessions.set(caller, { principal, endsAtMs: clock.monotonicMs() + lifetimeMs });
     caller.identify(principal);
-    logger.debug({ ...principal, mechanism, remote: caller.remote }, 'A caller logged in');
+    logger.debug({ ...principal, mechanism, remote: caller.remote }, 'A caller authenticated');
     return { answer, sessionLifetimeMs: Number.isFinite(lifetimeMs) ? Math.ceil(lifetimeMs) : 0 };
   }
 
@@ -215,7 +223,7 @@ export class Logins {
   #credentialOf(user: string, mechanism: ScramMechanism): ScramCredential & { readonly hash: HashName } {
     const image = this.#options.image();
     const { number, hash } = SCRAM_MECHANISMS[mechanism];
-    // Also made for a user who exists, so that both take the same time.
+    // The fake is computed for existing users too, so that timing does not reveal whether a user exists.
     const fake = this.#fakes.of(image, user, mechanism);
     return { ...(image.scramCredentials.get(credentialKey({ user, mechanism: number })) ?? fake), hash };
   }
@@ -230,12 +238,15 @@ export class Logins {
     const user = error instanceof LoginError ? error.user : undefined;
     const { message: reason } = error as Error;
     const fields = { user, mechanism, clientId, remote: caller.remote, reason };
-    this.#logger.warn(fields, isUnchecked ? 'A login was rejected unchecked' : 'A login failed');
+    this.#logger.warn(
+      fields,
+      isUnchecked ? 'Authentication was rejected by the rate limit' : 'Authentication failed',
+    );
     await new Promise<void>((resolve) => timers.set(FAILURE_DELAY_MS, resolve));
     // Clients give up after an error response, but retry after a disconnect, and these credentials may be right.
     if (isUnchecked) caller.close(reason);
-    // The answer leaves first.
-    else timers.soon(() => caller.close('the login failed'));
+    // Close after the error response has been sent.
+    else timers.soon(() => caller.close('authentication failed'));
   }
 }
 

@@ -28,7 +28,7 @@ export function hasPartition(
   name: string,
   partition: number,
 ): boolean {
-  // Its partitions are never new, and each look-up would describe all of them.
+  // `__consumer_offsets` never gains partitions, and looking it up would build an image of each one.
   if (topicId === OFFSETS_TOPIC_ID || name === OFFSETS_TOPIC_NAME) return true;
   return partition < (topicAsked(image, topicId, name)?.partitions.length ?? 0);
 }
@@ -40,7 +40,7 @@ interface Waiter {
 
 export class MetadataCatchUp {
   readonly #options: MetadataCatchUpOptions;
-  /** In the order of arrival, so that batches for one partition are appended in that order. */
+  /** Waiters in arrival order, so that batches for one partition are appended in that order. */
   readonly #waiters = new Set<Waiter>();
   readonly #applying: Pause;
   #targetIndex = 0;

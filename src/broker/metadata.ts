@@ -19,9 +19,9 @@ import { serves } from './serves.ts';
 type Asked = NonNullable<MetadataRequest['topics']>[number];
 type TopicResponse = MetadataResponse['topics'][number];
 
-/** A client waits at most this long for a topic that its request creates. kcat waits 5 s for an answer. */
+/** The maximum wait for an auto-created topic. It is below kcat's metadata timeout of 5 s. */
 const AUTO_CREATE_TIMEOUT_MS = 3_000;
-/** LISTENER_NOT_FOUND came with this version of Metadata. */
+/** The first version of Metadata that supports LISTENER_NOT_FOUND. */
 const LISTENER_NOT_FOUND_SINCE = 6;
 /** The longest wait for a committed change to be applied here, which normally takes a round trip. */
 const APPLIED_WAIT_MS_MAX = 1_000;
@@ -82,8 +82,8 @@ export const metadata = serves(Metadata, async (context, request, from) => {
 });
 
 /**
- * The broker that clients should send controller requests to. If they cannot reach the controller, it is this
- * one, since any broker passes them on.
+ * Returns the broker that clients should send controller requests to. If they cannot reach the controller,
+ * this broker reports itself, because any broker can forward those requests.
  */
 function controllerFor(context: BrokerContext, { reachable }: ClusterView): number {
   const controllerId = context.controller.controllerId();
@@ -100,7 +100,10 @@ function describeAsked(
   return topic && describeTopic(view, topic, unreachable);
 }
 
-/** `denial` is the error of a topic that would have been created for another caller. */
+/**
+ * Describes a missing topic. `denial` is set if auto-creation was skipped because the caller is not
+ * authorized.
+ */
 function missing({ topicId, name }: Asked, denial: ErrorName | undefined): TopicResponse {
   const isNoName = topicId === ZERO_UUID && topicNameProblem(name ?? '') !== undefined;
   const code: ErrorName = isNoName ? 'INVALID_TOPIC_EXCEPTION' : (denial ?? unknownTopic(topicId));
@@ -123,9 +126,8 @@ function describeTopic(view: ClusterView, topic: TopicImage, unreachable: ErrorN
 }
 
 /**
- * Creates missing topics, as far as that succeeds. A topic that could not be created is answered as unknown,
- * and the client asks again. Waits until this broker knows the new topics itself, so that the first answer
- * already has them.
+ * Auto-creates missing topics, and waits until this broker has applied them so that the first response
+ * includes them. A topic that could not be created is reported as unknown, and the client retries.
  */
 async function createMissing(
   context: BrokerContext,
@@ -161,7 +163,7 @@ async function createMissing(
       if (errorCode === ERROR_CODE.NONE)
         context.audit.changed(Metadata.name, from, { ...creationOf(name), outcome: 'done' });
       if (await isApplied(context, name))
-        context.logger.info({ topic: name, ...fromOf(from) }, 'Created a topic because it was asked for');
+        context.logger.info({ topic: name, ...fromOf(from) }, 'Auto-created a topic');
     }
   } catch (error) {
     context.logger.info(

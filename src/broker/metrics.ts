@@ -5,7 +5,7 @@ export const BROKER_METRICS = {
     name: 'odradek_refusals_total',
     type: 'counter',
     labels: ['api', 'error'],
-    help: 'Requests, or parts of them (a partition, a topic), that were refused',
+    help: 'Rejected requests, or rejected parts of requests such as a topic or partition',
     worry:
       'an error other than those of a leader change (NOT_LEADER_OR_FOLLOWER, FENCED_LEADER_EPOCH) keeps growing',
   },
@@ -26,20 +26,20 @@ export const BROKER_METRICS = {
     name: 'odradek_client_throttles_total',
     type: 'counter',
     labels: ['quota'],
-    help: 'Answers that told a client to wait, because it was beyond its quota',
+    help: 'Responses that throttled a client for exceeding its quota',
   },
   decompressionRejections: {
     name: 'odradek_decompression_rejections_total',
     type: 'counter',
     labels: ['scope'],
-    help: 'Produced batches that were rejected by limits.decompressedBytesMax: for the batch, the request or the node',
+    help: 'Produced batches rejected by limits.decompressedBytesMax, by the scope of the limit: batch, request or node',
     worry: 'it keeps growing: a producer sends decompression bombs, or the limit is too low',
   },
   schemaRejections: {
     name: 'odradek_schema_validation_rejections_total',
     type: 'counter',
     labels: ['reason'],
-    help: 'Produced batches that failed schema validation: missing_id, unknown_id, or unavailable (the registry; producers retry)',
+    help: 'Produced batches that failed schema validation, by reason: missing_id, unknown_id, or unavailable (the registry is down; producers retry)',
     worry:
       'it keeps growing: a producer uses the wrong serializer or subject, or the topic _schemas cannot be read',
   },
@@ -47,26 +47,26 @@ export const BROKER_METRICS = {
     name: 'odradek_failed_logins_total',
     type: 'counter',
     labels: ['reason'],
-    help: 'Failed authentications by SASL or HTTP: checked (credentials), or rejected unchecked (loginFailureRatePerAddressMax)',
+    help: 'Failed SASL and HTTP authentications, by reason: invalid (credentials) or rate-limited (loginFailureRatePerAddressMax)',
     worry: 'it keeps growing: a client has outdated credentials, or somebody is guessing passwords',
   },
   endedLogins: {
     name: 'odradek_ended_logins_total',
     type: 'counter',
-    help: 'Connections that were closed because their clients did not log in again in time',
-    worry: 'it keeps growing: a client cannot renew its login, or is too old to do so',
+    help: 'Connections closed because the client did not re-authenticate before its session expired',
+    worry: 'it keeps growing: a client cannot renew its credentials, or does not support re-authentication',
   },
   hangingTransactions: {
     name: 'odradek_hanging_transactions_total',
     type: 'counter',
-    help: 'Transactions that a partition held open and that were over for their coordinator; they were aborted there',
+    help: 'Hanging transactions that were aborted: still open in a partition, but already completed by the coordinator',
     worry:
-      'it grows: partitions lose the end of their logs, by a loss of power with flush=os or unclean elections',
+      'it grows: partitions are losing the tail of their logs, through power failures with flush=os or unclean elections',
   },
   fetchSessions: {
     name: 'odradek_fetch_sessions',
     type: 'gauge',
-    help: "Fetch sessions of Kafka's consumers (KIP-227): partitions that they need not name again in each fetch",
+    help: 'Cached incremental fetch sessions of Kafka consumers (KIP-227)',
   },
   fetchSessionPartitions: {
     name: 'odradek_fetch_session_partitions',
@@ -76,7 +76,7 @@ export const BROKER_METRICS = {
   fetchSessionEvictions: {
     name: 'odradek_fetch_session_evictions_total',
     type: 'counter',
-    help: 'Fetch sessions that made room for others; their consumers name all partitions again',
-    worry: 'it keeps growing: there are more consumers than sessions',
+    help: 'Fetch sessions evicted from the cache; their consumers fall back to a full fetch',
+    worry: 'it keeps growing: there are more consumers than the session cache can hold',
   },
 } satisfies Record<string, Metric>;

@@ -29,7 +29,7 @@ type PartitionData = ProduceRequest['topicData'][number]['partitionData'][number
 const ZSTD_SINCE = 7;
 const ACKS_VALID: ReadonlySet<number> = new Set([-1, 0, 1]);
 
-/** Appends to partitions led here, and answers once the records are as safe as `acks` demands. */
+/** Appends to partitions that this broker leads, and responds once the `acks` requirement is met. */
 export const produce = serves(Produce, async (context, request, from) => {
   const refusal = requestProblem(request);
   if (refusal?.code === 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED')
@@ -51,10 +51,11 @@ export const produce = serves(Produce, async (context, request, from) => {
         return append(context, request, topic, data, from, mayGoOn, admission);
       };
       const inSequence = (data: PartitionData, admission: Admission) => {
-        // Our own clients start a new sequence when they are told that the log does not know them.
+        // Odradek clients restart their sequence when the log does not know them, so they need no exception.
         if (from.caller.encoding === 'websocket') return answer(data, admission, () => false);
         const first = new FirstSequence(from.caller, `${name} ${topicId} ${data.index}`, data.records[0]);
-        // A transactional batch reaches the log later, together with the next one, which has to know this already.
+        // Record the rejection now: a transactional batch is appended asynchronously, together with the next
+        // batch, whose sequence check depends on it.
         if (admission.rejection) first.answered(true);
         const produced = answer(data, admission, () => first.isTaken);
         if (!(produced instanceof Promise)) first.answered(produced.errorCode !== ERROR_CODE.NONE);
@@ -68,7 +69,8 @@ export const produce = serves(Produce, async (context, request, from) => {
         const batch = { topic, partition: data.index, bytes: data.records[0], caller, decompressor };
         return schemaValidator.admit(batch, (admission) => inSequence(data, admission));
       };
-      // Each partition waits by itself. Otherwise a later request could overtake this one on a known partition.
+      // Each partition waits separately. Otherwise a later request could overtake this one on a known
+      // partition.
       const partitionResponses = await Promise.all(
         partitionData.map((data) => {
           const catchingUp = context.catchUp.until((image) => hasPartition(image, topicId, name, data.index));
@@ -96,7 +98,7 @@ export const produce = serves(Produce, async (context, request, from) => {
   context.refusals.inAnswer(Produce.name, request, { responses }, from);
   // With `acks=0` there is no response, so a failed write closes the connection, as in Kafka.
   if (refused > 0 && from.caller.encoding === 'kafka')
-    from.caller.close('a produce request without acks failed');
+    from.caller.close('a produce request with acks=0 failed');
   return undefined;
 });
 
@@ -106,7 +108,7 @@ interface Problem {
 }
 
 function requestProblem({ acks, transactionalId, topicData }: ProduceRequest): Problem | undefined {
-  // The permission to write to a transaction is checked by its id (KIP-98).
+  // Transactional writes are authorized by their transactional id (KIP-98), so the id must be present.
   const isTransactional = ({ records }: PartitionData) => records.some(isTransactionalBatch);
   if (transactionalId === null && topicData.some(({ partitionData }) => partitionData.some(isTransactional)))
     return {
@@ -124,7 +126,7 @@ function partitionProblem(
   { caller, apiVersion }: RequestContext,
 ): Problem | undefined {
   if (topic.id === OFFSETS_TOPIC_ID)
-    return { code: 'INVALID_TOPIC_EXCEPTION', message: `${topic.name} can only be read` };
+    return { code: 'INVALID_TOPIC_EXCEPTION', message: `${topic.name} is read-only` };
   const { length: partitions } = topic.partitions;
   if (index < 0 || index >= partitions)
     return { code: 'UNKNOWN_TOPIC_OR_PARTITION', message: `the topic has ${partitions} partitions` };
@@ -132,13 +134,16 @@ function partitionProblem(
   if (batch === undefined || others.length > 0)
     return {
       code: 'INVALID_RECORD',
-      message: 'one record batch per partition and request, no more, no less',
+      message: 'a request must contain exactly one record batch per partition',
     };
   if (isOlderFormat(batch))
-    return { code: 'INVALID_RECORD', message: `records come in message format ${RECORD_BATCH_MAGIC}` };
+    return { code: 'INVALID_RECORD', message: `records must use message format ${RECORD_BATCH_MAGIC}` };
   const predatesZstd = caller.encoding === 'kafka' && apiVersion < ZSTD_SINCE;
   if (predatesZstd && batch.length >= RECORD_BATCH_HEADER_BYTES && compressionOf(batch) === COMPRESSION.zstd)
-    return { code: 'UNSUPPORTED_COMPRESSION_TYPE', message: `zstd takes version ${ZSTD_SINCE} of Produce` };
+    return {
+      code: 'UNSUPPORTED_COMPRESSION_TYPE',
+      message: `zstd requires version ${ZSTD_SINCE} of Produce`,
+    };
   return undefined;
 }
 

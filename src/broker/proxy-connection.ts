@@ -3,8 +3,9 @@ import { ProxyConnection } from '../protocol/messages/proxy-connection.ts';
 import { serves } from './serves.ts';
 
 /**
- * Takes a connection on which another node passes on what a caller of its own says. What a node says of that caller is
- * believed only if the node has proved itself. Otherwise the caller is one who came from there, and can still log in.
+ * Accepts a connection on which another node proxies one of its clients. The client's address and certificate
+ * subject are used only if the proxy is trusted. Otherwise the client gets the proxy's address, and can still
+ * authenticate with SASL.
  */
 export const proxyConnection = serves(ProxyConnection, ({ access }, original, { caller }) => {
   const { remote, listener } = caller;

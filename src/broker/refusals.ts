@@ -8,7 +8,7 @@ import { isPeer, type RequestContext } from './caller.ts';
 import { loggable } from './loggable.ts';
 import { BROKER_METRICS } from './metrics.ts';
 
-/** The fields that identify what was refused, as requests and answers name them. */
+/** The request and response fields that identify the rejected resource in a log line. */
 const ID_KEYS = [
   ...['topic', 'topicName', 'name', 'topicId', 'partition', 'partitionIndex', 'partitionId', 'index'],
   ...[
@@ -24,7 +24,7 @@ const ID_KEYS = [
   ...['producerId', 'producerEpoch', 'sessionId', 'errorMessage'],
 ];
 
-/** Every classic consumer meets these whenever its group rebalances: they tell it what to do next (KIP-394). */
+/** These errors are a normal part of every classic group rebalance (KIP-394), so they are logged at `debug`. */
 const STEPS_OF_JOINING: ReadonlySet<string> = new Set(['MEMBER_ID_REQUIRED', 'REBALANCE_IN_PROGRESS']);
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -36,8 +36,8 @@ export interface RefusalsOptions {
 }
 
 /**
- * Logs and counts every refusal of a request or of a part of it. It finds them by the error codes in the
- * answers, so that no handler can forget to report one. A client that keeps asking does not flood the log.
+ * Logs and counts every full or partial rejection of a request. It scans responses for error codes, so that
+ * no handler can forget to report one. The log lines are rate-limited.
  */
 export class Rejections {
   readonly #options: RefusalsOptions;
@@ -49,16 +49,16 @@ export class Rejections {
     this.#meter = options.meter ?? silentMeter;
   }
 
-  /** Reports the refusals in an answer that is about to be sent. */
+  /** Reports the errors in a response that is about to be sent. */
   inAnswer(api: string, request: unknown, answer: unknown, from: RequestContext): void {
     if (isObject(answer))
       search(answer, [], (errorCode, refused) => this.#report(api, request, errorCode, refused, from));
   }
 
-  /** Reports a request that was refused as a whole. */
+  /** Reports a request that was rejected as a whole. */
   thrown(api: string, request: unknown, error: unknown, from: RequestContext): void {
     const errorCode = codeOf(error);
-    // This is a bug, not a refusal. The transport logs its stack trace.
+    // This is a bug, not a rejection. The transport logs its stack trace.
     if (errorCode === ERROR_CODE.UNKNOWN_SERVER_ERROR) return;
     const errorMessage = error instanceof Error ? error.message : null;
     this.#report(api, request, errorCode, () => ({ errorMessage }), from);
@@ -79,19 +79,19 @@ export class Rejections {
     const { clientId, caller } = from;
     const principal = principalText(caller.principal);
     const ids = loggable({ ...asked, ...idsOf(refused()), principal, clientId, remote: caller.remote });
-    // Nodes find the controller and the leaders by asking, so every start and every election causes such
-    // refusals, which end by themselves. The asking node logs those that do not.
+    // Nodes find the controller and the leaders by trial, so every start and election causes transient
+    // rejections. The requesting node logs those that persist.
     const isSearch = isPeer(from) && (action === 'refresh-metadata' || action === 'retry');
     this.#options.logger[isSearch || STEPS_OF_JOINING.has(error) ? 'debug' : 'info'](
       { api, error, ...ids, ...(suppressed > 0 && { suppressed }) },
-      'Refused a request',
+      'Rejected a request',
     );
   }
 }
 
 /**
- * Finds every object with an error code. The ids of the objects around it (such as the topic of a partition)
- * are added to its own, but only for those that are logged.
+ * Finds every nested object with an error code. The ids of its enclosing objects, such as a partition's
+ * topic, are collected lazily, only if the error is logged.
  */
 function search(
   node: Fields,

@@ -1,6 +1,6 @@
 /**
- * Answers each name once, however often a request repeats it. Otherwise three bytes of a request could ask for
- * another copy of a whole topic or group.
+ * Deduplicates the resources named in a request. Otherwise each three bytes of a request could add another
+ * copy of a whole topic or group to the response.
  */
 
 import type { AnyApi } from '../protocol/api.ts';
@@ -10,14 +10,14 @@ import type { Fields } from '../security/admission.ts';
 import { isPeer } from './caller.ts';
 import type { ServedApi } from './serves.ts';
 
-/** Removes the repetitions from the lists that the API declares as `distinct`. */
+/** Wraps a handler to remove duplicates from the lists that the API declares as `distinct`. */
 export function answeringOnce({ distinct }: AnyApi, handler: ServedApi['handler']): ServedApi['handler'] {
   if (!distinct) return handler;
   const [inRequest = [], inResponse = []] = [distinct.request, distinct.response].map((paths) =>
     paths?.map((path) => path.split('.')),
   );
   return (context, request, from) => {
-    // Nodes repeat nothing, and the fetches of followers are the hottest path.
+    // Skip requests from nodes: they contain no duplicates, and follower fetches are the hottest path.
     if (isPeer(from)) return handler(context, request, from);
     const response = handler(context, withoutRepetitions(request as Fields, inRequest, true), from);
     if (inResponse.length === 0) return response;
@@ -27,7 +27,7 @@ export function answeringOnce({ distinct }: AnyApi, handler: ServedApi['handler'
   };
 }
 
-/** The names that a list has had so far. Each leads to those of the list within its item. */
+/** The names seen so far in a list and, for each of them, the names seen in its nested list. */
 interface Seen {
   readonly items: Map<unknown, { readonly item: unknown; text?: string }>;
   readonly within: Map<unknown, Seen>;
@@ -36,8 +36,9 @@ interface Seen {
 const nothingSeen = (): Seen => ({ items: new Map(), within: new Map() });
 
 /**
- * Items keep their places: a topic may stand twice with different partitions, which is how consumers take turns
- * (KIP-74). @throws KafkaError if `mustAgree`, and a repetition asks for something else than the first mention
+ * Removes duplicates and preserves order. A topic may appear twice with different partitions, because
+ * consumers rotate partitions for fairness (KIP-74).
+ * @throws KafkaError if `mustAgree` is set and a duplicate differs from the first occurrence
  */
 function withoutRepetitions(message: Fields, paths: readonly string[][], mustAgree: boolean): Fields {
   const prune = (owner: Fields, [field = '', ...inner]: readonly string[], seen: Seen): Fields => {
@@ -63,7 +64,7 @@ function withoutRepetitions(message: Fields, paths: readonly string[][], mustAgr
         if (JSON.stringify(item) !== first.text)
           throw new KafkaError(
             'INVALID_REQUEST',
-            `the request repeats an item of ${field} with other values`,
+            `the request repeats an item of ${field} with different values`,
           );
       }
     }
@@ -72,7 +73,7 @@ function withoutRepetitions(message: Fields, paths: readonly string[][], mustAgr
   return paths.reduce((pruned, path) => prune(pruned, path, nothingSeen()), message);
 }
 
-/** The value by which an item names its partition, topic, group, user or other resource. */
+/** Returns the key that identifies an item's partition, topic, group, user or other resource. */
 function identityOf(item: unknown): unknown {
   if (typeof item !== 'object' || item === null) return item;
   const fields = item as Fields;
@@ -80,7 +81,7 @@ function identityOf(item: unknown): unknown {
   if (partition !== undefined) return partition;
   if (fields.resourceType !== undefined) return `${fields.resourceType} ${fields.resourceName}`;
   if (fields.entity !== undefined) return JSON.stringify(fields.entity);
-  // As in `topicAsked`, an id goes before a name. No topic name has a space.
+  // As in `topicAsked`, an id takes precedence over a name. The space prevents collisions with topic names.
   if (typeof fields.topicId === 'string' && fields.topicId !== ZERO_UUID) return `id ${fields.topicId}`;
   return fields.name ?? fields.topic ?? fields.topicName ?? fields.groupId ?? fields.user ?? fields.feature;
 }

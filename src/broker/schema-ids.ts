@@ -1,7 +1,7 @@
 /**
- * Checks the schema ids of a batch's records. In Confluent's wire format, a key or a value begins with the byte 0 and a
- * 4-byte id, unless the header `__key_schema_id` or `__value_schema_id` holds that, or the byte 1 and a 16-byte guid.
- * Pure, and allocates per distinct schema, not per record.
+ * Checks the schema ids of a batch's records. In Confluent's wire format, a key or value starts with the byte
+ * 0 and a 4-byte id. Alternatively, the header `__key_schema_id` or `__value_schema_id` holds that prefix, or
+ * the byte 1 and a 16-byte GUID. The check does no I/O, and allocates per distinct schema, not per record.
  */
 
 import type { SchemaValidation, SubjectStrategy } from '../metadata/topic-config.ts';
@@ -72,7 +72,7 @@ class PartCheck {
   readonly #headerName: string;
   /** The position of each id or guid that was accepted, by its first four bytes. */
   readonly #accepted = new Map<number, number>();
-  /** The value of the current record's last header of that name; -1 without one. */
+  /** The byte range of the current record's last schema id header, or -1 if it has none. */
   #headerStart = -1;
   #headerEnd = -1;
 

@@ -19,7 +19,7 @@ import type { DecompressionLimiter } from './decompression-limiter.ts';
 import { BROKER_METRICS } from './metrics.ts';
 import { findSchemaIdFault, type IsRegistered } from './schema-ids.ts';
 
-/** The broker's port to the schema registry. */
+/** The broker's interface to the schema registry. */
 export interface SchemaDirectory {
   /** Runs the check of one batch against the schemas in memory. It may throw if the lookups take too much work. */
   inMemory<Result>(check: (isRegistered: IsRegistered) => Result): Result;
@@ -32,11 +32,14 @@ export interface ProducedBatch {
   readonly partition: number;
   readonly bytes: Uint8Array | undefined;
   readonly caller: RequestContext['caller'];
-  /** That of the request. */
+  /** The decompressor shared by all batches of the request. */
   readonly decompressor: Decompressor;
 }
 
-/** What the log is given with a batch. It checks the batch itself first, so that a corrupt one fails as such. */
+/**
+ * The validation result passed to the log with a batch. The log runs its own checks before it applies
+ * `rejection`, so that a corrupt batch is reported as corrupt.
+ */
 export interface Admission {
   readonly decompressor: Decompressor;
   readonly rejection?: KafkaError | undefined;
@@ -68,7 +71,7 @@ export class SchemaValidator {
   readonly #options: SchemaValidatorOptions;
   /** By connection and partition: resolves once the last waiting batch has been handed to the log. */
   readonly #queues = new Map<ProducedBatch['caller'], Map<string, Promise<Outage>>>();
-  /** A batch is not kept decompressed while it waits, so its request gets a second budget, and no more. */
+  /** A batch that waited must be decompressed again, so its request gets exactly one additional budget. */
   readonly #secondBudgets = new WeakMap<Decompressor, Decompressor>();
   #lastRefresh: Promise<unknown> = Promise.resolve();
   #nextRefresh: Promise<Outage> | undefined;
@@ -82,7 +85,7 @@ export class SchemaValidator {
     return config.schemaValidation !== undefined || this.#queues.has(caller);
   }
 
-  /** Calls `append` exactly once: at once, or after the batches that arrived before. */
+  /** Validates a batch and calls `append` exactly once, either immediately or after earlier waiting batches. */
   admit<Result>(
     batch: ProducedBatch,
     append: (admission: Admission) => Result | Promise<Result>,
@@ -112,7 +115,7 @@ export class SchemaValidator {
     batch: ProducedBatch,
     ahead: Promise<Outage> | undefined,
   ): Promise<{ verdict: Verdict; outage?: Outage }> {
-    // If the batch ahead has to be retried, so has this one, or it would overtake.
+    // If the preceding batch must be retried, this one must be too, to preserve their order.
     let outage = await ahead;
     if (ahead && outage === undefined) {
       const verdict = this.#judge(batch, batch.decompressor);
@@ -156,7 +159,10 @@ export class SchemaValidator {
     return verdict;
   }
 
-  /** One refresh runs at a time. It may have begun before the schema was registered, so all callers share the next. */
+  /**
+   * Refreshes the registry. A refresh in progress may predate the schema's registration, so callers share the
+   * next one.
+   */
   #refresh(): Promise<Outage> {
     const { timers } = this.#options;
     this.#nextRefresh ??= this.#lastRefresh.then(() => {
@@ -180,7 +186,7 @@ export class SchemaValidator {
   }
 }
 
-/** Every producer retries this error, and knows that nothing was written. */
+/** Uses NOT_ENOUGH_REPLICAS, because every producer retries that error and knows that nothing was written. */
 const unavailable = (outage: string, decompressor: Decompressor): Verdict => ({
   decompressor,
   reason: 'unavailable',
@@ -190,7 +196,7 @@ const unavailable = (outage: string, decompressor: Decompressor): Verdict => ({
   ),
 });
 
-/** Gives the outcome of the first call to the second as well, so that the log does not decompress the batch again. */
+/** Caches the first call's result for the second call, so that the log does not decompress the batch again. */
 function sharedOnce(decompressor: Decompressor): Decompressor {
   let kept: { readonly records: Uint8Array } | { readonly error: unknown } | undefined;
   return (compression, body) => {

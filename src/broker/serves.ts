@@ -3,7 +3,10 @@ import type { Complete } from '../protocol/schema.ts';
 import type { RequestContext } from './caller.ts';
 import type { BrokerContext } from './context.ts';
 
-/** Handles one request. `undefined` sends no response; a thrown `KafkaError` refuses the whole request. */
+/**
+ * Handles one request. Returning `undefined` sends no response; throwing a `KafkaError` rejects the whole
+ * request.
+ */
 export type Handler<Request, Response> = (
   context: BrokerContext,
   request: Request,
@@ -11,9 +14,12 @@ export type Handler<Request, Response> = (
 ) => Promise<Response | undefined> | Response | undefined;
 
 interface ServesOptions {
-  /** Any broker accepts the request, and may pass it on to the active controller. */
+  /** True if any broker accepts the request and may forward it to the active controller. */
   readonly isPassedOn?: boolean;
-  /** The handler itself calls `guarded`, since only it knows of all that is asked for. */
+  /**
+   * True if the handler calls `guarded` itself, because the request alone does not list all affected
+   * resources.
+   */
   readonly isGuardedWithin?: boolean;
 }
 
@@ -23,7 +29,7 @@ export interface ServedApi extends Required<ServesOptions> {
   readonly handler: Handler<unknown, unknown>;
 }
 
-/** Says which API a handler serves. The result must be exported by `apis.ts`. */
+/** Binds a handler to its API. The result must be exported by `apis/index.ts`. */
 export function serves<Request, Response>(
   api: Api<Request, Response>,
   handler: Handler<Complete<Request>, NoInfer<Response>>,

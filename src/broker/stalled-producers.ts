@@ -11,7 +11,7 @@ import type { RequestContext } from './caller.ts';
 import type { BrokerContext } from './context.ts';
 import { onHangUp } from './hang-ups.ts';
 
-/** Every client sends the second request right after the first, at worst on a new connection. */
+/** How long to wait for TxnOffsetCommit. Every client sends it right after AddOffsetsToTxn. */
 const OFFSETS_WAIT_MS = 2_000;
 
 /** For each node, by transactional id, the function that ends the wait. In tests, many nodes share a process. */
@@ -32,7 +32,7 @@ export function expectOffsets(
     stop();
     logger.info(
       { transactionalId, remote: caller.remote, waitedMs: OFFSETS_WAIT_MS },
-      'Closing the connection of a producer that sends no offsets, so that it looks for the group coordinator',
+      'Closing the connection of a stalled producer so that it rediscovers the group coordinator',
     );
     caller.close('no TxnOffsetCommit followed AddOffsetsToTxn');
   });
@@ -45,7 +45,7 @@ export function expectOffsets(
   onHangUp(caller).set(stop, stop);
 }
 
-/** Call this when the producer goes on with its transaction, on whichever connection. */
+/** Call this when the producer continues its transaction, on any connection. */
 export function stopExpectingOffsets(context: BrokerContext, transactionalId: string): void {
   waits.get(context)?.get(transactionalId)?.();
 }

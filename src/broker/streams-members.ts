@@ -1,4 +1,4 @@
-/** The API by which Kafka Streams takes part in groups (KIP-1071). The server creates its internal topics. */
+/** The group protocol of Kafka Streams (KIP-1071). The server creates the application's internal topics. */
 
 import {
   arrange,
@@ -21,11 +21,11 @@ import { clientOf, watch } from './group-clients.ts';
 import { hasHiddenTopic } from './hidden-topics.ts';
 import { serves } from './serves.ts';
 
-/** The member asks again soon in any case. */
+/** The timeout for creating internal topics. It is short, because the next heartbeat tries again. */
 const CREATE_TIMEOUT_MS = 3_000;
 
 export const streamsGroupHeartbeat = serves(StreamsGroupHeartbeat, async (context, request, from) => {
-  // The response shows which topics of the group's topology exist, and how many partitions they have.
+  // Authorize the topology's topics first, because the response reveals their existence and partition counts.
   const topologies = [request.topology, context.image().groups.get(request.groupId)?.topology];
   const topics = () => topologies.flatMap((topology) => (topology ? topicNamesOf(topology) : []));
   if (hasHiddenTopic(StreamsGroupHeartbeat, context, from, topics))
@@ -53,7 +53,7 @@ const withDetail = (
   status: answer.status?.map((status) => (isMeant(status) ? { ...status, statusDetail } : status)) ?? null,
 });
 
-/** Returns why topics could not be created. */
+/** Creates internal topics, and returns a message for each failure. */
 async function createTopics(
   context: BrokerContext,
   topics: readonly InternalTopic[],
@@ -67,9 +67,9 @@ async function createTopics(
     context.audit.denied(StreamsGroupHeartbeat.name, from, [
       { operation: 'create', resourceType: 'topic', resource: denied.name },
     ]);
-  if (denied) return [`no right to create ${denied.name}`];
+  if (denied) return [`not authorized to create ${denied.name}`];
   const admitted = topics.slice(0, from.admitTopics?.(topics.map(({ partitions }) => partitions)));
-  if (admitted.length === 0 && topics.length > 0) return ['the quota controller_mutation_rate is used up'];
+  if (admitted.length === 0 && topics.length > 0) return ['the quota controller_mutation_rate is exhausted'];
   const request = {
     topics: admitted.map(({ name, partitions, replicationFactor, topicConfigs }) => ({
       name,

@@ -1,9 +1,3 @@
-/**
- * The APIs of transactional producers, and those by which administrators look after transactions. The
- * transaction coordinator decides; it runs beside the active controller, and refuses requests on every other
- * node.
- */
-
 import { ERROR_CODE } from '../protocol/errors.ts';
 import { AddOffsetsToTxn } from '../protocol/messages/add-offsets-to-txn.ts';
 import { AddPartitionsToTxn } from '../protocol/messages/add-partitions-to-txn.ts';
@@ -16,12 +10,15 @@ import { serves } from './serves.ts';
 import { expectOffsets, stopExpectingOffsets } from './stalled-producers.ts';
 import { isAtLeast, knownTo } from './versions.ts';
 
-/** From this version on, brokers ask about many transactions at once. Older ones are for producers. */
+/**
+ * From this version on, brokers send the request, with many transactions. Older versions are sent by
+ * producers.
+ */
 const ADDS_MANY_SINCE = 4;
-/** From these versions on, the epoch rises with each transaction, and groups need not be announced (KIP-890). */
+/** From this version on, the producer epoch is bumped with each transaction (KIP-890). */
 const RAISES_EPOCH_SINCE = 5;
 const JOINS_SINCE = 5;
-/** From this version on, all of these APIs have an error of their own for fenced producers. */
+/** The first version of this API that supports PRODUCER_FENCED. */
 const FENCED_SINCE = 2;
 
 export const addPartitionsToTxn = serves(AddPartitionsToTxn, async ({ transactions }, request, from) => {
@@ -65,7 +62,10 @@ export const endTxn = serves(EndTxn, async (context, request, from) => {
   return { ...answer, errorCode: knownTo(from, FENCED_SINCE, answer.errorCode) };
 });
 
-/** Kafka's clients ask all brokers, each of which tells of the transactions that it coordinates. */
+/**
+ * Lists transactions. Kafka clients query every broker, so a node that is not the coordinator returns an
+ * empty list.
+ */
 export const listTransactions = serves(ListTransactions, async ({ transactions }, request, { caller }) => {
   const answer = await transactions.list(request);
   const hasNone = caller.encoding === 'kafka' && answer.errorCode === ERROR_CODE.NOT_COORDINATOR;

@@ -1,7 +1,6 @@
 /**
- * Asks the transaction coordinator about the first batch of a transaction in a partition, before the log takes
- * it (KIP-890). Otherwise a batch that arrives late would begin a transaction that nobody ends, and hold up all
- * readers of committed records.
+ * Verifies a transaction's first batch in a partition with the coordinator before it is appended (KIP-890).
+ * Otherwise a late batch could open a transaction that never ends and blocks all `read_committed` consumers.
  */
 
 import type { TopicImage } from '../metadata/image.ts';
@@ -17,13 +16,13 @@ import type { RequestContext } from './caller.ts';
 import type { BrokerContext } from './context.ts';
 import { askController } from './forward.ts';
 
-/** Producers leave it to the partitions to join the transaction from this version of Produce on. */
+/** From this version of Produce on, the broker adds the partition to the transaction for the producer. */
 const JOINS_SINCE = 12;
 const ABORTABLE_SINCE = 11;
 const ANSWER_MS_MAX = 10_000;
 const ATTEMPT_MS_MAX = 3_000;
 
-/** Errors of the coordinator that pass. Producers send the batch again for this one, and ask for no new leader. */
+/** Replaces transient coordinator errors. Producers retry this error without refreshing their metadata. */
 const TRY_AGAIN = 'NOT_ENOUGH_REPLICAS';
 const PASSING: ReadonlySet<ErrorName> = new Set([
   ...(['COORDINATOR_NOT_AVAILABLE', 'COORDINATOR_LOAD_IN_PROGRESS', 'NOT_COORDINATOR'] as const),
@@ -40,8 +39,8 @@ interface Check {
 }
 
 /**
- * Returns the coordinator's word on a transactional batch; undefined when there is nothing to ask, because the
- * partition takes part already, or is about to refuse the batch.
+ * Verifies a transactional batch with the coordinator. Returns undefined if no verification is needed,
+ * because the partition is already in the transaction or will reject the batch anyway.
  */
 export function verifyTransaction(
   context: BrokerContext,
@@ -58,7 +57,8 @@ export function verifyTransaction(
   };
   const { producerId, producerEpoch } = producer;
   const unverified = context.replicas.unverified(topic.id, index, producerId, producerEpoch);
-  // A partition that takes part already would accept the batch from any caller who knows the producer id.
+  // Without this check, a partition already in the transaction would accept any caller that knows the
+  // producer id.
   const isOwner = context.image().transactions.get(transactionalId)?.producerId === producerId;
   if (unverified === undefined && isOwner) return undefined;
   const version = caller.encoding === 'kafka' ? apiVersion : JOINS_SINCE;
@@ -75,7 +75,7 @@ export const isTransactionalBatch = (batch: Uint8Array): boolean =>
   batch.length >= RECORD_BATCH_HEADER_BYTES &&
   (readInt16(batch, FIELD.attributes) & ATTRIBUTE.transactional) !== 0;
 
-/** Turns an error of the coordinator into one that producers of that version of Produce know what to do with. */
+/** Maps a coordinator error to one that producers can handle in the given version of Produce. */
 function inTermsOf(version: number, error: ErrorName): ErrorName {
   if (PASSING.has(error)) return TRY_AGAIN;
   if (error === 'PRODUCER_FENCED') return 'INVALID_PRODUCER_EPOCH';
@@ -87,10 +87,10 @@ function inTermsOf(version: number, error: ErrorName): ErrorName {
 /** The checks of each broker; in tests, many brokers share a process. */
 const checksOf = new WeakMap<BrokerContext, TransactionChecks>();
 
-/** Sends all checks of one turn of the event loop in one request. */
+/** Batches all verifications from one event loop iteration into one request. */
 class TransactionChecks {
   readonly #context: BrokerContext;
-  /** The answers that are not there yet, by check. */
+  /** The results of in-flight verifications, keyed by the serialized check. */
   readonly #pending = new Map<string, Promise<ErrorName>>();
   #waiting: { readonly check: Check; readonly resolve: (error: ErrorName) => void }[] = [];
 
@@ -98,7 +98,7 @@ class TransactionChecks {
     this.#context = context;
   }
 
-  /** The batches of a producer that ask the same wait for one answer, and so stay in their order. */
+  /** Queues a verification. Identical ones share a promise, which keeps a producer's batches in order. */
   ask(check: Check): Promise<ErrorName> {
     const key = JSON.stringify(check);
     const pending = this.#pending.get(key);
@@ -118,7 +118,7 @@ class TransactionChecks {
     for (const { check, resolve } of waiting) resolve(errorOf(check));
   }
 
-  /** Returns the answer for each check of the request. */
+  /** Sends the request, and returns a function that looks up the result of each check. */
   async #request(transactions: ReadonlyMap<string, Transaction>): Promise<(check: Check) => ErrorName> {
     const request = { transactions: [...transactions.values()] };
     const options = { isRepeatable: true, attemptTimeoutMs: ATTEMPT_MS_MAX };
@@ -126,7 +126,7 @@ class TransactionChecks {
       const answer = await askController(this.#context, AddPartitionsToTxn, request, ANSWER_MS_MAX, options);
       const { errorCode = ERROR_CODE.NONE } = answer;
       if (errorCode !== ERROR_CODE.NONE) return () => errorDefinition(errorCode).name;
-      // The coordinator answers in the order of the request, which may name a transactional id twice.
+      // Results are matched by position, because the request may contain a transactional id twice.
       const errors = new Map<string, number>();
       for (const [at, key] of [...transactions.keys()].entries())
         for (const { name, resultsByPartition } of answer.resultsByTransaction[at]?.topicResults ?? [])

@@ -6,7 +6,7 @@ import type { RequestContext } from './caller.ts';
 export const isAtLeast = ({ caller, apiVersion }: RequestContext, version: number): boolean =>
   caller.encoding === 'websocket' || apiVersion >= version;
 
-/** Returns the error code for a producer. Before `fencedSince`, a fenced one is told that its epoch is invalid. */
+/** Replaces PRODUCER_FENCED with INVALID_PRODUCER_EPOCH for request versions below `fencedSince`. */
 export const knownTo = (from: RequestContext, fencedSince: number, errorCode: number): number =>
   errorCode === ERROR_CODE.PRODUCER_FENCED && !isAtLeast(from, fencedSince)
     ? ERROR_CODE.INVALID_PRODUCER_EPOCH

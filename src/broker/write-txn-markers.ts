@@ -7,17 +7,23 @@ import { ZERO_UUID } from '../protocol/uuid.ts';
 import type { BrokerContext } from './context.ts';
 import { serves } from './serves.ts';
 
-/** Shorter than the coordinator's patience. It repeats a marker that was not replicated by then. */
+/**
+ * Shorter than the coordinator's request timeout. The coordinator resends a marker that was not replicated in
+ * time.
+ */
 const REPLICATION_MS_MAX = 2_000;
 
-/** Ends transactions in the partitions that this broker leads; answers once every in-sync replica has the markers. */
+/**
+ * Writes transaction markers to partitions that this broker leads. Resolves once all in-sync replicas have
+ * them.
+ */
 export async function writeMarkers(
   context: Pick<BrokerContext, 'image' | 'replicas'>,
   request: RequestOf<typeof WriteTxnMarkers>,
 ): Promise<ResponseOf<typeof WriteTxnMarkers>> {
-  // A replica of an older release could not read what this one stores of transactions.
+  // A replica that runs an older release could not read the stored transaction state.
   if (context.image().catalogueLevel < FEATURE_LEVEL.transactions)
-    throw new KafkaError('UNSUPPORTED_VERSION', 'transactions take the upgrade of all nodes');
+    throw new KafkaError('UNSUPPORTED_VERSION', 'transactions require all nodes to be upgraded');
   const markers = request.markers.map(async ({ topics, transactionResult, ...ids }) => {
     const marker = { ...ids, isCommit: transactionResult };
     const write = async (name: string, partitionIndex: number) => {

@@ -1,35 +1,35 @@
 /**
- * Applies the rules of an API to one request. What the caller has no right to is cut out of the request and refused
- * with an error of its own, while the rest is carried out. So nobody learns whether something exists that is not for
- * them, and no handler has to think of it.
+ * Applies an API's access rules to a request. Unauthorized items are removed and rejected individually, and
+ * the rest is executed. Callers therefore cannot learn whether an unauthorized resource exists, and handlers
+ * need no checks of their own.
  */
 
 import { CLUSTER_NAME, type Operation, type Resource, type Rule } from '../protocol/access.ts';
 import { type ErrorName, KafkaError } from '../protocol/errors.ts';
 import { ZERO_UUID } from '../protocol/uuid.ts';
 
-/** Answers for one caller. */
+/** Makes the authorization decisions for one caller. */
 export interface Judge {
   may(operation: Operation, resource: Resource, name: string): boolean;
   mayOnAnyTopic(operation: Operation): boolean;
-  /** The name of a topic; undefined if there is none of this id. */
+  /** Returns the name of the topic with this id, if it exists. */
   topicName(topicId: string): string | undefined;
 }
 
 /** A message, or a part of one, whose type does not matter here. */
 export type Fields = Readonly<Record<string, unknown>>;
 
-/** A part of a request that is refused. */
+/** A rejected part of a request. */
 interface Refused {
   readonly request: Fields;
   readonly error: KafkaError;
 }
 
 export interface Admission {
-  /** The request with all that the caller has a right to. */
+  /** The request, reduced to its authorized items. */
   readonly request: Fields;
   readonly refused: readonly Refused[];
-  /** Nothing is left, and the handler would take that for everything. */
+  /** True if no item remains and the handler must be skipped, because it would read an empty list as "all". */
   readonly isOver: boolean;
 }
 
@@ -40,7 +40,9 @@ export const DENIED: Readonly<Record<Resource, ErrorName>> = {
   transactionalId: 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED',
 };
 
-/** Splits a request into what is carried out and what is refused. @throws KafkaError if that is all of it */
+/**
+ * Splits a request into authorized and rejected parts. @throws KafkaError if the request is denied as a whole
+ */
 export function admit(
   rules: readonly Rule[],
   request: Fields,
@@ -92,7 +94,7 @@ export function admit(
   return { request: admitted, refused, isOver };
 }
 
-/** All that stands at the end of a path, which leads through structs and lists. */
+/** Returns all values at a field path, descending through structs and lists. */
 function valuesAt(value: unknown, path: readonly string[]): unknown[] {
   if (value === null || value === undefined) return [];
   if (Array.isArray(value)) return value.flatMap((item) => valuesAt(item, path));
@@ -100,7 +102,7 @@ function valuesAt(value: unknown, path: readonly string[]): unknown[] {
   return field === undefined ? [value] : valuesAt((value as Fields)[field], inner);
 }
 
-/** Leaves out of an answer what the caller has no right to know of. */
+/** Removes from a response the resources that the caller is not authorized to see. */
 export function withoutHidden(rules: readonly Rule[], answer: Fields, judge: Judge): Fields {
   let shown = answer;
   for (const rule of rules) {
@@ -109,7 +111,7 @@ export function withoutHidden(rules: readonly Rule[], answer: Fields, judge: Jud
     const value = shown[field];
     if (!Array.isArray(value)) continue;
     const isHidden = (item: unknown) => {
-      // The name says enough where there is one. A topic without one does not exist, which is nothing to hide.
+      // Authorize by name if there is one. A topic without a name does not exist, so it need not be hidden.
       const named = isFields(item) && item.name ? { ...item, topicId: ZERO_UUID } : item;
       const problem = problemOf(rule, named, judge);
       return problem === 'UNKNOWN_TOPIC_ID' ? undefined : problem;
@@ -120,7 +122,7 @@ export function withoutHidden(rules: readonly Rule[], answer: Fields, judge: Jud
   return shown;
 }
 
-/** Adds the answer to what was refused to the answer to the rest. */
+/** Merges the error response for the rejected items into the handler's response. */
 export function withRejected(answer: Fields, refusal: Fields): Fields {
   const joined: Record<string, unknown> = { ...answer };
   for (const [field, items] of Object.entries(refusal)) {
@@ -129,7 +131,10 @@ export function withRejected(answer: Fields, refusal: Fields): Fields {
   return joined;
 }
 
-/** An item that was answered in part and refused in part, such as a group with topics, becomes one again. */
+/**
+ * Concatenates two result lists. A partly rejected item, such as a group with several topics, is merged into
+ * one.
+ */
 function joinedLists(answered: unknown, refused: readonly unknown[]): unknown[] {
   const joined = Array.isArray(answered) ? [...answered] : [];
   const places = new Map(joined.map((item, index) => [ownerOf(item), index]));
@@ -154,11 +159,14 @@ function hasOtherRight({ orOnCluster, orOnAnyTopic }: Rule, judge: Judge): boole
 
 interface Split {
   readonly kept: unknown[];
-  /** The other items by their errors. */
+  /** The rejected items, grouped by error. */
   readonly cut: ReadonlyMap<ErrorName, unknown[]>;
 }
 
-/** Splits a list, or (`inner`) a list within each of its items. */
+/**
+ * Splits a list into kept and rejected items. If `inner` is given, splits that nested list of each item
+ * instead.
+ */
 function split(
   items: readonly unknown[],
   [inner]: readonly string[],
@@ -187,7 +195,7 @@ function split(
   return { kept, cut };
 }
 
-/** Empties the lists of a request that name resources, to make room for those that are refused. */
+/** Returns a copy of the request with empty resource lists, as a template for its rejected parts. */
 function withoutLists(request: Fields, rules: readonly Rule[]): Fields {
   const lists = rules.flatMap(({ named = '' }) => {
     const [field = ''] = named.split('.');
@@ -196,7 +204,10 @@ function withoutLists(request: Fields, rules: readonly Rule[]): Fields {
   return { ...request, ...Object.fromEntries(lists) };
 }
 
-/** Kafka's ConfigResource.Type of topics and groups. The configs of all others are the cluster's. */
+/**
+ * Kafka's ConfigResource.Type of topics and groups. All other types are authorized against the cluster
+ * resource.
+ */
 const CONFIGS_OF_TOPIC = 2;
 const CONFIGS_OF_GROUP = 32;
 
@@ -230,8 +241,9 @@ function problemOf({ on, operation }: Rule, item: unknown, judge: Judge): ErrorN
 }
 
 /**
- * The name of a topic and that of its id, since handlers differ in which they follow where somebody gives both.
- * Undefined if nothing has this id: the topic may be so new that only other nodes know it.
+ * Returns the topic names to authorize. If an item has both a name and an id, both are checked, because
+ * handlers differ in which they use. Returns undefined for an unknown id: the topic may be so new that only
+ * other nodes know it.
  */
 function topicNames({ name, topic, topicId }: Fields, judge: Judge): string[] | undefined {
   const given = name ?? topic ?? '';

@@ -1,6 +1,6 @@
 /**
- * SCRAM reveals a user's salt and iteration count before the client has proved anything. So that this does not show
- * which users exist, an unknown user gets a fake credential that looks like the real ones and never changes.
+ * SCRAM reveals a user's salt and iteration count before the client has authenticated. To prevent user
+ * enumeration, an unknown user gets a stable fake credential that looks like the real ones.
  */
 
 import type { MetadataImage } from '../metadata/image.ts';
@@ -14,7 +14,7 @@ import {
   textOf,
 } from '../protocol/scram.ts';
 
-/** What a caller can see of a credential, apart from the random value of its salt. */
+/** The properties of a credential that a caller can observe, apart from the random value of its salt. */
 interface Shape {
   /** A number of random bytes, or the text that Kafka's Java tools generate: a 130-bit number in base 36. */
   readonly salt: number | 'base36';
@@ -25,9 +25,9 @@ interface CountedShape extends Shape {
   readonly users: number;
 }
 
-/** That of `odradek users set`. */
+/** The shape of the credentials that `odradek users set` creates. */
 const DEFAULT_SHAPE: Shape = { salt: 16, iterations: SCRAM_ITERATIONS.min };
-/** Each shape costs a hash at every login, so only the most common ones are imitated. */
+/** Each shape costs one hash per authentication, so only the most common ones are imitated. */
 const SHAPES_MAX = 16;
 const BLOCK_BYTES = 64;
 
@@ -43,21 +43,21 @@ export class FakeCredentials {
     this.#ownKey = ownKey;
   }
 
-  /** Returns a credential that no password fits. */
+  /** Returns a credential that no password matches. */
   of(image: MetadataImage, user: string, mechanism: ScramMechanism): ScramCredential {
     const { hmac } = this.#digests;
     const seed = hmac('sha256', this.#keyIn(image), bytesOf(`${mechanism} ${user}`));
     const derive = (purpose: string) => hmac('sha512', seed, bytesOf(purpose));
     const shape = chosen(this.#shapesIn(image, mechanism), derive);
-    // No proof has a hash of this length.
+    // An empty key never equals a hash, so every client proof fails.
     const noKey = new Uint8Array(0);
     return { salt: saltOf(shape, derive), iterations: shape.iterations, storedKey: noKey, serverKey: noKey };
   }
 
   /**
-   * The directory id of the first broker is random, the same on every node, and outlasts restarts. Clients can read
-   * it only with the permission that also lists the users. A key that came from a password or from the cluster
-   * secret would let anybody test guesses offline.
+   * Returns the key from which fakes are derived: the first broker's directory id. It is random, identical on
+   * every node and stable across restarts, and reading it requires the same permission as listing users. A
+   * key derived from a password or the cluster secret would allow offline guessing.
    */
   #keyIn({ brokers }: MetadataImage): Uint8Array {
     const first = brokers.get(Math.min(...Array.from(brokers.values(), ({ id }) => id)));
@@ -87,7 +87,7 @@ export class FakeCredentials {
   }
 }
 
-/** The same bytes for the same purpose and user. */
+/** Derives pseudorandom bytes that are deterministic for a given purpose and user. */
 type Derive = (purpose: string) => Uint8Array;
 
 const numberOf = (bytes: Uint8Array, bits: number): bigint =>

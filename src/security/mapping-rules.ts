@@ -1,4 +1,4 @@
-/** The names of users from their certificates, by Kafka's `ssl.principal.mapping.rules`. */
+/** Maps certificate subjects to usernames, like Kafka's `ssl.principal.mapping.rules`. */
 
 interface Rule {
   readonly pattern: RegExp;
@@ -10,8 +10,9 @@ const DEFAULT: Rule = { pattern: /^.*$/s, replacement: '$&', letters: '' };
 const RULE = /\s*(?:(DEFAULT)|RULE:((?:\\.|[^\\/])*)\/((?:\\.|[^\\/])*)\/([LU]?))\s*(?:,|$)/y;
 
 /**
- * Reads rules such as `RULE:^CN=([^,]*),.*$/$1/L, DEFAULT`. The first whose pattern fits the whole name makes the new
- * one, in lower (L) or upper (U) letters. @throws SyntaxError
+ * Parses rules such as `RULE:^CN=([^,]*),.*$/$1/L, DEFAULT`. The first rule that matches the whole subject
+ * produces the username, optionally in lower (L) or upper (U) case.
+ * @throws SyntaxError
  */
 export function mappingOf(rules: string): (subject: string) => string | undefined {
   const parsed: Rule[] = [];
@@ -19,7 +20,7 @@ export function mappingOf(rules: string): (subject: string) => string | undefine
   while (RULE.lastIndex < rules.length) {
     const at = RULE.lastIndex;
     const match = RULE.exec(rules);
-    if (!match) throw new SyntaxError(`no rule: ${rules.slice(at)}`);
+    if (!match) throw new SyntaxError(`invalid mapping rule: ${rules.slice(at)}`);
     const [, isDefault, pattern = '', replacement = '', letters = ''] = match;
     parsed.push(isDefault ? DEFAULT : { pattern: new RegExp(`^(?:${pattern})$`), replacement, letters });
   }

@@ -1,6 +1,6 @@
 /**
- * The server's side of a login (SASL, RFC 4422): a client proves that it knows a password. Nobody learns from an
- * answer whether a user exists.
+ * The server side of the password-based SASL mechanisms (RFC 4422). No response reveals whether a user
+ * exists.
  */
 
 import type { Digests, HashName, Random } from '../platform/ports.ts';
@@ -19,11 +19,11 @@ import {
 } from '../protocol/scram.ts';
 
 /**
- * Finds what is kept of a user's passwords, which have the salt and the iterations in common. If there is no such
- * user, it returns a fake credential that nothing fits.
+ * Returns a user's stored credentials, which share one salt and iteration count. For an unknown user, it
+ * returns a fake credential that no password matches.
  */
 export type FindCredentials = (user: string) => readonly [ScramCredential, ...ScramCredential[]];
-/** The same for credentials of several hash functions. */
+/** Like `FindCredentials`, but returns the credentials for several hash functions. */
 type FindHashedCredentials = (user: string) => readonly (ScramCredential & { readonly hash: HashName })[];
 
 export type Pbkdf2 = (...args: Parameters<Digests['pbkdf2']>) => Uint8Array | Promise<Uint8Array>;
@@ -34,27 +34,28 @@ export interface Crypto {
 }
 
 /**
- * One login: it is sent the client's messages and yields the answers. It returns the user with the last answer.
+ * One SASL exchange. The generator receives the client's messages, yields the server's challenges, and
+ * returns the user with the final response.
  * @throws KafkaError SASL_AUTHENTICATION_FAILED
  */
 export type Exchange = Generator<Uint8Array, Proved, Uint8Array>;
-/** The same where a check takes a while. */
+/** An `Exchange` with asynchronous steps. */
 export type AsyncExchange = AsyncGenerator<Uint8Array, Proved, Uint8Array>;
 
 export interface Proved {
   readonly user: string;
   readonly answer: Uint8Array;
-  /** The time on the wall clock at which the proof ends; unset, it does not. */
+  /** The wall-clock time at which the credential expires, if it does. */
   readonly untilMs?: number;
 }
 
 const NONCE_BYTES = 18;
 
-/** The login failed. `user` is for the log: it may be anything that somebody typed. */
+/** Authentication failed. `user` is unverified client input, for logging only. */
 export class LoginError extends KafkaError {
   readonly user: string;
 
-  constructor(user: string, message = 'the name or the password is wrong') {
+  constructor(user: string, message = 'invalid username or password') {
     super('SASL_AUTHENTICATION_FAILED', message);
     this.user = user;
   }
@@ -66,7 +67,8 @@ export function* scramExchange(hash: HashName, find: FindCredentials, { digests,
   const [, authorized = '', clientFirst = ''] = /^[ny],(a=[^,]*)?,(.*)$/s.exec(first) ?? [];
   const { n, r: clientNonce = '' } = attributesOf(clientFirst);
   const user = unescapedName(n ?? '');
-  if (n === undefined || clientNonce === '') throw new LoginError(user, 'this is no first message of SCRAM');
+  if (n === undefined || clientNonce === '')
+    throw new LoginError(user, 'malformed SCRAM client-first message');
   checkActsForItself(user, unescapedName(authorized.slice(2)));
   const credentials = find(user);
   const [{ salt, iterations }] = credentials;
@@ -76,7 +78,7 @@ export function* scramExchange(hash: HashName, find: FindCredentials, { digests,
   const last = textOf(yield bytesOf(serverFirst));
   const { c = '', r, p = '' } = attributesOf(last);
   const header = first.slice(0, first.length - clientFirst.length);
-  // librdkafka before 2.6.1 puts its own nonce in front once more, and Kafka lets it.
+  // librdkafka before 2.6.1 prepends its own nonce a second time, and Kafka accepts that.
   if (!r?.endsWith(nonce) || c !== toBase64(bytesOf(header))) throw new LoginError(user);
   const signed = bytesOf(`${clientFirst},${serverFirst},${last.slice(0, last.lastIndexOf(',p='))}`);
   const proof = proofIn(p, user);
@@ -96,7 +98,10 @@ function proofIn(encoded: string, user: string): Uint8Array {
   }
 }
 
-/** PLAIN (RFC 4616): the client sends the password itself. It may fit any of the user's credentials. */
+/**
+ * PLAIN (RFC 4616): the client sends the password itself, which may match any of the user's SCRAM
+ * credentials.
+ */
 export async function* plainExchange(
   find: FindHashedCredentials,
   digests: Digests,
@@ -114,5 +119,5 @@ export async function* plainExchange(
 
 export function checkActsForItself(user: string, authorized: string): void {
   if (authorized !== '' && authorized !== user)
-    throw new LoginError(user, 'nobody acts for another user here');
+    throw new LoginError(user, 'the authorization id must be empty or equal to the username');
 }

@@ -1,4 +1,4 @@
-/** Decides who may do what, by the entries of the access control list (as Kafka's StandardAuthorizer does). */
+/** Evaluates ACLs with the semantics of Kafka's StandardAuthorizer. */
 
 import type { AclImage } from '../metadata/acls.ts';
 import { canonicalAddress } from '../platform/text/address.ts';
@@ -15,46 +15,46 @@ import { PrefixIndex } from './prefix-index.ts';
 import { type Principal, principalText } from './principal.ts';
 import { escapedTwice, fromJavaSpelling } from './subject-names.ts';
 
-/** The sender of a request, as entries name it. */
+/** The principal and host of a request, which ACLs are matched against. */
 export interface Sender {
   readonly principal: Principal;
-  /** The IP address, as `canonicalAddress` spells it. */
+  /** The IP address, normalized by `canonicalAddress`. */
   readonly host: string;
 }
 
 export interface PermissionOptions {
   readonly superUsers: readonly string[];
-  /** The answer for a resource that no entry covers. */
+  /** Whether access is allowed to a resource that no ACL matches. */
   readonly allowEveryoneIfNoAclFound: boolean;
 }
 
 const EVERYBODY = `User:${WILDCARD}`;
 
-/** A letter that no entry names. */
+/** A character that occurs in no ACL's resource name. */
 const IN_NO_NAME = '\u0000';
 
-/** Whoever is allowed the operations on the right is allowed that on the left as well. Denials imply nothing. */
+/** For each operation, the operations whose ALLOW entries imply it. DENY entries imply nothing. */
 const IMPLIED_BY: { readonly [operation in Operation]?: readonly Operation[] } = {
   describe: ['read', 'write', 'delete', 'alter'],
   describeConfigs: ['alterConfigs'],
 };
 
-/** The operations that entries allow and deny, a bit for each. */
+/** Bit masks of the allowed and denied operations. */
 interface Grant {
   allowed: number;
   denied: number;
 }
 
-/** The entries of one resource pattern, by `granteeOf` their principal and host. */
+/** The grants of one resource pattern, keyed by `granteeOf(principal, host)`. */
 type Grants = Map<string, Grant>;
 
 const granteeOf = (principal: string, host: string): string => `${host.length} ${host}${principal}`;
 
-/** The entries for the resources of one type. A check costs the same with ten of them as with 100,000. */
+/** An index of the ACLs of one resource type. A check costs the same with 10 ACLs as with 100,000. */
 class Entries {
   readonly #literal = new Map<string, Grants>();
   readonly #prefixed: PrefixIndex<Grants>;
-  /** For each grantee, a name for each pattern on which it is allowed something. */
+  /** For each grantee, one sample resource name per pattern on which it has an ALLOW entry. */
   readonly allowedTo = new Map<string, { readonly name: string; readonly grant: Grant }[]>();
 
   constructor(acls: readonly AclImage[]) {
@@ -99,7 +99,7 @@ export class Permissions {
   readonly #acls = new Map<number, AclImage[]>();
   /** Each type is indexed when it is first needed. */
   readonly #entries = new Map<Resource, Entries>();
-  /** A request checks many names for one sender. */
+  /** Caches the last sender's identities, because one request checks many resources. */
   #last: (Sender & Identities) | undefined;
 
   constructor(acls: Iterable<AclImage>, options: PermissionOptions) {
@@ -112,12 +112,12 @@ export class Permissions {
     return this.#identitiesOf(sender).isSuperUser;
   }
 
-  /** A denial wins over any permission. */
+  /** Returns whether the operation is authorized. DENY takes precedence over ALLOW. */
   may(sender: Sender, operation: Operation, resource: Resource, name: string): boolean {
     const { isSuperUser, grantees } = this.#identitiesOf(sender);
     if (isSuperUser) return true;
     const covering = this.#entriesOf(resource).covering(name);
-    // Nobody acts as a node only because no entry forbids it.
+    // `allowEveryoneIfNoAclFound` never grants `clusterAction`, which would let any client act as a node.
     if (covering.length === 0)
       return this.#options.allowEveryoneIfNoAclFound && operation !== 'clusterAction';
     let [allowed, denied] = [0, 0];
@@ -131,9 +131,13 @@ export class Permissions {
     return (denied & denying(operation)) === 0 && (allowed & allowing(operation)) !== 0;
   }
 
-  /** Returns whether there could be a resource of this type on which the sender may do that. */
+  /**
+   * Returns whether the sender is authorized for the operation on at least one possible resource of this
+   * type.
+   */
   mayOnAny(sender: Sender, operation: Operation, resource: Resource): boolean {
-    // Only entries for every name cover this one. Any other permission comes from an entry for the sender.
+    // Only wildcard ACLs match this name. Any other permission must come from one of the sender's ALLOW
+    // entries.
     if (this.may(sender, operation, resource, IN_NO_NAME)) return true;
     const { allowedTo } = this.#entriesOf(resource);
     const wanted = allowing(operation);

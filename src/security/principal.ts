@@ -1,22 +1,25 @@
 /**
- * The security layer knows who calls. It is pure data and decisions, and may import only `metadata/`,
+ * The security layer authenticates and authorizes callers. It does no I/O, and may import only `metadata/`,
  * `protocol/` and `platform/`.
  */
 
-/** An identity that callers act under; Kafka writes it `User:alice`. */
+/** The identity of a caller, written as `User:alice` in Kafka. */
 export interface Principal {
   readonly type: string;
   readonly name: string;
 }
 
-/** The type of users and of clients that have not logged in. */
+/** The principal type of users, including anonymous clients. */
 export const USER = 'User';
-/** The type of nodes, and of whoever else knows the secret of the cluster. They may do everything. */
+/** The principal type of nodes, and of any caller that knows the cluster secret. It has full access. */
 export const NODE = 'Node';
-/** The mechanism by which nodes log in: SCRAM-SHA-256 with the secret of the cluster, under the node's client id. */
+/**
+ * The SASL mechanism between nodes: SCRAM-SHA-256 with the client id as username and the cluster secret as
+ * password.
+ */
 export const CLUSTER_SECRET = 'ODRADEK-CLUSTER-SECRET';
 
-/** The principal of every connection whose caller has not proved another one. */
+/** The principal of an unauthenticated connection. */
 export const ANONYMOUS: Principal = { type: USER, name: 'ANONYMOUS' };
 
 export const principalText = ({ type, name }: Principal): string => `${type}:${name}`;

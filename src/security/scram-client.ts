@@ -20,19 +20,19 @@ export interface Login {
 
 const HASH = 'sha256';
 const NONCE_BYTES = 18;
-/** Without channel binding. */
+/** The GS2 header of a client that does not support channel binding. */
 const GS2_HEADER = 'n,,';
-/** More than any server asks for; a fake one could keep a client busy for long. */
+/** Caps the iteration count, so that a malicious server cannot keep the client busy hashing. */
 const ITERATIONS_MAX = 10 * SCRAM_ITERATIONS.max;
-/** Each node has its own salt for the cluster secret. */
+/** The size of the salted password cache. Each node uses a different salt for the cluster secret. */
 const SALTS_KEPT = 64;
 
-/** Logs in by SCRAM-SHA-256, as often as there are connections. */
+/** The client side of SCRAM-SHA-256. One instance can authenticate many connections. */
 export class ScramClient {
   readonly #login: Login;
   readonly #digests: Digests;
   readonly #random: Random;
-  /** The last salted passwords, since making one takes milliseconds. */
+  /** Caches salted passwords, because computing one takes milliseconds. */
   readonly #salted = new Map<string, ReturnType<typeof scramCredential>>();
 
   constructor(login: Login, digests: Digests, random: Random) {
@@ -42,8 +42,9 @@ export class ScramClient {
   }
 
   /**
-   * The messages of one login. Each answer of the server is handed to `next`. It ends when the server has proved
-   * that it knows the password, too. @throws ProtocolError if it does not, or says something else
+   * Yields the client's messages for one exchange. Pass each server response to `next`. The generator
+   * finishes once the server's signature has been verified.
+   * @throws ProtocolError if the signature or a response is invalid
    */
   *messages(): Generator<Uint8Array, void, Uint8Array> {
     const nonce = toBase64(this.#random.bytes(NONCE_BYTES));
@@ -51,7 +52,7 @@ export class ScramClient {
     const serverFirst = textOf(yield bytesOf(GS2_HEADER + clientFirst));
     const { r = '', s = '', i = '' } = attributesOf(serverFirst);
     if (!r.startsWith(nonce) || r === nonce)
-      throw new ProtocolError('the login was answered with another nonce');
+      throw new ProtocolError('the server responded with an invalid SCRAM nonce');
     const { saltedPassword, storedKey, serverKey } = this.#credentialFor(s, Number(i));
     const withoutProof = `c=${toBase64(bytesOf(GS2_HEADER))},r=${r}`;
     const signed = bytesOf(`${clientFirst},${serverFirst},${withoutProof}`);
@@ -60,12 +61,14 @@ export class ScramClient {
     const proof = toBase64(xor(clientKey, hmac(HASH, storedKey, signed)));
     const { v = '' } = attributesOf(textOf(yield bytesOf(`${withoutProof},p=${proof}`)));
     if (!isEqual(fromBase64(v), hmac(HASH, serverKey, signed)))
-      throw new ProtocolError('the server does not know the password, so it is another one');
+      throw new ProtocolError(
+        'invalid SCRAM server signature: the server does not know the password and may be an impostor',
+      );
   }
 
   #credentialFor(salt: string, iterations: number) {
     if (!(iterations >= 1 && iterations <= ITERATIONS_MAX))
-      throw new ProtocolError(`the server asks for ${iterations} iterations`);
+      throw new ProtocolError(`the server requested an unsupported count of ${iterations} iterations`);
     const by = `${salt} ${iterations}`;
     const known = this.#salted.get(by);
     if (known) return known;

@@ -1,6 +1,6 @@
 /**
- * The spellings of a certificate's subject (RFC 2253). An ACL must match in each of them: a DENY rule that misses
- * because of its spelling fails silently.
+ * Normalizes the string forms of a certificate subject (RFC 2253). An ACL must match in every form, or a DENY
+ * rule could silently fail to apply.
  */
 
 /** Java writes these attributes as an OID and DER in hex, where OpenSSL has a name and text. */
@@ -28,7 +28,10 @@ const DER_STRING = /^#(?:0c|13|16)(?:[0-7][\da-f]|81[\da-f]{2})((?:[\da-f]{2})*)
 const USER_PREFIX = 'User:';
 const SPECIAL = /[,+"\\<>;]/g;
 
-/** Rewrites a subject or principal from Java's spelling, and so Kafka's, to that of principals here. Other names are unchanged. */
+/**
+ * Converts a subject or principal from the form that Java and Kafka use to Odradek's. Other names are
+ * unchanged.
+ */
 export function fromJavaSpelling(name: string): string {
   if (!name.includes('=')) return name;
   const start = name.startsWith(USER_PREFIX) ? USER_PREFIX.length : 0;

@@ -1,4 +1,4 @@
-/** Logins by token (OAUTHBEARER, RFC 7628): an issuer whom this cluster trusts has signed who the caller is. */
+/** Token authentication (OAUTHBEARER, RFC 7628): validates a JWT signed by an issuer that the cluster trusts. */
 
 import type { JWTPayload, JWTVerifyGetKey } from 'jose';
 import { truncated } from '../platform/logging/bounded-logger.ts';
@@ -8,7 +8,7 @@ import { type AsyncExchange, checkActsForItself, LoginError } from './mechanisms
 import { SEPARATOR } from './token-client.ts';
 
 interface TokenRules {
-  /** A token has to be meant for one of these; for anybody, if there are none. */
+  /** A token's audience must include one of these. If the list is empty, the audience is not checked. */
   readonly expectedAudience: readonly string[];
   readonly expectedIssuer?: string | undefined;
   readonly scopeClaimName: string;
@@ -18,20 +18,23 @@ interface TokenRules {
 
 export interface TokenCheck {
   readonly rules: TokenRules;
-  /** Finds the key that a token names. */
+  /** Looks up the key that a token was signed with. */
   readonly keys: JWTVerifyGetKey;
   readonly clock: Clock;
 }
 
-/** How far the clocks of the issuer and of this node may be apart, as in Kafka. */
+/** The tolerated clock skew between the issuer and this node, as in Kafka. */
 const CLOCK_SKEW_SECONDS = 30;
-/** More than any client sends, extensions included. */
+/**
+ * The maximum number of key-value pairs parsed from a message. No client sends this many, even with
+ * extensions.
+ */
 const PAIRS_MAX = 64;
 
 export async function* bearerExchange(check: TokenCheck): AsyncExchange {
   const [header = '', ...pairs] = textOf(yield new Uint8Array(0)).split(SEPARATOR, PAIRS_MAX);
   const token = pairs.map((pair) => /^auth=Bearer +(\S+)$/i.exec(pair)?.[1]).find(Boolean);
-  if (token === undefined) throw new LoginError('', 'this is no message with a token');
+  if (token === undefined) throw new LoginError('', 'the OAUTHBEARER message contains no bearer token');
   const { user, untilMs } = await proved(token, check);
   checkActsForItself(user, /^[ny],a=(.*),$/s.exec(header)?.[1] ?? '');
   return { user, untilMs, answer: new Uint8Array(0) };
@@ -50,7 +53,7 @@ async function proved(token: string, { rules, keys, clock }: TokenCheck) {
       requiredClaims: ['exp', subClaimName],
     });
     const untilMs = Number(payload.exp) * 1000;
-    // The tolerance is for tokens that are not valid yet.
+    // The clock tolerance applies only to tokens that are not yet valid, not to expired ones.
     if (untilMs <= nowMs) throw new Error('it has expired');
     const scopes = [payload[scopeClaimName]].flat().flatMap((scope) => String(scope).split(' '));
     if (requiredScope !== undefined && !scopes.includes(requiredScope))
@@ -66,13 +69,14 @@ async function proved(token: string, { rules, keys, clock }: TokenCheck) {
 
 function nameIn(payload: JWTPayload, claim: string): string {
   const name = payload[claim];
-  if (typeof name !== 'string' || name === '') throw new Error(`its claim ${claim} is no name`);
+  if (typeof name !== 'string' || name === '')
+    throw new Error(`its claim ${claim} must be a non-empty string`);
   return name;
 }
 
-const reasonOf = (error: unknown) => `the token is not valid here: ${truncated((error as Error).message)}`;
+const reasonOf = (error: unknown) => `invalid token: ${truncated((error as Error).message)}`;
 
-/** The name in a token that proves nothing. */
+/** Returns the unverified username of an invalid token, for logging. */
 function claimed(name: () => string): string {
   try {
     return name();

@@ -26,12 +26,15 @@ export interface ActiveControllerOptions {
 }
 
 /**
- * Kafka's clients are shown a former coordinator for this long. Apache Kafka lists a crashed broker about as
- * long (`broker.session.timeout.ms`, 9 s), so every client copes with it.
+ * A former coordinator stays in the metadata sent to Kafka clients for this long. Apache Kafka lists a
+ * crashed broker about as long (`broker.session.timeout.ms`, 9 s), so every client tolerates it.
  */
 const FORMER_COORDINATOR_LISTED_MS = 10_000;
 
-/** The services that decide for the whole cluster. They are active while this node leads the quorum. */
+/**
+ * The cluster-wide services: the controller and both coordinators. They are active while this node leads the
+ * quorum.
+ */
 export class ActiveController {
   readonly controller: Controller;
   readonly coordinator: GroupCoordinator;
@@ -79,7 +82,10 @@ export class ActiveController {
     });
   }
 
-  /** Handles a request to the active controller. The quorum itself decides about its voters. */
+  /**
+   * Dispatches a request for the active controller to a coordinator, the quorum (voter changes) or the
+   * controller.
+   */
   handle<Request, Response>(api: Api<Request, Response>, request: Request): Promise<Response> {
     const coordinate = this.#coordinates(api as AnyApi);
     if (coordinate) return coordinate(request as never) as Promise<Response>;
@@ -87,7 +93,7 @@ export class ActiveController {
     return this.#voterChanges.handle(api as AnyApi, request) as Promise<Response>;
   }
 
-  /** Returns the coordinators' handler of an API by which brokers ask them. */
+  /** Returns the coordinator's handler if the API is one that brokers send to a coordinator. */
   #coordinates(api: AnyApi): ((request: never) => Promise<unknown>) | undefined {
     const { addPartitions, list, describe } = this.transactions;
     if (api === AddPartitionsToTxn) return addPartitions;
@@ -103,7 +109,7 @@ export class ActiveController {
     this.controller.onLeader(epoch, image(), predecessor && raft.lastLeader);
     this.coordinator.onLeader(predecessor?.isDead ? 'dead' : 'unknown');
     this.transactions.onLeader(epoch);
-    // It was found dead while nobody could fence it.
+    // The previous leader was detected as dead while there was no controller to fence it.
     if (predecessor?.isDead) this.controller.brokerUnreachable(predecessor.id);
   }
 
@@ -113,7 +119,7 @@ export class ActiveController {
     this.controller.onNotLeader();
   }
 
-  /** Call this when the quorum may have another leader. */
+  /** Call this whenever the quorum leader may have changed. */
   onQuorumChange(): void {
     const { leaderId, epoch } = this.#options.raft;
     if (leaderId !== undefined) this.#noteCoordinator(leaderId);

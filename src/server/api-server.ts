@@ -24,7 +24,7 @@ interface Served {
   readonly peers: Peers;
 }
 
-/** Makes the server of all that callers ask of a node: the APIs of brokers, and those of the quorum. */
+/** Creates a node's RPC server, which serves both the broker APIs and the Raft APIs. */
 export function apiServer(context: BrokerContext, { config, platform, raft, peers }: Served): RpcServer {
   const { network, clock, timers, logger, meter } = platform;
   const { image } = context;

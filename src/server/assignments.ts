@@ -1,4 +1,4 @@
-/** Tells the replicas of this broker what the cluster's metadata means for them. */
+/** Translates changes of the cluster metadata into assignments for this broker's replicas. */
 
 import type { LogDirectory } from '../log/log-directory.ts';
 import { brokerConfigIn, COPY_RATE } from '../metadata/broker-configs.ts';
@@ -44,7 +44,8 @@ function changedPartitions(
       return isChanged && partition.replicas.includes(brokerId);
     })
     .map((partition) => ({
-      // Named one by one: to copy all of them takes several times as long, and a failover may change thousands of partitions.
+      // Fields are listed explicitly: a spread is several times slower, and a failover may change thousands
+      // of partitions.
       topicId: topic.id,
       partition: partition.partition,
       replicas: partition.replicas,
@@ -79,11 +80,14 @@ function movedAway(before: TopicImage | undefined, after: TopicImage, brokerId: 
 }
 
 /**
- * Removes the logs that the cluster took from this broker while this process was down: those of removed
- * topics, and of partitions that moved to other brokers. The image may go from before a topic's creation to
- * after its removal in one step, so no delta reports such a topic. This broker's registration is committed
- * after everything that it ever applied, so a replica that the image lacks by then was certainly removed. This
- * must not be called for a folder that knew no cluster at start: its logs are of unknown origin and stay.
+ * Removes the logs of topics that were deleted, and of partitions that were reassigned, while this broker was
+ * down. No delta may report them, because the image can skip from before a topic's creation to after its
+ * deletion.
+ *
+ * Call it once this broker's registration is applied. The registration is committed after everything that the
+ * broker ever applied, so a replica that is missing from the image by then was definitely removed. Do not
+ * call it if the data directory belonged to no cluster at startup: its logs are of unknown origin and must be
+ * kept.
  */
 export function removeStrayLogs(
   image: MetadataImage,
@@ -96,11 +100,11 @@ export function removeStrayLogs(
     ({ topicId, partition }) => !image.partition(topicId, partition)?.replicas.includes(brokerId),
   );
   if (removed.length === 0) return;
-  logger.info({ logs: removed.length }, 'Removing logs that were taken from this broker meanwhile');
+  logger.info({ logs: removed.length }, 'Removing logs that are no longer assigned to this broker');
   void replicas.applyAssignments({ changed: [], removed });
 }
 
-/** Returns how many bytes a second a broker may copy for partitions that move to it. */
+/** Returns the replication throttle, in bytes per second, for partitions being reassigned to this broker. */
 export function copyRateOf(image: MetadataImage, brokerId: number): number {
   return Number(brokerConfigIn(image, brokerId, COPY_RATE) ?? Number.POSITIVE_INFINITY);
 }

@@ -26,7 +26,7 @@ export function brokerConfig(config: NodeConfig): BrokerConfig {
     ...BROKER_DEFAULTS,
     autoCreateTopics: config.autoCreateTopics,
     logDir,
-    // Described when somebody asks: that would be a good part of a node's start.
+    // Computed on first use, because it would noticeably slow down startup.
     get shown() {
       shown ??= shownConfig(config, logDir);
       return shown;
@@ -50,13 +50,14 @@ function shownConfig(config: NodeConfig, logDir: string): ShownConfig[] {
 
 function shownOpenListeners(config: NodeConfig): ShownConfig {
   const value = openListeners(config).join(',');
-  const documentation = 'Other machines reach these listeners, and nobody there has to prove who they are.';
+  const documentation =
+    'The listeners that are reachable from other machines and do not require authentication.';
   return { name: OPEN_LISTENERS, value, type: 'list', isDefault: value === '', documentation };
 }
 
 /**
- * The limits of connections from an address that are set for a broker while it runs, with the quota of that address. The
- * others are in its config.
+ * Returns the dynamic connection limits for an IP address: those set as broker configs, and the address's
+ * connection rate quota. Limits that are not returned come from the node's static config.
  */
 export function connectionLimitsIn(
   image: MetadataImage,

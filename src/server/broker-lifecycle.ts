@@ -18,29 +18,35 @@ export interface BrokerLifecycleOptions {
   readonly controller: ControllerLink;
   readonly catalogueVersion: number;
   readonly heartbeatMs: number;
-  /** A broker that hears no controller for this long has surely been fenced by one. */
+  /** After this long without a response from a controller, the broker assumes that it has been fenced. */
   readonly isolationTimeoutMs: number;
   /** The registration to send; undefined until the node knows its cluster. */
   registration(): BrokerRegistrationRequest | undefined;
   /** The last metadata index applied here. */
   metadataIndex(): number;
-  /** The replicas whose copy here is damaged. */
+  /** Returns the local replicas that are corrupt. */
   damagedReplicas(): BrokerHeartbeatRequest['offlineReplicas'];
-  /** The machine that this broker shares with others. */
+  /** The `machine` config: the name of the host that this broker shares with other nodes. */
   readonly machine: string | null;
-  /** Called when this broker is fenced, or has heard no controller for too long, and when that ends. */
+  /**
+   * Called with true when this broker is fenced or isolated from the controller, and with false when it
+   * recovers.
+   */
   onFenced(fenced: boolean): void;
-  /** Called when the cluster's catalogue level is too new for this broker, which must not go on then. */
+  /** Called when the cluster's feature level is too new for this broker, which must then exit. */
   onTooOld(): void;
 }
 
 const RETRY_MS = 50;
 /**
- * The delay after the controller refused this broker because another process has its id. That rarely changes
- * within milliseconds, only when the other process is just ending.
+ * The retry delay after DUPLICATE_BROKER_REGISTRATION. It is longer than `RETRY_MS`, because the conflict
+ * clears quickly only if the other process is already exiting.
  */
 const DUPLICATE_RETRY_MS = 500;
-/** A stopping broker that hears no controller for this long is probably stopping with its whole cluster. */
+/**
+ * A controlled shutdown gives up after this long without a controller, since the whole cluster is probably
+ * stopping.
+ */
 const CONTROLLER_LOST_MS = 2000;
 
 /**
@@ -75,7 +81,7 @@ export class BrokerLifecycle {
     return this.#fenced;
   }
 
-  /** The reason why the controller refuses to register this broker; undefined when it does not refuse. */
+  /** The reason why the controller rejects this broker's registration, if it does. */
   get refusal(): string | undefined {
     return this.#refusal;
   }
@@ -95,15 +101,18 @@ export class BrokerLifecycle {
   }
 
   /**
-   * Asks the controller to move the leadership of this broker's partitions to others. Resolves when the
-   * controller lets the broker go or `timeoutMs` have passed.
+   * Requests a controlled shutdown, which moves this broker's partition leaderships to other brokers.
+   * Resolves when the controller approves the shutdown or after `timeoutMs`.
    */
   shutDown(timeoutMs: number): Promise<void> {
     const { timers, logger } = this.#options;
     if (this.#brokerEpoch < 0) return Promise.resolve();
     return new Promise((resolve) => {
       const limit = timers.set(timeoutMs, () => {
-        logger.warn({ timeoutMs }, 'Controlled shutdown timed out; stopping with leaders in place');
+        logger.warn(
+          { timeoutMs },
+          'Controlled shutdown timed out; stopping without transferring partition leadership',
+        );
         resolve();
       });
       this.#mayStop = () => {
@@ -116,9 +125,9 @@ export class BrokerLifecycle {
   }
 
   /**
-   * Asks the controller to fence this broker and unfence it again, so that other brokers lead its partitions.
-   * This is for a full disk, and for a damaged replica while the cluster, amid an upgrade, does not
-   * understand reports about single replicas.
+   * Asks the controller to fence and then unfence this broker, so that other brokers take over its
+   * leaderships. Used for a full disk, and for a corrupt replica while the feature level is too low to report
+   * individual offline replicas.
    */
   goOffline(): void {
     this.#wantFence = true;
@@ -182,7 +191,7 @@ export class BrokerLifecycle {
     this.#setFenced(response.isFenced);
     if (response.isFenced) this.#wantFence = false;
     if (response.shouldShutDown) this.#letGo();
-    // Every step of starting and stopping waits for the next heartbeat, so that one follows soon.
+    // Each step of startup and shutdown requires a heartbeat, so send them more often during both.
     if (this.#wantShutDown) return RETRY_MS;
     if (response.isFenced) return this.#options.metadataIndex() > reported ? 0 : RETRY_MS;
     return this.#options.heartbeatMs;
@@ -206,7 +215,10 @@ export class BrokerLifecycle {
   #refused(reason: string): number {
     if (reason !== this.#refusal) {
       const { logger, brokerId } = this.#options;
-      logger.warn({ brokerId, reason }, 'The controller does not register this broker: set another nodeId');
+      logger.warn(
+        { brokerId, reason },
+        'The controller rejected the registration because the node id is in use; set a different nodeId',
+      );
     }
     this.#refusal = reason;
     return DUPLICATE_RETRY_MS;

@@ -4,7 +4,7 @@ import { configSchema, type NodeConfig } from './config.ts';
 import { type ConfigKey, configKey, keysIn, nearestKey } from './config-keys.ts';
 import { unitsOf } from './config-values.ts';
 
-/** The config can't be used. The message has a line for each wrong key and says what would be right. */
+/** The configuration is invalid. The message has one line per invalid key, with the expected value. */
 export class ConfigError extends Error {
   override readonly name = 'ConfigError';
   readonly code = 'INVALID_CONFIG';
@@ -25,7 +25,7 @@ export function nodeConfig(input: unknown): NodeConfig {
 
 /** Checks a configuration like `nodeConfig`, but returns the problems by key instead of throwing. */
 export function checkConfig(input: unknown): { config: NodeConfig } | { problems: ConfigProblem[] } {
-  // A config is read once, so to compile its checks takes longer than they do.
+  // A config is parsed only once, so compiling the schema would cost more than it saves.
   const result = configSchema.safeParse(input, { jitless: true });
   if (result.success) return { config: result.data };
   return { problems: result.error.issues.flatMap((issue) => problems(issue, input)) };
@@ -49,7 +49,7 @@ function problems(issue: z.core.$ZodIssue, input: unknown): ConfigProblem[] {
   const key = keyAt(path);
   if (!key) {
     const name = path.join('.');
-    const problem = issue.code === 'custom' ? `: ${issue.message}` : ' is a map of keys and values';
+    const problem = issue.code === 'custom' ? `: ${issue.message}` : ' must be a map of keys and values';
     return [{ name, message: `${name || 'a config'}${problem}` }];
   }
   const { name } = key;
@@ -58,7 +58,7 @@ function problems(issue: z.core.$ZodIssue, input: unknown): ConfigProblem[] {
   return [{ name, message: value === undefined ? missing(key) : wrongValue(key, value, issue) }];
 }
 
-/** The key that an issue is about. The path may lead further, into a list. */
+/** Returns the config key that a validation error refers to. The path may continue into a list element. */
 function keyAt(path: readonly string[]): ConfigKey | undefined {
   for (let length = path.length; length > 0; length--) {
     const key = configKey(path.slice(0, length).join('.'));
@@ -81,17 +81,17 @@ function missing({ name, env, description }: ConfigKey): string {
 
 function wrongValue(key: ConfigKey, value: unknown, issue: z.core.$ZodIssue): string {
   const { name, type, expects } = key;
-  const shown = key.isSecret ? 'what is set' : JSON.stringify(value);
+  const shown = key.isSecret ? 'the given value' : JSON.stringify(value);
   const nearby = nearestValue(key, value);
   const rest = nearby === undefined ? '' : `; did you mean ${nearby}?`;
   if (type === 'text' || type === 'list') {
     const quoted = typeof value === 'number' || typeof value === 'boolean' ? `; write "${value}"` : '';
     const detail = issue.code === 'invalid_type' ? '' : ` (${issue.message})`;
-    return `${name} is ${expects}, not ${shown}${detail}${quoted}`;
+    return `${name} must be ${expects}, not ${shown}${detail}${quoted}`;
   }
   const units = typeof value === 'string' && /\d/.test(value) ? unitsOf(key) : undefined;
-  const hint = units && !nearby ? `; a unit is one of ${[...units.keys()].join(', ')}` : '';
-  return `${name} is ${expects}, not ${shown}${rest}${hint}`;
+  const hint = units && !nearby ? `; valid units are ${[...units.keys()].join(', ')}` : '';
+  return `${name} must be ${expects}, not ${shown}${rest}${hint}`;
 }
 
 /** The valid value closest to a wrong one, if there is one. */

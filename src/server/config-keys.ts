@@ -2,17 +2,17 @@ import * as z from 'zod';
 import { nearest } from '../platform/text/nearest.ts';
 import { configSchema } from './config.ts';
 
-/** One key of the configuration, described for the person who sets it. */
+/** The description of one config key, used for parsing, error messages and the reference manual. */
 export interface ConfigKey {
   /**
-   * The name as in a file, with its sections in front: `limits.requestBytesMax`. `NAME` stands for a section
-   * that the config names itself: `listeners.NAME.port`.
+   * The dotted name, such as `limits.requestBytesMax`. `NAME` is a placeholder for a user-defined section
+   * name, as in `listeners.NAME.port`.
    */
   readonly name: string;
   /** The environment variable: `ODRADEK_LIMITS_REQUEST_BYTES_MAX`. */
   readonly env: string;
   readonly type: 'text' | 'integer' | 'flag' | 'choice' | 'list';
-  /** The valid values, worded to follow "is": `an integer from 0 to 65535`. */
+  /** The valid values, worded to follow "must be": `an integer from 0 to 65535`. */
   readonly expects: string;
   /** The default value; undefined when there is none. */
   readonly default: unknown;
@@ -32,7 +32,10 @@ const CHOSEN_NAME = 'NAME';
 
 type JsonSchema = z.core.JSONSchema.JSONSchema;
 
-/** The keys of each section of the schema, or the one key that stands there. A start needs a few of them, and each takes time. */
+/**
+ * Caches the keys by top-level property. They are derived lazily, because that is slow and startup needs only
+ * a few.
+ */
 const known = new Map<string, readonly ConfigKey[]>();
 
 function keysUnder(property: string): readonly ConfigKey[] {
@@ -56,7 +59,7 @@ export function configKeys(): ReadonlyMap<string, ConfigKey> {
   );
 }
 
-/** The key of this name, which may be in a section that the config names itself: `listeners.external.port`. */
+/** Looks up a key by name, including keys in user-defined sections such as `listeners.external.port`. */
 export function configKey(name: string): ConfigKey | undefined {
   const keys = keysUnder(name.split('.', 1)[0] ?? '');
   const found = keys.find((each) => each.name === name) ?? keys.find((each) => isNamedBy(name, each.name));
@@ -83,7 +86,7 @@ function configSections(): readonly string[] {
   return [...new Set(names)];
 }
 
-/** The names of the keys in a section, also in one that the config names itself; none for any other name. */
+/** Returns the key names in a built-in or user-defined section, or an empty list if there is no such section. */
 export function keysIn(section: string): string[] {
   const depth = section.split('.').length;
   return keysUnder(section.split('.', 1)[0] ?? '').flatMap((key) => {
@@ -102,7 +105,9 @@ function isNamedBy(name: string, pattern: string): boolean {
   return parts.length === known.length && known.every(fits);
 }
 
-/** The key or section that `name` probably means. A missing or wrong section hardly counts. */
+/**
+ * Suggests the key or section closest to a misspelled name. It also finds a key that is in the wrong section.
+ */
 export function nearestKey(name: string): string {
   const aliases = new Map([...configKeys().keys()].map((key) => [key.split('.').at(-1) ?? key, key]));
   for (const known of [...configSections(), ...configKeys().keys()]) aliases.set(known, known);
@@ -150,5 +155,5 @@ function keyOf(name: string, schema: JsonSchema, required: boolean): ConfigKey {
   if (schema.type === 'integer')
     return { ...common, type: 'integer', expects: `an integer${unit} from ${min} to ${max}` };
   if (schema.type === 'array') return { ...common, type: 'list', expects: 'a list' };
-  return { ...common, type: 'text', expects: 'a text' };
+  return { ...common, type: 'text', expects: 'a string' };
 }

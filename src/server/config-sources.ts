@@ -10,9 +10,9 @@ import { ConfigError, checkConfig, unknownKey } from './config-check.ts';
 import { configKey, configKeys, ENV_PREFIX, keyOfVariable, keysIn } from './config-keys.ts';
 import { folderOf, valueOfText } from './config-values.ts';
 
-/** The variable that names the config file. It is no key of the config. */
+/** The environment variable with the path of the config file. It is not a config key. */
 export const CONFIG_FILE_ENV = `${ENV_PREFIX}CONFIG`;
-/** Variables with the prefix that are no config keys, because other code reads them. */
+/** `ODRADEK_*` variables that other code reads and that are not config keys. */
 const FOREIGN_ENV: ReadonlySet<string> = new Set([
   CONFIG_FILE_ENV,
   ...['BOOTSTRAP', 'ONE_ADDRESS', 'USER', 'PASSWORD'].map((name) => ENV_PREFIX + name),
@@ -36,14 +36,17 @@ export interface ResolvedConfig {
   readonly origins: ReadonlyMap<string, string>;
 }
 
-/** One key as it was written. An undefined value revokes what an earlier source says. */
+/** One key's value from one source. An undefined value unsets the value from an earlier source. */
 interface Setting {
   readonly name: string;
   readonly value: unknown;
   readonly origin: string;
 }
 
-/** Reads, merges and checks all sources. @throws ConfigError with a line for each problem and its place */
+/**
+ * Reads, merges and validates all sources. @throws ConfigError with one line per problem, including its
+ * location
+ */
 export function resolveConfig({ file, env = {}, set = [] }: ConfigSources): ResolvedConfig {
   const problems: string[] = [];
   const settings = [
@@ -73,7 +76,7 @@ export function resolveConfig({ file, env = {}, set = [] }: ConfigSources): Reso
   return { config: result.config, origins };
 }
 
-/** The place where a key was set, or the first key of a section. */
+/** Returns where a key was set. For a section, returns where its first key was set. */
 function originOf(name: string, settings: Iterable<Setting>): string | undefined {
   return [...settings].find((each) => each.name === name || each.name.startsWith(`${name}.`))?.origin;
 }
@@ -84,17 +87,18 @@ function fileSettings({ name, text }: { name: string; text: string }): Setting[]
   const place = (position: number | undefined) =>
     position === undefined ? name : `${name}:${lines.linePos(position).line}`;
   const [error] = document.errors;
-  if (error) throw new ConfigError(`${place(error.pos[0])}: not YAML: ${error.message}`);
+  if (error) throw new ConfigError(`${place(error.pos[0])}: invalid YAML: ${error.message}`);
   const { contents } = document;
   if (contents === null || (isScalar(contents) && contents.value === null)) return [];
-  if (!isMap(contents)) throw new ConfigError(`${name}: a config file is a YAML map, such as "nodeId: 1"`);
+  if (!isMap(contents))
+    throw new ConfigError(`${name}: a config file must be a YAML map, such as "nodeId: 1"`);
 
   const settingsOf = (map: YAMLMap, prefix: string): Setting[] =>
     map.items.flatMap(({ key, value }): Setting[] => {
       const path = prefix + String(isScalar(key) ? key.value : key);
       const origin = place(isScalar(key) ? key.range?.[0] : undefined);
       if (isMap(value) && !configKey(path)) {
-        // An unknown section is one mistake, not one for each of its keys.
+        // Report an unknown section once, not once for each of its keys.
         return keysIn(path).length > 0 ? settingsOf(value, `${path}.`) : [{ name: path, value: {}, origin }];
       }
       const plain = isScalar(value) ? value.value : jsOf(value);
@@ -109,8 +113,8 @@ function fileSettings({ name, text }: { name: string; text: string }): Setting[]
 }
 
 /**
- * Converts a value from a file. A quoted text means the same as in the other sources, so it may be a number
- * with a unit. A key with nothing after the colon takes its default.
+ * Converts a value from a file. Strings are parsed as in the other sources, so they may be numbers with a
+ * unit. An empty value selects the default.
  */
 function fromFile(name: string, value: unknown): unknown {
   const key = configKey(name);
@@ -120,7 +124,7 @@ function fromFile(name: string, value: unknown): unknown {
 
 function envSettings(env: Readonly<Record<string, string | undefined>>, problems: string[]): Setting[] {
   return Object.entries(env).flatMap(([variable, text]): Setting[] => {
-    // An empty variable is probably one that a template left open, so it counts as unset.
+    // An empty variable usually comes from an unfilled template, so it is treated as unset.
     if (!variable.startsWith(ENV_PREFIX) || FOREIGN_ENV.has(variable) || !text) return [];
     const key = keyOfVariable(variable);
     if (key && !isServiceLink(text))
@@ -131,7 +135,7 @@ function envSettings(env: Readonly<Record<string, string | undefined>>, problems
       );
     } else {
       const known = Array.from(configKeys().values(), ({ env }) => env);
-      problems.push(`${variable} is no variable of Odradek; did you mean ${nearest(variable, known)}?`);
+      problems.push(`${variable} is an unknown variable; did you mean ${nearest(variable, known)}?`);
     }
     return [];
   });
@@ -145,14 +149,14 @@ function isServiceLink(text: string): boolean {
 function setSetting(written: string): Setting {
   const origin = `--set ${written}`;
   const at = written.indexOf('=');
-  if (at < 1) throw new ConfigError(`${origin}: write key=value, such as port=7001`);
+  if (at < 1) throw new ConfigError(`${origin}: expected key=value, such as port=7001`);
   const name = written.slice(0, at);
   const text = written.slice(at + 1);
   const key = configKey(name);
   return { name, value: key && text !== '' ? valueOfText(key, text) : undefined, origin };
 }
 
-/** The settings, all of known keys, as the nested object that the schema reads. */
+/** Converts settings with known dotted names to the nested object that the schema expects. */
 function treeOf(settings: Iterable<Setting>): Record<string, unknown> {
   // Without a prototype, a listener may even be called "constructor".
   const empty = (): Record<string, unknown> => Object.create(null);

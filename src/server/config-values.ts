@@ -1,6 +1,6 @@
 /**
- * Converts texts to values. A text comes from the environment, `--set` or a quoted value in a file, and the
- * type of its key says what it means.
+ * Parses config values given as strings (in the environment, `--set` or a file) according to their key's
+ * type.
  */
 import type { ConfigKey } from './config-keys.ts';
 
@@ -10,7 +10,7 @@ const BYTES = new Map([
   ['MiB', 2 ** 20],
   ['GiB', 2 ** 30],
 ]);
-/** YAML 1.1 had all of these, and people still write them. */
+/** The boolean spellings of YAML 1.1, which are still in common use. */
 const FLAGS = new Map([
   ...['true', 'yes', 'on'].map((text) => [text, true] as const),
   ...['false', 'no', 'off'].map((text) => [text, false] as const),
@@ -23,7 +23,7 @@ const MILLISECONDS = new Map([
   ['d', 86_400_000],
 ]);
 
-/** The value that a text stands for. An unreadable text is returned as it is, for the schema to refuse. */
+/** Parses a string for a key. An unparsable string is returned unchanged, so that the schema rejects it. */
 export function valueOfText(key: ConfigKey, text: string): unknown {
   switch (key.type) {
     case 'integer':
@@ -37,18 +37,18 @@ export function valueOfText(key: ConfigKey, text: string): unknown {
   }
 }
 
-/** The folder that a text names. A leading `~` stands for the home folder, as in a shell. */
+/** Expands a leading `~` to the home directory, as a shell does. */
 export function folderOf(text: string, home: string | undefined): string {
   return home && /^~(\/|$)/.test(text) ? home + text.slice(1) : text;
 }
 
-/** The units in which a text may give the key's value, by name; undefined for a plain number. */
+/** Returns the unit suffixes that a key accepts and their factors, or undefined for a unitless number. */
 export function unitsOf({ name }: Pick<ConfigKey, 'name'>): ReadonlyMap<string, number> | undefined {
   if (name.endsWith('Ms')) return MILLISECONDS;
   return name.includes('Bytes') ? BYTES : undefined;
 }
 
-/** The same number in the largest unit that divides it, such as `16 MiB`; undefined when no unit does. */
+/** Formats a value in the largest unit that divides it, such as `16 MiB`. Returns undefined if no unit does. */
 export function withUnit(key: Pick<ConfigKey, 'name'>, value: number): string | undefined {
   const units = [...(unitsOf(key) ?? [])].reverse();
   const best = units.find(([, factor]) => factor > 1 && value >= factor && value % factor === 0);

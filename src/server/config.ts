@@ -1,7 +1,7 @@
 /**
- * The schema of a node's configuration, the only place that knows its keys. A key has a type, limits, a
- * default and a description for the person who runs a node. The environment variables, `--set`, the table in
- * docs/configuration.md, `odradek config` and the messages about wrong values all follow from it.
+ * The schema of a node's configuration, and the single source of its keys. Each key has a type, bounds, a
+ * default and a description for operators. The environment variables, `--set`,
+ * docs/reference/configuration.md, `odradek config` and the validation messages are all derived from it.
  */
 import * as z from 'zod';
 import { GROUP_LIMITS } from '../coordinator/limits.ts';
@@ -24,9 +24,9 @@ import { checkOauthBearer, oauthBearer } from './login-config.ts';
 
 const integer = (low: number, high: number) => z.int().min(low).max(high);
 const count = integer;
-/** A time in milliseconds. The key's name must end in `Ms`, so that a text may give a unit (`10s`). */
+/** A duration in milliseconds. The key's name must end in `Ms` for values with a unit (`10s`) to be accepted. */
 const ms = integer;
-/** A size in bytes. The key's name must contain `Bytes`, so that a text may give a unit (`16MiB`). */
+/** A size in bytes. The key's name must contain `Bytes` for values with a unit (`16MiB`) to be accepted. */
 const bytes = (low: number) => integer(low, 2_000_000_000);
 const flag = z.boolean();
 
@@ -34,17 +34,17 @@ const flag = z.boolean();
 const voter = z.string().transform((written, context) => {
   const match = /^(\d{1,10})@(.+):(\d{1,5})$/.exec(written);
   if (!match?.[1] || !match[2] || !match[3]) {
-    const message = `"${written}" is no voter; write id@host:port, such as 1@127.0.0.1:7001`;
+    const message = `"${written}" is not a valid voter; use id@host:port, such as 1@127.0.0.1:7001`;
     context.addIssue({ code: 'custom', message });
     return z.NEVER;
   }
   return { id: Number(match[1]), host: withoutBrackets(match[2]), port: Number(match[3]) };
 });
 
-/** The origin of a page, as a browser sends it in a request. */
+/** A web origin, as a browser sends it in the `Origin` header. */
 const origin = z.string().refine(isOrigin, {
   error: ({ input }) =>
-    `"${input}" is no origin; write scheme://host:port and nothing behind it, such as https://app.example.org, or *`,
+    `"${input}" is not a valid origin; use scheme://host:port without a path, such as https://app.example.org, or *`,
 });
 
 function isOrigin(written: string): boolean {
@@ -60,7 +60,7 @@ const mappingRules = text.refine((written) => {
   } catch {
     return false;
   }
-}, 'write rules such as RULE:^CN=(.*?),.*$/$1/L, DEFAULT');
+}, 'invalid mapping rules; use rules such as RULE:^CN=(.*?),.*$/$1/L, DEFAULT');
 
 const pattern = text.refine((written) => {
   try {
@@ -68,352 +68,438 @@ const pattern = text.refine((written) => {
   } catch {
     return false;
   }
-}, 'this is no regular expression');
+}, 'not a valid regular expression');
 
-/** An identity, as the access control list writes it. */
+/** A principal in the form that ACLs use. */
 const principal = z.string().refine((written) => /^User:./.test(written), {
-  error: ({ input }) => `"${input}" is no principal; write it like User:admin`,
+  error: ({ input }) => `"${input}" is not a valid principal; use the form User:admin`,
 });
 
 const topicDefaults = z.strictObject({
-  partitions: count(1, 10_000).default(1).describe('Partitions of a topic.'),
-  replicationFactor: count(1, 100).default(3).describe('Replicas of each partition.'),
-  minInsyncReplicas: count(1, 100).default(1).describe('Its `min.insync.replicas`.'),
+  partitions: count(1, 10_000)
+    .default(1)
+    .describe(
+      "The number of partitions of a topic that is created without one. Equivalent to Kafka's `num.partitions`.",
+    ),
+  replicationFactor: count(1, 100)
+    .default(3)
+    .describe(
+      "The replication factor of a topic that is created without one. Equivalent to Kafka's `default.replication.factor`.",
+    ),
+  minInsyncReplicas: count(1, 100)
+    .default(1)
+    .describe(
+      'The `min.insync.replicas` of a topic that is created without one: the number of in-sync replicas that a write with `acks=all` requires.',
+    ),
 });
 
 const limits = z.strictObject({
   requestBytesMax: bytes(1024)
     .default(100 * 1024 * 1024)
     .describe(
-      "The largest request, as Kafka's `socket.request.max.bytes`. It also has to fit into `limits.connectionBuffersBytesMax`.",
+      "The maximum size of a request. A request must also fit within `limits.connectionBuffersBytesMax`. Equivalent to Kafka's `socket.request.max.bytes`.",
     ),
   decompressedBytesMax: bytes(1024 * 1024)
     .default(100 * 1024 * 1024)
     .describe(
-      'What the batches of one produce request may decompress to for validation; one batch, at most 64 MiB. Per second, it also limits what the node decompresses beyond 64 times the compressed size.',
+      'The maximum total size to which the batches of one produce request may decompress during validation. A single batch is also limited to 64 MiB. To contain decompression bombs, the same value limits how many bytes per second the node decompresses in excess of 64 times the compressed size.',
     ),
   requestEntriesMax: count(1000, 100_000_000)
     .default(MESSAGE_LIMITS.requestEntriesMax)
     .describe(
-      'Topics, partitions and other list entries in one request of a client, all lists together. Every 100 bytes of a name or other string count as one more; records do not count.',
+      'The maximum total number of topics, partitions and other list entries in one client request. Every 100 bytes of a string count as one additional entry. Records are not counted.',
     ),
   responseBytesMax: bytes(64 * 1024)
     .default(MESSAGE_LIMITS.responseBytesMax)
     .describe(
-      'The largest response to a client, not counting fetched records. A larger one is replaced by an error.',
+      'The maximum size of a response to a client, excluding fetched records. A larger response is replaced by an error.',
     ),
   regexSizeMax: count(100, 1_000_000)
     .default(REGEX_SIZE_MAX)
     .describe(
-      'The largest regular expression that a client may send, in characters once its repetitions are expanded: `a{1000}` counts as 1,000. It also bounds the work of matching.',
+      'The maximum size of a regular expression sent by a client, in characters after repetitions are expanded: `a{1000}` counts as 1,000. This also bounds the cost of matching.',
     ),
   connectionsMax: count(1, 1_000_000)
     .default(10_000)
-    .describe('Open sockets of one listener; further ones are refused, but not those of other nodes.'),
+    .describe(
+      "The maximum number of open connections per listener. Further client connections are refused; other nodes are exempt. Corresponds to Kafka's `max.connections`.",
+    ),
   connectionsPerAddressMax: count(1, 1_000_000)
     .default(1_000_000)
     .describe(
-      'Open sockets from one IP address, on all ports together; further ones are refused, but not those of other nodes.',
+      "The maximum number of open connections from one IP address, across all ports. Further client connections are refused; other nodes are exempt. Equivalent to Kafka's `max.connections.per.ip`.",
     ),
   connectionRateMax: count(1, 1_000_000)
     .default(1_000_000)
-    .describe('New connections a second; further ones are refused, but not those of other nodes.'),
+    .describe(
+      "The maximum number of new connections per second. Further client connections are refused; other nodes are exempt. Corresponds to Kafka's `max.connection.creation.rate`.",
+    ),
   connectionRatePerAddressMax: count(1, 1_000_000)
     .default(1_000_000)
-    .describe('The same for those from one IP address.'),
+    .describe(
+      'The maximum number of new connections per second from one IP address. Further client connections are refused; other nodes are exempt.',
+    ),
   connectionsPerPrincipalMax: count(1, 1_000_000)
     .default(1_000_000)
-    .describe('Open connections of one user; further ones are refused.'),
+    .describe(
+      'The maximum number of open connections per authenticated user. Further connections are refused.',
+    ),
   connectionRatePerPrincipalMax: count(1, 1_000_000)
     .default(1_000_000)
-    .describe('Logins of one user a second; further ones are refused.'),
+    .describe(
+      'The maximum number of connections per second that may authenticate as the same user. Further connections are refused.',
+    ),
   loginTimeoutMs: ms(100, 3600 * 1000)
     .default(10_000)
-    .describe('The time in which a client logs in where it has to; its connection is closed otherwise.'),
+    .describe(
+      'The time that a client has to authenticate on a listener that requires authentication. After that, its connection is closed.',
+    ),
   bytesBeforeLoginMax: bytes(1024)
     .default(1024 * 1024)
-    .describe('The bytes that it may send until then. This is also the largest SASL message.'),
+    .describe(
+      'The maximum number of bytes that a client may send before it authenticates, on a listener that requires authentication. This is also the maximum size of a SASL message.',
+    ),
   loginFailureRatePerAddressMax: count(1, 1_000_000)
     .default(10)
     .describe(
-      'Failed authentications per second from one IP address, by SASL and HTTP. Further attempts are rejected unchecked.',
+      'The maximum number of failed SASL and HTTP authentications per second from one IP address. Further attempts are rejected without checking their credentials.',
     ),
   inFlightRequestsMax: count(1, 10_000)
     .default(100)
-    .describe('Requests of one connection that are being handled; reading from it pauses meanwhile.'),
+    .describe(
+      'The maximum number of requests in progress per connection. At the limit, the node stops reading from the connection (backpressure).',
+    ),
   connectionIdleTimeoutMs: ms(60_000, 24 * 3600 * 1000)
     .default(10 * 60 * 1000)
-    .describe('A connection without a message in either direction for this time is closed.'),
+    .describe(
+      'The time after which an idle connection is closed. A connection is idle while no message is sent in either direction.',
+    ),
   connectionBuffersBytesMax: bytes(1024 * 1024)
     .default(256 * 1024 * 1024)
     .describe(
-      'What all connections hold together of unread answers and unfinished messages; beyond it the largest is closed.',
+      'The maximum memory that all connections together may use for unsent responses and partly received requests. When it is exceeded, the connection that uses the most is closed.',
     ),
   tailCacheBytesMax: bytes(0)
     .default(8 * 1024 * 1024)
-    .describe('The most memory for the newest batches. A node keeps as many as readers lag behind the end.'),
+    .describe(
+      'The maximum memory for caching the newest batches of all partitions. Within this limit, the cache grows with the lag of consumers and followers.',
+    ),
   directBytesPerSecondMin: bytes(0)
     .default(32 * 1024)
     .describe(
-      'A follower that gets so much of a partition in a second writes it past the page cache (Linux 6.7 and later); 0: never.',
+      'The write rate per partition, in bytes per second, at which a follower switches to direct I/O (`O_DIRECT`) and bypasses the page cache. Requires Linux 6.7 or later. 0 disables direct I/O.',
     ),
   fetchBytesMax: bytes(1024)
     .default(8 * 1024 * 1024)
-    .describe('Records in one fetch of a follower.'),
+    .describe(
+      'The maximum size of the records that a follower requests in one fetch. A larger batch is still replicated.',
+    ),
   diskFreeBytesMin: bytes(0)
     .default(1024 * 1024 * 1024)
     .describe(
-      'With less free space on its disk, a node refuses records and keeps the rest for the metadata; on a small disk, 5 % of it at most. 0: until the disk is full.',
+      'The free disk space below which the node rejects new records, to reserve the rest for the metadata log. The reserve is capped at 5% of the disk. With 0, records are accepted until the disk is full.',
     ),
   retentionCheckMs: ms(100, 24 * 3600 * 1000)
     .default(60_000)
-    .describe('How often `retention.ms` and `retention.bytes` of the topics are applied to the logs.'),
+    .describe(
+      "The interval at which each topic's `retention.ms` and `retention.bytes` are enforced. Equivalent to Kafka's `log.retention.check.interval.ms`.",
+    ),
   trashDelayMs: ms(0, 24 * 3600 * 1000)
     .default(60_000)
     .describe(
-      'How long the files of a deleted or moved partition stay in `log/.trash` before their room is freed.',
+      'The time for which the files of a deleted or reassigned partition stay in `log/.trash` before their disk space is reclaimed.',
     ),
   compactionCheckMs: ms(100, 24 * 3600 * 1000)
     .default(15_000)
-    .describe('How often the cleaner looks for logs of topics with `cleanup.policy=compact` to compact.'),
+    .describe(
+      "The interval at which the log cleaner checks topics with `cleanup.policy=compact` for logs to compact. Equivalent to Kafka's `log.cleaner.backoff.ms`.",
+    ),
   scrubIntervalMs: ms(1000, 400 * 24 * 3600 * 1000)
     .default(7 * 24 * 3600 * 1000)
     .describe(
-      'Each closed segment is read once in this time, so that damage is found, and made good from the other replicas, before a consumer meets it.',
+      'The interval at which the background scrubber reads and verifies each closed segment. Scrubbing finds corruption so that it can be repaired from other replicas before a consumer reaches it.',
     ),
   scrubBytesPerSecondMax: bytes(0)
     .default(4 * 1024 * 1024)
-    .describe('How fast that reads the disk. 0: never.'),
+    .describe(
+      'The maximum rate, in bytes per second, at which the background scrubber reads segments. 0 disables scrubbing.',
+    ),
   electionTimeoutMs: ms(50, 60_000)
     .default(1000)
     .describe(
-      'A voter that hears no leader of the quorum for this time, or up to twice as long, runs for it.',
+      'The Raft election timeout of the metadata quorum. A voter starts an election after hearing nothing from the leader for between one and two times this value.',
     ),
   raftHeartbeatMs: ms(10, 10_000)
     .default(250)
-    .describe('How often the leader of the quorum is heard. At most a third of `limits.electionTimeoutMs`.'),
+    .describe(
+      'The interval between heartbeats from the leader of the metadata quorum. Must be at most a third of `limits.electionTimeoutMs`.',
+    ),
   raftSnapshotEntries: count(10, 10_000_000)
     .default(20_000)
     .describe(
-      'A snapshot of the metadata replaces the log behind it after so many entries; after proportionally more if the last one exceeds 16 MiB.',
+      'The number of metadata log entries after which a snapshot is written to replace them. If the previous snapshot exceeds 16 MiB, the number increases proportionally.',
     ),
   wipedVoterTimeoutMs: ms(1000, 24 * 3600 * 1000)
     .default(10_000)
     .describe(
-      'A voter that is silent for this time, while its node is back with a new disk, gives its seat up to that disk.',
+      "When a voter's node returns with a new disk, the time for which the old disk must have been unreachable before the new one replaces it in the metadata quorum. See `replaceWipedVoters`.",
     ),
   brokerSessionTimeoutMs: ms(100, 600_000)
     .default(1800)
     .describe(
-      'A broker that the controller does not hear for this time is fenced: others lead its partitions.',
+      "The time without a heartbeat after which the controller fences a broker and elects new leaders for its partitions. Equivalent to Kafka's `broker.session.timeout.ms`.",
     ),
   brokerHeartbeatMs: ms(10, 60_000)
     .default(300)
-    .describe('How often a broker is heard. At most a third of `limits.brokerSessionTimeoutMs`.'),
+    .describe(
+      "The interval between a broker's heartbeats to the controller. Must be at most a third of `limits.brokerSessionTimeoutMs`. Equivalent to Kafka's `broker.heartbeat.interval.ms`.",
+    ),
   replicaLagTimeMaxMs: ms(100, 600_000)
     .default(10_000)
-    .describe('A follower that has not caught up for this time leaves the in-sync replicas.'),
+    .describe(
+      "The time after which a follower that has not caught up with its leader is removed from the in-sync replicas (ISR). Equivalent to Kafka's `replica.lag.time.max.ms`.",
+    ),
   controlledShutdownTimeoutMs: ms(0, 600_000)
     .default(10_000)
     .describe(
-      'How long a stopping node waits for others to lead its partitions. Keep it below the grace period.',
+      'The maximum time that a graceful shutdown waits for partition leadership to move to other nodes. Keep it below the termination grace period of your service manager or orchestrator.',
     ),
   groupsMax: count(1, 10_000_000)
     .default(GROUP_LIMITS.groupsMax)
     .describe(
-      'Groups in the cluster, including empty ones that only have committed offsets. A further group is rejected with POLICY_VIOLATION.',
+      'The maximum number of groups in the cluster, including empty groups that only have committed offsets. Creating another group fails with POLICY_VIOLATION.',
     ),
   groupsPerPrincipalMax: count(1, 10_000_000)
     .default(GROUP_LIMITS.groupsPerPrincipalMax)
     .describe(
-      'Groups that one principal has created. Unauthenticated clients count as one principal if `security.acls` is on, and are exempt otherwise.',
+      'The maximum number of groups created by one principal. Unauthenticated clients count as one principal if `security.acls` is enabled, and are exempt otherwise.',
     ),
   groupMembersMax: count(1, 100_000)
     .default(GROUP_LIMITS.groupMembersMax)
-    .describe('Members of one group. A further member is rejected with GROUP_MAX_SIZE_REACHED.'),
+    .describe(
+      "The maximum number of members in a group. Further members are rejected with GROUP_MAX_SIZE_REACHED. Equivalent to Kafka's `group.max.size`.",
+    ),
   groupMinSessionTimeoutMs: ms(1, 24 * 3600 * 1000)
     .default(GROUP_LIMITS.groupMinSessionTimeoutMs)
-    .describe('The shortest session timeout that a group member may request.'),
+    .describe(
+      "The minimum session timeout that a group member may request. Equivalent to Kafka's `group.min.session.timeout.ms`.",
+    ),
   groupMaxSessionTimeoutMs: ms(1, 24 * 3600 * 1000)
     .default(GROUP_LIMITS.groupMaxSessionTimeoutMs)
-    .describe('The longest session timeout that a group member may request.'),
+    .describe(
+      "The maximum session timeout that a group member may request. Equivalent to Kafka's `group.max.session.timeout.ms`.",
+    ),
   groupRebalanceTimeoutMsMax: ms(1000, 24 * 3600 * 1000)
     .default(GROUP_LIMITS.groupRebalanceTimeoutMsMax)
     .describe(
-      'The longest time that a member of a `consumer` or `streams` group gets to give up partitions. A longer `max.poll.interval.ms` is lowered to it.',
+      'The maximum time that a member of a `consumer` or `streams` group has to revoke its partitions in a rebalance. A longer `max.poll.interval.ms` is capped at this value.',
     ),
   groupIdBytesMax: count(1, 32_767)
     .default(GROUP_LIMITS.groupIdBytesMax)
-    .describe('The length of a group id.'),
+    .describe('The maximum length of a group id.'),
   memberIdBytesMax: count(64, 32_767)
     .default(GROUP_LIMITS.memberIdBytesMax)
-    .describe('The length of a member id or `group.instance.id`.'),
+    .describe('The maximum length of a member id or `group.instance.id`.'),
   memberMetadataBytesMax: bytes(1024)
     .default(GROUP_LIMITS.memberMetadataBytesMax)
-    .describe('The subscription metadata of one member of a classic group, over all of its assignors.'),
+    .describe(
+      'The maximum size of the subscription metadata of one classic group member, summed over all of its assignors.',
+    ),
   subscribedTopicsMax: count(1, 1_000_000)
     .default(GROUP_LIMITS.subscribedTopicsMax)
-    .describe('Topics to which one member of a `consumer` group subscribes by name.'),
+    .describe('The maximum number of topics that one member of a `consumer` group may subscribe to by name.'),
   offsetMetadataBytesMax: count(0, 32_767)
     .default(GROUP_LIMITS.offsetMetadataBytesMax)
-    .describe('The length of the metadata string of a committed offset.'),
+    .describe(
+      "The maximum length of the metadata string of a committed offset. Equivalent to Kafka's `offset.metadata.max.bytes`.",
+    ),
   commitsPendingMax: count(1, 10_000_000)
     .default(GROUP_LIMITS.commitsPendingMax)
     .describe(
-      'Offset commits, one per partition, that wait for the metadata log. Further ones are rejected with a retriable error.',
+      'The maximum number of offset commits, counted per partition, that may wait to be written to the metadata log. Further commits are rejected with a retriable error.',
     ),
   offsetsRetentionMs: ms(60_000, 400 * 24 * 3600 * 1000)
     .default(7 * 24 * 3600 * 1000)
     .describe(
-      "A group's committed offsets are forgotten this long after its last member left. Those of a topic to which no member subscribes go this long after their last commit.",
+      "The retention time of committed offsets. A group's offsets expire this long after its last member leaves. Offsets of a topic that no member subscribes to expire this long after their last commit.",
     ),
   transactionMaxTimeoutMs: ms(1000, 24 * 3600 * 1000)
     .default(15 * 60 * 1000)
     .describe(
-      'The longest `transaction.timeout.ms` of a producer. A transaction that is open for longer is aborted.',
+      "The maximum `transaction.timeout.ms` that a producer may request. A transaction that stays open beyond its timeout is aborted. Equivalent to Kafka's `transaction.max.timeout.ms`.",
     ),
   transactionalIdsMax: count(1, 100_000_000)
     .default(TRANSACTION_LIMITS.transactionalIdsMax)
     .describe(
-      'Transactional ids in the cluster; a long id counts once per 128 characters. At the limit, a new id replaces the longest-idle one that has no open transaction.',
+      'The maximum number of transactional ids in the cluster. A long id counts once per 128 characters. At the limit, a new id evicts the least recently used id that has no open transaction.',
     ),
   transactionalIdsPerPrincipalMax: count(1, 100_000_000)
     .default(TRANSACTION_LIMITS.transactionalIdsPerPrincipalMax)
     .describe(
-      'The same for the ids that one principal has created: a new id replaces one of that principal. Unauthenticated clients count as for `limits.groupsPerPrincipalMax`.',
+      "The maximum number of transactional ids created by one principal. At the limit, a new id evicts one of that principal's own ids. Unauthenticated clients are counted as for `limits.groupsPerPrincipalMax`.",
     ),
   transactionalIdLengthMax: count(1, 32_767)
     .default(TRANSACTION_LIMITS.transactionalIdLengthMax)
-    .describe('The length of a transactional id.'),
+    .describe('The maximum length of a transactional id, in characters.'),
   transactionsListedMax: count(1, 10_000_000)
     .default(TRANSACTION_LIMITS.transactionsListedMax)
     .describe(
-      'Transactional ids in one listing. If more match its filters, it is rejected with POLICY_VIOLATION.',
+      'The maximum number of transactional ids in a ListTransactions response. If more ids match its filters, the request fails with POLICY_VIOLATION.',
     ),
   transactionalIdExpirationMs: ms(60_000, 400 * 24 * 3600 * 1000)
     .default(7 * 24 * 3600 * 1000)
-    .describe('A transactional id that nobody has used for this time is forgotten.'),
+    .describe(
+      "The time after which an unused transactional id expires. Equivalent to Kafka's `transactional.id.expiration.ms`.",
+    ),
 });
 
 const tls = z.strictObject({
   certFile: text
     .optional()
     .describe(
-      "This node's certificate, as PEM, followed by those that lead to its authority. It turns TLS on.",
+      "The path of a PEM file with this node's certificate, followed by any intermediate certificates. Setting it enables TLS.",
     ),
-  keyFile: text.optional().describe('Its key, as PEM. Changed files are read anew within ten seconds.'),
+  keyFile: text
+    .optional()
+    .describe(
+      'The path of a PEM file with the private key for `security.tls.certFile`. Changed certificate and key files are reloaded within ten seconds, without a restart.',
+    ),
   caFile: text
     .optional()
     .describe(
-      "The authorities of other nodes' and of clients' certificates; those of the system unless set.",
+      "The path of a PEM file with the certificate authorities (CAs) used to verify other nodes and client certificates. Defaults to the system's CAs.",
     ),
   mode: z
     .enum(['allowed', 'preferred', 'required'])
     .default('required')
     .describe(
-      'All ports take only TLS (`required`), or both. This node calls others by TLS unless it is `allowed`.',
+      'Whether TLS is mandatory once a certificate is set. With `required`, listeners accept only TLS. With `preferred` and `allowed`, they accept both TLS and plaintext. This node connects to other nodes in plaintext with `allowed`, and over TLS otherwise.',
     ),
   clientCertificates: z
     .enum(['none', 'requested', 'required'])
     .default('none')
-    .describe('Ask clients and nodes for certificates: their subject is the principal, unless they log in.'),
+    .describe(
+      "Whether clients and other nodes present a certificate (mutual TLS, mTLS): `requested` makes it optional and `required` mandatory. The certificate's subject becomes the principal, unless the client also authenticates with SASL.",
+    ),
   principalMapping: mappingRules
     .default('DEFAULT')
-    .describe("Makes names of users from subjects, as Kafka's `ssl.principal.mapping.rules`."),
+    .describe(
+      "The rules that map a client certificate's subject to a username, in the syntax of Kafka's `ssl.principal.mapping.rules`. `DEFAULT` uses the whole subject. A client whose subject matches no rule is anonymous.",
+    ),
   nodeSubject: pattern
     .optional()
     .describe(
-      'Whoever shows a certificate whose whole subject fits this regular expression is a node, such as `CN=node-\\d+,O=Example`.',
+      'A regular expression that identifies the certificates of nodes, such as `CN=node-\\d+,O=Example`. A caller whose whole certificate subject matches is authenticated as a node and has full access.',
     ),
 });
 
 const clusterSecret = z.string().min(16).max(1000);
 
 const security = z.strictObject({
-  tls: tls.prefault({}).describe('Certificates.'),
+  tls: tls.prefault({}).describe('TLS encryption and certificates.'),
   acls: flag
     .default(false)
     .describe(
-      'Let clients do only what the access control list allows. Otherwise everybody may do everything.',
+      'Enables authorization with access control lists (ACLs). If false, every client may perform every client operation. Requires `security.superUsers` or `security.allowEveryoneIfNoAclFound`.',
     ),
   loginRequired: flag
     .default(false)
-    .describe('Refuse clients that have not logged in. Otherwise they are `User:ANONYMOUS`.'),
+    .describe(
+      'Requires clients to authenticate with SASL or a client certificate. If false, unauthenticated clients have the principal `User:ANONYMOUS`.',
+    ),
   clusterSecret: clusterSecret
     .optional()
     .meta({ writeOnly: true })
     .describe(
-      'The same on all nodes. By it they prove to each other that they belong to the cluster; whoever knows it may do everything.',
+      'The shared secret, of at least 16 characters, with which nodes authenticate to each other. Set the same value on every node. Anyone who knows it has full access to the cluster.',
     ),
   acceptUnprovenNodes: flag
     .default(false)
     .describe(
-      'Take others for nodes by their names alone, while the nodes get `security.clusterSecret` or certificates one by one.',
+      'Also accepts nodes that identify themselves only by client id, without authenticating. Enable it only during the rolling restart that introduces `security.clusterSecret` or node certificates.',
     ),
   acceptedClusterSecrets: z
     .array(clusterSecret)
     .max(10)
     .default([])
     .meta({ writeOnly: true })
-    .describe('Others that prove as much, while the nodes get a new `security.clusterSecret` one by one.'),
-  oauthBearer: oauthBearer.prefault({}).describe('Logins by token.'),
+    .describe(
+      'Additional secrets that this node accepts from other nodes. Use it to rotate `security.clusterSecret` with rolling restarts.',
+    ),
+  oauthBearer: oauthBearer.prefault({}).describe('Token authentication with SASL/OAUTHBEARER.'),
   connectionsMaxReauthMs: ms(0, 400 * 24 * 3600 * 1000)
     .default(0)
     .describe(
-      'Users have to log in again after this time, or lose their connections; 0: never. Clients do so by themselves (KIP-368).',
+      'The maximum lifetime of a SASL session. A client that does not re-authenticate in time is disconnected; clients that support KIP-368 re-authenticate automatically. 0 sets no limit.',
     ),
   superUsers: z
     .array(principal)
     .max(100)
     .default([])
-    .describe('Principals who may do everything, whatever the list says.'),
+    .describe(
+      'The principals that have full access regardless of ACLs, such as `User:admin`. Requires `security.acls`.',
+    ),
   allowEveryoneIfNoAclFound: flag
     .default(false)
-    .describe('Let everybody use a resource that no entry of the list covers.'),
+    .describe(
+      'Allows all clients to access a resource that no ACL matches. If false, only super users may access it. Requires `security.acls`.',
+    ),
 });
 
 export const configSchema = z
   .strictObject({
-    nodeId: count(0, 2 ** 31 - 1).describe('Unique in the cluster, and never given to another node.'),
-    dataDir: text.describe('The folder of all that this node must not lose.'),
+    nodeId: count(0, 2 ** 31 - 1).describe(
+      'The id of this node. It must be unique in the cluster and must never be reused for another node.',
+    ),
+    dataDir: text.describe(
+      "The directory for this node's persistent data: its identity, the metadata log and the partition logs.",
+    ),
     host: host
       .default('127.0.0.1')
-      .describe('The address to listen on; `0.0.0.0` or `::` for all, then with `advertisedHost`.'),
+      .describe(
+        'The address to listen on. Use `0.0.0.0` or `::` for all interfaces, which also requires `advertisedHost`.',
+      ),
     port: port
       .default(7001)
-      .describe('For WebSocket clients, other nodes and health checks; 0 takes a free one.'),
+      .describe(
+        'The main port, which serves WebSocket clients, other nodes and HTTP (health checks, metrics and the console). 0 selects a free port.',
+      ),
     advertisedHost: host
       .optional()
-      .describe('The name under which clients and other nodes reach this one; `host` unless set.'),
+      .describe(
+        'The host name or IP address that clients and other nodes use to reach this node. Defaults to `host`.',
+      ),
     advertisedPort: advertisedPort
       .optional()
-      .describe('The port under which they do, as behind a proxy; `port` unless set.'),
+      .describe(
+        'The port that clients and other nodes use to reach this node, for example through a proxy. Defaults to `port`.',
+      ),
     healthPort: port
       .optional()
       .describe(
-        'A further port on `host` that serves only `/healthz`, `/readyz` and `/insyncz`, always over plain HTTP, for probes.',
+        'An additional port on `host` for health probes. It serves only `/healthz`, `/readyz` and `/insyncz`, over plain HTTP even if TLS is enabled.',
       ),
     allowedOrigins: z
       .array(origin)
       .max(1000)
       .default([])
       .describe(
-        'Pages that may connect, beside those from addresses of the cluster: exact origins (`https://app.example.org`), or `*`. Only browsers need permission.',
+        "The origins of web pages that may connect from a browser, in addition to the cluster's own addresses. List exact origins, such as `https://app.example.org`, or `*` for all. Clients outside browsers are not affected.",
       ),
-    kafka: kafkaListener.prefault({}).describe("The listener for Kafka's own clients."),
-    listeners: furtherListeners.default({}).describe('Further listeners, by name.'),
+    kafka: kafkaListener.prefault({}).describe('The listener for clients that use the Kafka protocol.'),
+    listeners: furtherListeners.default({}).describe('Additional listeners, by name.'),
     registry: z
       .strictObject({
         port: port
           .optional()
           .describe(
-            'For the clients of a schema registry; unset, they find it at `/registry` of `port` alone.',
+            'A dedicated port for the REST API of the schema registry. If unset, the registry is served only under `/registry` on the main `port`.',
           ),
-        host: host.optional().describe('The address to listen on for them; `host` unless set.'),
+        host: host.optional().describe('The address that `registry.port` listens on. Defaults to `host`.'),
         workMax: count(1000, 1_000_000_000)
           .default(5_000_000)
           .describe(
-            'The work that one request may cause, in units of about one parsed character of an Avro schema. Referenced schemas and the versions that it is compared with count too.',
+            'The maximum processing cost of one schema registry request. One unit corresponds to parsing about one character of an Avro schema. Referenced schemas and the versions compared in a compatibility check are included.',
           ),
       })
       .prefault({})
@@ -421,51 +507,53 @@ export const configSchema = z
     rack: text
       .optional()
       .describe(
-        'The failure domain of this node; the replicas of a partition are spread over racks, and consumers with a rack read from the replica there.',
+        "The rack or other failure domain of this node. The replicas of a partition are spread across racks, and a consumer that sets its rack fetches from the replica in that rack. Equivalent to Kafka's `broker.rack`.",
       ),
     machine: text
       .optional()
       .describe(
-        'The machine that this node runs on, if others of its rack run there as well; the replicas of a partition never share one while there are enough.',
+        'The name of the machine that this node runs on. Set it if several nodes of a rack share a machine. The replicas of a partition are placed on different machines as long as there are enough.',
       ),
     voters: z
       .array(voter)
       .min(1)
       .max(15)
       .describe(
-        'The voters that found the cluster, as `id@host:port`, the same on every node; later, where to find it. Who votes by then is in its log.',
+        'The initial voters of the metadata quorum, each as `id@host:port`. Set the same list on every node. Once the cluster exists, the list is used only to locate it; the current voters are stored in the metadata log.',
       ),
     bootstrapAlone: flag
       .default(false)
       .describe(
-        'Found the cluster without waiting for the other voters. Only where a quorum is lost for good.',
+        'If the data directory is empty, create a new cluster with this node as its only voter, without contacting the other voters. Has no effect on an existing data directory, and does not recover a lost quorum.',
       ),
     catalogueVersion: count(OLDEST_PROTOCOL_VERSION, PROTOCOL_VERSION)
       .default(PROTOCOL_VERSION)
       .describe(
-        'Speak and write like the release with this version of the catalogue, so that a rolling upgrade can be taken back.',
+        "The highest protocol version that this node uses on the wire and on disk. Pin it to the previous release's version during a rolling upgrade, so that the feature level does not rise and the upgrade can be rolled back.",
       ),
     replaceWipedVoters: flag
       .default(true)
       .describe(
-        'Give the seat of a voter to the same node with a new disk, once its old disk was silent for `limits.wipedVoterTimeoutMs`.',
+        'Automatically restores the vote of a node that returns with a new or wiped disk, after `limits.wipedVoterTimeoutMs`. If false, run `odradek quorum remove-voter` and `odradek quorum add-voter` instead.',
       ),
     logLevel: z
       .enum(['trace', 'debug', 'info', 'warn', 'error', 'silent'])
       .default('info')
-      .describe('The least level that is logged.'),
-    logPretty: flag.default(false).describe('Log lines for people instead of JSON.'),
+      .describe('The minimum severity of the messages that are logged.'),
+    logPretty: flag.default(false).describe('Writes human-readable log lines instead of JSON.'),
     autoCreateTopics: flag
       .default(true)
-      .describe('Create a topic when a client asks for its metadata, unless the client says not to.'),
-    security: security.prefault({}).describe('Who may do what.'),
-    topicDefaults: topicDefaults.prefault({}).describe('What a topic gets whose creator does not say.'),
-    limits: limits.prefault({}).describe('Bounds of time, memory and number.'),
+      .describe(
+        "Creates a missing topic when a client requests its metadata, unless the client disables auto-creation. Equivalent to Kafka's `auto.create.topics.enable`.",
+      ),
+    security: security.prefault({}).describe('Encryption, authentication and authorization.'),
+    topicDefaults: topicDefaults.prefault({}).describe('Defaults for new topics.'),
+    limits: limits.prefault({}).describe('Timeouts and resource limits.'),
   })
   .superRefine((config, context) => {
     const refuse = (path: string[], message: string) => context.addIssue({ code: 'custom', path, message });
     const ids = config.voters.map((each) => each.id);
-    if (new Set(ids).size < ids.length) refuse(['voters'], `an id stands twice in ${ids.join(', ')}`);
+    if (new Set(ids).size < ids.length) refuse(['voters'], `duplicate node id in ${ids.join(', ')}`);
     checkListeners(config, (key, message) => refuse(key.split('.'), message));
     const { acls, superUsers, allowEveryoneIfNoAclFound, clusterSecret, acceptUnprovenNodes } =
       config.security;
@@ -474,22 +562,31 @@ export const configSchema = z
     );
     const { certFile, keyFile, ...others } = config.security.tls;
     if ((certFile === undefined) !== (keyFile === undefined))
-      refuse(['security', 'tls', certFile ? 'keyFile' : 'certFile'], 'a certificate and its key go together');
+      refuse(
+        ['security', 'tls', certFile ? 'keyFile' : 'certFile'],
+        'certFile and keyFile must be set together',
+      );
     if (certFile === undefined && (others.caFile !== undefined || others.clientCertificates !== 'none'))
-      refuse(['security', 'tls', 'certFile'], 'there is no TLS without a certificate');
+      refuse(['security', 'tls', 'certFile'], 'required when caFile or clientCertificates is set');
     if (config.security.acceptedClusterSecrets.length > 0 && clusterSecret === undefined)
-      refuse(['security', 'clusterSecret'], 'this node has nothing to prove itself by');
+      refuse(['security', 'clusterSecret'], 'required when security.acceptedClusterSecrets is set');
     if (others.nodeSubject !== undefined && others.clientCertificates === 'none')
       refuse(
         ['security', 'tls', 'clientCertificates'],
-        'nodes are not asked for the certificates to know them by',
+        'must be requested or required when security.tls.nodeSubject is set',
       );
     if (acceptUnprovenNodes && clusterSecret === undefined && others.nodeSubject === undefined)
-      refuse(['security', 'clusterSecret'], 'without it, nodes have nothing to prove');
+      refuse(
+        ['security', 'clusterSecret'],
+        'security.acceptUnprovenNodes requires this key or security.tls.nodeSubject',
+      );
     if (!acls && (superUsers.length > 0 || allowEveryoneIfNoAclFound))
-      refuse(['security', 'acls'], 'nothing is protected before this is on');
+      refuse(['security', 'acls'], 'must be true when superUsers or allowEveryoneIfNoAclFound is set');
     if (acls && superUsers.length === 0 && !allowEveryoneIfNoAclFound)
-      refuse(['security', 'superUsers'], 'name somebody, or nobody could add the first entry of the list');
+      refuse(
+        ['security', 'superUsers'],
+        'list at least one principal, or no client could create the first ACL',
+      );
     const { electionTimeoutMs, raftHeartbeatMs, brokerSessionTimeoutMs, brokerHeartbeatMs } = config.limits;
     if (raftHeartbeatMs * 3 > electionTimeoutMs) {
       refuse(

@@ -1,13 +1,13 @@
 /**
- * A client that reaches one address alone, such as a page behind a proxy, names the node that it means there. The node
- * that answers opens a connection of its own to that one, says for whom it is, and passes on every message either way.
- * So the client talks to each node as though nobody were between them, and an end of either connection ends the other.
+ * Proxies connections for clients that can reach only one address, such as a browser behind a reverse proxy.
+ * The client names the node that it wants. The receiving node connects to that node, identifies the client,
+ * and relays all messages in both directions. Closing either connection closes the other.
  */
 
 import type { Connection, ConnectionHandlers, Logger } from '../platform/ports.ts';
 import type { Peers } from './peers.ts';
 
-/** Reading from one side pauses while the other has not taken this much. */
+/** Backpressure limit: reading from one side pauses while more than this is buffered for the other. */
 const BUFFERED_BYTES_MAX = 1024 * 1024;
 
 export class ConnectionProxy {
@@ -19,14 +19,17 @@ export class ConnectionProxy {
     this.#logger = logger;
   }
 
-  /** Connects a caller of this node with the other node. */
+  /** Proxies a client's connection to the node `nodeId`. */
   connect(caller: Connection, nodeId: number, listener: string): ConnectionHandlers {
     const { remote, tls } = caller;
     let node: Connection | undefined;
     let isOver = false;
     const end = (reason: string) => {
       if (isOver) return;
-      this.#logger.info({ peerId: nodeId, remote, reason }, 'A caller was cut off from another node');
+      this.#logger.info(
+        { peerId: nodeId, remote, reason },
+        'A proxied connection to another node was closed',
+      );
       caller.close(`node ${nodeId}: ${reason}`);
     };
     const original = { remote, listener, isEncrypted: tls !== undefined, subject: tls?.subject ?? null };

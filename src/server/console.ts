@@ -5,8 +5,8 @@ import { StaticFiles } from '../transport/static-files.ts';
 import { NODE_LISTENER } from './listener-config.ts';
 
 /**
- * The page runs no script but its own, asks nobody but the node that served it and those given here, and cannot be put
- * into the frame of another page.
+ * The console's Content Security Policy: the page runs only its own scripts, connects only to its origin and
+ * to `nodes`, and cannot be framed.
  */
 const policy = (...nodes: readonly string[]): string =>
   [
@@ -27,7 +27,7 @@ const HEADERS = {
   'x-content-type-options': 'nosniff',
 };
 
-/** The web console: static files, since its page asks the cluster over WebSockets as any client does. */
+/** Serves the web console. It needs only static files, because the page is an ordinary WebSocket client. */
 export function consoleRoutes(folder: string, image: () => Pick<MetadataImage, 'brokers'>): HttpRoute[] {
   const files = new StaticFiles(folder, HEADERS);
   return [
@@ -48,12 +48,12 @@ export function consoleRoutes(folder: string, image: () => Pick<MetadataImage, '
   ];
 }
 
-/** A policy cannot name an IPv6 address. */
+/** The hosts that a Content Security Policy can list, which excludes IPv6 addresses. */
 const NAMEABLE = /^[\w.-]+$/;
 
 /**
- * The nodes that a page may ask while its own is down. One that came through a proxy does not reach them, and is not told
- * of them.
+ * Returns the node URLs that the console may fail over to. A page loaded through a proxy cannot reach them,
+ * so they are not disclosed to it.
  */
 function nodesFor(
   { headers: { host = '' }, isEncrypted }: Pick<HttpCall, 'headers' | 'isEncrypted'>,

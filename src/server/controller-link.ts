@@ -14,15 +14,15 @@ export interface ControllerLinkOptions {
 
 const CONTROLLER_REQUEST_TIMEOUT_MS = 3000;
 
-/** A request that waits for the answer of a controller on another node. */
+/** An in-flight request to a controller on another node. */
 interface Waiting {
   readonly controllerId: number;
   giveUp(): void;
 }
 
 /**
- * Sends requests to the active controller, on whichever node it is. Each call is a single attempt, for
- * callers that know when to try again.
+ * Sends requests to the active controller, whether local or remote. Each call is one attempt; callers handle
+ * retries.
  */
 export class ControllerLink {
   readonly #options: ControllerLinkOptions;
@@ -32,7 +32,7 @@ export class ControllerLink {
     this.#options = options;
   }
 
-  /** @throws KafkaError NOT_CONTROLLER when no controller is known; RpcError when it is out of reach. */
+  /** @throws KafkaError NOT_CONTROLLER if no controller is known; RpcError if it is unreachable */
   send<Request, Response>(
     api: Api<Request, Response>,
     request: Request,
@@ -53,9 +53,9 @@ export class ControllerLink {
   }
 
   /**
-   * Gives up the requests to a previous controller when the quorum has another leader, since that node may
-   * hang. Heartbeats and ISR changes are due at the new controller, and it would fence a broker that first
-   * waited for the timeout here.
+   * Fails the in-flight requests to the previous controller after a leader change, because that node may be
+   * hung. Waiting for their timeouts would delay heartbeats and ISR changes, and the new controller would
+   * fence this broker.
    */
   onQuorumChange(): void {
     const controllerId = this.#options.controllerId();
@@ -69,7 +69,7 @@ export class ControllerLink {
         controllerId,
         giveUp: () => {
           this.#waiting.delete(waiting);
-          reject(new RpcError('disconnected', `${what} was unanswered when another took its place`, true));
+          reject(new RpcError('disconnected', `${what} got no response before the controller changed`, true));
         },
       };
       this.#waiting.add(waiting);

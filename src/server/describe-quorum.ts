@@ -3,7 +3,7 @@ import type { DescribeQuorumResponse } from '../protocol/messages/describe-quoru
 import { OLDEST_PROTOCOL_VERSION } from '../protocol/protocol-version.ts';
 import type { QuorumDescription, ReplicaDescription } from '../raft/describe.ts';
 
-/** The quorum's own description in the terms of the protocol. */
+/** Converts the Raft node's view of the quorum to a DescribeQuorum response. */
 export function quorumResponse(
   quorum: QuorumDescription | undefined,
   catalogue: ReturnType<Controller['catalogue']>,

@@ -3,7 +3,10 @@ import type { NodeConfig } from './config.ts';
 import { type ListenerConfig, listenerConfigs } from './listener-config.ts';
 import { haveNodesProof } from './node-login.ts';
 
-/** The listeners that other machines reach, and where nobody has to prove who they are, by name. */
+/**
+ * Returns the names of the listeners that are reachable from other machines and do not require
+ * authentication.
+ */
 export function openListeners(config: NodeConfig): string[] {
   const { acls, allowEveryoneIfNoAclFound, acceptUnprovenNodes } = config.security;
   const isAnybodyANode = !haveNodesProof(config) || acceptUnprovenNodes;

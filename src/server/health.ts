@@ -10,14 +10,18 @@ export interface Health {
   readonly nodeId: number;
   /** The condition that the node waits for before it can serve; undefined once it serves. */
   readonly waitingFor: string | undefined;
-  /** Set while the node has a seat in the quorum but does not vote with its current disk. */
+  /**
+   * Set while this node's voter slot still belongs to its previous disk. The value says how the vote is
+   * restored.
+   */
   readonly awaitsVote?: 'automatically' | 'from an operator' | undefined;
   readonly image: { readonly topics: { values(): Iterable<Topic> } };
 }
 
 /**
- * The health checks: `/healthz` (the process runs), `/readyz` (it serves) and `/insyncz` (it serves, has its vote
- * and all of its replicas are in sync, so the next node may be restarted or lose its disk).
+ * The health checks: `/healthz` (the process is running), `/readyz` (the node serves requests) and `/insyncz`
+ * (it is also not waiting for its vote and all of its replicas are in sync, so it is safe to restart or wipe
+ * the next node).
  */
 export function healthRoutes(health: () => Health): HttpRoute[] {
   return [
@@ -42,7 +46,7 @@ function catchingUp({ nodeId, image }: Health): string | undefined {
       // A lost partition has no replica to catch up with, so waiting would never end.
       if (isLost(partition)) continue;
       const { replicas, isr, reassignment } = partition;
-      // Others have everything while a partition is still moving here.
+      // Ignore replicas that a reassignment is still adding: the original replicas hold all the data.
       if ((reassignment?.original ?? replicas).includes(nodeId) && !isr.includes(nodeId)) behind++;
     }
   }

@@ -3,28 +3,28 @@ import type { Disk, Random } from '../platform/ports.ts';
 import { uuidFrom } from '../protocol/uuid.ts';
 import type { ClusterLocation } from './relocation.ts';
 
-/** The owner of a data folder. A new folder has a new directory id, so a wiped disk is a new voter. */
+/** The identity of a data directory. A new directory gets a new directory id, so a wiped disk is a new voter. */
 export interface Identity {
   readonly nodeId: number;
   readonly directoryId: string;
   /**
-   * Set once the node has joined a cluster. From then on, a folder without the quorum's log counts as
-   * damaged, not as new.
+   * Set once the node has joined a cluster. From then on, a missing metadata log means corruption, not a new
+   * directory.
    */
   readonly clusterId?: string;
   /** Set with `clusterId`; missing in directories of older releases. */
   readonly location?: ClusterLocation;
 }
 
-/** The data folder belongs to another node; starting on it would let one node speak as two. */
+/** The data directory belongs to another node or its identity file is corrupt, so starting on it is unsafe. */
 export class IdentityError extends Error {
   override readonly name = 'IdentityError';
   readonly code = 'FOREIGN_DATA_DIR';
 }
 
 /**
- * Creates a data folder durably. If it exists, it is synced all the same: a killed process may have left it,
- * or its files, in the page cache alone.
+ * Creates the data directory durably. An existing directory is synced too, because a killed process may have
+ * left it or its entries only in the page cache.
  */
 export async function makeDataDirectory(disk: Disk, dir: string): Promise<void> {
   await makeDirectory(disk, parentOf(dir));
@@ -33,7 +33,9 @@ export async function makeDataDirectory(disk: Disk, dir: string): Promise<void> 
   await disk.syncDir(dir);
 }
 
-/** Reads `node.json` of a data folder, or writes it for a new folder, durably. @throws IdentityError */
+/**
+ * Reads `node.json` from the data directory, or durably creates it for a new directory. @throws IdentityError
+ */
 export async function loadIdentity(
   disk: Disk,
   random: Random,
@@ -86,12 +88,12 @@ function checked(value: unknown, path: string, nodeId: number): Identity {
   const identity = value as Partial<Identity> | null;
   if (typeof identity?.nodeId !== 'number' || typeof identity.directoryId !== 'string') {
     throw new IdentityError(
-      `${path} is damaged. Restore it, or wipe the folder to join again as a new node.`,
+      `${path} is corrupt. Restore it, or wipe the data directory to rejoin as a new node.`,
     );
   }
   if (identity.nodeId !== nodeId) {
     throw new IdentityError(
-      `${path} belongs to node ${identity.nodeId}, not ${nodeId}. Set nodeId or dataDir right.`,
+      `${path} belongs to node ${identity.nodeId}, not ${nodeId}. Correct nodeId or dataDir.`,
     );
   }
   const { directoryId, clusterId, location } = identity;

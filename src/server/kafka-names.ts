@@ -2,7 +2,7 @@ import type { ShownConfig } from '../broker/context.ts';
 import { METADATA_VERSION } from '../broker/features.ts';
 import { TOPIC_CONFIGS } from '../metadata/topic-config.ts';
 
-/** Kafka's names of broker configs, with our keys that mean the same. */
+/** Maps Kafka's broker config names to the equivalent Odradek keys. */
 const OF_NODES: Readonly<Record<string, string>> = {
   'node.id': 'nodeId',
   'broker.id': 'nodeId',
@@ -29,20 +29,24 @@ const OF_NODES: Readonly<Record<string, string>> = {
   'log.cleaner.backoff.ms': 'limits.compactionCheckMs',
 };
 
-/** Configs that do not exist here, with the value by which a Kafka broker would behave the same. */
+/** Kafka configs without an Odradek key, each with the value that describes Odradek's behavior. */
 const AS_IF: readonly Pick<ShownConfig, 'name' | 'type' | 'value' | 'documentation'>[] = [
   {
     name: 'inter.broker.protocol.version',
     type: 'string',
     value: METADATA_VERSION.name,
-    documentation: 'The release of Kafka whose administration is served. Tools choose their requests by it.',
+    documentation:
+      'The Kafka release whose admin APIs are implemented. Tools use it to choose their requests.',
   },
   { name: 'process.roles', type: 'list', value: 'broker,controller', documentation: null },
   { name: 'delete.topic.enable', type: 'boolean', value: 'true', documentation: null },
   { name: 'log.cleaner.enable', type: 'boolean', value: 'true', documentation: null },
 ];
 
-/** The configs that Kafka's tools look for, under Kafka's names. `shown` has them under ours. */
+/**
+ * Returns the configs that Kafka tools expect, under their Kafka names. `shown` lists them under Odradek's
+ * names.
+ */
 export function kafkaNamed(shown: readonly ShownConfig[], logDir: string): ShownConfig[] {
   const byName = new Map(shown.map((config) => [config.name, config]));
   const ofNodes = Object.entries(OF_NODES).flatMap(([name, key]): ShownConfig[] => {

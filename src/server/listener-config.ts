@@ -1,7 +1,7 @@
 /**
- * The listeners of a node. Two have keys of their own at the top of the config: `ws` (`host`, `port`), where
- * nodes reach each other, and `kafka` (`kafka.port`). Any others stand under `listeners`, by name. Each has an
- * encoding, an address to listen on, and an address that its callers are told.
+ * The listener configuration. Two listeners have dedicated top-level keys: `ws` (`host`, `port`), which nodes
+ * use to reach each other, and `kafka` (`kafka.port`). Others are defined by name under `listeners`. Each has
+ * an encoding, a bind address and an advertised address.
  */
 import * as z from 'zod';
 import type { Encoding } from '../protocol/encoding.ts';
@@ -17,38 +17,53 @@ export const withoutBrackets = (host: string): string => host.replace(/^\[(.*)\]
 export const host = text
   .overwrite(withoutBrackets)
   .refine((written) => /^([^\s/:@[\]]+|[\da-f]*:[\da-f]*:[\da-f:.%\w]*)$/i.test(written), {
-    error: ({ input }) => `"${input}" is no host; write a name or an IP address, without a scheme or a port`,
+    error: ({ input }) =>
+      `"${input}" is not a valid host; use a host name or an IP address, without a scheme or port`,
   });
 
-/** The keys by which a listener differs from what `security` says for all. */
+/** The keys with which a listener overrides the node-wide `security` settings. */
 const protection = {
   tls: z
     .enum(['none', 'allowed', 'required'])
     .optional()
-    .describe('Whether its clients use TLS; as `security.tls.mode` has it unless set.'),
+    .describe(
+      'Whether this listener accepts only plaintext (`none`), both plaintext and TLS (`allowed`), or only TLS (`required`). By default it follows `security.tls.mode`.',
+    ),
   certFile: text
     .optional()
     .describe(
-      'A certificate of its own, as for another `advertisedHost`; `security.tls.certFile` unless set.',
+      'The path of a PEM certificate for this listener, for example to match a different `advertisedHost`. Defaults to `security.tls.certFile`.',
     ),
-  keyFile: text.optional().describe('The key of that certificate.'),
+  keyFile: text.optional().describe("The path of the PEM private key for this listener's `certFile`."),
   clientCertificates: z
     .enum(['none', 'requested', 'required'])
     .optional()
-    .describe('Ask its clients for certificates; as `security.tls.clientCertificates` unless set.'),
+    .describe(
+      'Whether clients of this listener present a certificate (mTLS). Defaults to `security.tls.clientCertificates`.',
+    ),
   loginRequired: z
     .boolean()
     .optional()
-    .describe('Refuse its clients unless they log in; as `security.loginRequired` unless set.'),
+    .describe('Requires clients of this listener to authenticate. Defaults to `security.loginRequired`.'),
 };
 
 export const kafkaListener = z.strictObject({
-  port: port.optional().describe("For Kafka's own clients; 0 takes a free one. Unset: they can't connect."),
-  host: host.optional().describe("The address to listen on for Kafka's clients; `host` unless set."),
+  port: port
+    .optional()
+    .describe(
+      'The port for clients that use the Kafka protocol. 0 selects a free port. If unset, the Kafka listener is disabled.',
+    ),
+  host: host.optional().describe('The address that the Kafka listener listens on. Defaults to `host`.'),
   advertisedHost: host
     .optional()
-    .describe("The name under which Kafka's clients reach this node; `advertisedHost`, else `kafka.host`."),
-  advertisedPort: port.optional().describe('The port under which they do; `kafka.port` unless set.'),
+    .describe(
+      'The host name or IP address that Kafka clients use to reach this node. Defaults to `advertisedHost` if that is set, and otherwise to `kafka.host`.',
+    ),
+  advertisedPort: port
+    .optional()
+    .describe(
+      'The port that Kafka clients use to reach this node, for example through a proxy. Defaults to `kafka.port`.',
+    ),
   ...protection,
 });
 
@@ -57,24 +72,32 @@ const ENCODINGS = ['websocket', 'kafka'] as const satisfies readonly Encoding[];
 const furtherListener = z.strictObject({
   encoding: z
     .enum(ENCODINGS)
-    .describe("The clients of the listener `NAME`: Odradek's own and browsers (`websocket`), or Kafka's."),
-  port: port.describe('The port that it listens on; 0 takes a free one.'),
-  host: host.optional().describe('The address that it listens on; `host` unless set.'),
+    .describe(
+      'The protocol of the listener `NAME`: `websocket` for Odradek clients and browsers, or `kafka` for Kafka clients.',
+    ),
+  port: port.describe('The port that this listener listens on. 0 selects a free port.'),
+  host: host
+    .optional()
+    .describe('The address that this listener listens on. Defaults to the top-level `host`.'),
   advertisedHost: host
     .optional()
-    .describe('The name under which its clients reach this node; `advertisedHost`, else where it listens.'),
+    .describe(
+      "The host name or IP address that clients of this listener use to reach this node. Defaults to the top-level `advertisedHost` if that is set, and otherwise to the listener's `host`.",
+    ),
   advertisedPort: advertisedPort
     .optional()
-    .describe('The port under which they do, as behind a proxy; the port that it listens on unless set.'),
+    .describe(
+      "The port that clients of this listener use to reach this node, for example through a proxy. Defaults to the listener's `port`.",
+    ),
   ...protection,
 });
 
-/** The listeners that the config names itself, by name. */
+/** The user-defined listeners, by name. */
 export const furtherListeners = z.record(z.string(), furtherListener);
 
 type OwnKeys = z.output<typeof kafkaListener>;
 
-/** The part of a node's config that its listeners are made of. */
+/** The part of a node's config that defines its listeners. */
 interface ListenerKeys {
   readonly host: string;
   readonly port: number;
@@ -93,23 +116,26 @@ interface ListenerKeys {
   readonly listeners: z.output<typeof furtherListeners>;
 }
 
-/** The way in which a listener takes TLS. */
+/** A listener's TLS settings. */
 export interface ListenerTls {
   readonly certFile: string;
   readonly keyFile: string;
-  /** Otherwise it takes both kinds of connections. */
+  /** If false, the listener accepts both TLS and plaintext connections. */
   readonly isRequired: boolean;
   readonly clientCertificates: 'none' | 'requested' | 'required';
 }
 
 export interface ListenerConfig {
-  /** The name that a node registers it by. A client is told the addresses of the same name on other nodes. */
+  /**
+   * The listener's registered name. Its clients are given the addresses of the same-named listeners on other
+   * nodes.
+   */
   readonly name: string;
   readonly encoding: Encoding;
   readonly host: string;
   readonly port: number;
   readonly advertisedHost: string;
-  /** Undefined for the port that it listens on. */
+  /** If undefined, the bound port is advertised. */
   readonly advertisedPort: number | undefined;
   /** Undefined without TLS. */
   readonly tls: ListenerTls | undefined;
@@ -122,7 +148,7 @@ export interface ListenerConfig {
 export const NODE_LISTENER = 'ws';
 const KAFKA_LISTENER = 'kafka';
 
-/** All listeners that a config asks for; the one for other nodes comes first. */
+/** Returns all configured listeners, starting with the inter-node listener. */
 export function listenerConfigs(config: ListenerKeys): readonly ListenerConfig[] {
   const { kafka, listeners } = config;
   const create = (name: string, encoding: Encoding, portKey: string, keys: OwnKeys) => ({
@@ -158,14 +184,19 @@ function tlsOf(keys: OwnKeys, { security: { tls: all } }: ListenerKeys): Listene
   return { certFile, keyFile, isRequired: mode === 'required', clientCertificates };
 }
 
-/** Finds what is wrong with the listeners as a whole, and tells `refuse` of it with the key to change. */
+/** Validates constraints that span several listener keys, and reports each violation with the key to change. */
 export function checkListeners(config: ListenerKeys, refuse: (key: string, message: string) => void): void {
   const { kafka, listeners, advertisedHost } = config;
   for (const name of Object.keys(listeners)) {
-    if (name === NODE_LISTENER) refuse(`listeners.${name}`, 'this listener is set by host and port');
-    else if (name === KAFKA_LISTENER) refuse(`listeners.${name}`, 'this listener is set by kafka.port');
+    if (name === NODE_LISTENER)
+      refuse(`listeners.${name}`, 'this name is reserved; configure the listener with host and port');
+    else if (name === KAFKA_LISTENER)
+      refuse(`listeners.${name}`, 'this name is reserved; configure the listener with kafka.port');
     else if (!/^[a-z][a-z0-9]{0,30}$/.test(name))
-      refuse(`listeners.${name}`, 'name a listener in lower-case letters and digits, such as external');
+      refuse(
+        `listeners.${name}`,
+        'a listener name must consist of lower-case letters and digits, such as external',
+      );
   }
   const ofNodes = { host: config.host, advertisedHost };
   const sections: (readonly [prefix: string, keys: OwnKeys])[] = [
@@ -177,31 +208,39 @@ export function checkListeners(config: ListenerKeys, refuse: (key: string, messa
     if (isWildcard(keys.host) && keys.advertisedHost === undefined && advertisedHost === undefined)
       refuse(
         `${prefix}advertisedHost`,
-        `nobody can connect to ${keys.host}; set the name under which others reach this node`,
+        `${keys.host} cannot be advertised; set the host name that clients and other nodes use to reach this node`,
       );
     if ((keys.certFile === undefined) !== (keys.keyFile === undefined))
-      refuse(`${prefix}${keys.certFile ? 'keyFile' : 'certFile'}`, 'a certificate and its key go together');
+      refuse(
+        `${prefix}${keys.certFile ? 'keyFile' : 'certFile'}`,
+        'certFile and keyFile must be set together',
+      );
     const asksForTls = (keys.tls ?? 'none') !== 'none' || (keys.clientCertificates ?? 'none') !== 'none';
     if (asksForTls && tlsOf(keys, config) === undefined)
-      refuse(`${prefix}certFile`, 'there is no TLS without a certificate, here or in security.tls');
+      refuse(`${prefix}certFile`, 'TLS requires a certificate; set this key or security.tls.certFile');
   }
   const before: ListenerConfig[] = [];
   for (const listener of listenerConfigs(config)) {
     const { portKey } = listener;
     const other = before.find((each) => haveSameAddress(each, listener));
     if (other)
-      refuse(portKey, `the listener ${other.name} has port ${other.port} already; give each one of its own`);
+      refuse(
+        portKey,
+        `the listener ${other.name} already uses port ${other.port}; give each listener its own port`,
+      );
     before.push(listener);
   }
 }
 
 const isWildcard = (host: string | undefined) => host === '0.0.0.0' || host === '::';
 
-/** True if the system could not give both listeners their ports. A port of 0 is a free one each time. */
+/**
+ * True if the two listeners' bind addresses conflict. Port 0 never conflicts, because it selects a free port.
+ */
 function haveSameAddress(left: ListenerConfig, right: ListenerConfig): boolean {
   if (left.port === 0 || left.port !== right.port) return false;
   const hosts = [left.host, right.host];
-  // `::` takes the port for IPv4, too, and `0.0.0.0` for IPv4 alone.
+  // `::` binds both IPv6 and IPv4, while `0.0.0.0` binds only IPv4.
   const isIpv6 = hosts.some((host) => host.includes(':'));
   return left.host === right.host || hosts.includes('::') || (hosts.includes('0.0.0.0') && !isIpv6);
 }

@@ -10,7 +10,7 @@ import { type ListenerConfig, listenerConfigs, NODE_LISTENER } from './listener-
 
 type ForPages = Pick<ListenOptions, 'onHttp' | 'pagesAt'>;
 
-/** The listeners of a node, as its config has them. */
+/** Opens and tracks a node's configured listeners. */
 export class Listeners {
   readonly #server: RpcServer;
   readonly #config: NodeConfig;
@@ -31,7 +31,7 @@ export class Listeners {
     return this.#open.get(NODE_LISTENER)?.port ?? this.#config.port;
   }
 
-  /** Opens all listeners or none. @throws Error when a port can't be had */
+  /** Opens all listeners, or none if one fails. @throws Error if a port cannot be bound */
   async open({ onHttp, ...options }: ForPages): Promise<void> {
     try {
       for (const config of this.#configs) {
@@ -47,7 +47,7 @@ export class Listeners {
       if (listeners.length > 0)
         this.#platform.logger.warn(
           { listeners, configKey: 'security' },
-          'Other machines reach this node, and nobody there has to prove who they are',
+          'This node is reachable from other machines and does not require authentication',
         );
     } catch (error) {
       await this.#server.close();
@@ -59,7 +59,7 @@ export class Listeners {
     if (encoding === 'websocket')
       return this.#server.listen({ name, host, port, wire: msgpackWire, ...options });
     const { kafkaNetwork: network } = this.#platform;
-    if (!network) throw new Error(`this platform has no TCP listener for Kafka's clients (${portKey})`);
+    if (!network) throw new Error(`this platform has no TCP listener for Kafka clients (${portKey})`);
     return this.#server.listen({ name, host, port, wire: kafkaWire, network });
   }
 
@@ -70,8 +70,8 @@ export class Listeners {
   }
 
   /**
-   * Warns of each newly registered broker that lacks a listener of this node. Clients of that listener are not
-   * told of the broker, and find no leader for what it leads.
+   * Warns about each newly registered broker that lacks one of this node's listeners. Clients of that
+   * listener cannot discover the broker, so its partitions appear leaderless to them.
    */
   compare(before: MetadataImage, after: MetadataImage): void {
     for (const { id, epoch, listeners } of after.brokers.values()) {
@@ -80,10 +80,7 @@ export class Listeners {
       const missing = this.#configs.map(({ name }) => name).filter((name) => !names.has(name));
       if (missing.length === 0) continue;
       const fields = { brokerId: id, listeners: missing };
-      this.#platform.logger.warn(
-        fields,
-        'A broker has no listener of this name, so its clients do not find it',
-      );
+      this.#platform.logger.warn(fields, 'A broker lacks these listeners, so their clients cannot reach it');
     }
   }
 
@@ -96,7 +93,7 @@ export class Listeners {
   }
 }
 
-/** The addresses that clients are told. The pages that come from them are the cluster's own. */
+/** Yields the cluster's advertised addresses. Pages served from them may connect without `allowedOrigins`. */
 export function* addressesIn({ brokers }: MetadataImage): Iterable<string> {
   for (const { listeners } of brokers.values())
     for (const { host, port } of listeners) {

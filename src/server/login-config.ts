@@ -1,39 +1,52 @@
-/** The keys of a node's config about logins by token. */
+/** The config keys for token authentication (SASL/OAUTHBEARER). */
 import * as z from 'zod';
 import { text } from './listener-config.ts';
-
-const names = "Kafka's `sasl.oauthbearer.";
 
 export const oauthBearer = z.strictObject({
   jwksEndpointUrl: z
     .url({ protocol: /^https?$/ })
     .optional()
     .describe(
-      `The address of the issuer's keys, by which tokens are checked. It turns \`OAUTHBEARER\` on; ${names}jwks.endpoint.url\`.`,
+      "The URL of the token issuer's JSON Web Key Set (JWKS), used to verify token signatures. Setting it enables SASL/OAUTHBEARER, and requires `expectedAudience` or `requiredScope`. Equivalent to Kafka's `sasl.oauthbearer.jwks.endpoint.url`.",
     ),
   expectedAudience: z
     .array(text)
     .max(100)
     .default([])
-    .describe(`A token has to be meant for one of these; ${names}expected.audience\`.`),
-  expectedIssuer: text.optional().describe(`The issuer that a token has to name; ${names}expected.issuer\`.`),
+    .describe(
+      "The accepted audiences. If the list is not empty, a token's `aud` claim must contain one of them. Equivalent to Kafka's `sasl.oauthbearer.expected.audience`.",
+    ),
+  expectedIssuer: text
+    .optional()
+    .describe(
+      "The value that a token's `iss` claim must have. If unset, the issuer is not checked. Equivalent to Kafka's `sasl.oauthbearer.expected.issuer`.",
+    ),
   scopeClaimName: text
     .default('scope')
-    .describe(`The claim with the scopes of a token; ${names}scope.claim.name\`.`),
-  requiredScope: text.optional().describe('The scope that a token needs.'),
+    .describe(
+      "The name of the token claim that lists the scopes. Equivalent to Kafka's `sasl.oauthbearer.scope.claim.name`.",
+    ),
+  requiredScope: text
+    .optional()
+    .describe('A scope that every token must include. If unset, scopes are not checked.'),
   subClaimName: text
     .default('sub')
-    .describe(`The claim with the name of the user; ${names}sub.claim.name\`.`),
+    .describe(
+      "The name of the token claim that holds the username. Equivalent to Kafka's `sasl.oauthbearer.sub.claim.name`.",
+    ),
 });
 
-/** Finds what is wrong with the keys as a whole, and tells `refuse` of it with the key to change. */
+/** Validates constraints that span several of these keys, and reports each violation with the key to change. */
 export function checkOauthBearer(
   { jwksEndpointUrl, expectedAudience, requiredScope }: z.output<typeof oauthBearer>,
   refuse: (key: string, message: string) => void,
 ): void {
   const isNarrow = expectedAudience.length > 0 || requiredScope !== undefined;
   if (jwksEndpointUrl !== undefined && !isNarrow)
-    refuse('expectedAudience', 'without it or requiredScope, tokens for any other service let in here, too');
+    refuse(
+      'expectedAudience',
+      'set this key or requiredScope; otherwise tokens issued for other services would be accepted',
+    );
   if (jwksEndpointUrl === undefined && isNarrow)
-    refuse('jwksEndpointUrl', 'without it, no token can be checked');
+    refuse('jwksEndpointUrl', 'required to verify tokens when expectedAudience or requiredScope is set');
 }

@@ -7,14 +7,14 @@ import type { Platform } from '../platform/ports.ts';
 import type { NodeConfig } from './config.ts';
 
 /**
- * Enough to keep all threads busy until the next turn of the event loop hands them more, and few enough that the metadata
- * log does not wait long behind them.
+ * The maximum number of concurrent disk operations for partition logs. It keeps the I/O threads busy until
+ * the next event loop iteration, without making the metadata log queue for long.
  */
 const PARTITION_DISK_CALLS_MAX = 256;
 
 /**
- * To open and close a file for a write costs several times as much as the write. So the files of some ten thousand partitions
- * stay open, unless they would take more than half of what the process may have open.
+ * The maximum number of open log files, further capped at half of the process's file limit. Reopening a file
+ * costs several times as much as a write, so the files of about 10,000 partitions are kept open.
  */
 const LOG_FILES_MAX = 16_384;
 
@@ -48,12 +48,18 @@ export function openLogs({ dataDir, limits }: NodeConfig, platform: Platform): P
   });
 }
 
-/** Kafka accepts any backoff. A shorter one would keep the node's thread busy, and a longer one overflows a timer. */
+/**
+ * Bounds for the cleaner backoff, which Kafka does not limit. Less would keep the event loop busy; more
+ * overflows a timer.
+ */
 const CLEANER_BACKOFF_MS = { min: 100, max: 2 ** 31 - 1 };
-/** A shutdown and the deletion of a topic wait for the cleaner's current pause, which grows as its rate falls. */
+/**
+ * The minimum cleaner rate. Lower rates mean longer throttle pauses, which shutdown and topic deletion wait
+ * for.
+ */
 const CLEANER_BYTES_PER_SECOND_MIN = 2 ** 20;
 
-/** The settings of compaction that were altered for this broker, or for all brokers, while the cluster runs. */
+/** Returns the log cleaner settings from this broker's dynamic configs, including cluster-wide defaults. */
 export function cleanerTuningIn(image: MetadataImage, brokerId: number): CleanerTuning {
   const backoff = brokerConfigIn(image, brokerId, CLEANER_BACKOFF);
   const rate = brokerConfigIn(image, brokerId, CLEANER_RATE);

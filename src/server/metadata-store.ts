@@ -21,8 +21,8 @@ export class MetadataStore {
   readonly #listeners: ImageListener[] = [];
 
   /**
-   * @param catalogueVersion The newest catalogue level that this node can read. It stops before any record of
-   * a newer one.
+   * @param catalogueVersion The highest feature level that this node can read. The store throws instead of
+   * applying records of a higher level.
    */
   constructor(catalogueVersion: number) {
     this.#catalogueVersion = catalogueVersion;

@@ -20,26 +20,26 @@ export const SERVER_METRICS = {
   ready: {
     name: 'odradek_ready',
     type: 'gauge',
-    help: '1: the node serves; 0: it waits, and /readyz tells for what',
+    help: '1 if the node is ready to serve requests, otherwise 0; /readyz reports what it is waiting for',
     worry: 'it stays 0',
   },
   controllerId: {
     name: 'odradek_controller_id',
     type: 'gauge',
-    help: 'The active controller, as far as this node knows; -1: none',
+    help: 'The node id of the active controller as known to this node, or -1 if there is none',
     worry: 'nodes disagree, or it stays -1',
   },
   fenced: {
     name: 'odradek_broker_fenced',
     type: 'gauge',
-    help: '1: this broker serves no partition, as its session with the controller lapsed or it just starts',
+    help: '1 if this broker is fenced and serves no partitions, because it is starting or its controller session has expired',
     worry: 'it stays 1',
   },
   groupLag: {
     name: 'odradek_group_lag_records',
     type: 'gauge',
     labels: ['group', 'topic', 'partition'],
-    help: 'Records between the committed offset of a group and the high watermark; told by the leader of each partition, for at most 10,000 groups without members',
+    help: "Consumer lag: records between a group's committed offset and the high watermark. Each partition's leader reports it, and includes at most 10,000 empty groups",
     worry: 'it keeps growing',
   },
 } satisfies Record<string, Metric>;
@@ -74,7 +74,7 @@ export function sampleGroupLag(image: MetadataImage, replicas: ReplicaManager, s
         const replica = replicas.partition(topicId, partition);
         if (!replica?.led || !replica.log) continue;
         const { highWatermark, logStartOffset } = replica.log;
-        // Records that retention has removed meanwhile do not count as waiting.
+        // Records already deleted by retention do not count as lag.
         const lag = Math.max(0, highWatermark - Math.max(offset, logStartOffset));
         sample(SERVER_METRICS.groupLag, lag, group.id, replica.assignment.topicName, String(partition));
       }
@@ -82,7 +82,9 @@ export function sampleGroupLag(image: MetadataImage, replicas: ReplicaManager, s
   }
 }
 
-/** `/metrics`, for those who may describe the cluster. Without a meter there is nothing to tell. */
+/**
+ * Serves `/metrics` to callers authorized to describe the cluster. Without a meter, the route does not exist.
+ */
 export function metricsRoutes(meter: Meter | undefined, access: HttpAccess): HttpRoute[] {
   if (!meter) return [];
   const answer = async (call: HttpCall): Promise<HttpResponse> => {

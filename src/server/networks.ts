@@ -13,8 +13,8 @@ import { type ListenerTls, listenerConfigs, NODE_LISTENER } from './listener-con
 type Options = WsDialerOptions & { readonly logger: Logger; readonly meter?: Meter | undefined };
 
 /**
- * Creates a node's networks on the real sockets of this process, as its config demands.
- * @throws Error when the files for TLS cannot be read
+ * Creates a node's WebSocket and Kafka networks on real sockets.
+ * @throws Error if the TLS files cannot be read
  */
 export function createNetworks(
   config: NodeConfig,
@@ -42,7 +42,7 @@ export function createNetworks(
   };
 }
 
-/** The certificates of a node, each of which is read once. */
+/** Caches a node's TLS identities, so that listeners that share a certificate load it once. */
 class Identities {
   readonly #caFile: string | undefined;
   readonly #options: Options;

@@ -12,8 +12,9 @@ import type { NodeConfig } from './config.ts';
 import { listenerConfigs, NODE_LISTENER } from './listener-config.ts';
 
 /**
- * The proof by which a node shows another that it belongs to the cluster: both know the secret, and neither sends it.
- * While only some nodes have it, they talk to the others without a proof.
+ * Returns the SASL client with which this node authenticates to other nodes. SCRAM never sends the cluster
+ * secret itself. With `acceptUnprovenNodes`, nodes that do not have the secret yet are contacted without
+ * authentication.
  */
 export function nodeLogin({ nodeId, security }: NodeConfig, random: Random): Login | undefined {
   const { clusterSecret: password, acceptUnprovenNodes: isOptional } = security;
@@ -22,7 +23,10 @@ export function nodeLogin({ nodeId, security }: NodeConfig, random: Random): Log
   return saslLogin({ mechanism: CLUSTER_SECRET, messages: () => scram.messages(), isOptional });
 }
 
-/** Finds out who shows a certificate: a node, or a user. One that no rule fits is anonymous. */
+/**
+ * Returns a function that maps a certificate subject to a node or user principal, or to undefined if no rule
+ * matches.
+ */
 export function certificatePrincipal({ principalMapping, nodeSubject }: NodeConfig['security']['tls']) {
   const nameOf = mappingOf(principalMapping);
   const ofNodes = nodeSubject === undefined ? undefined : new RegExp(`^(?:${nodeSubject})$`);
@@ -33,17 +37,19 @@ export function certificatePrincipal({ principalMapping, nodeSubject }: NodeConf
   };
 }
 
-/** Returns whether nodes are known by more than their names. */
+/** Returns whether nodes have credentials: a cluster secret or node certificates. */
 export const haveNodesProof = ({ security }: NodeConfig): boolean =>
   security.clusterSecret !== undefined || security.tls.nodeSubject !== undefined;
 
-/** Returns whether only its principal makes a caller a node. Otherwise its client id is enough. */
+/**
+ * Returns whether a caller must authenticate to be treated as a node. Otherwise a node's client id is enough.
+ */
 export const mustNodesAuthenticate = (config: NodeConfig): boolean =>
   haveNodesProof(config) && !config.security.acceptUnprovenNodes;
 
 /**
- * Returns a function that tells on which listeners every caller has to prove who it is. Nodes connect to one of
- * them, and may have no proof.
+ * Returns a predicate for the listeners on which every connection must authenticate. The inter-node listener
+ * qualifies only if nodes must authenticate too.
  */
 export function mustLogIn(config: NodeConfig): (listener: string) => boolean {
   const names = listenerConfigs(config)
@@ -54,7 +60,7 @@ export function mustLogIn(config: NodeConfig): (listener: string) => boolean {
   return (listener) => names.includes(listener);
 }
 
-/** The part of a node's config by which it decides who may do what. */
+/** Extracts the authorization settings from a node's config. */
 export function accessRules(config: NodeConfig): AccessControlOptions {
   const loginRequiredAt = new Map(
     listenerConfigs(config).map(({ name, loginRequired }) => [name, loginRequired]),
@@ -62,7 +68,7 @@ export function accessRules(config: NodeConfig): AccessControlOptions {
   return { ...config.security, haveNodesProof: haveNodesProof(config), loginRequiredAt };
 }
 
-/** The part of a node's config by which it checks logins. */
+/** Extracts the authentication settings from a node's config. */
 export function loginRules(
   { security, limits }: NodeConfig,
   { clock, pbkdf2 }: Pick<Platform, 'clock' | 'pbkdf2'>,

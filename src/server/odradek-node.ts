@@ -1,8 +1,7 @@
 /**
- * The server layer assembles one node out of everything below: the quorum's log and the metadata image folded
- * from it, the controller and the group coordinator (both active on the quorum's leader), the partition
- * replicas, and the listeners that serve them all. It holds no rules of its own. Begin here; `main.ts` adds
- * what a process needs.
+ * The server layer assembles a node from the lower layers: the metadata log and its image, the controller and
+ * the coordinators (active on the quorum leader), the partition replicas, and the listeners. Start reading
+ * here; `main.ts` adds the parts that a real process needs.
  */
 
 import { AccessControl } from '../broker/access-control.ts';
@@ -68,11 +67,11 @@ export class OdradekNode {
   readonly controller: Controller;
   readonly coordinator: GroupCoordinator;
   readonly transactions: TransactionCoordinator;
-  /** The routes of the HTTP port; features add theirs. */
+  /** The HTTP router of the main port. The console and the schema registry add their routes to it. */
   readonly http: HttpRouter;
-  /** Knows what the callers of those routes may do. */
+  /** Authenticates and authorizes HTTP requests. */
   readonly httpAccess: HttpAccess;
-  /** The schema registry connects itself to this. */
+  /** Validates the schema ids of produced records. The schema registry attaches to it at startup. */
   readonly schemaValidator: SchemaValidator;
   readonly #platform: Platform;
   readonly #logger: Logger;
@@ -94,14 +93,15 @@ export class OdradekNode {
   readonly #probes = new HttpRouter();
 
   /**
-   * Recovers the logs of the data folder. The node does not serve before `start`. The platform's logger must
-   * already add the node's id to its lines. @throws IdentityError, DiskError
+   * Opens the data directory and recovers its logs. The node serves no requests until `start` is called. The
+   * platform's logger must already add the node id to each line.
+   * @throws IdentityError, DiskError
    */
   static async open(config: NodeConfig, platform: Platform): Promise<OdradekNode> {
     const { disk, random } = platform;
     await makeDataDirectory(disk, config.dataDir);
-    // The lock comes first, because another process may be about to write its identity to the folder. Also,
-    // recovering logs that another process writes would cut off what it is writing.
+    // Lock first: another process may be about to write its identity to the directory, and recovery would
+    // truncate logs that it is still writing.
     await platform.lockDirectory?.(config.dataDir);
     const identity = await loadIdentity(disk, random, config.dataDir, config.nodeId);
     return new OdradekNode(config, platform, identity, await openLogs(config, platform));
@@ -194,7 +194,7 @@ export class OdradekNode {
     platform.meter?.onScrape((sample) => this.#sample(sample));
   }
 
-  /** The platform that the node runs on, for services beside it. */
+  /** The platform that the node runs on, shared with co-located services such as the schema registry. */
   get platform(): Platform {
     return this.#platform;
   }
@@ -208,7 +208,9 @@ export class OdradekNode {
     return this.raft.clusterId;
   }
 
-  /** The id of the data folder. A wiped disk gets another one and is another replica to the quorum. */
+  /**
+   * The id of the data directory. A wiped disk gets a new id, so the quorum treats it as a different replica.
+   */
   get directoryId(): string {
     return this.#identity.directoryId;
   }
@@ -225,9 +227,9 @@ export class OdradekNode {
   }
 
   /**
-   * Opens the listeners and joins the cluster; resolves once the node listens. `joined` settles when the node
-   * knows its cluster, or rejects with a RaftError when an operator has to act. @throws Error when the port
-   * can't be had
+   * Opens the listeners and starts joining the cluster. Resolves once the node is listening. `joined`
+   * resolves when the node has joined, or rejects with a RaftError if an operator must intervene.
+   * @throws Error if a port cannot be bound
    */
   async start(): Promise<{ readonly joined: Promise<void> }> {
     await this.#listeners.open({
@@ -247,13 +249,16 @@ export class OdradekNode {
     return { joined: this.#join() };
   }
 
-  /** True if the topic exists, also if it was created a moment ago through another node. */
+  /** True if the topic exists, even if it was just created through another node. */
   async hasTopic(name: string): Promise<boolean> {
     await this.#catchUp.until((image) => image.topicByName(name) !== undefined);
     return this.store.image.topicByName(name) !== undefined;
   }
 
-  /** Opens a further port for plain HTTP, under the node's connection limits. It closes when the node stops. */
+  /**
+   * Opens an additional HTTP-only port, subject to the node's connection limits. It closes when the node
+   * stops.
+   */
   listenForHttp(options: HttpListenOptions): Promise<Listener> {
     return this.#server.listenForHttp(options);
   }
@@ -289,7 +294,7 @@ export class OdradekNode {
     this.#hangingTransactions.start();
   }
 
-  /** Finds out whether the data directory is still with the cluster that wrote it, and remembers that durably. */
+  /** Detects whether the cluster has moved or the data directory is a copy, and persists the result. */
   async #locate(log: StoredLog): Promise<void> {
     const before = this.#identity.location;
     const location = locate(before, this.config.voters, log);
@@ -365,8 +370,8 @@ export class OdradekNode {
       catalogueVersion,
       controller: this.#link,
       heartbeatMs: limits.brokerHeartbeatMs,
-      // Nobody is fenced while there is no controller. So the session that the next controller grants is
-      // extended by the time of an election, and of a second one in case the first is split.
+      // No broker is fenced while there is no controller, so allow a session timeout plus two elections, in
+      // case the first ends in a split vote.
       isolationTimeoutMs: limits.brokerSessionTimeoutMs + 2 * limits.electionTimeoutMs,
       metadataIndex: () => this.store.image.index,
       damagedReplicas: () => this.replicas.damaged(),
@@ -383,7 +388,7 @@ export class OdradekNode {
           directoryId: this.#identity.directoryId,
           listeners: this.#listeners.advertised(),
           rack: rack ?? null,
-          // An unclean last stop is reported only when this process registers for the first time.
+          // An unclean shutdown is reported only in this process's first registration.
           cleanShutdown: this.logs.cleanShutdown || this.replicas.brokerEpoch >= 0,
           catalogueVersion,
         };
@@ -457,7 +462,7 @@ export class OdradekNode {
     };
   }
 
-  /** Lets partitions take their roles once the metadata that registered this very process is applied. */
+  /** Lets replicas become leaders or followers once this process's own registration has been applied. */
   #onBrokerEpoch(): void {
     const registered = this.store.image.brokers.get(this.config.nodeId);
     if (registered?.incarnationId !== this.#incarnationId) return;
@@ -474,7 +479,7 @@ export class OdradekNode {
     this.#active.onQuorumChange();
     this.#link.onQuorumChange();
     this.#lifecycle.poke();
-    // There may be another leader, or another voter whose address in the voter set is wrong.
+    // A new leader or a new voter may require an address in the voter set to be updated.
     void this.#voterAddresses.update();
   }
 

@@ -1,11 +1,11 @@
 /** The sources of a peer's address. Each returns undefined when it has none. */
 export interface Whereabouts {
   /**
-   * The address in this node's config. A voter must be found before any metadata is known, and a whole
-   * cluster may move at once.
+   * The address in this node's config. It is needed before any metadata is loaded, and after a whole cluster
+   * moves.
    */
   configured(id: number): string | undefined;
-  /** The address in the last voter set of the log, which is known before any metadata is. */
+  /** The address in the log's latest voter set, which is available before any metadata is applied. */
   voting(id: number): string | undefined;
   /** The address in the metadata, which the peer registered when it last started. */
   registered(id: number): string | undefined;
@@ -13,21 +13,24 @@ export interface Whereabouts {
 
 interface Peer {
   readonly url: string;
-  /** The address at which this process last reached it. */
+  /** The address at which this process last reached the peer. */
   readonly foundAt: string | undefined;
-  /** The newest address that the peer had reported by then. */
+  /** The peer's latest self-reported address at the time it was last reached. */
   readonly saidAt: string | undefined;
 }
 
 interface Announcement {
   readonly url: string;
-  /** The address that it was registered with then. A different registration is newer than this. */
+  /**
+   * The peer's registered address at the time of the announcement. If that changes, the registration is
+   * newer.
+   */
   readonly registered: string | undefined;
 }
 
 /**
- * Chooses the address at which a peer is called. A node may have moved to another host while the configs of
- * other nodes still name the old one. The first address that answers is used until it no longer answers.
+ * Chooses the address at which to connect to each peer. A node may have moved while other nodes' configs
+ * still list its old address. The first address that works is used until it fails.
  */
 export class PeerAddresses {
   readonly #whereabouts: Whereabouts;
@@ -42,7 +45,7 @@ export class PeerAddresses {
   /** The address at which to call the peer now; undefined when no source has one. */
   urlOf(id: number): string | undefined {
     const peer = this.#peers.get(id);
-    // This is the usual case, and the fast one, as every call passes here.
+    // Fast path for the usual case, because this runs for every request to a peer.
     if (peer && this.#whereabouts.configured(id) === peer.url) return peer.url;
     const candidates = this.#candidates(id);
     if (peer && candidates.includes(peer.url)) return peer.url;
@@ -51,17 +54,17 @@ export class PeerAddresses {
     return url;
   }
 
-  /** Takes in an address that the peer itself reported. */
+  /** Records an address that the peer itself announced. */
   announced(id: number, url: string): void {
     this.#announced.set(id, { url, registered: this.#whereabouts.registered(id) });
   }
 
-  /** Takes in an address from another peer's log, which may be newer or older than this node's. */
+  /** Records an address from another peer's log, which may be newer or older than this node's. */
   told(id: number, url: string): void {
     this.#told.set(id, url);
   }
 
-  /** Notes that the peer answered at this address. Returns true when it had been at another one before. */
+  /** Records a successful connection. Returns true if the peer was previously reached at a different address. */
   found(id: number, url: string): boolean {
     const before = this.#peers.get(id)?.foundAt;
     this.#peers.set(id, { url, foundAt: url, saidAt: this.#newest(id) });

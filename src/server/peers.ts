@@ -20,8 +20,8 @@ import { addressOf } from './voter-addresses.ts';
 
 /**
  * Each channel has its own connections, so that large or slow requests never delay urgent ones. `control`
- * carries small requests whose delay matters (votes, entries, heartbeats), `fetch` the bulk of follower
- * fetches, and `forward` requests that clients send to the controller, which may wait long for their answers.
+ * carries small, latency-sensitive requests (votes, log entries, heartbeats), `fetch` carries follower
+ * fetches, and `forward` carries client requests forwarded to the controller, which can be slow.
  */
 export type Channel = 'control' | 'fetch' | 'forward';
 
@@ -29,9 +29,9 @@ export interface PeersOptions {
   /** The client id by which other nodes recognise a node. */
   readonly clientId: string;
   readonly catalogueVersion: number;
-  /** Other nodes are called by TLS (`wss`) or not. */
+  /** `wss` if connections to other nodes use TLS. */
   readonly scheme: 'ws' | 'wss';
-  /** Makes the proof that this node belongs to the cluster; undefined if none is asked for. */
+  /** Returns this node's SASL client, or undefined if no cluster secret is configured. */
   login(): Login | undefined;
   /** The voters that the configuration names. */
   readonly configured: readonly { readonly id: number; readonly host: string; readonly port: number }[];
@@ -42,7 +42,7 @@ export interface PeersOptions {
   image(): MetadataImage;
   /** False for an address from the metadata log that may belong to the cluster that this one was copied from. */
   mayDial(id: number, endpoint: Endpoint): boolean;
-  /** Called when the process of that node is surely gone: its host answers and refuses the connection. */
+  /** Called when a peer's process is known to be dead, because its host refuses connections. */
   onDead(id: number): void;
 }
 
@@ -71,11 +71,11 @@ export class Peers {
     this.#logger = options.platform.logger;
     this.#addresses = new PeerAddresses(whereaboutsBy(options));
     const { electionTimeoutMs, fetchBytesMax, requestBytesMax } = options.limits;
-    // Connecting takes several messages to and fro. When the nodes are far apart, the election timeout is set
-    // higher, and connecting may take as long.
+    // Connecting takes several round trips. Clusters with high latency raise the election timeout, so use it
+    // here too.
     this.#connectTimeoutMs = Math.max(CONNECT_TIMEOUT_MS_MIN, electionTimeoutMs);
-    // One batch is always sent, however few bytes were asked for. It is no larger than the request that
-    // brought it.
+    // A fetch returns at least one batch regardless of its size limit, and a batch is at most
+    // `requestBytesMax`.
     this.#responseBytesMax = 2 * fetchBytesMax + requestBytesMax;
   }
 
@@ -95,8 +95,9 @@ export class Peers {
   }
 
   /**
-   * Opens a connection to another node for a caller of this one. Once it resolves, the connection is the caller's: its
-   * messages go to `handlers`. @throws KafkaError, RpcError
+   * Opens a connection to another node on behalf of a proxied client. Once the promise resolves, incoming
+   * messages go to `handlers`.
+   * @throws KafkaError, RpcError
    */
   async connectFor(id: number, original: OriginalCaller, handlers: ConnectionHandlers): Promise<Connection> {
     const url = this.#addresses.urlOf(id);
@@ -127,12 +128,12 @@ export class Peers {
     return connection;
   }
 
-  /** Takes in the address that a peer reported for itself. */
+  /** Records the address that a peer announced for itself. */
   announced(id: number, at: Endpoint): void {
     this.#addresses.announced(id, this.#urlOf(at));
   }
 
-  /** Takes in the voters and their addresses that a peer reported. */
+  /** Records the voter addresses that a peer reported. */
   told(voters: readonly Voter[]): void {
     for (const { id, endpoint } of voters)
       if (endpoint && this.#options.mayDial(id, endpoint)) this.#addresses.told(id, this.#urlOf(endpoint));
@@ -177,12 +178,13 @@ export class Peers {
   }
 
   #found(id: number, url: string): void {
-    if (this.#addresses.found(id, url)) this.#logger.info({ peerId: id, url }, 'A peer has moved: found it');
+    if (this.#addresses.found(id, url))
+      this.#logger.info({ peerId: id, url }, 'Reached a peer at a new address');
   }
 
   /**
-   * Finds out whether the peer's process is gone after a connection to it was lost. The kernel of its machine
-   * knows that and refuses a new connection at once, so that no one has to wait until a session expires.
+   * Probes a peer after a lost connection. If its process has died, its host refuses the probe immediately,
+   * so failover need not wait for a session timeout.
    */
   #lost(id: number, url: string, reason: CloseReason, wasOpen: boolean): void {
     if (this.#closed) return;

@@ -3,8 +3,8 @@ import type { NodeConfig } from './config.ts';
 
 /** The limits of the quorum that follow from a node's config. */
 export function quorumLimits({ limits, replaceWipedVoters }: NodeConfig): Partial<RaftNodeLimits> {
-  // Other nodes close the connection on a larger request, which would then be sent again forever. A quarter
-  // is left for everything around the entries.
+  // Peers close the connection on an oversized request, which would then be retried forever. A quarter of the
+  // limit is reserved for encoding overhead.
   const bytesMax = Math.floor(0.75 * limits.requestBytesMax);
   const { appendBytesMax, snapshotChunkBytes, proposalBytesMax, observerTimeoutMs } =
     DEFAULT_RAFT_NODE_LIMITS;
@@ -13,7 +13,7 @@ export function quorumLimits({ limits, replaceWipedVoters }: NodeConfig): Partia
     electionTimeoutMsMax: limits.electionTimeoutMs * 2,
     checkQuorumMs: limits.electionTimeoutMs,
     heartbeatMs: limits.raftHeartbeatMs,
-    // An observer is heard only when it is asked, so its timeout grows with the election timeout.
+    // Observers only respond to the leader's requests, so their timeout scales with the election timeout.
     observerTimeoutMs: Math.max(observerTimeoutMs, 3 * limits.electionTimeoutMs),
     snapshotEntries: limits.raftSnapshotEntries,
     wipedVoterTimeoutMs: replaceWipedVoters ? limits.wipedVoterTimeoutMs : Number.POSITIVE_INFINITY,

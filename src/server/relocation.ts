@@ -11,7 +11,7 @@ import { addressText } from '../platform/text/address.ts';
 import type { Endpoint, Voter } from '../raft/types.ts';
 import { addressOf } from './voter-addresses.ts';
 
-/** What `node.json` remembers about the location of the cluster. */
+/** The cluster's addresses as persisted in `node.json`. */
 export interface ClusterLocation {
   /** The addresses in `voters` at the last start. */
   readonly configured: readonly string[];
@@ -34,14 +34,15 @@ export interface StoredLog {
 
 const textOf = ({ host, port }: Endpoint): string => addressText(host, port);
 
-/** Returns the location after a start with these `voters`: `before` itself if they have not changed. */
+/** Returns the location after a start with these `voters`, or `before` itself if they are unchanged. */
 export function locate(
   before: ClusterLocation | undefined,
   voters: readonly Endpoint[],
   log: StoredLog | undefined,
 ): ClusterLocation {
   const configured = voters.map(textOf).sort();
-  // Unchanged `voters` may differ from the stored addresses too: they are aliases, or the voters moved one by one.
+  // Unchanged `voters` never mean a relocation, even if they differ from the stored addresses: they may be
+  // aliases, or the voters may have moved one by one.
   if (before && `${before.configured}` === `${configured}`) return before;
   const stored = log?.voters.flatMap(({ endpoint }) => (endpoint ? [textOf(endpoint)] : [])) ?? [];
   // Voter sets of feature level 2 have no addresses.
@@ -90,7 +91,10 @@ export class StoredAddresses {
     return this.#filtered.to;
   }
 
-  /** False for an address of a voter at the old location, unless that node is live there in this cluster. */
+  /**
+   * False for a voter's address at the old location, unless the node is registered there and unfenced in this
+   * cluster.
+   */
   mayDial(id: number, endpoint: Endpoint): boolean {
     const address = textOf(endpoint);
     if (!this.#relocation?.formerVoters.includes(address)) return true;
@@ -100,8 +104,9 @@ export class StoredAddresses {
   }
 
   /**
-   * A controller registers a restarted broker only after each other broker has been heard or fenced. So once this process
-   * is registered, every unfenced broker is known to be in this cluster. Before that, none is.
+   * Removes the listeners of brokers that may belong to the original cluster. A controller registers a
+   * restarted broker only after every other broker has sent a heartbeat or been fenced. So unfenced brokers
+   * are known to be in this cluster once this process is registered, but not before.
    */
   #withoutOldListeners(image: MetadataImage, { index }: Relocation): MetadataImage {
     const { nodeId, incarnationId } = this.#options;

@@ -17,9 +17,9 @@ export function addressOf(
 }
 
 /**
- * Warns when none of the configured voters votes in the cluster of the data folder. The configuration only
- * founds a cluster, and a folder keeps to its cluster whatever `voters` says later. So a node that was first
- * tried alone, and then given the voters of another cluster, stays in a cluster of its own.
+ * Warns if none of the configured voters is a voter in the data directory's cluster. `voters` only bootstraps
+ * a cluster, and a data directory stays with that cluster. A node that first ran alone therefore does not
+ * join another cluster when `voters` is changed.
  */
 export function checkConfiguredVoters(
   configured: readonly { readonly id: number }[],
@@ -29,7 +29,7 @@ export function checkConfiguredVoters(
   const ids = voters.map(({ id }) => id);
   if (configured.some(({ id }) => ids.includes(id))) return;
   const fields = { clusterId, voters: ids, configured: configured.map(({ id }) => id) };
-  logger.warn(fields, 'The data folder belongs to a cluster in which none of the configured voters votes');
+  logger.warn(fields, 'The data directory belongs to a cluster that has none of the configured voters');
 }
 
 export interface VoterAddressesOptions {
@@ -39,10 +39,9 @@ export interface VoterAddressesOptions {
 }
 
 /**
- * Keeps the addresses in the voter set in step with those that the voters registered; active on the quorum's
- * leader. The voter set is known before any metadata is, so voters that moved find each other again when all
- * of them restart, whatever their configs say. (In KIP-853 the voters ask for that by a request, since its
- * controllers register nowhere.)
+ * Runs on the quorum leader and copies the voters' registered addresses into the voter set. The voter set is
+ * available before any metadata is applied, so voters that moved find each other after a full restart even
+ * with stale configs. (In KIP-853, voters request this update themselves.)
  */
 export class VoterAddresses {
   readonly #options: VoterAddressesOptions;
@@ -61,8 +60,8 @@ export class VoterAddresses {
       try {
         await raft.changeVoters({ kind: 'update', voter }, TIMEOUT_MS);
       } catch (error) {
-        // Either another leader does it, or the next change of the metadata triggers another attempt.
-        logger.debug({ voter, error: asError(error).message }, 'Could not write down where a voter is');
+        // A new leader or the next metadata change will retry the update.
+        logger.debug({ voter, error: asError(error).message }, 'Could not update the address of a voter');
         break;
       }
     }

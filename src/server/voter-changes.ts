@@ -10,10 +10,10 @@ import { addressOf } from './voter-addresses.ts';
 
 /** The time to wait when the request does not set one. */
 const TIMEOUT_MS = 10_000;
-/** The answer leaves this much earlier, so that it arrives before the asking node gives up. */
+/** Subtracted from the request's timeout, so that the response arrives before the forwarding node times out. */
 const ANSWER_MS = 250;
 
-/** Handles changes of the quorum's voters on its leader: translates the APIs of KIP-853 for the quorum. */
+/** Handles AddRaftVoter and RemoveRaftVoter (KIP-853) on the quorum leader. */
 export class VoterChanges {
   readonly #raft: RaftNode;
   readonly #image: () => MetadataImage;
@@ -23,12 +23,15 @@ export class VoterChanges {
     this.#image = image;
   }
 
-  /** True when it handles this API. */
+  /** True if this class handles the API. */
   has({ key }: AnyApi): boolean {
     return key === AddRaftVoter.key || key === RemoveRaftVoter.key;
   }
 
-  /** @throws KafkaError NOT_CONTROLLER when another node leads; other refusals are in the answer */
+  /**
+   * @throws KafkaError NOT_CONTROLLER if another node is the leader. Other errors are returned in the
+   * response.
+   */
   async handle(api: AnyApi, request: unknown): Promise<VoterChangeResponse> {
     const { clusterId, timeoutMs } = request as { clusterId: string | null; timeoutMs?: number };
     try {

@@ -2,10 +2,10 @@ import { addressText } from '../platform/text/address.ts';
 import type { NodeConfig } from './config.ts';
 import { configKey } from './config-keys.ts';
 
-/** Stands for the value of a secret. */
+/** The placeholder shown instead of a secret. */
 export const HIDDEN = '(hidden)';
 
-/** Every key that has a value, with the value as a text in the form that `--set` takes, unless it is a secret. */
+/** Lists every key that has a value, formatted as `--set` accepts it. Secrets are masked. */
 export function writtenConfig(config: NodeConfig): [name: string, value: string][] {
   const voters = config.voters.map(({ id, host, port }) => `${id}@${addressText(host, port)}`);
   return flatten({ ...config, voters }).map(([name, value]) => [

@@ -12,7 +12,7 @@ type Component = DescribeClientQuotasRequest['components'][number];
 /** Kafka's ClientQuotaFilterComponent. */
 const MATCH = { exact: 0, default: 1, any: 2 } as const;
 
-/** Describes the quotas of clients, as this broker knows them. */
+/** Describes the client quotas in this broker's metadata image. */
 export const describeClientQuotas = serves(DescribeClientQuotas, (context, { components, strict }) => {
   if (components.length > 0) check(components);
   const entries = inOrder(context.image().clientQuotas)
@@ -32,7 +32,11 @@ function check(components: readonly Component[]): void {
   const problem = quotaEntityProblem(entity);
   if (problem) throw new KafkaError('INVALID_REQUEST', problem);
   const wrong = components.find(({ matchType }) => !Object.values<number>(MATCH).includes(matchType));
-  if (wrong) throw new KafkaError('INVALID_REQUEST', `there is no match type ${wrong.matchType}`);
+  if (wrong)
+    throw new KafkaError(
+      'INVALID_REQUEST',
+      `unknown match type ${wrong.matchType}; use 0 (exact), 1 (default) or 2 (any)`,
+    );
 }
 
 function matches({ entityType, matchType, match }: Component, part: QuotaEntityPart): boolean {

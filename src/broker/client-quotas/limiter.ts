@@ -1,6 +1,6 @@
 /**
- * Decides how long clients have to wait for their quotas (KIP-13, KIP-124). This is a pure core: `throttle.ts` measures
- * what requests use, and makes clients wait.
+ * Computes throttle times for client quotas (KIP-13, KIP-124). This module does no I/O: `throttle.ts`
+ * measures each request's usage and applies the delays.
  */
 
 import { type ClientQuotaKey, quotaScopes } from '../../metadata/client-quotas.ts';
@@ -18,7 +18,7 @@ export interface Throttle {
   readonly key: ClientQuotaKey;
   readonly quota: number;
   readonly waitMs: number;
-  /** The client was not throttled by this quota for a while. */
+  /** True if this quota has not throttled the client within the last `QUIET_MS`. */
   readonly isFirst: boolean;
 }
 
@@ -31,7 +31,7 @@ interface Limit {
 interface Bucket {
   readonly tokens: TokenBucket;
   throttledAtMs: number;
-  /** The time at which its debt is paid, or of its last use. */
+  /** The time at which the bucket's debt is repaid or, if it has no debt, the time of its last use. */
   paidAtMs: number;
 }
 
@@ -47,19 +47,22 @@ function take(bucket: Bucket, amount: number, quota: number, nowMs: number): num
   return waitMs;
 }
 
-/** Returns whether the client was not throttled by this quota for a while. */
+/** Records a throttle, and returns whether it is the bucket's first within `QUIET_MS`. */
 function noteThrottle(bucket: Bucket, nowMs: number): boolean {
   const isFirst = nowMs - bucket.throttledAtMs > QUIET_MS;
   bucket.throttledAtMs = nowMs;
   return isFirst;
 }
 
-/** With this many clients, those who come next make room for themselves. */
+/** When the cache reaches this many clients, it is cleared and idle buckets are evicted. */
 const CLIENTS_MAX = 10_000;
-/** After so long without a throttle, the next one is news. Buckets that were not used for so long are full again. */
+/**
+ * A throttle is logged only after this long without one. A bucket idle for this long is full and can be
+ * evicted.
+ */
 const QUIET_MS = 60_000;
 
-/** A client chooses its id, so longer names are not kept in memory. */
+/** Longer names are hashed, because clients choose their own ids and could otherwise exhaust memory. */
 const NAME_LENGTH_MAX = 500;
 
 const shortened = (name: string): string =>
@@ -67,14 +70,14 @@ const shortened = (name: string): string =>
 
 export class ClientQuotaLimiter {
   #quotas: Quotas | undefined;
-  /** By user and client id, as long as the quotas stay as they are. */
+  /** Caches the limits by user and client id until the quotas change. */
   readonly #clients = new Map<string, readonly Limit[]>();
-  /** Lookups whose names were too long to be kept. Each may have added a bucket all the same. */
+  /** The number of lookups with names too long to cache. Each may still have created a bucket. */
   #uncached = 0;
-  /** By key and by those who share the quota. They outlive changes of quotas. */
+  /** Token buckets by quota key and by the entity that shares the quota. They survive quota changes. */
   readonly #buckets = new Map<string, Bucket>();
 
-  /** Charges what a request used, and returns the longest wait that follows from it, if any. */
+  /** Charges a request's usage, and returns the longest resulting throttle, if any. */
   charge(quotas: Quotas, user: string, clientId: string, usage: Usage, nowMs: number): Throttle | undefined {
     let longest: Throttle | undefined;
     for (const { key, quota, bucket } of this.#limitsOf(quotas, user, clientId, nowMs)) {
@@ -89,8 +92,8 @@ export class ClientQuotaLimiter {
   }
 
   /**
-   * Charges a client for what a request is about to use of one quota, unless it still owes for earlier ones. Then the
-   * request is not to be carried out, and the wait until it would be is returned.
+   * Charges `amount` to one quota before a request runs. If the client is still in debt, nothing is charged
+   * and a throttle is returned; the caller must then reject the request.
    */
   admit(
     quotas: Quotas,

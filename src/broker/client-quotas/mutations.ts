@@ -7,9 +7,9 @@ import { DeleteTopics, type DeleteTopicsRequest } from '../../protocol/messages/
 import { ZERO_UUID } from '../../protocol/uuid.ts';
 
 interface Mutating {
-  /** Kafka's clients that speak an older version do not know the error of a spent quota. */
+  /** The first Kafka version of the API that supports THROTTLING_QUOTA_EXCEEDED. */
   readonly refusedSince: number;
-  /** The partitions that a request creates or deletes. */
+  /** Counts the partitions that a request creates or deletes. */
   readonly count: (request: never, image: MetadataImage, defaultPartitions: number) => number;
 }
 
@@ -19,7 +19,10 @@ const MUTATING: ReadonlyMap<number, Mutating> = new Map<number, Mutating>([
   [CreatePartitions.key, { refusedSince: 3, count: added }],
 ]);
 
-/** What a request to the controller changes (KIP-599); undefined for an API that neither creates nor deletes. */
+/**
+ * Counts a request's partition mutations (KIP-599). Returns undefined if the API creates and deletes no
+ * partitions.
+ */
 export function mutationsOf(
   api: AnyApi,
   request: unknown,

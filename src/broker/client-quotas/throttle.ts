@@ -1,7 +1,8 @@
 /**
- * Makes clients keep to their quotas. An answer leaves at once and says how long the client has to wait; until then, the
- * next request of its connection is not taken up (KIP-219). The debt belongs to the client, not to the connection:
- * while it lasts, no records are fetched or appended. So a client gains nothing by not waiting or by reconnecting.
+ * Enforces client quotas. The response is sent immediately with a throttle time, and the connection's next
+ * request is not processed until that time has passed (KIP-219). Quota debt is tracked per client, not per
+ * connection, and no records are fetched or appended until it is repaid. A client therefore gains nothing by
+ * ignoring the throttle time or by reconnecting.
  */
 
 import type { ClientQuotaKey } from '../../metadata/client-quotas.ts';
@@ -22,11 +23,17 @@ import { BROKER_METRICS } from '../metrics.ts';
 import { type Client, ClientQuotaLimiter, type Throttle, type Usage } from './limiter.ts';
 import { mutationsOf } from './mutations.ts';
 
-/** A longer debt is paid in several waits, because clients take a node that says nothing for so long for dead. */
+/**
+ * The maximum throttle time. A larger debt is repaid in several waits, or clients would consider the node
+ * dead.
+ */
 const WAIT_MS_MAX = 10_000;
 /** A produce request is held in memory for this long at most. */
 const HOLD_MS_MAX = 60_000;
-/** A throttled consumer resumes up to this many steps late. The quota keeps flowing in meanwhile. */
+/**
+ * A throttled consumer resumes up to this many steps of `STAGGER_MS` late. Its quota keeps accruing
+ * meanwhile.
+ */
 const STAGGER_STEPS = 10;
 const STAGGER_MS = 10;
 
@@ -36,12 +43,12 @@ export interface ThrottleOptions {
   readonly logger: Logger;
   readonly meter?: Meter | undefined;
   readonly image: () => MetadataImage;
-  /** The partitions of a topic whose creator does not say. */
+  /** The partition count of a topic that is created without one. */
   readonly defaultPartitions: number;
 }
 
 interface ProduceTurn {
-  /** Resolves when the request may be carried out; undefined if it may now. */
+  /** Resolves when the request may proceed. Undefined if it may proceed immediately. */
   readonly over: Promise<void> | undefined;
   readonly throttleTimeMs: number;
 }
@@ -52,7 +59,7 @@ export class ClientThrottle {
   readonly #options: ThrottleOptions;
   readonly #meter: Meter;
   readonly #limiter = new ClientQuotaLimiter();
-  /** The connections whose next requests wait. */
+  /** Connections whose next requests are delayed by a throttle. */
   readonly #paused = new WeakMap<Caller, Pause>();
   /** The number of fetches in a row that returned no records. */
   readonly #emptyFetches = new WeakMap<Caller, number>();
@@ -62,12 +69,12 @@ export class ClientThrottle {
     this.#meter = options.meter ?? silentMeter;
   }
 
-  /** Returns the same route with its clients kept to their quotas. Nothing is measured while there are none. */
+  /** Wraps a route with quota enforcement. Nothing is measured while no quotas are defined. */
   limited({ api, handler }: BrokerRoute): BrokerRoute {
     return {
       api,
       handler: (request, from) => {
-        // Requests that still wait for a quota that has been removed must not be overtaken.
+        // After the last quota is removed, new requests must still not overtake those that are paused.
         const isLimited = this.#options.image().clientQuotas.size > 0 || this.#pauseOf(api, from.caller);
         return isLimited && !isPeer(from) ? this.#serve(api, handler, request, from) : handler(request, from);
       },
@@ -81,7 +88,7 @@ export class ClientThrottle {
     from: RequestContext,
   ): Promise<unknown> {
     const { clock, image, defaultPartitions } = this.#options;
-    // Of the requests that wait here, each may use up what the next one would need.
+    // Check again after each pause: an earlier waiting request may have exhausted the quota again.
     for (let pause = this.#pauseOf(api, from.caller); pause; pause = this.#pauseOf(api, from.caller))
       await pause;
     const mutations = mutationsOf(api, request, image(), defaultPartitions);
@@ -93,11 +100,11 @@ export class ClientThrottle {
     let producedMs = 0;
     if (api.key === Produce.key) {
       const turn = this.#turnOf(request as ProduceRequest, from);
-      // A producer that reads no responses learns of an error only by losing its connection.
+      // With `acks=0` there is no response, so the error is signaled by closing the connection.
       if ('key' in turn && (request as ProduceRequest).acks === 0) return from.caller.close(usedUp(turn));
       if ('key' in turn) return rejection(api, request, 'REQUEST_TIMED_OUT', turn);
       if (turn.over) await turn.over;
-      // Its client has given up on the request, and may have sent it again.
+      // The client disconnected while the request was held, and may already have resent it.
       if (turn.over && from.caller.closed && (request as ProduceRequest).acks !== 0) return undefined;
       producedMs = turn.throttleTimeMs;
     }
@@ -106,11 +113,12 @@ export class ClientThrottle {
       api.key === Fetch.key
         ? this.#fetch(handler, request as FetchRequest, from)
         : handler(request, { ...from, admitTopics: (counts) => this.#admitTopics(from, counts) });
-    // A node has one thread. This is how long the request had it to itself, without the waiting that follows.
+    // Only the handler's synchronous time on the event loop is charged, not the time that it waits
+    // afterwards.
     const busyMs = clock.monotonicMs() - startMs;
     const answer = await answering;
     const fetchedMs = api.key === Fetch.key && answer ? this.#chargeFetch(from, answer as FetchResponse) : 0;
-    // 100 percent are a whole second of each second.
+    // A `request_percentage` of 100 equals 1,000 ms of handler time per second.
     const mutated = mutations && !isRefused ? { controller_mutation_rate: mutations.count } : {};
     const answeredMs = this.#charge(from, { request_percentage: busyMs / 10, ...mutated });
     const throttleTimeMs = Math.max(producedMs, fetchedMs, answeredMs);
@@ -118,8 +126,8 @@ export class ClientThrottle {
   }
 
   /**
-   * Charges a produce request on arrival, and holds it until the debt of the earlier ones is paid, whichever connection
-   * brought them. Returns a throttle instead if that would take longer than the request may.
+   * Charges a produce request on arrival, and holds it until the client's earlier debt, from any connection,
+   * is repaid. Returns a throttle instead if the hold would exceed the request's timeout.
    */
   #turnOf(request: ProduceRequest, from: RequestContext): ProduceTurn | Throttle {
     const key = 'producer_byte_rate';
@@ -138,20 +146,21 @@ export class ClientThrottle {
     return { over, throttleTimeMs: Math.ceil(Math.min(Math.max(0, leftMs), WAIT_MS_MAX)) };
   }
 
-  /** Fetches no records for a client in debt, and otherwise at most the quota's window, or one batch. */
+  /** Limits a fetch to one quota window of bytes (but at least one batch). A client in debt gets no records. */
   #fetch(handler: BrokerRoute['handler'], request: FetchRequest, from: RequestContext): unknown {
-    // This is asked again whenever a waiting fetch reads, since other connections may share the quota.
+    // A waiting fetch calls this on every read, because other connections may have used the shared quota
+    // meanwhile.
     const reserveResponse = (bytesMax: number): number => {
       const balance = this.#balance(from, 'consumer_byte_rate');
       if (!balance) return from.reserveResponse(bytesMax);
       const windowBytes = Math.ceil((balance.quota * BURST_MS) / 1000);
       return from.reserveResponse(balance.debtMs > 0 ? 0 : Math.min(bytesMax, windowBytes));
     };
-    // A fetch that asks for no bytes at all would get its first batch whatever is reserved.
+    // With `maxBytes` 0, a fetch would return its first batch regardless of the reservation.
     return handler({ ...request, maxBytes: Math.max(1, request.maxBytes) }, { ...from, reserveResponse });
   }
 
-  /** Of the connections that share a quota, those that have gone without records longest resume first. */
+  /** Charges the fetched bytes. Among connections that share a quota, the one starved longest resumes first. */
   #chargeFetch(from: RequestContext, response: FetchResponse): number {
     const bytes = bytesIn(response);
     const misses = bytes > 0 ? 0 : (this.#emptyFetches.get(from.caller) ?? 0) + 1;
@@ -171,7 +180,10 @@ export class ClientThrottle {
     return refusedAt < 0 ? partitionCounts.length : refusedAt;
   }
 
-  /** Returns a throttle for a client that has not made up for the partitions it created or deleted (KIP-599). */
+  /**
+   * Charges partition mutations (KIP-599), or returns a throttle if the client is still in debt for earlier
+   * ones.
+   */
   #admitMutations(from: RequestContext, count: number): Throttle | undefined {
     const { clock, image } = this.#options;
     const key = 'controller_mutation_rate';
@@ -191,7 +203,7 @@ export class ClientThrottle {
     return this.#limiter.balance(image().clientQuotas, clientOf(from), key, clock.monotonicMs());
   }
 
-  /** Charges a client for what it used. Returns how long its connection is paused for that, `extraMs` included. */
+  /** Charges a client's usage and pauses its connection if needed. Returns the pause, including `extraMs`. */
   #charge(from: RequestContext, usage: Usage, extraMs = 0): number {
     const { clock, image } = this.#options;
     const { user, clientId } = clientOf(from);
@@ -209,12 +221,13 @@ export class ClientThrottle {
     const { clientId, caller } = from;
     const client = { user: caller.principal.name, clientId, remote: caller.remote };
     const fields = { ...client, [key]: quota, throttleTimeMs };
-    this.#options.logger.info(loggable(fields), 'A client is beyond its quota and waits');
+    this.#options.logger.info(loggable(fields), 'Throttling a client that exceeds its quota');
   }
 
   /**
-   * Our own clients send everything over one or two connections, where heartbeats must go on while records wait. On
-   * Kafka's connections, requests wait for those before them anyway.
+   * Returns the pause that a request must wait for. Odradek clients multiplex everything over one or two
+   * connections, so only Produce and Fetch are paused and heartbeats continue. Kafka connections are
+   * processed in order, so all of their requests are paused.
    */
   #pauseOf(api: AnyApi, caller: Caller): Promise<void> | undefined {
     const isHeldBack = caller.encoding === 'kafka' || api.key === Produce.key || api.key === Fetch.key;
@@ -238,7 +251,7 @@ const clientOf = ({ caller, clientId }: RequestContext): Client => ({
 });
 
 const usedUp = ({ key, quota, waitMs }: Throttle): string =>
-  `the quota ${key}=${quota} is used up for the next ${Math.ceil(waitMs)} ms`;
+  `the quota ${key}=${quota} is exhausted for the next ${Math.ceil(waitMs)} ms`;
 
 function rejection(api: AnyApi, request: unknown, error: ErrorName, throttle: Throttle): unknown {
   const refusal = rejectionFor(api, request, new KafkaError(error, usedUp(throttle)));

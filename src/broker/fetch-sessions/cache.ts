@@ -1,7 +1,7 @@
 /**
- * Fetch sessions (KIP-227). A client that reads many partitions names them once. Its next fetches name only
- * what changed, and the answers have only what is new to it. Nothing here waits or does I/O: the handler of
- * Fetch reads what `begin` tells it to, and sends what `answer` makes of that.
+ * Incremental fetch sessions (KIP-227). A client lists its partitions once, and later requests and responses
+ * contain only changes. This module does no I/O: the Fetch handler reads the partitions that `begin` returns
+ * and passes the result through `toResponse`.
  */
 
 import type { Random, Sample } from '../../platform/ports.ts';
@@ -14,17 +14,19 @@ import { FetchSession } from './session.ts';
 
 /** The epoch of a full fetch that asks for a new session. */
 const INITIAL_EPOCH = 0;
-/** The epoch of a full fetch that wants none. */
+/** The epoch of a full fetch that does not use a session. */
 const FINAL_EPOCH = -1;
 const NO_SESSION = 0;
 const SESSION_ID_MAX = 0x7fff_ffff;
 
 export interface FetchSessionLimits {
-  /** `max.incremental.fetch.session.cache.slots` */
+  /** The maximum number of sessions, like Kafka's `max.incremental.fetch.session.cache.slots`. */
   readonly sessionsMax: number;
-  /** The most partitions that all sessions may have together. */
+  /** The maximum total number of partitions in all sessions. */
   readonly sessionPartitionsMax: number;
-  /** A session keeps its place for this long after its last fetch, and after its creation. */
+  /**
+   * A session can be evicted once it has been idle for this long, or by a larger session once it is this old.
+   */
   readonly sessionKeptMsMin: number;
 }
 
@@ -37,14 +39,14 @@ const DEFAULT_LIMITS: FetchSessionLimits = {
 export interface BegunFetch {
   /** All partitions to read, in this order. */
   readonly topics: Complete<FetchRequest>['topics'];
-  /** Makes the response to the client from that to a fetch of these partitions. */
+  /** Converts the result of reading `topics` into the response for the client. */
   readonly answer: (fetched: FetchResponse) => FetchResponse;
 }
 
 export class FetchSessionCache {
   readonly #random: Random;
   readonly #limits: FetchSessionLimits;
-  /** By id; the one that was used longest ago comes first. */
+  /** Sessions by id, least recently used first. */
   readonly #sessions = new Map<number, FetchSession>();
   #partitionCount = 0;
   #evictions = 0;
@@ -55,7 +57,9 @@ export class FetchSessionCache {
     this.#limits = { ...DEFAULT_LIMITS, ...limits };
   }
 
-  /** Finds what a fetch reads. Returns an error when it goes on with a session that is not as it says. */
+  /**
+   * Determines the partitions that a fetch reads. Returns an error if the request does not match its session.
+   */
   begin(
     request: Complete<FetchRequest>,
     usesTopicIds: boolean,
@@ -101,8 +105,8 @@ export class FetchSessionCache {
   }
 
   /**
-   * Ids count up from a random start. A client that goes on after this broker has restarted must not meet the
-   * session of another one.
+   * Ids count up from a random start, so that a session id from before a broker restart is unlikely to match
+   * another client's session.
    */
   #newId(): number {
     let id = this.#lastId ?? Math.floor(this.#random.float() * SESSION_ID_MAX);
@@ -132,7 +136,10 @@ export class FetchSessionCache {
     return true;
   }
 
-  /** Finds an idle session, or else the smallest one, if it is smaller than the new one and not new itself. */
+  /**
+   * Picks the session to evict: an idle one, or else the smallest that is old enough and smaller than
+   * `added`.
+   */
   #evictable(added: FetchSession, nowMs: number): FetchSession | undefined {
     const { sessionKeptMsMin } = this.#limits;
     const [idlest] = this.#sessions.values();
@@ -144,11 +151,14 @@ export class FetchSessionCache {
   }
 }
 
-/** Begins a fetch that named only changes. Without a session id, the answer tells the client to start anew. */
+/**
+ * Begins an incremental fetch. If the session was dropped, the response has no session id and the client
+ * starts over.
+ */
 function goOn(session: FetchSession, isKept: boolean): BegunFetch {
   const { id, epoch } = session;
   const answer = (fetched: FetchResponse): FetchResponse => {
-    // The client gave this fetch up, and sent the next one by another connection.
+    // The client abandoned this fetch and has sent the next one on another connection.
     if (session.epoch !== epoch)
       return {
         throttleTimeMs: 0,

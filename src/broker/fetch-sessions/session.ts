@@ -11,7 +11,7 @@ interface Wanted {
   readonly topic: string;
   readonly topicId: string;
   asked: AskedPartition;
-  /** The offsets that the client was told last; undefined before, and after an error. */
+  /** The offsets last sent to the client. Undefined before the first response and after an error. */
   told: Offsets | undefined;
 }
 
@@ -20,7 +20,7 @@ export type SessionChange = Pick<Complete<FetchRequest>, 'topics' | 'forgottenTo
 
 const EPOCH_MAX = 0x7fff_ffff;
 
-/** The partitions that a client reads from this broker, and what it knows of each. */
+/** The partitions that a client fetches from this broker, and the offsets last reported for each. */
 export class FetchSession {
   readonly id: number;
   /** Topics are named by id or by name, the same way in all fetches of a session. */
@@ -31,7 +31,7 @@ export class FetchSession {
   usedAtMs: number;
   /** The epoch of the next fetch. */
   epoch = 1;
-  /** In the order in which they are read. */
+  /** The session's partitions, in the order in which they are read. */
   readonly #wanted = new Map<string, Wanted>();
 
   constructor(id: number, usesTopicIds: boolean, nowMs: number, owner: string) {
@@ -74,7 +74,7 @@ export class FetchSession {
     this.epoch = this.epoch === EPOCH_MAX ? 1 : this.epoch + 1;
   }
 
-  /** Leaves out the partitions of which the client knows all. It is taken to have received the rest. */
+  /** Returns only the partitions that changed since the last response, and records them as reported. */
   newsIn(responses: readonly FetchedTopic[]): FetchedTopic[] {
     return responses.flatMap((topic) => {
       const partitions = topic.partitions.filter((fetched) => this.#isNews(topic, fetched));
@@ -95,7 +95,7 @@ export class FetchSession {
     if (fetched.errorCode !== 0) wanted.told = undefined;
     else if (!isKnown) wanted.told = { highWatermark, lastStableOffset, logStartOffset };
     if (fetched.records.length > 0) {
-      // An answer has room for so many bytes, so the partitions that had their share come last next time.
+      // Responses are limited in size, so a partition that returned records moves to the end for fairness.
       this.#wanted.delete(key);
       this.#wanted.set(key, wanted);
     }
@@ -103,13 +103,16 @@ export class FetchSession {
   }
 }
 
-/** True for what a client must hear whatever it knows: records, an error, or where to go on. */
+/**
+ * True if a partition must be reported even with unchanged offsets: it has records, an error, a preferred
+ * read replica or a diverging epoch.
+ */
 export function isAnswer(fetched: FetchedPartition): boolean {
   const { errorCode, records, preferredReadReplica, divergingEpoch } = fetched;
   return errorCode !== 0 || records.length > 0 || preferredReadReplica >= 0 || divergingEpoch.epoch >= 0;
 }
 
-/** A topic that was asked for by name has that name in the answer too, and there also its id. */
+/** Prefers the topic name: if the request used a name, the response has both the name and the id. */
 function keyOf(topic: string | undefined, topicId: string, partition: number): string {
   return `${topic || topicId} ${partition}`;
 }

@@ -10,7 +10,7 @@ import { RENEWAL_MS } from './log.ts';
 type Responses = FetchResponse['responses'];
 type FetchedPartition = Responses[number]['partitions'][number];
 
-/** One answer has at most this much of `__consumer_offsets`, since all of it is encoded at once. */
+/** The maximum bytes of `__consumer_offsets` per response, because the records are encoded synchronously. */
 const BYTES_MAX = 2 ** 20;
 const WAIT_MS_MAX = 1_000;
 

@@ -1,12 +1,13 @@
 /**
- * The metadata keeps no offset for the state of a group, only for its commits. So the record of a group takes the
- * place of a commit that a newer one has replaced. The coordinator leaves such a place before the first commit
- * after each change of members (`coordinator/group-log.ts`), so that a reader at the end learns of it, too.
+ * Assigns offsets in `__consumer_offsets` to group metadata records. The cluster metadata stores a log offset
+ * only for commits, so a group's record reuses the offset of a superseded commit. The coordinator leaves such
+ * a gap before the first commit after each membership change, so that a consumer at the end of the log also
+ * sees the change.
  */
 
 import type { Commit } from './records.ts';
 
-/** A free offset for the record of a group. */
+/** An unused log offset assigned to a group's metadata record. */
 export interface GroupPlace {
   readonly logOffset: number;
   /** The newest commit of the group. */
@@ -14,8 +15,9 @@ export interface GroupPlace {
 }
 
 /**
- * Finds a free offset for each group below its newest commit. `commits` are all from the offset `from` on, in order.
- * The places do not depend on `from`, so a reader that comes in steps misses none.
+ * Finds an unused offset for each group below its newest commit. `commits` must hold all commits from offset
+ * `from` onwards, in order. The chosen offsets do not depend on `from`, so a consumer that reads in several
+ * fetches misses none.
  */
 export function groupPlaces(
   commits: readonly Commit[],

@@ -1,7 +1,7 @@
 /**
- * The log of `__consumer_offsets`, made from the metadata image: what a compacted log would have, which is the
- * newest commit of each group for each partition, and the state of the group. A reader that follows its end sees
- * each later commit once.
+ * The virtual log of `__consumer_offsets`, generated from the metadata image. Like a compacted log, it holds
+ * each group's newest commit per partition and the group's state. A consumer at the end of the log sees each
+ * later commit once.
  */
 
 import type { GroupImage, MetadataImage } from '../../metadata/image.ts';
@@ -16,8 +16,8 @@ import { groupPlaces } from './group-places.ts';
 import { type Commit, commitRecord, groupRecord } from './records.ts';
 
 /**
- * Readers see new commits after this time at most. Finding them takes a look at every group, which must not
- * happen for each of the many entries with commits.
+ * The maximum delay until consumers see a new commit. A refresh scans every group, which is too expensive to
+ * do for each commit.
  */
 export const RENEWAL_MS = 100;
 /** An abort marker without a transaction. */
@@ -47,9 +47,9 @@ export class OffsetsLog {
   readonly #clock: Clock;
   #image: MetadataImage | undefined;
   #renewedAtMs = 0;
-  /** The groups of each partition; undefined until somebody reads. */
+  /** The groups of each partition, computed on the first read. */
   #groups: readonly (readonly GroupImage[])[] | undefined;
-  /** The last log offset in the commits of a group, which are another map after each commit. */
+  /** Caches the highest log offset of a group's commits. Each commit replaces the map that serves as the key. */
   readonly #lastOffsets = new WeakMap<Offsets, number>();
 
   constructor(newestImage: () => MetadataImage, clock: Clock) {
@@ -65,11 +65,11 @@ export class OffsetsLog {
     const image = this.#view();
     const endOffset = image.offsetsLogEnds[partition];
     if (endOffset === undefined) return undefined;
-    // Another broker may have shown the reader more than this one has applied.
+    // The consumer may have read further on another broker than this one has applied.
     if (offset >= endOffset || bytesMax <= 0) return { endOffset, records: [] };
     const entries = withGroups(image, this.#commitsFrom(image, partition, offset), offset);
     const { count, records } = batchOf(entries, bytesMax);
-    // Whoever reads to the end must get there, even if the last commits were replaced or removed.
+    // A consumer must be able to reach the end offset even if the last commits were superseded or deleted.
     const isShort = count === entries.length && entries.at(-1)?.logOffset !== endOffset - 1;
     return { endOffset, records: isShort ? [...records, markerAt(endOffset - 1)] : records };
   }
@@ -132,7 +132,7 @@ function byPartition({ groups, offsetsLogEnds }: MetadataImage): GroupImage[][] 
   return partitions;
 }
 
-/** Adds the records of the groups to their commits from an offset on. */
+/** Merges the groups' metadata records with their commits from offset `from` onwards. */
 function withGroups(image: MetadataImage, commits: readonly Commit[], from: number): Entry[] {
   const { groups } = image;
   // A group that never had members has no state.
@@ -162,7 +162,7 @@ function stamped(batch: RecordBatchBuilder, baseOffset: number): Uint8Array {
   return bytes;
 }
 
-/** A batch that applications do not see, but that moves their positions, as at the end of a transaction. */
+/** Builds a control batch, which advances a consumer's position without delivering a record. */
 function markerAt(offset: number): Uint8Array {
   const batch = new RecordBatchBuilder({ sizeBytesMax: MARKER_BATCH_BYTES, control: true });
   batch.tryAppend({ timestamp: 0, ...MARKER });

@@ -9,7 +9,7 @@ import { KafkaWriter } from '../../protocol/kafka-writer.ts';
 import type { RecordInput } from '../../protocol/record-batch-builder.ts';
 import { array, bytes, int32, int64, type Schema, string, struct, uuid } from '../../protocol/schema.ts';
 
-/** The version of a key also tells what the record is about. */
+/** The version of a key also identifies the record type. */
 const commitKey = encoder(
   'offset commit key',
   struct({ group: string(), topic: string(), partition: int32() }),
@@ -51,7 +51,7 @@ const groupValue = encoder(
   { version: 3 },
 );
 
-/** A commit, and what it is for. */
+/** A committed offset with its group and partition. */
 export interface Commit {
   readonly groupId: string;
   readonly topicId: string;
@@ -69,7 +69,7 @@ export function commitRecord({ groupId, topicId, topic, partition, committed }: 
   };
 }
 
-/** Describes a group in the terms of the classic protocol, whichever its members speak. */
+/** Encodes a group in the classic group metadata format, regardless of the protocol that its members use. */
 export function groupRecord(group: GroupImage, image: MetadataImage, timestamp: number): RecordInput {
   const { classic, assignmentEpoch: generation, emptySinceMs, members } = group;
   return {
