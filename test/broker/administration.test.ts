@@ -56,7 +56,7 @@ describe('DescribeTopicPartitions', () => {
     ]);
   });
 
-  it('goes through all topics by name, a page at a time', async () => {
+  it('pages through all topics in name order', async () => {
     world.image = world.image.apply(topicRecords('a', NOBODY, 3, { replicas: [1] }), 2);
     expect(await page([])).toMatchObject({
       partitions: [
@@ -82,7 +82,7 @@ describe('DescribeTopicPartitions', () => {
     ]);
   });
 
-  it('points to the next topic where the limit falls between two', async () => {
+  it('sets the cursor to the next topic if a page ends at a topic boundary', async () => {
     expect(await page(['t', 'led-elsewhere', 't'], 1)).toMatchObject({
       partitions: [['led-elsewhere', 0]],
       next: { topicName: 't', partitionIndex: 0 },
@@ -91,7 +91,7 @@ describe('DescribeTopicPartitions', () => {
     expect((await page(['t'], 0)).partitions).toEqual([['t', 0]]);
   });
 
-  it('names the topics that do not exist only if they were asked for', async () => {
+  it('reports unknown topics only if the request names them', async () => {
     expect((await page(['none', 'a/b', 't'])).errors).toEqual([
       ERROR_CODE.INVALID_TOPIC_EXCEPTION,
       ERROR_CODE.UNKNOWN_TOPIC_OR_PARTITION,
@@ -102,14 +102,14 @@ describe('DescribeTopicPartitions', () => {
     });
   });
 
-  it('refuses a cursor that cannot be', async () => {
+  it('rejects an invalid cursor', async () => {
     const refused = failure('INVALID_REQUEST');
     await expect(page(['t'], 9, { topicName: 'u', partitionIndex: 0 })).rejects.toEqual(refused);
     await expect(page(['t'], 9, { topicName: 't', partitionIndex: -1 })).rejects.toEqual(refused);
   });
 });
 
-describe('DescribeQuorum for a client of Kafka', () => {
+describe('DescribeQuorum for a Kafka client', () => {
   const replica = (replicaId: number, logEndOffset: number, lastResponseMsAgo: number) => ({
     replicaId,
     logEndOffset,
@@ -118,7 +118,7 @@ describe('DescribeQuorum for a client of Kafka', () => {
   });
   const asked = (topicName: string) => ({ topics: [{ topicName, partitions: [{ partitionIndex: 0 }] }] });
 
-  it('tells of the partition of the metadata log, its replicas and their addresses', async () => {
+  it('describes the metadata partition, its replicas and their addresses', async () => {
     world.controllerId = 2;
     const currentVoters = [replica(1, 40, 0), replica(2, 40, 5), replica(3, 39, -1)];
     world.onController = async () => ({ ...QUORUM, currentVoters, observers: [replica(4, 30, 7)] });
@@ -138,7 +138,7 @@ describe('DescribeQuorum for a client of Kafka', () => {
     expect(nodes?.[0]?.listeners).toEqual([{ name: 'WS', host: 'host-1', port: 7001 }]);
   });
 
-  it('knows no other partition', async () => {
+  it('reports any other partition as unknown', async () => {
     const { topics } = await ask(DescribeQuorum, asked('t'), KAFKA);
     expect(topics?.[0]?.partitions[0]?.errorCode).toBe(ERROR_CODE.UNKNOWN_TOPIC_OR_PARTITION);
   });
@@ -150,13 +150,13 @@ describe('ListConfigResources', () => {
     return answer.configResources.map(({ resourceType, resourceName }) => `${resourceType} ${resourceName}`);
   };
 
-  it('lists topics and brokers, all or of the types asked for', async () => {
+  it('lists topics and brokers, optionally filtered by type', async () => {
     expect(await listed([])).toEqual(['2 led-elsewhere', '2 t', '4 1', '4 2', '4 3']);
     expect(await listed([4, 4, 16])).toEqual(['4 1', '4 2', '4 3']);
     await expect(listed([3])).rejects.toEqual(failure('UNSUPPORTED_VERSION'));
   });
 
-  it('knows no subscriptions to metrics, which are all that version 0 means', async () => {
+  it('returns nothing in version 0, which lists only client metrics subscriptions', async () => {
     expect(await listed([], 0)).toEqual([]);
   });
 });
@@ -169,7 +169,7 @@ describe('UpdateFeatures', () => {
       validateOnly: false,
     });
 
-  it('agrees to the levels that are in force, and to no other', async () => {
+  it('accepts only the current feature levels', async () => {
     for (const { name, maxVersionLevel } of FEATURES.finalizedFeatures ?? [])
       expect(await update(name, maxVersionLevel)).toMatchObject({
         errorCode: 0,

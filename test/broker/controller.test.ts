@@ -13,8 +13,8 @@ import { ask, CLIENT, failure, PEER, resetWorld, TOPIC, world } from './support/
 
 beforeEach(resetWorld);
 
-describe('what the controller decides', () => {
-  it('takes the names alone of topics to delete', async () => {
+describe('a controller request', () => {
+  it('may identify topics to delete by name only', async () => {
     let asked: unknown;
     world.onController = async (_api, request) => {
       asked = request;
@@ -27,13 +27,13 @@ describe('what the controller decides', () => {
 
   const create = { topics: [], timeoutMs: 1_000, validateOnly: false };
 
-  it('is passed on by any broker, with the time that is left', async () => {
+  it('is forwarded by any broker with the remaining timeout', async () => {
     world.controllerId = 2;
     await ask(CreateTopics, create);
     expect(world.calls).toEqual([{ how: 'send', api: 'CreateTopics', timeoutMs: 1_000 }]);
   });
 
-  it('is asked again while the controller moves', async () => {
+  it('is retried while the controller changes', async () => {
     let attempts = 0;
     world.onController = async () => {
       if (++attempts < 4) throw new KafkaError('NOT_CONTROLLER');
@@ -45,7 +45,7 @@ describe('what the controller decides', () => {
     expect(attempts).toBe(4);
   });
 
-  it('is refused when no controller answers in time', async () => {
+  it('fails when no controller responds in time', async () => {
     world.onController = async () => {
       throw new KafkaError('NOT_CONTROLLER');
     };
@@ -53,10 +53,10 @@ describe('what the controller decides', () => {
     await world.time.pass(1_100);
     expect(await asked).toEqual(failure('REQUEST_TIMED_OUT'));
     expect(world.time.nowMs).toBe(2_100);
-    expect(world.logger.lines.at(-1)).toMatchObject({ message: 'Refused a request' });
+    expect(world.logger.lines.at(-1)).toMatchObject({ message: 'Rejected a request' });
   });
 
-  it('is not asked again when it may have been done', async () => {
+  it('is not retried when it may have been executed', async () => {
     world.onController = async () => {
       throw Object.assign(new Error('gone'), { maybeExecuted: true });
     };
@@ -64,7 +64,7 @@ describe('what the controller decides', () => {
     expect(world.calls).toHaveLength(1);
   });
 
-  it('is not asked again when the controller lost its place with the change under way', async () => {
+  it('is not retried when the controller lost leadership with the change in flight', async () => {
     world.onController = async () => {
       throw new UndecidedChange();
     };
@@ -78,7 +78,7 @@ describe('what the controller decides', () => {
     expect(world.calls[0]?.timeoutMs).toBe(BROKER_DEFAULTS.controllerTimeoutMsMax);
   });
 
-  it('is not passed on a second time', async () => {
+  it('is not forwarded twice', async () => {
     world.onController = async () => {
       throw new KafkaError('NOT_CONTROLLER');
     };
@@ -86,7 +86,7 @@ describe('what the controller decides', () => {
     expect(world.calls).toMatchObject([{ how: 'handle' }]);
   });
 
-  it('for brokers alone stays on the controller', async () => {
+  it('of an inter-broker API is never forwarded', async () => {
     world.onController = async () => {
       throw new KafkaError('NOT_CONTROLLER');
     };
@@ -127,7 +127,7 @@ describe('InitProducerId', () => {
     expect(world.calls.map(({ api }) => api)).toEqual([AllocateProducerIds.name, AllocateProducerIds.name]);
   });
 
-  it('asks again when an answer was lost: a gap in the ids is harmless', async () => {
+  it('retries after a lost response, because a gap in the ids is harmless', async () => {
     let attempts = 0;
     world.onController = async () => {
       if (++attempts === 1) throw Object.assign(new Error('gone'), { maybeExecuted: true });
@@ -149,7 +149,7 @@ describe('InitProducerId', () => {
     expect(await ask(InitProducerId, init(7, 32_767))).toMatchObject({ producerId: 50, producerEpoch: 0 });
   });
 
-  it('sends transactional producers to their coordinator, and tells others to ask again while the broker registers', async () => {
+  it('leaves transactional producers to the coordinator, and returns a retriable error while the broker registers', async () => {
     expect(await ask(InitProducerId, init(-1, -1, 'tx'))).toMatchObject({
       errorCode: ERROR_CODE.NOT_COORDINATOR,
     });

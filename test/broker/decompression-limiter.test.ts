@@ -53,7 +53,7 @@ test('once a request has spent its budget, its other batches fail retriably with
   codec.mockRestore();
 });
 
-test('bombs in many requests share the budget of the node, which ordinary batches do not need', () => {
+test('decompression bombs share the node budget across requests, and ordinary batches are unaffected', () => {
   const { time, limiter } = setUp();
   const send = (body: Uint8Array) => outcome(limiter.forRequest(), body);
   const bomb = zeros(MIB);

@@ -26,7 +26,7 @@ function commitsOf(steps: readonly { readonly group: number; readonly partition:
   return [...newest.values()].sort((a, b) => a.committed.logOffset - b.committed.logOffset);
 }
 
-it('each group has one free place, and a reader that comes in steps finds the same', () => {
+it('each group gets one unused offset, regardless of where a fetch starts', () => {
   fc.assert(
     fc.property(history, fc.nat(60), (steps, from) => {
       const commits = commitsOf(steps);

@@ -4,7 +4,7 @@ import { ask, CLIENT, resetWorld, world } from './support/fake-broker.ts';
 
 beforeEach(resetWorld);
 
-test('a connection that many members used one after the other keeps nothing of those that left', async () => {
+test('a connection retains no state for members that have left', async () => {
   const disconnected = vi.spyOn(world.context.coordinator, 'memberDisconnected');
   const listeners: (() => void)[] = [];
   const caller = { ...CLIENT.caller, onClose: (fn: () => void) => void listeners.push(fn) };

@@ -22,7 +22,7 @@ test.each([...catalogue.values()].filter((api) => !ELSEWHERE.includes(api)))('$n
 });
 
 describe("Kafka's clients", () => {
-  it('are sent away while a node that starts does not know what it missed', async () => {
+  it('are disconnected until a starting node has caught up on metadata', async () => {
     const closed: string[] = [];
     const close = (reason: string) => void closed.push(reason);
     const from = {
@@ -34,7 +34,7 @@ describe("Kafka's clients", () => {
     world.image = MetadataImage.EMPTY;
     expect(await ask(Metadata, request, from)).toBeUndefined();
     expect(closed).toHaveLength(1);
-    // Our own look again, and nodes find each other by asking.
+    // WebSocket callers are served: Odradek clients retry, and nodes need to discover each other.
     expect(await ask(Metadata, request)).toMatchObject({ topics: [] });
     world.image = image;
     expect((await ask(Metadata, request, from)).topics).toHaveLength(2);

@@ -71,7 +71,7 @@ describe('Metadata', () => {
     });
   });
 
-  it('shows no leader where it is not alive', async () => {
+  it('reports no leader if the leader is offline', async () => {
     world.image = world.image.apply(broker(1, true).slice(1), 2);
     const response = await ask(Metadata, { topics: ofNames('t'), allowAutoTopicCreation: false });
     expect(response.topics[0]?.partitions[0]).toMatchObject({
@@ -80,7 +80,7 @@ describe('Metadata', () => {
     });
   });
 
-  it('leaves out brokers without the listener of the caller, and says so where they lead', async () => {
+  it("omits brokers that lack the caller's listener, and reports an error for their partitions", async () => {
     const [record] = broker(2, false);
     if (record?.type !== 'RegisterBroker') throw new Error('no registration');
     const external = { name: 'external', host: 'outside', port: 19094 };
@@ -151,7 +151,7 @@ describe('FindCoordinator and groups', () => {
     expect(await codeFor(2)).toBe(ERROR_CODE.INVALID_REQUEST);
   });
 
-  it('refuses group APIs where the controller is not', async () => {
+  it('rejects group APIs on a node that is not the controller', async () => {
     const listed = await ask(ListGroups, { statesFilter: [], typesFilter: [] });
     expect(listed.errorCode).toBe(ERROR_CODE.NOT_COORDINATOR);
   });
@@ -166,11 +166,11 @@ describe('descriptions', () => {
     expect(every.brokers.map(({ isFenced }) => isFenced)).toEqual([false, false, true]);
   });
 
-  it('tell on demand what the caller may do, which is everything', async () => {
+  it('include authorized operations on request', async () => {
     const topics = [{ topicId: ZERO_UUID, name: 't' }];
     const wishes = { includeTopicAuthorizedOperations: true, includeClusterAuthorizedOperations: true };
     const asked = await ask(Metadata, { topics, allowAutoTopicCreation: false, ...wishes });
-    // The numbers are those that Apache Kafka answers without an authorizer.
+    // Apache Kafka returns these values when it has no authorizer.
     expect(asked.topics[0]?.topicAuthorizedOperations).toBe(3576);
     expect(asked.clusterAuthorizedOperations).toBe(8096);
     const cluster = { includeFencedBrokers: false, includeClusterAuthorizedOperations: true };
@@ -179,7 +179,7 @@ describe('descriptions', () => {
     expect(silent.topics[0]).not.toHaveProperty('topicAuthorizedOperations');
   });
 
-  it('of log directories show the replicas here, all or those asked for', async () => {
+  it('of log directories list all local replicas, or the requested ones', async () => {
     const row = (partitionIndex: number, offsetLag: number) => ({
       partitionIndex,
       offsetLag,

@@ -14,7 +14,7 @@ import { decodeRecords } from '../../src/protocol/record-decoder.ts';
 import { ZERO_UUID } from '../../src/protocol/uuid.ts';
 import { ask, batchOfMagic, resetWorld, TOPIC, world } from './support/fake-broker.ts';
 
-/** Both have this partition of `__consumer_offsets`. */
+/** Both group ids hash to `PARTITION` of `__consumer_offsets`. */
 const GROUPS = ['', 'polygenelubricants'];
 const PARTITION = 0;
 
@@ -56,7 +56,7 @@ async function fetch(fetchOffset: number, { partition = PARTITION, maxBytes = 10
   return answer;
 }
 
-/** Reads as a consumer does. Returns the commits, and the position behind them. */
+/** Reads like a consumer. Returns the commits and the position after them. */
 async function readFrom(position: number, maxBytes?: number) {
   const { records, highWatermark } = await fetch(position, maxBytes === undefined ? {} : { maxBytes });
   const seen: { offset: number; key: string; value: string }[] = [];
@@ -78,7 +78,7 @@ async function readFrom(position: number, maxBytes?: number) {
 }
 
 describe('__consumer_offsets', () => {
-  it('has commits in the bytes of Apache Kafka 4.3.1', () => {
+  it('encodes commits exactly like Apache Kafka 4.3.1', () => {
     const committed = {
       offset: 42,
       leaderEpoch: 7,
@@ -100,7 +100,7 @@ describe('__consumer_offsets', () => {
     );
   });
 
-  it('has the state of a group, in the bytes of Apache Kafka 4.3.1, once it has committed', async () => {
+  it("encodes a group's state exactly like Apache Kafka 4.3.1 once it has committed", async () => {
     const groupId = 'polygenelubricants';
     const generation = (epoch: number): MetadataRecord => ({
       type: 'Group',
@@ -181,7 +181,7 @@ describe('__consumer_offsets', () => {
         }
         while (position < (await read()));
         const whole = new Map((await readFrom(0)).seen.map(({ key, value }) => [key, value]));
-        // What was removed since stays in the view of the reader.
+        // The consumer's view may also contain commits that have since been deleted.
         for (const [key, value] of whole) expect(view.get(key)).toBe(value);
         expect(position).toBe(committed);
       }),
@@ -189,7 +189,7 @@ describe('__consumer_offsets', () => {
     );
   });
 
-  it('lists its ends, and finds a commit by its time', async () => {
+  it('lists its start and end offsets, and finds a commit by timestamp', async () => {
     for (const offset of [10, 30, 20]) commit('', offset, offset);
     const at = async (timestamp: number) => {
       const partitions = [{ partitionIndex: PARTITION, currentLeaderEpoch: -1, timestamp }];
@@ -212,7 +212,7 @@ describe('__consumer_offsets', () => {
     const position = { currentLeaderEpoch: -1, fetchOffset: 0, lastFetchedEpoch: -1, logStartOffset: -1 };
     const partitions = [{ partition: PARTITION, ...position, partitionMaxBytes: 1_000 }];
     const { fetch: read } = world.context.replicas;
-    // The replicas have nothing, and take their time to say so.
+    // The fake replicas wait for `maxWaitMs` and return no records.
     world.context.replicas.fetch = async (request) => {
       await new Promise<void>((resolve) => world.time.set(request.maxWaitMs, resolve));
       return read(request);
@@ -235,7 +235,7 @@ describe('__consumer_offsets', () => {
     expect(world.time.nowMs - startMs).toBe(2 * RENEWAL_MS);
   });
 
-  it('refuses records, offsets below 0 and partitions that it lacks', async () => {
+  it('rejects writes, negative offsets and unknown partitions', async () => {
     const partitionData = [{ index: 0, records: [batchOfMagic(2)] }];
     const topicData = [{ name: OFFSETS_TOPIC_NAME, topicId: ZERO_UUID, partitionData }];
     const { responses } = await ask(Produce, { transactionalId: null, acks: -1, timeoutMs: 1, topicData });

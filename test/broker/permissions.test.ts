@@ -1,4 +1,4 @@
-/** Every API against callers without rights, with the rights that it takes, and with one of them denied. */
+/** Calls every API without permissions, with the required permissions, and with one of them denied. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { AccessControl } from '../../src/broker/access-control.ts';
 import * as apis from '../../src/broker/apis.ts';
@@ -29,9 +29,9 @@ const DENIALS = [
   ERROR_CODE.TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
 ];
 
-/** Each API that asks for no right does so for a reason: clients call it to find out where and how to ask. */
+/** The APIs that require no permission, because clients need them to bootstrap and authenticate. */
 const OPEN = ['ApiVersions', 'DescribeCluster', 'SaslAuthenticate', 'SaslHandshake'];
-/** They refuse nobody, and leave out what the caller may not know of. */
+/** The APIs that filter their response instead of rejecting the request. */
 const LISTS = ['ListGroups', 'ListTransactions'];
 
 beforeEach(() => {
@@ -63,7 +63,7 @@ function sampleOf({ shape, marks }: Schema<unknown>): unknown {
   }
 }
 
-/** The fields whose value decides which rights are needed. */
+/** Request fields whose values determine the required permissions. */
 const SPECIAL: Readonly<Record<string, object>> = {
   Produce: { acks: 1 },
   DescribeConfigs: { resources: [{ resourceType: 2, resourceName: NAME, configurationKeys: null }] },
@@ -109,7 +109,7 @@ describe('permissions', () => {
   const served = Object.values(apis).map(({ api }) => api);
   const ruled = served.filter(({ access }) => access !== 'everybody');
 
-  test('no API is open but those that must be', () => {
+  test('only the bootstrap APIs require no permission', () => {
     const open = [...catalogue.values()].filter(
       ({ access }) => access === 'everybody' || access.length === 0,
     );
@@ -131,7 +131,7 @@ describe('permissions', () => {
   });
 });
 
-test('a node is believed about its callers once it has proved itself', async () => {
+test('a proxy is trusted only after it has authenticated as a node', async () => {
   const told = { remote: '10.0.0.1:5', listener: 'open', isEncrypted: true, subject: 'CN=root' };
   const handedOver: OriginalCaller[] = [];
   const handOver = (to: OriginalCaller) => void handedOver.push(to);
@@ -142,13 +142,13 @@ test('a node is believed about its callers once it has proved itself', async () 
   expect(handedOver).toEqual([{ remote, listener, isEncrypted: false, subject: null }, told]);
 });
 
-test('before authentication, no handler runs but those of the open APIs', async () => {
+test('before authentication, only the handlers of open APIs run', async () => {
   const access = new AccessControl(
     { ...EVERYBODY_MAY, loginRequired: true },
     () => world.image,
     world.logger,
   );
-  // Whatever a handler does, it needs one of the other parts of its context.
+  // Any handler that runs must access another part of the context, which the proxy records.
   const { audit, refusals, logins } = world.context;
   const reached: (string | symbol)[] = [];
   const allowed: Record<string | symbol, unknown> = { access, audit, refusals, logins };

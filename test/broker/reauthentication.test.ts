@@ -1,4 +1,4 @@
-/** Logins that end (KIP-368): clients renew theirs on the connection that they have, and others lose it. */
+/** SASL session expiry (KIP-368): a client must re-authenticate on its connection or be disconnected. */
 import { beforeEach, expect, test } from 'vitest';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { brokerRoutes } from '../../src/broker/handlers.ts';
@@ -52,7 +52,7 @@ const logInAs = (username: string): Login => {
   return saslLogin({ mechanism: 'SCRAM-SHA-256', messages: () => scram.messages() });
 };
 
-/** Calls once a second; returns how often each thing happened. */
+/** Sends one request per second, and returns the count of each outcome. */
 async function callsWith(login: Login) {
   const { network: dialer, clock, timers } = sim.node('client').platform;
   const seen = { answered: 0, failed: 0, connections: 0 };
@@ -81,7 +81,7 @@ async function callsWith(login: Login) {
   return seen;
 }
 
-test('our client logs in again before its time ends, and keeps its connection', async () => {
+test('the Odradek client re-authenticates in time and keeps its connection', async () => {
   const login = logInAs('alice');
   let logins = 0;
   const counted: Login = (ask, serves) => {
@@ -92,20 +92,20 @@ test('our client logs in again before its time ends, and keeps its connection', 
   expect(logins).toBe(4);
 });
 
-test('a client that does not loses the connection with its next request', async () => {
+test('a client that does not re-authenticate is disconnected on its next request', async () => {
   const login = logInAs('alice');
   const forgetful: Login = async (ask, serves) => (await login(ask, serves)) * 0;
   expect(await callsWith(forgetful)).toEqual({ answered: 33, failed: 2, connections: 3 });
-  const ends = world.logger.lines.filter(({ message }) => message === 'A login has ended');
+  const ends = world.logger.lines.filter(({ message }) => message === 'A SASL session has expired');
   expect(ends[0]?.fields).toMatchObject({ name: 'alice', clientId: 'client' });
 });
 
-test('a connection stays with its user', async () => {
+test('a connection cannot re-authenticate as another user', async () => {
   const logins = ['alice', 'bob'].map(logInAs);
   const changing: Login = (ask, serves) => logins.shift()?.(ask, serves) ?? Promise.resolve(0);
   expect(await callsWith(changing)).toMatchObject({ failed: 1, connections: 2 });
-  const failures = world.logger.lines.filter(({ message }) => message === 'A login failed');
+  const failures = world.logger.lines.filter(({ message }) => message === 'Authentication failed');
   expect(failures).toMatchObject([
-    { fields: { user: 'bob', reason: 'this connection belongs to another user' } },
+    { fields: { user: 'bob', reason: 'this connection is already authenticated as another user' } },
   ]);
 });

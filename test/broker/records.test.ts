@@ -28,7 +28,7 @@ describe('Produce', () => {
     });
   const answer = (response: ProduceResponse) => response.responses[0]?.partitionResponses[0];
 
-  it('answers with the base offset, and not at all for acks=0', async () => {
+  it('responds with the base offset, and not at all for acks=0', async () => {
     expect(answer(await produce())).toMatchObject({ errorCode: 0, baseOffset: 42 });
     expect(await produce({ acks: 0 })).toBeUndefined();
   });
@@ -38,20 +38,20 @@ describe('Produce', () => {
     ['UNKNOWN_TOPIC_ID', { topicId: NOBODY }],
     ['UNKNOWN_TOPIC_OR_PARTITION', { index: 2 }],
     ['UNKNOWN_TOPIC_OR_PARTITION', { index: -1 }],
-  ] as const)('refuses with %s: %j', async (code, more) => {
+  ] as const)('fails with %s: %j', async (code, more) => {
     expect(answer(await produce(more))).toMatchObject({ errorCode: ERROR_CODE[code], baseOffset: -1 });
     expect(world.logger.lines).toMatchObject([
       { level: 'info', fields: { api: 'Produce', clientId: 'test' } },
     ]);
   });
 
-  it('refuses a partition without records', async () => {
+  it('rejects a partition without records', async () => {
     const topicData = [{ topicId: TOPIC, partitionData: [{ index: 0, records: [] }] }];
     const response = await ask(Produce, { transactionalId: null, acks: 1, timeoutMs: 1, topicData });
     expect(answer(response)).toMatchObject({ errorCode: ERROR_CODE.INVALID_RECORD });
   });
 
-  it('names the leader to turn to (KIP-951)', async () => {
+  it('returns the current leader (KIP-951)', async () => {
     world.replicas.produced = { errorCode: ERROR_CODE.NOT_LEADER_OR_FOLLOWER };
     const response = await produce({ topicId: OTHER });
     expect(answer(response)?.currentLeader).toEqual({ leaderId: 2, leaderEpoch: 6 });
@@ -64,7 +64,7 @@ describe('Produce', () => {
     return ask(Produce, { transactionalId: null, acks, timeoutMs: 1_000, topicData }, from);
   };
 
-  it('finds topics by name too, and answers with name and id', async () => {
+  it('resolves topic names, and responds with name and id', async () => {
     const { responses } = await byName(['t', 'none']);
     expect(responses).toMatchObject([
       { name: 't', topicId: TOPIC, partitionResponses: [{ errorCode: 0 }] },
@@ -76,7 +76,7 @@ describe('Produce', () => {
     ]);
   });
 
-  it('ends the connection of a Kafka client that asked for no answer, where there is an error', async () => {
+  it('disconnects a Kafka client after an error with acks=0', async () => {
     const closed: string[] = [];
     const close = (reason: string) => void closed.push(reason);
     const from = (encoding: 'websocket' | 'kafka') => ({
@@ -92,7 +92,7 @@ describe('Produce', () => {
 });
 
 describe('DeleteRecords', () => {
-  it('asks the leader of each partition, and says which are none', async () => {
+  it("delegates to each partition's leader, and reports unknown partitions", async () => {
     const partitions = [0, 2].map((partitionIndex) => ({ partitionIndex, offset: 7 }));
     const topics = ['t', 'none'].map((name) => ({ name, partitions }));
     const answer = await ask(DeleteRecords, { topics, timeoutMs: 100 });
@@ -125,11 +125,11 @@ describe('Fetch', () => {
     return response.responses[0]?.partitions[0];
   };
 
-  it('passes answers on', async () => {
+  it("returns the replica manager's response", async () => {
     expect(await fetch(TOPIC)).toMatchObject({ errorCode: 0, partitionIndex: 0 });
   });
 
-  it('tells what is unknown from what is elsewhere, and where', async () => {
+  it('distinguishes unknown partitions from those led elsewhere, and returns their leader', async () => {
     world.replicas.fetched = ERROR_CODE.UNKNOWN_TOPIC_OR_PARTITION;
     expect(await fetch(NOBODY)).toMatchObject({ errorCode: ERROR_CODE.UNKNOWN_TOPIC_ID });
     expect(await fetch(TOPIC, 5)).toMatchObject({ errorCode: ERROR_CODE.UNKNOWN_TOPIC_OR_PARTITION });
@@ -150,7 +150,7 @@ describe('Fetch', () => {
     return ask(Fetch, { replicaState, ...limits, topics, ...fields }, from);
   };
 
-  it('sends nobody to another replica who would not go there', async () => {
+  it('does not redirect clients that ignore the preferred read replica', async () => {
     const racks: string[] = [];
     vi.spyOn(world.context.replicas, 'fetch').mockImplementation(async ({ rackId }) => {
       racks.push(rackId);
@@ -164,7 +164,7 @@ describe('Fetch', () => {
     expect(racks).toEqual(['', 'a', 'a']);
   });
 
-  it('finds topics by name too, and answers with name and id', async () => {
+  it('resolves topic names, and responds with name and id', async () => {
     const { responses } = await byName({ names: ['none', 't', 'nor this'] });
     const unknown = [{ errorCode: ERROR_CODE.UNKNOWN_TOPIC_OR_PARTITION }];
     expect(responses).toHaveLength(3);
@@ -177,7 +177,7 @@ describe('Fetch', () => {
     );
   });
 
-  it('says of a name whose topic went meanwhile what it says of a name that no topic has', async () => {
+  it('reports a topic deleted during the fetch as unknown', async () => {
     world.replicas.fetched = ERROR_CODE.UNKNOWN_TOPIC_OR_PARTITION;
     const before = world.image;
     const response = byName({});
@@ -188,7 +188,7 @@ describe('Fetch', () => {
     expect(responses).toMatchObject([{ topic: 't', partitions }]);
   });
 
-  it('tells a session of a topic that is deleted, and made again (KIP-227)', async () => {
+  it('reports a deleted and recreated topic to a session (KIP-227)', async () => {
     const { sessionId = 0 } = await byName({ sessionId: 0, sessionEpoch: 0 });
     expect(sessionId).toBeGreaterThan(0);
     const next = (sessionEpoch: number) => byName({ sessionId, sessionEpoch, names: [] });
@@ -203,7 +203,7 @@ describe('Fetch', () => {
     expect(await next(4)).toMatchObject({ errorCode: ERROR_CODE.INVALID_FETCH_SESSION_EPOCH });
   });
 
-  it('makes no session for those who ask for none', async () => {
+  it('creates no session unless the client requests one', async () => {
     expect((await byName({})).sessionId ?? 0).toBe(0);
     expect(await byName({ sessionId: 7, sessionEpoch: 1 })).toMatchObject({
       errorCode: ERROR_CODE.FETCH_SESSION_ID_NOT_FOUND,
@@ -213,7 +213,7 @@ describe('Fetch', () => {
   it.each([
     [5, 'NOT_LEADER_OR_FOLLOWER'],
     [6, 'KAFKA_STORAGE_ERROR'],
-  ] as const)('tells version %i of a damaged replica with %s', async (apiVersion, code) => {
+  ] as const)('reports a corrupt replica to version %i as %s', async (apiVersion, code) => {
     world.replicas.fetched = ERROR_CODE.KAFKA_STORAGE_ERROR;
     const from = { ...CLIENT, apiVersion, caller: { ...CLIENT.caller, encoding: 'kafka' as const } };
     const { responses } = await byName({}, from);

@@ -8,7 +8,7 @@ it.each([
   ['REBALANCE_IN_PROGRESS', 'debug'],
   ['MEMBER_ID_REQUIRED', 'debug'],
   ['UNKNOWN_MEMBER_ID', 'info'],
-] as const)('a member that is told %s is logged at %s', (error, level) => {
+] as const)('the group error %s is logged at %s', (error, level) => {
   const logger = new FakeLogger();
   const refusals = new Rejections({ clock: new FakeTime(), logger });
   refusals.inAnswer('JoinGroup', { groupId: 'g' }, { errorCode: ERROR_CODE[error] }, CLIENT);

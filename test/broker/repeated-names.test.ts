@@ -9,9 +9,9 @@ import type { Schema } from '../../src/protocol/schema.ts';
 import { ZERO_UUID } from '../../src/protocol/uuid.ts';
 import { CLIENT, world } from './support/fake-broker.ts';
 
-/** Their results correspond to the items of the request by position. Each item is data or a change, not a name. */
+/** APIs whose results match request items by position. Each item is data or a change, not a name. */
 const BY_POSITION = ['CreateAcls', 'DeleteAcls', 'LeaveGroup', 'Produce', 'WriteTxnMarkers'];
-/** Their lists are filters, or state that the response does not repeat. */
+/** APIs whose lists are filters, or state that the response does not repeat. */
 const NOT_ANSWERED = [
   ...[
     'ConsumerGroupHeartbeat',
@@ -47,7 +47,7 @@ const withLists = Object.values(apis)
   .map(({ api }) => api)
   .filter(({ kafka, request }) => kafka && hasList(request));
 
-test('every API for clients with a list says where names count once, or has a reason not to', () => {
+test('every client API with a list declares it as distinct or is exempt', () => {
   const others = withLists.filter(({ distinct }) => !distinct).map(({ name }) => name);
   expect(others.sort()).toEqual([...BY_POSITION, ...NOT_ANSWERED].sort());
 });
@@ -64,7 +64,7 @@ test.each(withLists.filter(({ distinct }) => distinct))('$name', async (api) => 
   }
 });
 
-test('different names all stay, in their order, also where a topic stands twice', async () => {
+test('distinct names keep their order, even if a topic appears twice', async () => {
   const topic = (name: string, ...partitions: number[]) => ({
     topic: name,
     topicId: ZERO_UUID,

@@ -74,7 +74,7 @@ test('internal topics are created for the member', async () => {
   expect(asked).toMatchObject([{ topics }]);
 });
 
-test('the member is told why they could not be', async () => {
+test('the response explains why internal topics could not be created', async () => {
   world.onController = async () => ({
     topics: [{ name: 'counts', errorCode: 44, errorMessage: 'it has too many partitions' }],
   });

@@ -1,4 +1,4 @@
-/** The leader of a partition in transactions: what it asks the coordinator, and what it tells the producer. */
+/** Tests how a partition leader verifies transactions with the coordinator and responds to the producer. */
 
 import { beforeEach, describe, expect, it } from 'vitest';
 import { ERROR_CODE, type ErrorName, KafkaError } from '../../src/protocol/errors.ts';
@@ -38,7 +38,7 @@ beforeEach(() => {
   };
 });
 
-/** A transactional client of Kafka, or ours if there is no version. */
+/** Produces a transactional batch as a Kafka client, or as an Odradek client if no version is given. */
 async function send(transactionalId: string, indexes: number[], apiVersion?: number, producerId = 1) {
   const kafka = {
     ...CLIENT,
@@ -60,7 +60,7 @@ async function send(transactionalId: string, indexes: number[], apiVersion?: num
 }
 
 describe('a transactional batch', () => {
-  it('joins its transaction first; one request is for all that come together', async () => {
+  it('is added to its transaction first, in one request for concurrent batches', async () => {
     await Promise.all([send('a', [0, 1]), send('a', [0]), send('b', [1], 12), send('c', [0], 11)]);
     expect(world.calls).toHaveLength(1);
     const of = { producerId: 1, producerEpoch: 3 };
@@ -71,14 +71,14 @@ describe('a transactional batch', () => {
     ]);
   });
 
-  it('asks nothing while its transaction is open in the partition', async () => {
+  it('is not verified while its transaction is open in the partition', async () => {
     const transactions = new Map([['a', { producerId: KNOWN_PRODUCER }]]);
     world.image = Object.assign(world.image.at(world.image.index + 1), { transactions });
     expect(await send('a', [0], 12, KNOWN_PRODUCER)).toEqual([0]);
     expect(world.calls).toEqual([]);
   });
 
-  it('asks even then, unless this node knows that the transactional id has this producer', async () => {
+  it('is still verified unless the transactional id is known to own the producer id', async () => {
     expect(await send('new', [0], 12, KNOWN_PRODUCER)).toEqual([0]);
     expect(asked).toMatchObject([{ transactionalId: 'new', verifyOnly: true }]);
   });
@@ -91,12 +91,15 @@ describe('a transactional batch', () => {
     ['NOT_COORDINATOR', 'NOT_ENOUGH_REPLICAS', 12],
     ['TRANSACTION_ABORTABLE', 'TRANSACTION_ABORTABLE', 11],
     ['TRANSACTION_ABORTABLE', 'INVALID_TXN_STATE', 10],
-  ] as const)('is refused if the coordinator says %s: %s in version %i', async (said, code, version) => {
-    answers = { a: said };
-    expect(await send('a', [0], version)).toEqual([ERROR_CODE[code]]);
-  });
+  ] as const)(
+    'is rejected after the coordinator error %s with %s in version %i',
+    async (said, code, version) => {
+      answers = { a: said };
+      expect(await send('a', [0], version)).toEqual([ERROR_CODE[code]]);
+    },
+  );
 
-  it('is to be sent again if the coordinator cannot be asked', async () => {
+  it('fails with a retriable error if the coordinator is unreachable', async () => {
     world.onController = async () => {
       throw new KafkaError('REQUEST_TIMED_OUT');
     };
@@ -104,7 +107,7 @@ describe('a transactional batch', () => {
   });
 });
 
-it('writes markers, each with an answer of its own', async () => {
+it('writes markers and returns a result for each', async () => {
   const marker = (producerId: number, producerEpoch: number) => ({
     producerId,
     producerEpoch,

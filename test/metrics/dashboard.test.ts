@@ -10,7 +10,7 @@ import { dashboardQueries, hasPrometheus, lint, Prometheus } from './support.ts'
 
 const catalogue = new Map(metricCatalogue().map((metric) => [metric.name, metric]));
 
-/** Labels that Prometheus or histograms bring along. */
+/** Labels that Prometheus or histograms add. */
 const FOREIGN_LABELS = ['instance', 'le'];
 const OF_HISTOGRAM = /_(bucket|sum|count)$/;
 
@@ -30,7 +30,7 @@ test('names follow the conventions of Prometheus, and none is declared twice', (
   }
 });
 
-test('the dashboard asks for metrics and labels that are declared', () => {
+test('the dashboard queries only declared metrics and labels', () => {
   const queries = dashboardQueries();
   expect(queries.length).toBeGreaterThan(70);
   for (const { panel, expr } of queries) {
@@ -50,7 +50,7 @@ test('the dashboard asks for metrics and labels that are declared', () => {
   }
 });
 
-test('the alerts ask for metrics that are declared, in rules that Prometheus takes', () => {
+test('the alert rules are valid and query only declared metrics', () => {
   const file = join(import.meta.dirname, '../../config/prometheus-alerts.yaml');
   const names = readFileSync(file, 'utf8').match(/\bodradek_[a-z_]+/g) ?? [];
   expect(names.length).toBeGreaterThan(4);
@@ -58,7 +58,7 @@ test('the alerts ask for metrics that are declared, in rules that Prometheus tak
   if (hasPrometheus) expect(spawnSync('promtool', ['check', 'rules', file]).status).toBe(0);
 });
 
-/** What makes every panel show something: records, a group, refusals, a page from elsewhere, and a leader that dies. */
+/** Generates data for every panel: records, a group, rejections, a cross-origin page and a leader failure. */
 async function live(cluster: TestCluster): Promise<void> {
   const client = cluster.client();
   const producer = client.producer();
@@ -73,7 +73,7 @@ async function live(cluster: TestCluster): Promise<void> {
   await Promise.all(Array.from({ length: 50 }, (_, n) => producer.send({ topic: 'orders', value: `${n}` })));
   await leader.start();
   await cluster.untilHealthy();
-  // Last, as counters die with their node.
+  // Do this last, because a killed node loses its counters.
   await expect(client.admin().createTopic({ name: 'orders', partitions: 1 })).rejects.toThrow();
   const page = new WebSocket(cluster.node(1).url, { origin: 'https://elsewhere.example.org' });
   await new Promise((resolve) => page.once('error', resolve));
@@ -82,7 +82,7 @@ async function live(cluster: TestCluster): Promise<void> {
 }
 
 test.skipIf(!hasPrometheus)(
-  'every query of the dashboard shows something of a cluster that lives (needs prometheus)',
+  'every dashboard query returns data for an active cluster (needs prometheus)',
   async () => {
     await using cluster = await startCluster({
       nodes: 3,
@@ -102,7 +102,7 @@ test.skipIf(!hasPrometheus)(
       const scrape = await fetch(`${cluster.node(1).url.replace('ws', 'http')}/metrics`);
       expect(scrape.headers.get('content-type')).toContain('version=0.0.4');
       expect(lint(await scrape.text())).toBe('');
-      // Prometheus sees the cluster as it was a scrape ago.
+      // Poll, because Prometheus lags by up to one scrape.
       const total = (expr: string) =>
         expect.poll(async () => (await prometheus.query(expr))[0], { timeout: 20_000, interval: 100 });
       await total('sum(odradek_controller_active)').toBe(1);

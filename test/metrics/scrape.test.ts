@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 
-/** The series of one metric on one node: value by labels, as they stand in the text. */
+/** Scrapes one metric from a node, and returns its values by label string. */
 async function series(cluster: TestCluster, name: string): Promise<Record<string, number>> {
   const text = await (await fetch(`${cluster.node(1).url.replace('ws', 'http')}/metrics`)).text();
   const lines = text.split('\n').filter((line) => line.startsWith(`${name} `) || line.startsWith(`${name}{`));
@@ -10,7 +10,7 @@ async function series(cluster: TestCluster, name: string): Promise<Record<string
   );
 }
 
-test('a scrape tells the lag of a group, the size of logs, requests and refusals, to the record', async () => {
+test('a scrape reports exact consumer lag, log sizes, requests and rejections', async () => {
   await using cluster = await startCluster({ topics: ['orders'] });
   const client = cluster.client();
   const producer = client.producer();

@@ -9,7 +9,7 @@ export interface Query {
   readonly expr: string;
 }
 
-/** Every query of the dashboard, with Grafana's variables as they are when all is chosen. */
+/** Returns every dashboard query, with Grafana's variables set to "All". */
 export function dashboardQueries(): Query[] {
   const file = join(import.meta.dirname, '../../config/grafana-dashboard.json');
   const { panels } = JSON.parse(readFileSync(file, 'utf8')) as {
@@ -25,13 +25,13 @@ export function dashboardQueries(): Query[] {
 
 export const hasPrometheus = spawnSync('prometheus', ['--version']).status === 0;
 
-/** What Prometheus' own linter has to say of a scrape. */
+/** Returns the output of `promtool check metrics` for a scrape. */
 export function lint(body: string): string {
   const { stdout, stderr } = spawnSync('promtool', ['check', 'metrics'], { input: body, encoding: 'utf8' });
   return stdout + stderr;
 }
 
-/** A Prometheus of its own that scrapes nodes twice a second. */
+/** A private Prometheus server that scrapes nodes twice a second. */
 export class Prometheus {
   readonly #process: ChildProcess;
   readonly #dir: string;
@@ -69,7 +69,7 @@ export class Prometheus {
     throw new Error('prometheus ended before it listened');
   }
 
-  /** The values of every series that the query gives now. @throws Error when it is no query */
+  /** Returns the current value of every series that matches. @throws Error if the query is invalid */
   async query(expr: string): Promise<number[]> {
     const response = await fetch(`${this.#url}/api/v1/query?${new URLSearchParams({ query: expr })}`);
     const body = (await response.json()) as {

@@ -14,7 +14,7 @@ import { admit, type Fields, type Judge, withoutHidden, withRejected } from '../
 const MINE = 'AQEBAQEBAQEBAQEBAQEBAQ';
 const THEIRS = 'AgICAgICAgICAgICAgICAg';
 
-/** May do everything with what is called `mine`, and nothing else. */
+/** Allows every operation on resources whose names start with `mine`, and nothing else. */
 const judge: Judge = {
   may: (_, resource, name) => resource !== 'cluster' && name.startsWith('mine'),
   mayOnAnyTopic: () => false,
@@ -25,7 +25,7 @@ const onCluster: Judge = { ...judge, may: (_, resource) => resource === 'cluster
 const rulesOf = ({ access }: AnyApi) => access as readonly Rule[];
 const errorsOf = ({ refused }: ReturnType<typeof admit>) => refused.map(({ error }) => error.code);
 
-test('topics are judged by name and by id, and one that nobody knows here is refused', () => {
+test('topics are authorized by name and by id, and an unknown id is rejected', () => {
   const topics = [
     { name: 'mine', topicId: ZERO_UUID },
     { name: null, topicId: MINE },
@@ -49,7 +49,7 @@ test('topics are judged by name and by id, and one that nobody knows here is ref
   ]);
 });
 
-test('a group with topics of which some are refused is answered as one', () => {
+test('a group with some rejected topics appears once in the response', () => {
   const topic = (name: string) => ({ name, topicId: ZERO_UUID, partitionIndexes: [0] });
   const groups = [
     { groupId: 'mine', topics: [topic('mine'), topic('theirs')] },
@@ -82,7 +82,7 @@ test('a group with topics of which some are refused is answered as one', () => {
   expect((joined.groups as unknown[]).length).toBe(3);
 });
 
-test('rules hold for some requests only, and another right may do as well', () => {
+test('rules can be conditional, and can be satisfied by an alternative permission', () => {
   const find = (keyType: number, ...coordinatorKeys: string[]) =>
     admit(rulesOf(FindCoordinator), { key: '', keyType, coordinatorKeys }, judge);
   expect(errorsOf(find(0, 'mine', 'theirs'))).toEqual(['GROUP_AUTHORIZATION_FAILED']);
@@ -94,7 +94,7 @@ test('rules hold for some requests only, and another right may do as well', () =
   expect(initialize(onCluster).refused).toEqual([]);
 });
 
-test('lists leave out what the caller may not know of', () => {
+test('listings omit resources that the caller may not see', () => {
   const groups = { errorCode: 0, groups: [{ groupId: 'mine' }, { groupId: 'theirs' }] };
   expect(withoutHidden(rulesOf(ListGroups), groups, judge)).toEqual({
     errorCode: 0,

@@ -32,7 +32,7 @@ function fakesBeside(
 
 const times = (count: number, shape: typeof BY_JAVA) => Array.from({ length: count }, () => shape);
 
-test("beside users that Kafka's tools made, fake salts are such text, in both of its usual lengths", () => {
+test("fake salts imitate both usual lengths of the base-36 salts from Kafka's tools", () => {
   const fakes = fakesBeside([BY_JAVA]);
   for (const { salt, iterations } of fakes)
     expect([textOf(salt), iterations]).toEqual([expect.stringMatching(/^[0-9a-z]{22,26}$/), 8192]);

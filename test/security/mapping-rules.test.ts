@@ -10,11 +10,11 @@ test.each([
   ['RULE:^CN=(.*?),OU=Others.*$/$1/, RULE:.*CN=([^,]*).*O=(\\w+)/$1@$2/U, DEFAULT', 'ALICE@EXAMPLE'],
   ['RULE:^CN=(.*?)$/$1/', 'Alice,OU=ServiceUsers,O=Example'],
   ['RULE:CN=Bob/bob/', undefined],
-])('the rules %s make %s', (rules, name) => {
+])('the rules %s produce %s', (rules, name) => {
   expect(mappingOf(rules)(SUBJECT)).toBe(name);
 });
 
-test('what is no rule is refused', () => {
+test('an invalid rule is rejected', () => {
   for (const rules of ['CN=x', 'RULE:a/b', 'DEFAULT DEFAULT', 'RULE:(/a/'])
     expect(() => mappingOf(rules), rules).toThrow(SyntaxError);
 });

@@ -21,11 +21,11 @@ const entry = (changes: Partial<AclImage> = {}): AclImage => ({
 
 const strict = { superUsers: ['User:root'], allowEveryoneIfNoAclFound: false };
 
-describe('who may do what', () => {
+describe('authorization', () => {
   const may = (acls: AclImage[], operation: Operation, sender = alice, options = strict) =>
     new Permissions(acls, options).may(sender, operation, 'topic', 'orders');
 
-  test('nobody without an entry, but for super users, or where the config lets everybody', () => {
+  test('denies access without an ACL, except for super users or with allowEveryoneIfNoAclFound', () => {
     const root = { ...alice, principal: { type: 'User', name: 'root' } };
     expect(may([], 'read')).toBe(false);
     expect(may([entry({ principal: 'User:*', permissionType: PERMISSION.deny })], 'read', root)).toBe(true);
@@ -34,13 +34,13 @@ describe('who may do what', () => {
     expect(may([entry({ principal: 'User:bob' })], 'read', alice, lenient)).toBe(false);
   });
 
-  test('nobody acts as a node because nothing forbids it', () => {
+  test('never grants clusterAction by default', () => {
     const lenient = new Permissions([], { ...strict, allowEveryoneIfNoAclFound: true });
     expect(lenient.may(alice, 'alter', 'cluster', 'kafka-cluster')).toBe(true);
     expect(lenient.may(alice, 'clusterAction', 'cluster', 'kafka-cluster')).toBe(false);
   });
 
-  test('whoever may read, write, delete or alter may describe, but a denial implies nothing', () => {
+  test('derives describe from an allowed read, write, delete or alter, but nothing from a denial', () => {
     for (const operation of ['read', 'write', 'delete', 'alter'] as const) {
       const allowed = entry({ operation: OPERATION[operation] });
       expect(may([allowed], 'describe')).toBe(true);
@@ -51,14 +51,14 @@ describe('who may do what', () => {
     expect(may([entry({ operation: OPERATION.create })], 'describe')).toBe(false);
   });
 
-  test('entries are for an address, and of one type of resource', () => {
+  test('matches ACLs by host and resource type', () => {
     expect(may([entry({ host: '10.0.0.1' })], 'read')).toBe(true);
     expect(may([entry({ host: '10.0.0.2' })], 'read')).toBe(false);
     expect(may([entry({ resourceType: RESOURCE.group })], 'read')).toBe(false);
   });
 });
 
-/** The same by reading every entry for every question. */
+/** A reference implementation that scans every ACL for each decision. */
 function naively(acls: readonly AclImage[], isLenient: boolean, operation: Operation, name: string): boolean {
   const covering = acls.filter(({ patternType, resourceName }) =>
     patternType === PATTERN.prefixed
@@ -78,7 +78,7 @@ function naively(acls: readonly AclImage[], isLenient: boolean, operation: Opera
   );
 }
 
-/** Names of up to three letters. Entries have fewer letters, and at most two of them. */
+/** Resource names of up to three letters. ACLs use a smaller alphabet and at most two letters. */
 const NAMES = ['a', 'b', 'c']
   .flatMap((first) => {
     const longer = ['a', 'b', 'c'].flatMap((second) => [

@@ -16,7 +16,7 @@ const server = (password: string): Exchange => {
   return exchange;
 };
 
-/** Lets a client log in at a server; returns the user that the server knows then. */
+/** Runs a SCRAM exchange between a client and a server, and returns the authenticated user. */
 function logIn(login: Login, exchange: Exchange): string {
   const messages = new ScramClient(login, javascriptDigests, nodeRandom).messages();
   let sent = messages.next();
@@ -32,7 +32,7 @@ function logIn(login: Login, exchange: Exchange): string {
 }
 
 describe('SCRAM', () => {
-  test('goes as in the example of RFC 7677', () => {
+  test('matches the example in RFC 7677', () => {
     const random = { ...nodeRandom, bytes: () => fromBase64('rOprNGfwEbeRWgbNEkqO') };
     const login = { username: 'user', password: 'pencil' };
     const messages = new ScramClient(login, javascriptDigests, random).messages();
@@ -45,7 +45,7 @@ describe('SCRAM', () => {
     expect(messages.next(bytesOf('v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=')).done).toBe(true);
   });
 
-  test('lets in who knows the password, whatever is in it and in the name, and nobody else', () => {
+  test('accepts only the correct password, with any characters in the username and password', () => {
     const text = fc.string({ minLength: 1, maxLength: 20, unit: 'binary' });
     fc.assert(
       fc.property(text, text, text, (username, password, other) => {
@@ -68,7 +68,7 @@ describe('SCRAM', () => {
     );
   });
 
-  test('whatever somebody sends, it ends as a failed login', () => {
+  test('arbitrary input causes an authentication failure', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), fc.uint8Array({ maxLength: 60 }), (first, last) => {
         const begun = [[bytesOf('n,,n=u,r=x'), last] as const, [first, last] as const];
@@ -83,7 +83,7 @@ describe('SCRAM', () => {
   });
 });
 
-test('PLAIN takes the password itself, and nobody acts for another', async () => {
+test('PLAIN checks the password and rejects impersonation', async () => {
   const credential = scramCredential(nodeDigests, 'sha512', 'secret', nodeRandom.bytes(16));
   const logInWith = (message: string) => {
     const exchange = plainExchange(() => [{ ...credential, hash: 'sha512' }], nodeDigests, backgroundPbkdf2);

@@ -1,4 +1,4 @@
-/** What a user with few permissions can learn and do, and what the audit trail says about it. */
+/** Tests the access of a user with few permissions, and the resulting audit log. */
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import type { Odradek } from '../../src/client/node.ts';
 import { AddPartitionsToTxn } from '../../src/protocol/messages/add-partitions-to-txn.ts';
@@ -17,7 +17,7 @@ const { logger, lines } = recordingLogger();
 let cluster: TestCluster;
 let admin: Odradek;
 let alice: Odradek;
-/** Anonymous, with the ACLs of `User:*`. */
+/** An anonymous client, to which the ACLs of `User:*` apply. */
 let peer: KafkaPeer;
 
 const trail = (kind: string) =>
@@ -134,7 +134,7 @@ test('DescribeGroups shows no group that reads a hidden topic', async () => {
   expect(trail('denied')).toMatchObject([{ api: 'DescribeGroups', resource: 'secret' }]);
 });
 
-test("nobody writes into another's transaction, without a transactional id or with their own", async () => {
+test("a client cannot write into another's transaction, with no transactional id or with its own", async () => {
   const producer = admin.producer({ transactionalId: 'theirs' });
   await producer.begin();
   await producer.send({ topic: 'open', value: 'theirs' });

@@ -13,7 +13,7 @@ async function started(overrides: Partial<NodeConfigInput> = {}) {
   return { world, cluster, client };
 }
 
-/** Node 3 was away while each of ten partitions got some megabytes, and is back. */
+/** Starts a cluster in which node 3 has just returned and lags by `megabytes` in each of ten partitions. */
 async function withOneBehind(megabytes: number, bytesPerMs: number) {
   const { world, cluster, client } = await started();
   await world.settle(client.admin().createTopic({ name: 't', partitions: 10, replicationFactor: 3 }));
@@ -33,7 +33,7 @@ async function withOneBehind(megabytes: number, bytesPerMs: number) {
   return { world, client, isInSync };
 }
 
-test('a batch that a leader takes reaches its followers, however little they fetch at once', async () => {
+test('a batch that the leader accepts is replicated, however small the fetch size', async () => {
   const { world, client } = await started({ limits: { fetchBytesMax: 64 * 1024 } });
   const configs = { 'min.insync.replicas': '3' };
   await world.settle(client.admin().createTopic({ name: 't', partitions: 1, replicationFactor: 3, configs }));
@@ -42,7 +42,7 @@ test('a batch that a leader takes reaches its followers, however little they fet
   expect(await world.settle(sent, 5_000)).toMatchObject({ offset: 0 });
 });
 
-test('a follower catches up over a link on which no full answer arrives in time', async () => {
+test('a follower catches up over a link too slow for a full response', async () => {
   const { world, isInSync } = await withOneBehind(1, 500);
   expect(await world.runUntil(isInSync, 120_000)).toBe(true);
 });
@@ -52,7 +52,7 @@ test('a follower catches up over a link on which a single batch takes ten second
   expect(await world.runUntil(isInSync, 300_000)).toBe(true);
 });
 
-test('a follower catches up while topics are made, one after the other', async () => {
+test('a follower catches up while topics are continuously created', async () => {
   const { world, client, isInSync } = await withOneBehind(2, 5_000);
   for (let i = 0; !isInSync() && i < 60; i++) {
     const created = client.admin().createTopic({ name: `x${i}`, partitions: 3, replicationFactor: 2 });

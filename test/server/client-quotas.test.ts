@@ -16,7 +16,7 @@ async function cluster() {
   return { world, nodes, clientOn, admin };
 }
 
-test('a client beyond its quota waits, is told for how long, and nobody else notices', async () => {
+test('a client over its quota is throttled and gets the throttle time; other clients are unaffected', async () => {
   const { world, clientOn, admin } = await cluster();
   await world.settle(admin.alterQuotas({ clientId: 'greedy' }, { producer_byte_rate: 10_000 }));
   const timeOf = async (machine: string) => {
@@ -27,7 +27,7 @@ test('a client beyond its quota waits, is told for how long, and nobody else not
     return { tookMs: world.nowMs - startMs, throttledMs: client.metrics().throttleTimeMs };
   };
   const greedy = await timeOf('greedy');
-  // 50 kB at 10 kB a second, the first second's worth at once.
+  // 50 kB at 10 kB/s takes 4 s, because the first 10 kB are allowed as a burst.
   expect(greedy.tookMs).toBeGreaterThan(3900);
   expect(greedy.tookMs).toBeLessThan(5000);
   expect(greedy.throttledMs).toBeGreaterThan(3900);
@@ -36,7 +36,7 @@ test('a client beyond its quota waits, is told for how long, and nobody else not
   expect(modest.tookMs).toBeLessThan(1000);
 });
 
-test('a consumer reads at its rate, keeps its group, and is free again when the quota goes', async () => {
+test('a throttled consumer stays in its group, and speeds up when the quota is removed', async () => {
   const { world, clientOn, admin } = await cluster();
   await world.settle(admin.alterQuotas({ clientId: null }, { consumer_byte_rate: 20_000 }));
   const producer = clientOn('producer').producer();
@@ -63,7 +63,7 @@ test('a consumer reads at its rate, keeps its group, and is free again when the 
   expect(await readAll()).toBeLessThan(1000);
 });
 
-test('quotas outlast a restart, and wrong ones are refused', async () => {
+test('quotas survive a restart, and invalid ones are rejected', async () => {
   const { world, nodes, admin } = await cluster();
   const both = { user: 'alice', clientId: null };
   await world.settle(admin.alterQuotas(both, { request_percentage: 12.5, consumer_byte_rate: 1 }));
@@ -81,7 +81,7 @@ test('quotas outlast a restart, and wrong ones are refused', async () => {
   await refused({ user: 'alice' }, { bytes: 5 });
 });
 
-test('who creates and deletes more partitions than the quota allows is refused until that is made up for', async () => {
+test('a client over its mutation quota is rejected until its debt is repaid', async () => {
   const { world, clientOn, admin } = await cluster();
   const busy = clientOn('busy').admin();
   await world.settle(admin.alterQuotas({ clientId: 'busy' }, { controller_mutation_rate: 2 }));
@@ -92,18 +92,18 @@ test('who creates and deletes more partitions than the quota allows is refused u
   };
   const create = (by: typeof admin, name: string, partitions: number) =>
     timeOf(by.createTopic({ name, partitions, replicationFactor: 1 }));
-  // The first request may go beyond the quota. The others are refused, and tried again by the client.
+  // The first request may exceed the quota. Later ones are rejected, and the client retries them.
   expect(await create(busy, 'a', 10)).toBeLessThan(1000);
   expect(await timeOf(busy.deleteTopics(['a']))).toBeGreaterThan(3000);
   expect(await timeOf(busy.createPartitions('t', 2))).toBeGreaterThan(3000);
   expect(await create(admin, 'b', 10)).toBeLessThan(1000);
-  const lines = world.log.filter(({ message }) => message === 'A client is beyond its quota and waits');
+  const lines = world.log.filter(({ message }) => message === 'Throttling a client that exceeds its quota');
   expect(lines.map(({ fields }) => fields)).toMatchObject([
     { clientId: 'busy', controller_mutation_rate: 2 },
   ]);
 });
 
-test('an IP address has a quota of connections, and no other', async () => {
+test('an IP address supports only a connection quota', async () => {
   const { world, clientOn, admin } = await cluster();
   const refused = (of: object, quotas: object) =>
     expect(world.settle(admin.alterQuotas(of, quotas))).rejects.toMatchObject({ code: 'INVALID_REQUEST' });

@@ -95,7 +95,7 @@ test('an override sets a nested key, a list and a number; an empty one goes back
   expect(config.voters).toHaveLength(2);
 });
 
-test('what a file leaves open is the default', () => {
+test('an empty value in a file selects the default', () => {
   const { config } = resolveConfig({
     file: file('nodeId: 1\ndataDir: d\nvoters: [1@h:1]\nrack:\nlimits:\n'),
   });
@@ -113,7 +113,7 @@ test('sizes and times may have a unit', () => {
   expect(withUnit({ name: 'port' }, 7000)).toBeUndefined();
 });
 
-test('a file may quote a switch or a list, and say yes and no', () => {
+test('a file may quote a boolean or a list, and use yes and no', () => {
   const { config } = resolveConfig({
     file: file(
       'nodeId: "1"\ndataDir: d\nvoters: 1@a:1, 2@b:2\nlogPretty: "true"\nautoCreateTopics: No\nbootstrapAlone: on\n',
@@ -123,7 +123,7 @@ test('a file may quote a switch or a list, and say yes and no', () => {
   expect(config.voters.map(({ id }) => id)).toEqual([1, 2]);
 });
 
-test('~ is the home folder, wherever the data folder is named', () => {
+test('~ in dataDir expands to the home directory in every source', () => {
   const dataDirOf = (dataDir: string, env = {}, set: string[] = []) =>
     resolveConfig({
       file: file(`nodeId: 1\ndataDir: ${dataDir}\nvoters: [1@h:1]\n`),
@@ -145,17 +145,17 @@ test('an IPv6 address is a host with and without brackets', () => {
   expect(config).toMatchObject({ host: '::', advertisedHost: 'fd00::1' });
   expect(config.voters.map(({ host }) => host)).toEqual(['::1', '::1']);
   expect(complaints({ file: minimalFile, set: ['host=[::]'] })).toEqual([
-    'advertisedHost: nobody can connect to ::; set the name under which others reach this node',
+    'advertisedHost: :: cannot be advertised; set the host name that clients and other nodes use to reach this node',
   ]);
 });
 
-test('what is written back is read again as the same', () => {
+test('a formatted config parses to the same values', () => {
   const config = nodeConfig({ ...minimal, voters: ['1@a:1', '2@[::1]:2'], rack: 'r' });
   const set = writtenConfig(config).map(([name, value]) => `${name}=${value}`);
   expect(resolveConfig({ set }).config).toEqual(config);
 });
 
-test('a listener is named in its keys, in every source', () => {
+test('named listeners can be configured in every source', () => {
   const { config, origins } = resolveConfig({
     file: file(
       `${minimalFile.text}listeners:\n  external: { encoding: kafka, port: 9094 }\n  web:\n    encoding: websocket\n`,
@@ -178,7 +178,7 @@ test('a listener is named in its keys, in every source', () => {
   expect(resolveConfig({ set }).config).toEqual(config);
 });
 
-test('mistakes about listeners are told at their place', () => {
+test('listener errors are reported with their location', () => {
   const listener = (name: string, ...keys: string[]) => keys.map((key) => `listeners.${name}.${key}`);
   const of = (...set: string[]) => complaints({ file: minimalFile, set });
   const kafka = 'encoding=kafka';
@@ -190,44 +190,44 @@ test('mistakes about listeners are told at their place', () => {
   expect(of(...listener('a', 'encoding=kafak', 'port=x', 'hots=h'))).toEqual([
     '--set listeners.a.hots=h: listeners.a.hots is an unknown key; did you mean listeners.a.host?',
     '--set listeners.a.encoding=kafak: listeners.a.encoding is websocket or kafka, not "kafak"; did you mean kafka?',
-    '--set listeners.a.port=x: listeners.a.port is an integer from 0 to 65535, not "x"',
+    '--set listeners.a.port=x: listeners.a.port must be an integer from 0 to 65535, not "x"',
   ]);
   expect(of('listeners=x')).toEqual([
     '--set listeners=x: listeners is a section; one of its keys is listeners.NAME.encoding',
   ]);
   expect(of(...listener('a', kafka, 'port=7001'), ...listener('b', kafka, 'port=2', 'host=::'))).toEqual([
-    'listeners.b.advertisedHost: nobody can connect to ::; set the name under which others reach this node',
-    '--set listeners.a.port=7001: listeners.a.port: the listener ws has port 7001 already; give each one of its own',
+    'listeners.b.advertisedHost: :: cannot be advertised; set the host name that clients and other nodes use to reach this node',
+    '--set listeners.a.port=7001: listeners.a.port: the listener ws already uses port 7001; give each listener its own port',
   ]);
   expect(of(...listener('Out-1', kafka, 'port=1'), ...listener('ws', kafka, 'port=2'))).toEqual([
-    '--set listeners.Out-1.encoding=kafka: listeners.Out-1: name a listener in lower-case letters and digits, such as external',
-    '--set listeners.ws.encoding=kafka: listeners.ws: this listener is set by host and port',
+    '--set listeners.Out-1.encoding=kafka: listeners.Out-1: a listener name must consist of lower-case letters and digits, such as external',
+    '--set listeners.ws.encoding=kafka: listeners.ws: this name is reserved; configure the listener with host and port',
   ]);
   expect(complaints({ file: minimalFile, env: { ODRADEK_LISTENERS_A_B_PORT: '1' } })[0]).toContain(
-    'is no variable of Odradek',
+    'is an unknown variable',
   );
   expect(of(...listener('constructor', kafka))).toEqual([expect.stringContaining('port is missing')]);
   expect(of(...listener('__proto__', 'port=1'))[0]).toContain('is an unknown key');
 });
 
 test.each([
-  [{ ...minimal, nodeId: 'one' }, /nodeId is an integer from 0 to 2147483647, not "one"/],
+  [{ ...minimal, nodeId: 'one' }, /nodeId must be an integer from 0 to 2147483647, not "one"/],
   [{ ...minimal, prot: 7001 }, /prot is an unknown key; did you mean port\?/],
   [{ ...minimal, limits: { requestMax: 1 } }, /limits\.requestMax .* did you mean limits\.requestBytesMax\?/],
-  [{ ...minimal, voters: ['127.0.0.1'] }, /is no voter; write id@host:port/],
-  [{ ...minimal, voters: ['1@a:1', '1@b:2'] }, /voters: an id stands twice/],
-  [{ ...minimal, voters: [] }, /voters is a list, not \[\]/],
+  [{ ...minimal, voters: ['127.0.0.1'] }, /is not a valid voter; use id@host:port/],
+  [{ ...minimal, voters: ['1@a:1', '1@b:2'] }, /voters: duplicate node id/],
+  [{ ...minimal, voters: [] }, /voters must be a list, not \[\]/],
   [{ ...minimal, limits: { raftHeartbeatMs: 900 } }, /raftHeartbeatMs: must be at most a third/],
   [{ ...minimal, limits: 5 }, /limits is a map/],
-  [{ ...minimal, rack: 1 }, /rack is a text, not 1; write "1"/],
-  [{ ...minimal, host: '0.0.0.0' }, /advertisedHost: nobody can connect to 0\.0\.0\.0/],
+  [{ ...minimal, rack: 1 }, /rack must be a string, not 1; write "1"/],
+  [{ ...minimal, host: '0.0.0.0' }, /advertisedHost: 0\.0\.0\.0 cannot be advertised/],
   [7, /a config is a map/],
-])('a bad config is refused by the name of its key: %j', (input, message) => {
+])('an invalid config is rejected with the name of the key: %j', (input, message) => {
   expect(() => nodeConfig(input)).toThrow(ConfigError);
   expect(() => nodeConfig(input)).toThrow(message);
 });
 
-test('each mistake is told at its place, with the nearest right one', () => {
+test('each error is reported with its location and a suggestion', () => {
   expect(
     complaints({
       file: file('nodeId: 1\ndataDir: d\nvoters:\n  - 1@h\n\nlogLevel: inof\nlimit:\n  connectionsMax: 1\n'),
@@ -235,19 +235,19 @@ test('each mistake is told at its place, with the nearest right one', () => {
       set: ['advertised.hots=x', 'electionTimeout=10s', 'limits.brokerHeartbeatMs=1 fortnight'],
     }),
   ).toEqual([
-    'ODRADEK_PROT is no variable of Odradek; did you mean ODRADEK_PORT?',
+    'ODRADEK_PROT is an unknown variable; did you mean ODRADEK_PORT?',
     'n.yaml:7: limit is an unknown key; did you mean limits?',
     '--set advertised.hots=x: advertised.hots is an unknown key; did you mean advertisedHost?',
     '--set electionTimeout=10s: electionTimeout is an unknown key; did you mean limits.electionTimeoutMs?',
-    'n.yaml:3: voters: "1@h" is no voter; write id@host:port, such as 1@127.0.0.1:7001',
-    'n.yaml:6: logLevel is trace or debug or info or warn or error or silent, not "inof"; did you mean info?',
-    'ODRADEK_LOG_PRETTY: logPretty is true or false, not "1"',
-    'ODRADEK_LIMITS_CONNECTIONS_MAX: limits.connectionsMax is an integer from 1 to 1000000, not 0; did you mean 1?',
-    '--set limits.brokerHeartbeatMs=1 fortnight: limits.brokerHeartbeatMs is an integer of milliseconds from 10 to 60000, not "1 fortnight"; a unit is one of ms, s, m, h, d',
+    'n.yaml:3: voters: "1@h" is not a valid voter; use id@host:port, such as 1@127.0.0.1:7001',
+    'n.yaml:6: logLevel must be trace or debug or info or warn or error or silent, not "inof"; did you mean info?',
+    'ODRADEK_LOG_PRETTY: logPretty must be true or false, not "1"',
+    'ODRADEK_LIMITS_CONNECTIONS_MAX: limits.connectionsMax must be an integer from 1 to 1000000, not 0; did you mean 1?',
+    '--set limits.brokerHeartbeatMs=1 fortnight: limits.brokerHeartbeatMs must be an integer of milliseconds from 10 to 60000, not "1 fortnight"; valid units are ms, s, m, h, d',
   ]);
 });
 
-test('what is missing is told with every way to set it', () => {
+test('a missing key is reported with every way to set it', () => {
   expect(complaints({})).toEqual([
     expect.stringContaining(
       'nodeId is missing; set it in the file, with ODRADEK_NODE_ID or with --set nodeId=',
@@ -257,7 +257,7 @@ test('what is missing is told with every way to set it', () => {
   ]);
 });
 
-test('variables that Kubernetes makes of a service are told from mistakes', () => {
+test('Kubernetes service variables are distinguished from typos', () => {
   for (const [name, value] of [
     ['ODRADEK_PORT', 'tcp://10.0.0.1:7001'],
     ['ODRADEK_SERVICE_HOST', '10.0.0.1'],
@@ -269,18 +269,18 @@ test('variables that Kubernetes makes of a service are told from mistakes', () =
   }
 });
 
-test('hostile keys and broken files are refused', () => {
-  expect(complaints({ file: file('nodeId: [') })[0]).toMatch(/^n\.yaml:\d+: not YAML/);
-  expect(complaints({ file: file('port: 1\nport: 2') })[0]).toMatch(/^n\.yaml:2: not YAML.*unique/);
+test('hostile keys and malformed files are rejected', () => {
+  expect(complaints({ file: file('nodeId: [') })[0]).toMatch(/^n\.yaml:\d+: invalid YAML/);
+  expect(complaints({ file: file('port: 1\nport: 2') })[0]).toMatch(/^n\.yaml:2: invalid YAML.*unique/);
   expect(complaints({ file: file('- 1') })[0]).toMatch(/YAML map/);
   expect(complaints({ file: minimalFile, set: ['__proto__.x=1'] })[0]).toMatch(/unknown key/);
   expect(complaints({ file: file('__proto__: { nodeId: 1 }\nconstructor: 2') })[0]).toMatch(/unknown key/);
-  expect(complaints({ file: minimalFile, set: ['port'] })[0]).toMatch(/write key=value/);
+  expect(complaints({ file: minimalFile, set: ['port'] })[0]).toMatch(/expected key=value/);
   expect(complaints({ file: minimalFile, set: ['limits=5'] })[0]).toMatch(/limits is a section/);
   expect(complaints({ file: minimalFile, set: ['port.x=5'] })[0]).toMatch(/port\.x is an unknown key/);
 });
 
-test('an allowed origin is one exactly, since anything else would match no page', () => {
+test('an allowed origin must be an exact origin', () => {
   const good = ['https://app.example.org', 'http://localhost:5173', 'chrome-extension://abcdef', '*'];
   expect(nodeConfig({ ...minimal, allowedOrigins: good }).allowedOrigins).toEqual(good);
   for (const bad of [
@@ -290,12 +290,12 @@ test('an allowed origin is one exactly, since anything else would match no page'
     'null',
     'https://*.org',
   ])
-    expect(() => nodeConfig({ ...minimal, allowedOrigins: [bad] }), bad).toThrow('is no origin');
+    expect(() => nodeConfig({ ...minimal, allowedOrigins: [bad] }), bad).toThrow('is not a valid origin');
 });
 
-test('hosts are names and addresses, without what has a key of its own', () => {
+test('a host must not include a scheme or port', () => {
   for (const good of ['a', 'a.example.net', '10.0.0.1', '::', '::1', 'fe80::1%eth0', '::ffff:10.0.0.1'])
     expect(nodeConfig({ ...minimal, advertisedHost: good }).advertisedHost).toBe(good);
   for (const bad of ['http://a', 'ws://a:7001', 'a:7001', 'a b', 'a/b', '10.0.0.1:7001'])
-    expect(() => nodeConfig({ ...minimal, advertisedHost: bad }), bad).toThrow('is no host');
+    expect(() => nodeConfig({ ...minimal, advertisedHost: bad }), bad).toThrow('is not a valid host');
 });

@@ -25,7 +25,7 @@ const brokers = new Map([
 const router = new HttpRouter();
 router.add(...consoleRoutes(dir, () => ({ brokers }) as unknown as MetadataImage));
 
-/** What the page may connect to when it is asked for at this address. */
+/** Returns the `connect-src` policy of the page when it is requested at this address. */
 async function connectable(host: string, isEncrypted = false, url = '/'): Promise<string | undefined> {
   const { status, headers } = await router.answer({
     method: 'GET',
@@ -39,7 +39,7 @@ async function connectable(host: string, isEncrypted = false, url = '/'): Promis
   return /connect-src ([^;]*)/.exec(headers?.['content-security-policy'] ?? '')?.[1];
 }
 
-test('a page of a node may go on with the other nodes, and nobody else', async () => {
+test("the console may connect only to the cluster's nodes", async () => {
   const nodes =
     'http://127.0.0.1:7001 ws://127.0.0.1:7001 http://two.example.org:7002 ws://two.example.org:7002';
   expect(await connectable('localhost:7001')).toBe(`'self' ${nodes}`);
@@ -48,7 +48,7 @@ test('a page of a node may go on with the other nodes, and nobody else', async (
   );
 });
 
-test('a page that came through a proxy is not told where the nodes are', async () => {
+test('node addresses are not disclosed to a page loaded through a proxy', async () => {
   for (const host of ['console.example.org', 'two.example.org', 'no host', ''])
     expect(await connectable(host), host).toBe("'self'");
   expect(await connectable('localhost:7001', false, '/console/index.html')).toBe("'self'");

@@ -7,7 +7,7 @@ import type { Platform } from '../../src/platform/ports.ts';
 import { locate } from '../../src/server/relocation.ts';
 
 const PRODUCTION = [1, 2, 3, 4];
-/** The copy of node N runs on the machine of this number plus N. */
+/** The copy of node N runs on machine `DRILL + N`. */
 const DRILL = 4;
 const DRILL_VOTERS = [1, 2, 3].map((id) => `${id}@n${DRILL + id}:7001`);
 const AT_PRODUCTION = /^ws:\/\/n[1-4]:/;
@@ -82,7 +82,7 @@ test('the copy of one node stays away from production, and so do its clients', a
   await copy(1);
   cluster.start(cluster.member(DRILL + 1));
   await world.run(world.nowMs + 2000);
-  // The copy must remember what it is, and its chance comes while the real node is down.
+  // Restart the copy while the original node is down: it must still remember that it was relocated.
   restart(DRILL + 1);
   cluster.kill(cluster.member(1), 'process');
   await world.run(world.nowMs + 5000);

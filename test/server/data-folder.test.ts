@@ -9,10 +9,10 @@ import { createNode } from '../../src/server/main.ts';
 import { OdradekNode } from '../../src/server/odradek-node.ts';
 import { batch, TOPIC } from '../log/support.ts';
 
-test('a node that is started twice does not cut the log that its first process writes', async () => {
+test('starting a node twice does not truncate the log that the first process is writing', async () => {
   const dir = await mkdtemp(join(tmpdir(), 'odradek-'));
   const dataDir = join(dir, 'new/data');
-  // As somebody does who is told that the port is in use, and may choose another.
+  // Use another port, as an operator would after an "address in use" error.
   const started = (port: number) =>
     createNode(nodeConfig({ nodeId: 1, dataDir, port, voters: [`1@127.0.0.1:${port}`], logLevel: 'error' }));
   const { logs } = await started(7001);
@@ -23,7 +23,7 @@ test('a node that is started twice does not cut the log that its first process w
   log.appendAsLeader(batch(['a']), 1, 0);
   await synced;
   const segment = join(dataDir, `log/${TOPIC}-0/00000000000000000000.log`);
-  // The first part of a write under way.
+  // Simulate a partly completed write.
   await appendFile(segment, batch(['b']).subarray(0, 30));
   const { size } = await stat(segment);
   await expect(started(7002)).rejects.toThrow(/is in use by another process/);
@@ -32,7 +32,7 @@ test('a node that is started twice does not cut the log that its first process w
   await rm(dir, { recursive: true });
 });
 
-test('a node that is started twice on a new folder has the identity that the folder tells of', async () => {
+test('a node started twice on a new directory has the identity stored there', async () => {
   for (let seed = 1; seed <= 10; seed++) {
     const world = new SimWorld({ seed });
     const { platform } = world.node('n1');

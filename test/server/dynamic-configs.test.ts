@@ -16,7 +16,7 @@ async function cluster() {
   return { world, nodes, clientOn, client, admin, create };
 }
 
-test('a default of all topics counts at once, but for those with their own, and outlasts a restart', async () => {
+test('a cluster-wide topic default applies immediately unless overridden, and survives a restart', async () => {
   const { world, nodes, client, admin, create } = await cluster();
   await create('plain');
   await create('own', { 'max.message.bytes': 100_000 });
@@ -68,7 +68,7 @@ test('retention follows its default while the node runs', async () => {
   expect(log?.logStartOffset).toBeGreaterThan(5);
 });
 
-test("a broker's own limit goes before that of all, and the wrong ones are refused", async () => {
+test('a per-broker limit overrides the cluster-wide one, and invalid values are rejected', async () => {
   const { world, clientOn, admin } = await cluster();
   const limit = (broker: number | 'all', value: number | null) =>
     world.settle(admin.alterConfigs({ broker }, { 'max.connections.per.ip': value }));

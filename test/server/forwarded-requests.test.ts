@@ -4,7 +4,7 @@ import { SimWorld } from '../../chaos/sim/world.ts';
 import { CreateTopics } from '../../src/protocol/messages/create-topics.ts';
 import { RpcClient } from '../../src/transport/rpc-client.ts';
 
-test('a broker is heard, though many requests that it passed on wait for a slow quorum', async () => {
+test('heartbeats get through while many forwarded requests wait for a slow quorum', async () => {
   const world = new SimWorld({ seed: 1 });
   const cluster = new SimCluster(world, 3);
   cluster.startAll();

@@ -6,7 +6,7 @@ import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
 const FULL = 'The disk is full, appends are refused';
 const ROOM_BYTES = 500_000;
 
-/** Three nodes whose every disk has a megabyte of a topic that can be deleted, and some records of another. */
+/** Starts three nodes, each with 1 MB of a deletable topic and a few records of another topic. */
 async function started() {
   const world = new SimWorld({ seed: 3 });
   const cluster = new SimCluster(world, 3);
@@ -24,12 +24,12 @@ async function started() {
   return { world, cluster, client, admin, producer, partitions };
 }
 
-/** The disk has room for much more metadata, but is below the floor: a twentieth of some megabytes. */
+/** Shrinks the disk so that its free space is below the 5% reserve but still ample for metadata. */
 function fill({ machine: { disk } }: ClusterNode): void {
   disk.capacityBytes = disk.usedBytes + disk.usedBytes / 25;
 }
 
-test('a node whose disk is almost full leaves its partitions to the others, and comes back with the room', async () => {
+test('a node with an almost full disk gives up its partitions, and recovers when space is freed', async () => {
   const { world, cluster, producer, partitions } = await started();
   const full = cluster.member(2);
   const { incarnation } = full.machine;
@@ -46,7 +46,7 @@ test('a node whose disk is almost full leaves its partitions to the others, and 
   expect(world.log.filter(({ message }) => message === FULL)).toHaveLength(1);
 });
 
-test('with all disks almost full, reads and the metadata go on, and a deleted topic makes room for writes', async () => {
+test('with all disks almost full, reads and metadata changes work, and deleting a topic allows writes again', async () => {
   const { world, cluster, client, admin, producer, partitions } = await started();
   const incarnations = cluster.nodes.map(({ machine }) => machine.incarnation);
   for (const member of cluster.nodes) fill(member);

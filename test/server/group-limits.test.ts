@@ -1,4 +1,4 @@
-/** The limits of the coordinators as clients meet them on a node. */
+/** Tests the coordinators' limits from a client's point of view. */
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { Kafka, logLevel } from 'kafkajs';

@@ -31,7 +31,7 @@ test('a transaction whose marker was lost with the end of a log is aborted there
   const { producerId = -1, producerEpoch = -1 } = image()?.transactions.get('payer') ?? {};
   const { id: topicId = '', partitions } = image()?.topicByName(TOPIC) ?? {};
   const leader = cluster.member(partitions?.[0]?.leader ?? -1).node;
-  // The log has this, and its coordinator knows nothing of it, as after a loss of its marker.
+  // Write a batch that the coordinator does not know about, as if its marker had been lost.
   const left = batch(['left'], { producerId, producerEpoch, baseSequence: 0, transactional: true });
   const written = leader?.replicas.produce(topicId, 0, [left], -1, 1000, {
     verification: { entry: undefined, hasOwnEpoch: true },
@@ -51,6 +51,6 @@ test('a transaction whose marker was lost with the end of a log is aborted there
   await world.run(world.nowMs + 30_000);
   await world.settle(open.commit());
   for (let polls = 0; polls < 5; polls += 1) await read();
-  // One that the coordinator knows may take its time.
+  // A slow transaction that the coordinator knows about is not aborted.
   expect(values).toEqual(['first', 'slow']);
 });

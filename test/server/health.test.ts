@@ -4,7 +4,7 @@ import { SimWorld } from '../../chaos/sim/world.ts';
 import { healthRoutes } from '../../src/server/health.ts';
 import { HttpRouter } from '../../src/transport/http-router.ts';
 
-test('a node is in sync once it serves and every replica of its own is', async () => {
+test('a node is in sync once it is ready and all of its replicas are in sync', async () => {
   const ask = (url: string, waitingFor: string | undefined, isr: number[]) => {
     const router = new HttpRouter();
     const health = {
@@ -47,7 +47,7 @@ test('a node is in sync once it serves and every replica of its own is', async (
   expect(await ask('/', undefined, [1])).toMatchObject({ status: 404 });
 });
 
-test('a node on the simulated platform answers HTTP, too', async () => {
+test('a node on the simulated platform also serves HTTP', async () => {
   const world = new SimWorld({ seed: 1 });
   const cluster = new SimCluster(world, 3);
   cluster.startAll();

@@ -6,7 +6,7 @@ import type { Consumer, TopicPartition } from '../../src/client/index.ts';
 
 const REBALANCE_TIMEOUT_MS = 10_000;
 
-test('who takes too long to give up a partition loses all of them, and is back with its share once it is done', async () => {
+test('a member that revokes too slowly loses all partitions, and rejoins afterwards', async () => {
   const world = new SimWorld({ seed: 1 });
   const cluster = new SimCluster(world, 3);
   cluster.startAll();

@@ -1,4 +1,4 @@
-/** Callers over HTTP have the same names and rights as on the other ports. */
+/** HTTP callers have the same principals and ACLs as callers on the other ports. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { avro, SchemaRegistry } from '../../src/schema/index.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
@@ -29,7 +29,7 @@ async function statusOf(path: string, headers = {}): Promise<number> {
   return (await fetch(`${http}${path}`, { headers })).status;
 }
 
-test('schemas are read and registered by those who may read and write their topic', async () => {
+test('reading and registering schemas require read and write access to the schemas topic', async () => {
   const registryOf = (user: string) => new SchemaRegistry({ url: `${http}/registry`, headers: as(user) });
   const schema = '"string"';
   await expect(registryOf('reader').register('t-value', { schema })).rejects.toMatchObject({
@@ -43,7 +43,7 @@ test('schemas are read and registered by those who may read and write their topi
   });
 });
 
-test('no way of writing a path turns a registration into a question', async () => {
+test('no spelling of a path lets a registration be authorized as a read', async () => {
   const body = JSON.stringify({ schema: '"int"' });
   const statuses = ['versions/', '%76ersions', 'versions?x'].map(async (end) => {
     const url = `${http}/registry/subjects/t-value/${end}`;
@@ -58,7 +58,7 @@ test('a URL may hold the name and the password', async () => {
   await avro({ registry: url }).prepare?.('t');
 });
 
-test('metrics are for those who may describe the cluster, and health checks for everybody', async () => {
+test('metrics require describe on the cluster, and health checks are open', async () => {
   expect(await statusOf('/metrics')).toBe(401);
   expect(await statusOf('/metrics', as('admin', 'wrong'))).toBe(401);
   expect(await statusOf('/metrics', as('reader'))).toBe(403);
@@ -66,7 +66,7 @@ test('metrics are for those who may describe the cluster, and health checks for 
   expect(await statusOf('/readyz')).toBe(200);
 });
 
-test('a password counts no longer as soon as there is another', async () => {
+test('a changed password invalidates the old one immediately', async () => {
   expect(await statusOf('/metrics', as('reader'))).toBe(403);
   const sasl = { username: 'admin', password: 'admin: secret' };
   await cluster.client({ sasl }).admin().setPassword('reader', 'the next');

@@ -14,7 +14,7 @@ async function openFolder(disk: Disk, random: Random, dir: string, nodeId: numbe
   return loadIdentity(disk, random, dir, nodeId);
 }
 
-test('a data folder keeps its identity over a power loss, and is no other nodeâ€™s', async () => {
+test('a data directory keeps its identity after a power loss, and rejects another node id', async () => {
   const world = new SimWorld({ seed: 1 });
   const machine = world.node('n1');
   const load = (nodeId = 1) => {
@@ -32,7 +32,7 @@ test('a data folder keeps its identity over a power loss, and is no other nodeâ€
   expect((await load()).directoryId).not.toBe(first.directoryId);
 });
 
-test('a damaged identity is told as such', async () => {
+test('a corrupt identity file is reported', async () => {
   const world = new SimWorld({ seed: 1 });
   const { disk, random } = world.node('n1').platform;
   await world.settle(openFolder(disk, random, 'data', 1));
@@ -49,7 +49,7 @@ test('a damaged identity is told as such', async () => {
   }
 });
 
-test('a data folder whose parents were missing outlives a power loss', async () => {
+test('a data directory with newly created parents survives a power loss', async () => {
   for (let seed = 1; seed <= 20; seed++) {
     const world = new SimWorld({ seed });
     const machine = world.node('n1');

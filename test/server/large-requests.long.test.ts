@@ -1,4 +1,4 @@
-/** Requests as large as Kafka takes them by default are appended, replicated, proxied and fetched. */
+/** Requests up to Kafka's default size limit are appended, replicated, proxied and fetched. */
 import { Kafka, logLevel, Partitioners } from 'kafkajs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Odradek } from '../../src/client/node.ts';

@@ -4,7 +4,7 @@ import { SimWorld } from '../../chaos/sim/world.ts';
 import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
 import { BrokerRegistration } from '../../src/protocol/messages/broker-registration.ts';
 
-test('a broker that has to register once more lost nothing since the first time', async () => {
+test('a broker that re-registers does not report an unclean shutdown again', async () => {
   const world = new SimWorld({ seed: 1 });
   const cluster = new SimCluster(world, 3);
   cluster.startAll();
@@ -26,7 +26,7 @@ test('a broker that has to register once more lost nothing since the first time'
   cluster.kill(cluster.member(other), 'process');
   expect(await inSync(id)).toBe(true);
 
-  // What the process before had asked for arrives only now.
+  // A delayed registration from the previous process arrives now.
   const { directoryId = '', listeners = [] } = image()?.brokers.get(id) ?? {};
   const { controller, clusterId = '', config } = active() ?? expect.fail('no controller');
   const late = controller.handle(BrokerRegistration, {

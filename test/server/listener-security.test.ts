@@ -1,4 +1,4 @@
-/** TLS and logins that differ from listener to listener, and listeners that ask nobody who they are. */
+/** Tests per-listener TLS and authentication, and the detection of unauthenticated listeners. */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { networkInterfaces, tmpdir } from 'node:os';
@@ -52,14 +52,14 @@ test.each<[string, Omit<NodeConfigInput, keyof typeof minimal>, string[]]>([
     { ...everywhere, security: { tls: { ...files, clientCertificates: 'required' } } },
     [],
   ],
-])('listeners that let in anybody: %s', (_, config, open) => {
+])('unauthenticated listeners: %s', (_, config, open) => {
   expect(openListeners(nodeConfig({ ...minimal, ...config }))).toEqual(open);
 });
 
-test('a listener with half a certificate, or TLS without any, is refused', () => {
+test('a listener with a missing certificate or key is rejected', () => {
   const withKafka = (kafka: object) => () => nodeConfig({ ...minimal, kafka: { port: 1, ...kafka } });
-  expect(withKafka({ certFile: 'c' })).toThrow('kafka.keyFile: a certificate and its key go together');
-  expect(withKafka({ tls: 'required' })).toThrow('kafka.certFile: there is no TLS without a certificate');
+  expect(withKafka({ certFile: 'c' })).toThrow('kafka.keyFile: certFile and keyFile must be set together');
+  expect(withKafka({ tls: 'required' })).toThrow('kafka.certFile: TLS requires a certificate');
 });
 
 async function startNode(host: string, configOf: (ports: readonly number[]) => Partial<NodeConfigInput>) {
@@ -78,7 +78,7 @@ async function startNode(host: string, configOf: (ports: readonly number[]) => P
 
 const hasOpenssl = spawnSync('openssl', ['version']).status === 0;
 
-describe.skipIf(!hasOpenssl)('a node with a listener for outside (needs openssl)', () => {
+describe.skipIf(!hasOpenssl)('a node with an external listener (needs openssl)', () => {
   let dir = '';
   let outside: Certificate;
   let node: ClusterNode;
@@ -115,7 +115,7 @@ describe.skipIf(!hasOpenssl)('a node with a listener for outside (needs openssl)
     return client;
   }
 
-  test('clients from outside use TLS and log in, while those from inside go on as before', async () => {
+  test('external clients use TLS and authenticate, while internal clients are unaffected', async () => {
     await clientOf({ bootstrap: node.url }).producer().send({ topic: 'orders', value: 'inside' });
     const bootstrap = `wss://localhost:${ports[3]}`;
     const stranger = clientOf({ bootstrap }).admin();
@@ -126,7 +126,7 @@ describe.skipIf(!hasOpenssl)('a node with a listener for outside (needs openssl)
     await alice.producer().send({ topic: 'orders', value: 'outside' });
   });
 
-  test('each listener shows its own certificate, and refuses what is not TLS', async () => {
+  test('each listener presents its own certificate and refuses plaintext', async () => {
     const socket = connect({ host: '127.0.0.1', port: ports[2] ?? 0, rejectUnauthorized: false });
     await new Promise((resolve) => socket.once('secureConnect', resolve));
     expect(socket.getPeerCertificate().subject.CN).toBe('outside');

@@ -92,7 +92,7 @@ function peerAt(host: string, port: number): KafkaPeer {
   return peer;
 }
 
-test('a Kafka client from outside reaches every node by what it is told, and one from inside as before', async () => {
+test('external and internal Kafka clients reach every node at its advertised address', async () => {
   const outside = peerAt('localhost', members[0]?.external.port ?? 0);
   const inside = peerAt(HOST, members[0]?.held.kafka.port ?? 0);
   const topic = { name: 't', numPartitions: -1, replicationFactor: -1, configs: [] };
@@ -128,7 +128,7 @@ test('a Kafka client from outside reaches every node by what it is told, and one
   for (const { nodeId, host, port } of seenOutside) {
     const produced = await peerAt(host, port).call(Produce, 10, produceTo(nodeId - 1));
     expect(produced.responses[0]?.partitionResponses).toMatchObject([{ errorCode: 0 }]);
-    // Another node names the leader as it is seen from the same side (KIP-951).
+    // The leader hint uses the address of the same listener (KIP-951).
     const elsewhere = await peerAt(host, port).call(Produce, 10, produceTo(0));
     expect(elsewhere.nodeEndpoints).toMatchObject(nodeId === 1 ? [] : [first]);
   }
@@ -143,7 +143,7 @@ function produceTo(index: number) {
   return { ...request, topicData };
 }
 
-test('a client of our own from outside reaches every node through a WebSocket listener', async () => {
+test('an external Odradek client reaches every node through a WebSocket listener', async () => {
   const client = new Odradek({ bootstrap: `ws://${HOST}:${members[2]?.web.port}` });
   const { brokers } = await client.admin().describeCluster();
   expect(brokers.map(({ port }) => port)).toEqual(members.map(({ web }) => web.port));
@@ -151,7 +151,7 @@ test('a client of our own from outside reaches every node through a WebSocket li
   await client.close();
 });
 
-test('a page of any node may connect to all nodes, and one from elsewhere to none', async () => {
+test('a page served by any node may connect to all nodes, and a foreign page to none', async () => {
   const connect = (origin: string) =>
     new Promise<number>((resolve, reject) => {
       const ws = new WebSocket(`ws://${HOST}:${members[0]?.held.ws.port}`, { origin });
@@ -166,7 +166,7 @@ test('a page of any node may connect to all nodes, and one from elsewhere to non
   expect(await connect(`http://example.org:${port}`)).toBe(403);
 });
 
-test('a broker that registers without a listener of this node is a line in the log', () => {
+test("a warning is logged when a broker registers without one of this node's listeners", () => {
   const lines: object[] = [];
   const logger: Logger = { ...silent, warn: (fields) => void lines.push(fields) };
   const listeners = { external: { encoding: 'kafka', port: 9094 } } as const;

@@ -36,7 +36,7 @@ function recorder(): { readonly logger: Logger; of(message: string): Line['field
   };
 }
 
-test('each election, fence, ISR change, recovery, rebalance and refusal is one line with its ids', async () => {
+test('each election, fencing, ISR change, recovery, rebalance and rejection logs one line with its ids', async () => {
   const { logger, of } = recorder();
   await using cluster = await startCluster({ nodes: 3, logger, topics: [{ name: 'orders', partitions: 1 }] });
   const client = cluster.client();
@@ -47,8 +47,8 @@ test('each election, fence, ISR change, recovery, rebalance and refusal is one l
     epoch: expect.any(Number),
   });
   expect(of('Changed an ISR')).toEqual([]);
-  // While the nodes look for their controller and leaders, they are refused nothing that an operator should look at.
-  expect(of('Refused a request')).toEqual([]);
+  // The transient rejections between nodes during startup must not be logged at `info`.
+  expect(of('Rejected a request')).toEqual([]);
 
   const consumer = client.consumer({ group: 'group', autoOffsetReset: 'earliest' });
   await consumer.subscribe(['orders']);
@@ -60,7 +60,7 @@ test('each election, fence, ISR change, recovery, rebalance and refusal is one l
   ]);
 
   await expect(client.admin().createTopic({ name: 'orders', partitions: 1 })).rejects.toThrow();
-  expect(of('Refused a request')).toMatchObject([
+  expect(of('Rejected a request')).toMatchObject([
     { api: 'CreateTopics', error: 'TOPIC_ALREADY_EXISTS', name: 'orders', remote: expect.any(String) },
   ]);
 
@@ -123,7 +123,7 @@ test('a truncation is one line with its ids, and nothing else is lost', async ()
   expect(of('Starting over at the log start of the leader')).toEqual([]);
 }, 30_000);
 
-test('a client that is fenced is one line with what it has and what is there', async () => {
+test('a fenced client logs one line with its own and the current epoch', async () => {
   const { logger, of } = recorder();
   await using cluster = await startCluster({ logger, topics: ['orders'] });
   const { url } = cluster.node(1);
@@ -160,7 +160,7 @@ test('a client that is fenced is one line with what it has and what is there', a
   await heartbeat(99);
   rpc.close();
   const who = { clientId: 'old', remote: expect.any(String), nodeId: 1 };
-  expect(of('Refused a request')).toMatchObject([
+  expect(of('Rejected a request')).toMatchObject([
     {
       ...who,
       api: 'Produce',

@@ -1,4 +1,4 @@
-/** What guessing passwords and user names yields, and what it costs the node. */
+/** Tests that guessing passwords and usernames reveals nothing and costs the node little. */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { type AddressInfo, connect } from 'node:net';
@@ -22,7 +22,7 @@ async function start(limits: NonNullable<ClusterOptions['config']>['limits'] = {
   const cluster = await startCluster({ nodes, config: { security, limits }, logger });
   onTestFinished(() => cluster.stop());
   await cluster.client(owner).admin().setPassword('admin', 'secret');
-  const failures = () => lines.filter(({ message }) => message === 'A login failed').length;
+  const failures = () => lines.filter(({ message }) => message === 'Authentication failed').length;
   return { cluster, lines, failures, http: cluster.node(1).url.replace('ws:', 'http:') };
 }
 
@@ -87,12 +87,12 @@ test('HTTP and SASL share the failure rate of an address, and hash off the event
   const outcomes = await Promise.all([...overHttp, ...overSasl]);
   const unchecked = outcomes.filter((text) => text.includes('limits.loginFailureRatePerAddressMax=1'));
   expect(unchecked.length).toBeGreaterThan(25);
-  // Clients retry after these, which they would not after an authentication error.
+  // Clients retry after a 429 or a disconnect, but not after an authentication error.
   expect(new Set(unchecked.map((text) => text.split(' ')[0]))).toEqual(new Set(['429', 'disconnected']));
   expect(blockingHash).not.toHaveBeenCalled();
 });
 
-test('the limiter counts failures alone, for each source, and lets the rate through', async () => {
+test('the limiter counts only failures, per source, and allows the configured rate', async () => {
   let nowMs = 0;
   const limiter = new LoginLimiter({ monotonicMs: () => nowMs, wallMs: () => nowMs }, 10);
   const checked = async (source: string, check: () => unknown) => {
@@ -112,7 +112,7 @@ test('the limiter counts failures alone, for each source, and lets the rate thro
   expect(await checked('a', fail)).toBe(10);
 });
 
-test('a failed login writes short lines, whatever the caller sends', async () => {
+test('a failed authentication logs short lines, whatever the caller sends', async () => {
   const { cluster, lines } = await start();
   const long = '\u0001'.repeat(200_000);
   lines.length = 0;
@@ -127,7 +127,7 @@ test('a failed login writes short lines, whatever the caller sends', async () =>
       authenticate(connectTo(cluster.node(1), clientId), mechanism, message),
     ),
   );
-  expect(lines.filter(({ message }) => message === 'A login failed')).toHaveLength(2);
+  expect(lines.filter(({ message }) => message === 'Authentication failed')).toHaveLength(2);
   const withErrors = (_: string, value: unknown) =>
     value instanceof Error ? { ...value, stack: value.stack } : value;
   for (const line of lines) expect(JSON.stringify(line, withErrors).length).toBeLessThan(5000);
@@ -154,11 +154,11 @@ test('an unknown user has the same salt on every node, after restarts and under 
   await cluster.untilReady();
   expect(await Promise.all(cluster.nodes.map((node) => saltAt(node)))).toEqual([salt, salt, salt]);
   expect(await saltAt(restarted, 'another')).not.toBe(salt);
-  // Knowing the secret does not help to predict it.
+  // Knowing the cluster secret does not help to predict the salt.
   expect(await saltAt((await start()).cluster.node(1))).not.toBe(salt);
 });
 
-test('an issuer that fails is asked once in ten seconds', async () => {
+test('a failing issuer is queried at most once in ten seconds', async () => {
   let timesAsked = 0;
   const issuer = createServer((_, response) => {
     timesAsked++;

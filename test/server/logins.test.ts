@@ -1,4 +1,4 @@
-/** Identities: users who log in, and nodes that prove that they belong to the cluster. */
+/** Tests the authentication of users and nodes. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { nodeClock } from '../../src/platform/time/clock.ts';
 import { nodeTimers } from '../../src/platform/time/timers.ts';
@@ -18,7 +18,7 @@ let cluster: TestCluster;
 
 beforeAll(async () => {
   cluster = await startCluster({ nodes: 3, config: { security } });
-  // Whoever has the secret of the cluster adds the first user.
+  // The first user is created by a client that has the cluster secret.
   await cluster.client(owner).admin().setPassword('admin', 'first');
   const admin = cluster.client({ sasl: { username: 'admin', password: 'first' } }).admin();
   await admin.createTopic({ name: 'orders' });
@@ -29,7 +29,7 @@ beforeAll(async () => {
 
 afterAll(() => cluster?.stop());
 
-test('a user may do what the entries for the name allow', async () => {
+test('a user is authorized by the ACLs of its principal', async () => {
   const alice = cluster.client({ sasl: { username: 'alice', password: 'secret, of = course' } });
   await alice.producer().send({ topic: 'orders', value: 'one' });
   await expect(alice.admin().deleteTopics(['orders'])).rejects.toMatchObject({
@@ -47,7 +47,7 @@ test('a user may do what the entries for the name allow', async () => {
   ]);
 });
 
-test('a wrong password, a wrong name and none at all fail at once, the first two alike', async () => {
+test('a wrong password and an unknown user fail identically, and missing credentials fail too', async () => {
   const failures = [
     { username: 'alice', password: 'wrong' },
     { username: 'nobody', password: 'wrong' },
@@ -55,7 +55,7 @@ test('a wrong password, a wrong name and none at all fail at once, the first two
   for (const failure of failures)
     await expect(failure).rejects.toMatchObject({
       code: 'SASL_AUTHENTICATION_FAILED',
-      message: 'the name or the password is wrong',
+      message: 'invalid username or password',
     });
   const anonymous = cluster.client().admin();
   await expect(anonymous.listTopics()).rejects.toThrow('this listener requires authentication');
@@ -64,7 +64,7 @@ test('a wrong password, a wrong name and none at all fail at once, the first two
   });
 });
 
-test('nobody is taken for a node by its name', async () => {
+test('a client id alone does not authenticate a node', async () => {
   const impostor = new RpcClient({
     dialer: new WsDialer(),
     clock: nodeClock,
@@ -79,7 +79,7 @@ test('nobody is taken for a node by its name', async () => {
   impostor.close();
 });
 
-test("Kafka's clients are told the mechanisms, and have one try for each connection", async () => {
+test('Kafka clients get the list of mechanisms and one attempt per connection', async () => {
   const peer = new KafkaPeer(cluster.node(1).kafkaAddress);
   const [topic] = (await peer.call(Metadata, 12, metadataOf('orders'))).topics;
   expect(errorName(topic?.errorCode)).toBe('TOPIC_AUTHORIZATION_FAILED');

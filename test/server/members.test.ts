@@ -20,11 +20,11 @@ beforeEach(async () => {
 interface Process {
   readonly machine: ClientMachine;
   readonly consumer: Consumer;
-  /** The error that ended its loop. */
+  /** The error that ended the consume loop. */
   error?: { readonly code?: string };
 }
 
-/** All that listeners were told. */
+/** The events received by all rebalance listeners. */
 const moves: string[] = [];
 
 function start(name: string, groupInstanceId?: string): Process {
@@ -50,7 +50,7 @@ const partitionsOf = ({ consumer }: Process) =>
     .map(({ partition }) => partition)
     .sort();
 
-/** Two static members of an even group, once it is settled. */
+/** Starts two static members and waits until the group is stable and balanced. */
 async function settled(): Promise<readonly [Process, Process]> {
   const group = [start('a', 'one'), start('b', 'two')] as const;
   await world.runUntil(() => group.every((each) => partitionsOf(each).length === 3), 20_000);
@@ -59,7 +59,7 @@ async function settled(): Promise<readonly [Process, Process]> {
   return group;
 }
 
-test('a static member that is deployed anew goes on with its partitions, and nobody else notices', async () => {
+test('a redeployed static member keeps its partitions without affecting other members', async () => {
   const [first, second] = await settled();
   const before = [partitionsOf(first), second.consumer.groupMetadata()];
   await world.settle(first.consumer.close(), 10_000);
@@ -71,7 +71,7 @@ test('a static member that is deployed anew goes on with its partitions, and nob
   expect(moves).toEqual(['a -3', 'a2 +3']);
 });
 
-test('a static member that crashed takes its place at once when it is back', async () => {
+test('a crashed static member resumes immediately after a restart', async () => {
   const [first, second] = await settled();
   const before = [partitionsOf(first), second.consumer.groupMetadata()];
   first.machine.machine.processCrash();
@@ -81,7 +81,7 @@ test('a static member that crashed takes its place at once when it is back', asy
   expect(moves).toEqual(['a2 +3']);
 });
 
-test('a second process of the same name is told so, and the first goes on', async () => {
+test('a second process with the same instance id is rejected, and the first continues', async () => {
   const [first] = await settled();
   const double = start('a2', 'one');
   await world.runUntil(() => double.error !== undefined, 60_000);
@@ -93,7 +93,7 @@ test('a second process of the same name is told so, and the first goes on', asyn
   expect(moves).toEqual([]);
 });
 
-test('when the coordinator dies, its members go on in the same generation, with the same partitions', async () => {
+test('members keep their generation and partitions when the coordinator dies', async () => {
   const group = await settled();
   const before = group.map((each) => [partitionsOf(each), each.consumer.groupMetadata()]);
   const leading = () => cluster.nodes.find(({ node }) => node?.controller.active);

@@ -19,7 +19,7 @@ test('a node that missed more than fits into a request catches up', async () => 
   expect(await world.runUntil(() => cluster.isReady, 20_000)).toBe(true);
 });
 
-test('replicas copy a batch that is larger than all that they fetch at once', async () => {
+test('followers replicate a batch larger than their fetch size', async () => {
   const world = new SimWorld({ seed: 1 });
   const cluster = new SimCluster(world, 3, { limits: { fetchBytesMax: 64 * 1024 } });
   cluster.startAll();

@@ -13,7 +13,7 @@ async function started(nodes: number) {
   cluster.startAll();
   const ready = () => world.runUntil(() => cluster.isReady, 30_000);
   expect(await ready()).toBe(true);
-  /** Where each node is; the client asks all of these. */
+  /** The old and new addresses of every node, all used as bootstrap addresses. */
   const urls = [OLD_PORT, NEW_PORT].flatMap((port) => cluster.nodes.map(({ id }) => `ws://n${id}:${port}`));
   const admin = new ClientMachine(world, 'client', urls).client().admin();
   const endpoints = () => {
@@ -31,12 +31,12 @@ async function started(nodes: number) {
 
 const votersAt = (portOf: (id: number) => number) => [1, 2, 3].map((id) => `${id}@n${id}:${portOf(id)}`);
 
-test('nodes that move one by one are found, whose configs name the old addresses of those after them', async () => {
+test('nodes that move one by one find each other despite stale configs', async () => {
   const { world, cluster, admin, ready, endpoints, restart } = await started(4);
   const moved = new Set<number>();
   for (const id of [1, 2, 3, 4]) {
     moved.add(id);
-    // Nobody goes back to change the config of a node that has moved already.
+    // The configs of nodes that have already moved are not updated.
     restart(id, { port: NEW_PORT, voters: votersAt((each) => (moved.has(each) ? NEW_PORT : OLD_PORT)) });
     expect(await ready(), `after node ${id} moved`).toBe(true);
     const name = `moved-${id}`;
@@ -50,7 +50,7 @@ test('nodes that move one by one are found, whose configs name the old addresses
   const at = votersAt(() => NEW_PORT);
   expect(await world.runUntil(() => `${endpoints()}` === `${at}`, 1000)).toBe(true);
 
-  // The log alone knows where everybody is now: node 1's config has two voters where they are no longer.
+  // Only the metadata log has all current addresses: node 1's config has two stale ones.
   for (const member of cluster.nodes) cluster.kill(member, 'power');
   for (const member of cluster.nodes) cluster.start(member);
   expect(await ready()).toBe(true);
@@ -58,7 +58,7 @@ test('nodes that move one by one are found, whose configs name the old addresses
   await world.settle(admin.createTopic({ name: 'all', partitions: 1, replicationFactor: 4 }));
 });
 
-test('a cluster that moves as a whole goes by its configs', async () => {
+test('a cluster that moves as a whole uses the configured addresses', async () => {
   const { world, cluster, admin, ready, endpoints, restart } = await started(3);
   for (const member of cluster.nodes) cluster.kill(member, 'process');
   for (const { id } of cluster.nodes) restart(id, { port: NEW_PORT, voters: votersAt(() => NEW_PORT) });
@@ -68,7 +68,7 @@ test('a cluster that moves as a whole goes by its configs', async () => {
   await world.settle(admin.createTopic({ name: 'moved', partitions: 1, replicationFactor: 3 }));
 });
 
-test('a voter that comes back elsewhere with a new disk is written down where it is', async () => {
+test('the address of a voter that returns elsewhere with a new disk is recorded', async () => {
   const { world, cluster, ready, endpoints } = await started(3);
   const member = cluster.member(3);
   cluster.wipe(member);
@@ -81,7 +81,7 @@ test('a voter that comes back elsewhere with a new disk is written down where it
   expect(endpoints()).toEqual(at);
 });
 
-test('a node that another one has the address of is not mistaken for it', async () => {
+test("a node at another node's address is not mistaken for it", async () => {
   const { ready, restart } = await started(3);
   restart(3, { voters: ['1@n2:7001', '2@n1:7001', '3@n3:7001'] });
   expect(await ready()).toBe(true);

@@ -40,13 +40,13 @@ test('a partition moves with its records, and the old replica deletes its copy',
     isr: [to],
   });
 
-  // It comes back to where its copy was deleted a moment ago.
+  // Move the partition back to the node that has just deleted its copy.
   await world.settle(admin.alterPartitionReassignments([{ topic: 't', partition: 0, replicas: [from] }]));
   await world.runUntil(() => logsOf(to).length === 0, 10_000);
   expect(logsOf(from)).toEqual([{ partition: 0, logEndOffset: 2 }]);
 });
 
-test('a copy takes as long as its throttle says', async () => {
+test('a reassignment obeys its throttle', async () => {
   const { world, client, admin } = await cluster(3);
   await world.settle(admin.createTopic({ name: 't', replicationFactor: 1 }));
   const producer = client.producer();
@@ -70,7 +70,7 @@ test('a copy takes as long as its throttle says', async () => {
   expect(await moveTo([(to % 3) + 1])).toBeLessThan(1500);
 });
 
-test('of many partitions, a node copies a few at a time, and the first arrive long before the last', async () => {
+test('a node copies a few partitions at a time, so the first finish long before the last', async () => {
   const { world, nodes, client, admin, logsOf } = await cluster(5, 4, 64_000);
   const count = 3 * COPIES_MAX;
   await world.settle(admin.createTopic({ name: 't', partitions: count, replicationFactor: 1 }));
@@ -110,7 +110,7 @@ test('a node that was down while a partition moved away deletes its copy once it
   expect(logsOf(3)).toMatchObject([{ partition: 0 }]);
 });
 
-test('writes keep their pace while a partition and its leader move', async () => {
+test('write throughput holds while a partition and its leader move', async () => {
   const { world, client, admin } = await cluster(1, 5);
   await world.settle(admin.createTopic({ name: 't', replicationFactor: 3 }));
   const producer = client.producer();

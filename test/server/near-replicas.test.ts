@@ -34,7 +34,7 @@ function countServed(nodes: SimCluster): Map<number, number> {
   return served;
 }
 
-/** A consumer in the rack of a follower, which is `near`. Each value is read as soon as it is sent. */
+/** Starts a consumer in the rack of the follower `near`. Each value is read as soon as it is sent. */
 async function reading() {
   const { world, nodes, client, leader } = await cluster();
   const served = countServed(nodes);
@@ -61,7 +61,7 @@ test('a consumer reads from the replica in its rack, and from the leader when th
   expect(served.get(leader)).toBe(2);
 });
 
-test('a replica that hangs holds its readers up no longer than it stays in sync', async () => {
+test('a hung replica blocks its consumers only until it leaves the ISR', async () => {
   const { world, nodes, served, near, leader, sendAndRead } = await reading();
   nodes.member(near).machine.pause();
   const startMs = world.nowMs;

@@ -12,7 +12,7 @@ import { ZERO_UUID } from '../../src/protocol/uuid.ts';
 import { RpcClient } from '../../src/transport/rpc-client.ts';
 import { batch, errorName, fetchOf } from './support/kafka-listener.ts';
 
-/** Node 4 leads the new partitions. It hears the controller 40 ms late, and takes 20 ms to sync. */
+/** Node 4 leads the new partitions. It receives metadata 40 ms late, and takes 20 ms to sync. */
 async function started() {
   const world = new SimWorld({ seed: 1 });
   const cluster = new SimCluster(world, 4);

@@ -1,4 +1,4 @@
-/** Clients that reach one node alone, which connects them with the others. */
+/** Tests clients that can reach only one node, which proxies their connections to the others. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Odradek } from '../../src/client/node.ts';
 import { nodeClock } from '../../src/platform/time/clock.ts';
@@ -37,14 +37,14 @@ afterAll(async () => {
   await cluster?.stop();
 });
 
-/** A client that reaches this node alone. */
+/** Creates a client that can reach only this node. */
 function clientAt(nodeId: number, options: { readonly sasl?: typeof alice } = {}): Odradek {
   const client = new Odradek({ bootstrap: cluster.node(nodeId).url, oneAddress: true, ...options });
   clients.push(client);
   return client;
 }
 
-test('the node that does the work knows the caller, and what that one may do', async () => {
+test('the target node authenticates and authorizes a proxied client', async () => {
   const producer = clientAt(1, { sasl: alice }).producer();
   for (const partition of [0, 1, 2]) {
     expect(await producer.send({ topic: 'orders', partition, value: 'one' })).toMatchObject({ partition });
@@ -58,7 +58,7 @@ test('the node that does the work knows the caller, and what that one may do', a
   });
 });
 
-test('a group and a transaction go on by way of one node while the one that leads them dies', async () => {
+test('a proxied group and transaction continue when their coordinator dies', async () => {
   const dying = cluster.controller;
   const entry = cluster.nodes.find(({ id }) => id !== dying.id)?.id ?? 0;
   const client = clientAt(entry, { sasl: alice });
@@ -84,7 +84,7 @@ test('a group and a transaction go on by way of one node while the one that lead
   await cluster.untilHealthy();
 }, 30_000);
 
-test('nobody but a node that has proved itself speaks for another', async () => {
+test('only an authenticated node may proxy for a client', async () => {
   const impostor = new RpcClient({
     dialer: new WsDialer(),
     clock: nodeClock,
@@ -99,7 +99,7 @@ test('nobody but a node that has proved itself speaks for another', async () => 
   impostor.close();
 });
 
-test('a node that is not there is told as a lost connection is', async () => {
+test('an unreachable node is reported as a lost connection', async () => {
   const client = new RpcClient({
     dialer: new WsDialer(),
     clock: nodeClock,
@@ -115,7 +115,7 @@ test('a node that is not there is told as a lost connection is', async () => {
   client.close();
 });
 
-test('where the one address is that of a node, the others are reached at theirs while it is down', async () => {
+test("if the single address is a node's own, the client fails over to the other nodes", async () => {
   const [entry] = cluster.nodes;
   if (!entry) throw new Error('there is no node');
   const client = clientAt(entry.id, { sasl: alice });

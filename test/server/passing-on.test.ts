@@ -1,4 +1,4 @@
-/** A node between a client and another node: it holds no more than one of them takes. */
+/** Tests that a proxying node relays messages with bounded buffering. */
 import { expect, test } from 'vitest';
 import { silentLogger } from '../../src/client/cluster/rpc.ts';
 import type { Connection, ConnectionHandlers } from '../../src/platform/ports.ts';
@@ -48,7 +48,7 @@ async function connected() {
   return { client, node, ofClient, ofNode };
 }
 
-test('what one side says reaches the other, and neither is read from faster than the other takes it', async () => {
+test('messages are relayed in both directions with backpressure', async () => {
   const { client, node, ofClient, ofNode } = await connected();
   expect(client.isRead).toBe(true);
   ofClient.onMessage(message('ask'));

@@ -16,7 +16,7 @@ function peerAt(first: Known) {
   return { addresses, learn };
 }
 
-test('the config counts first, and each address has its turn until the peer is found', () => {
+test('the configured address is tried first, then each other one until the peer is found', () => {
   const { addresses } = peerAt({ configured: 'a', registered: 'b', voting: 'c' });
   const tried: (string | undefined)[] = [];
   for (let attempt = 0; attempt < 4; attempt++) {
@@ -29,14 +29,14 @@ test('the config counts first, and each address has its turn until the peer is f
   expect(addresses.urlOf(1)).toBe('b');
 });
 
-test('a miss of an address that is not the present one says nothing', () => {
+test('a failure at an address other than the current one is ignored', () => {
   const { addresses } = peerAt({ configured: 'a', registered: 'b' });
   addresses.found(1, 'b');
   addresses.missed(1, 'a');
   expect(addresses.urlOf(1)).toBe('b');
 });
 
-test('a peer of which nothing is known has no address; one that registers elsewhere, the new one', () => {
+test('an unknown peer has no address, and a re-registered peer has its new one', () => {
   const { addresses, learn } = peerAt({});
   expect(addresses.urlOf(1)).toBeUndefined();
   learn({ registered: 'a' });
@@ -45,7 +45,7 @@ test('a peer of which nothing is known has no address; one that registers elsewh
   expect(addresses.urlOf(1)).toBe('b');
 });
 
-test('what a peer says of itself counts until it registers anew', () => {
+test('an announced address applies until the peer registers again', () => {
   const { addresses, learn } = peerAt({ registered: 'a' });
   addresses.announced(1, 'b');
   expect(addresses.urlOf(1)).toBe('b');
@@ -53,12 +53,12 @@ test('what a peer says of itself counts until it registers anew', () => {
   expect(addresses.urlOf(1)).toBe('c');
 });
 
-test('a refused connection proves a death only where the peer is at home', () => {
+test('a refused connection means a dead peer only at its current address', () => {
   const { addresses, learn } = peerAt({ configured: 'a' });
   expect(addresses.isHome(1, 'a')).toBe(true);
   learn({ registered: 'public' });
   expect(addresses.isHome(1, 'public')).toBe(true);
-  // Never found there: it may have moved long ago.
+  // The peer was never reached at this address, so it may have moved long ago.
   expect(addresses.isHome(1, 'a')).toBe(false);
   addresses.found(1, 'a');
   expect(addresses.isHome(1, 'a')).toBe(true);

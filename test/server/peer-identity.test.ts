@@ -52,7 +52,7 @@ test('only authenticated nodes connect from an address that is at its limit', as
   const limits = { connectionsPerAddressMax: 1 };
   const { cluster, impostor } = await start({ security: { clusterSecret }, limits }, 3);
   const ask = () => impostor().call(Metadata, metadataOf('t'));
-  // A node's connection may hold the place for a moment, until it has authenticated.
+  // A node's connection may briefly count against the limit, until it has authenticated.
   await expect.poll(() => ask().then(Boolean, () => false), { timeout: 10_000 }).toBe(true);
   await expect(ask()).rejects.toThrow('connectionsPerAddressMax');
   await cluster.node(3).stop();

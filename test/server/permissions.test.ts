@@ -1,4 +1,4 @@
-/** Permissions as clients meet them, on both listeners of a node. */
+/** Tests authorization from a client's point of view, on both listeners of a node. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ERROR_CODE } from '../../src/protocol/errors.ts';
 import { Fetch } from '../../src/protocol/messages/fetch.ts';
@@ -22,7 +22,8 @@ beforeAll(async () => {
   await admin.createAcls([
     { ...everybody, resource: 'topic', name: 'secret', pattern: 'prefixed' },
     { ...everybody, resource: 'group', name: 'secret', pattern: 'prefixed' },
-    // From now on, nobody may describe the cluster, and with it list all groups. But somebody must go on with this list.
+    // Deny describe on the cluster, which would list all groups, but allow alter so that the tests can still
+    // edit ACLs.
     { ...everybody, permission: 'allow', operation: 'alter', resource: 'cluster', name: 'kafka-cluster' },
     { ...everybody, operation: 'describe', resource: 'cluster', name: 'kafka-cluster' },
   ]);
@@ -30,7 +31,7 @@ beforeAll(async () => {
 
 afterAll(() => cluster?.stop());
 
-test("Kafka's clients learn nothing of what is denied to them, and use the rest", async () => {
+test('Kafka clients cannot see denied resources, and can use the rest', async () => {
   for (const name of ['secret', 'secret-that-does-not-exist']) {
     const [topic] = (await peer.call(Metadata, 12, metadataOf(name))).topics;
     expect(topic).toMatchObject({ errorCode: ERROR_CODE.TOPIC_AUTHORIZATION_FAILED, partitions: [] });
@@ -53,7 +54,7 @@ test("Kafka's clients learn nothing of what is denied to them, and use the rest"
   expect(Object.fromEntries(written)).toEqual({ open: 'NONE', secret: 'TOPIC_AUTHORIZATION_FAILED' });
 });
 
-test('a fetch session goes on with a topic once it is allowed', async () => {
+test('a fetch session resumes a topic once it is allowed', async () => {
   const asked = { ...fetchOf('secret', 0, { maxWaitMs: 0 }), sessionEpoch: 0 };
   const first = await peer.call(Fetch, 11, asked);
   expect(errorName(first.responses[0]?.partitions[0]?.errorCode)).toBe('TOPIC_AUTHORIZATION_FAILED');
@@ -64,7 +65,7 @@ test('a fetch session goes on with a topic once it is allowed', async () => {
   expect(errorName(second.responses[0]?.partitions[0]?.errorCode)).toBe('NONE');
 });
 
-test('whoever may only describe a topic reads nothing of it', async () => {
+test('the describe permission does not allow reading a topic', async () => {
   const admin = cluster.client().admin();
   const entry = { principal: 'User:*', resource: 'topic', name: 'described' } as const;
   await admin.createAcls([{ ...entry, permission: 'allow', operation: 'describe' }]);
@@ -86,7 +87,7 @@ test('a group with a topic that is denied to the caller is not described', async
   });
 });
 
-test('a pattern does not match topics that are denied to the member, and a group so described is whole', async () => {
+test('a pattern skips topics denied to the member, so its group can be described', async () => {
   const admin = cluster.client().admin();
   for (const name of ['matched-a', 'matched-b']) await admin.createTopic({ name });
   const entry = { permission: 'deny', principal: 'User:*', operation: 'describe' } as const;
@@ -98,7 +99,7 @@ test('a pattern does not match topics that are denied to the member, and a group
   expect(await admin.describeGroups(['matching'])).toMatchObject([{ groupId: 'matching' }]);
 });
 
-test('our clients are told which right they lack', async () => {
+test('Odradek clients report the missing permission', async () => {
   const admin = cluster.client().admin();
   await expect(admin.deleteGroups(['secret-group'])).rejects.toMatchObject({
     code: 'GROUP_AUTHORIZATION_FAILED',

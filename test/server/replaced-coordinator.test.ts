@@ -3,7 +3,7 @@ import { SimCluster } from '../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { ERROR_CODE } from '../../src/protocol/errors.ts';
 
-test('a coordinator that was replaced and does not know it sends its members away', async () => {
+test('a deposed coordinator that is unaware of its successor rejects its members', async () => {
   const world = new SimWorld({ seed: 1 });
   const cluster = new SimCluster(world, 3);
   cluster.startAll();

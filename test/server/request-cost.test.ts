@@ -1,4 +1,4 @@
-/** Small requests that ask for much work, against a process with a heap of 1 GiB. */
+/** Sends small but expensive requests to a process with a heap of 1 GiB. */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -81,7 +81,7 @@ test('a topic that is named 100,000 times is described once', async () => {
     expect(topics.map(({ name, partitions }) => [name, partitions.length])).toEqual([['t', 100]]);
 });
 
-test('so is a topic that is named by its id, whatever names come with it', async () => {
+test('a topic repeated by id with different names is described once', async () => {
   const [known] = (
     await own.call(Metadata, { topics: [{ topicId: ZERO_UUID, name: 't' }], allowAutoTopicCreation: false })
   ).topics;
@@ -94,7 +94,7 @@ test('so is a topic that is named by its id, whatever names come with it', async
   );
 });
 
-test('a partition that is asked two different questions gets neither answer', async () => {
+test('a partition repeated with different values is rejected', async () => {
   const partitions = [-1, -2].map((timestamp) => ({ partitionIndex: 0, currentLeaderEpoch: -1, timestamp }));
   const request = { replicaId: -1, isolationLevel: 0, topics: [{ name: 't', partitions }] };
   const { topics } = await peer().call(ListOffsets, 5, request);
@@ -145,14 +145,14 @@ test('lists that are each within their limit count together', async () => {
   expect(await metric('odradek_request_limit_rejections_total{limit="requestEntriesMax"} 2')).toBe(true);
 });
 
-test('so do long strings', async () => {
+test('long strings count against the entry limit', async () => {
   const topics = new Array(700).fill({ topicId: ZERO_UUID, name: 'x'.repeat(32_000) });
   await expect(own.call(Metadata, { topics, allowAutoTopicCreation: false })).rejects.toThrow(
     'limits.requestEntriesMax',
   );
 });
 
-test('and an overlong topic name, for each partition that an error could repeat it for', async () => {
+test('an overlong topic name counts once per partition, because errors could repeat it', async () => {
   const partitions = Array.from({ length: 10_000 }, (_, partitionIndex) => ({
     partitionIndex,
     currentLeaderEpoch: -1,

@@ -63,7 +63,7 @@ test('a batch with a known id does not overtake one that waits for the registry'
   expect(await world.settle(Promise.all(sent))).toEqual([0, 1, 'INVALID_RECORD', 2]);
 });
 
-test('a refresh that began before the registration does not decide', async () => {
+test('a refresh that began before the registration does not cause a rejection', async () => {
   const { world, registry, connect } = await started();
   const early = connect()('checked', 99);
   await world.runUntil(() => registry.refreshes === 1, 1000);
@@ -73,7 +73,7 @@ test('a refresh that began before the registration does not decide', async () =>
   expect(registry.refreshes).toBe(2);
 });
 
-test('while the registry hangs, only new ids and the batches behind them fail, retriably', async () => {
+test('while the registry hangs, only new ids and the batches after them fail, retriably', async () => {
   const { world, registry, connect } = await started();
   const [send, other] = [connect(), connect()];
   registry.catchUp = () => new Promise(() => {});

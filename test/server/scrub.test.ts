@@ -3,7 +3,7 @@ import { SimCluster } from '../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
 
-test('a leader with rot in an old segment hands over, and is rebuilt, before any reader meets it', async () => {
+test('a leader with a corrupt old segment resigns and is rebuilt before a consumer reads it', async () => {
   const world = new SimWorld({ seed: 4 });
   const cluster = new SimCluster(world, 3, { limits: { scrubIntervalMs: 60_000 } });
   cluster.startAll();

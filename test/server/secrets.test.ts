@@ -11,7 +11,7 @@ const configWith = (clusterSecret: string) => ({
   security: { clusterSecret },
 });
 
-test('the secret of the cluster is shown by no command, API or complaint', () => {
+test('no command, API or error message reveals the cluster secret', () => {
   const config = nodeConfig(configWith(SECRET));
   expect(new Map(writtenConfig(config)).get('security.clusterSecret')).toBe('(hidden)');
   const others = nodeConfig({

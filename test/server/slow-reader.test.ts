@@ -13,7 +13,7 @@ import { Fetch } from '../../src/protocol/messages/fetch.ts';
 const MIB = 2 ** 20;
 const READERS = 4;
 const PIPELINED = 200;
-/** What a connection may hold, and what reading it takes besides. */
+/** A connection's buffer limit plus the overhead of reading the records. */
 const PER_READER_BYTES_MAX = 24 * MIB;
 
 /** The largest resident memory that a process has had so far, in bytes (Linux). */
@@ -23,7 +23,7 @@ function peakMemory(pid: number): number {
 }
 
 test.skipIf(!existsSync('/proc/self/status'))(
-  'clients that pipeline large fetches and read nothing cost a node what a connection may hold (needs /proc)',
+  'the memory for clients that pipeline large fetches and never read is bounded (needs /proc)',
   async () => {
     const dir = mkdtempSync(join(tmpdir(), 'odradek-slow-'));
     const cluster = LocalCluster.create(dir, { nodes: 1, basePort: await freeBasePort(1) });
@@ -50,7 +50,7 @@ test.skipIf(!existsSync('/proc/self/status'))(
         ws.pause();
         for (let requests = 0; requests < PIPELINED; requests += 1) ws.send(request);
       }
-      // While others are served, the readers get what they will get: all the records, once more, for comparison.
+      // Consume all records with a normal client, which also gives the stalled readers' buffers time to fill.
       const consumer = client.consumer({ autoOffsetReset: 'earliest' });
       await consumer.assign([{ topic: 'large', partition: 0 }]);
       for (let left = 1000; left > 0; ) left -= (await consumer.poll()).length;

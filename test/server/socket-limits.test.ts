@@ -62,7 +62,7 @@ describe.each([
   });
 });
 
-test('plain HTTP from an address at its limit is told the limit', async () => {
+test('an HTTP request from an address at its limit gets an error that names the limit', async () => {
   const { ports } = await start({ limits: { connectionsPerAddressMax: 2 } });
   await silentSockets(ports.ws, 2);
   for (const url of [`${ports.ws}/healthz`, `${ports.registry}/subjects`]) {

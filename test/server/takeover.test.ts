@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { SimCluster } from '../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
 
-test('a node that leads the quorum again has itself for a predecessor, not the dead leader before it', async () => {
+test('a re-elected quorum leader is its own predecessor, not the dead leader before it', async () => {
   const world = new SimWorld({ seed: 1 });
   const cluster = new SimCluster(world, 3);
   cluster.startAll();
@@ -20,7 +20,8 @@ test('a node that leads the quorum again has itself for a predecessor, not the d
   const second = leads();
   expect(predecessors().at(-1)).toBe('dead');
 
-  // Alone it gives up; the others' logs are shorter, so nobody else can lead once the first is back.
+  // Without a majority the second leader resigns. Its log is the longest, so it is re-elected when the first
+  // returns.
   for (const member of cluster.nodes)
     if (member !== second && member !== first) cluster.kill(member, 'process');
   await world.runUntil(() => leads() === undefined, 10_000);
@@ -46,7 +47,7 @@ test('the successor of a dead controller fences it at once', async () => {
   expect(last('Fenced a broker')?.atMs).toBe(successor?.atMs);
 });
 
-test('a node that leads the quorum again fences nobody for having led before it', async () => {
+test('a re-elected quorum leader does not fence an earlier leader', async () => {
   // With some seeds, the frozen node reads the entry when it resumes, and wins the election.
   const world = new SimWorld({ seed: 2 });
   const cluster = new SimCluster(world, 3);
@@ -65,7 +66,7 @@ test('a node that leads the quorum again fences nobody for having led before it'
   await world.run(world.nowMs + 5000);
   world.network.conditions.latencyMs = 200;
 
-  // The first is frozen until the second has given up, and misses an entry by that, so it cannot lead itself.
+  // Pause the first leader until the second resigns. It misses an entry, so it cannot win the next election.
   first.machine.pause();
   second?.node?.controller.propose([]).catch(() => {});
   await world.runUntil(() => leads() === undefined, 10_000);

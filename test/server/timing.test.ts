@@ -3,7 +3,7 @@ import { SimCluster } from '../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
 
-test('a broker without a vote is told of every change at once, however seldom the quorum is heard', async () => {
+test('an observer receives every change immediately, however long the Raft heartbeat interval', async () => {
   const world = new SimWorld({ seed: 1 });
   const limits = { electionTimeoutMs: 15_000, raftHeartbeatMs: 5000 };
   const cluster = new SimCluster(world, 4, { limits });
@@ -16,7 +16,7 @@ test('a broker without a vote is told of every change at once, however seldom th
   expect(await world.runUntil(isKnown, 1000)).toBe(true);
 });
 
-test('nodes that are far from each other make a cluster, where the config gives the quorum time', async () => {
+test('nodes with high latency form a cluster if the election timeout allows it', async () => {
   const world = new SimWorld({ seed: 1 });
   world.network.conditions.latencyMs = 400;
   const limits = {
@@ -30,7 +30,7 @@ test('nodes that are far from each other make a cluster, where the config gives 
   expect(await world.runUntil(() => cluster.isReady, 60_000)).toBe(true);
 });
 
-test('a broker that is heard is not fenced, however short its session is', async () => {
+test('a broker that sends heartbeats is not fenced, however short its session', async () => {
   const world = new SimWorld({ seed: 1 });
   const limits = { brokerSessionTimeoutMs: 100, brokerHeartbeatMs: 30 };
   const cluster = new SimCluster(world, 3, { limits });

@@ -58,7 +58,7 @@ describe.skipIf(!hasOpenssl)('TLS (needs openssl)', () => {
     rmSync(dir, { recursive: true, force: true });
   });
 
-  test('a client is known by its certificate, and may do what that name may', async () => {
+  test('a client certificate determines the principal and its permissions', async () => {
     const admin = clientWith(own);
     await admin.admin().createTopic({ name: 'orders' });
     await admin.producer().send({ topic: 'orders', value: 'one' });
@@ -70,7 +70,7 @@ describe.skipIf(!hasOpenssl)('TLS (needs openssl)', () => {
     await stranger.close();
   });
 
-  test('nobody is let in without TLS', async () => {
+  test('plaintext connections are refused', async () => {
     const peer = new KafkaPeer(cluster.node(1).kafkaAddress);
     peer.raw(Buffer.from([0, 0, 0, 4, 0, 18, 0, 0]));
     await peer.closed;
@@ -79,7 +79,7 @@ describe.skipIf(!hasOpenssl)('TLS (needs openssl)', () => {
     await plain.close();
   });
 
-  test('health checks are answered by https', async () => {
+  test('health checks are served over HTTPS', async () => {
     const url = `${cluster.node(1).url.replace('ws:', 'https:')}/healthz`;
     const status = await new Promise((resolve, reject) => {
       const asked = request(url, { ca: readFileSync(own.certFile) }, (answer) => resolve(answer.statusCode));
@@ -90,7 +90,7 @@ describe.skipIf(!hasOpenssl)('TLS (needs openssl)', () => {
 });
 
 describe.skipIf(!hasOpenssl)('nodes with certificates (needs openssl)', () => {
-  test('know each other by these alone, and take nobody else for a node', async () => {
+  test('authenticate each other by certificate alone, and accept no other caller as a node', async () => {
     const dir = mkdtempSync(join(tmpdir(), 'odradek-tls-'));
     const [node, user] = [makeCertificate(dir, 'node'), makeCertificate(dir, 'user')];
     const caFile = join(dir, 'authorities');
@@ -148,7 +148,7 @@ describe.skipIf(!hasOpenssl)('a certificate (needs openssl)', () => {
     rmSync(dir, { recursive: true, force: true });
   });
 
-  test('that is replaced counts for new connections, and one that does not fit its key is left aside', async () => {
+  test('is reloaded for new connections, unless it does not match its key', async () => {
     const dir = mkdtempSync(join(tmpdir(), 'odradek-tls-'));
     const [first, second] = [makeCertificate(dir, 'first'), makeCertificate(dir, 'second')];
     const files = { certFile: join(dir, 'cert'), keyFile: join(dir, 'key') };

@@ -1,4 +1,4 @@
-/** Logins by tokens of an issuer (OAUTHBEARER), on each port of a node. */
+/** Tests token authentication (OAUTHBEARER) on each port of a node. */
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { SaslAuthenticate } from '../../src/protocol/messages/sasl-authenticate.ts';
 import { SaslHandshake } from '../../src/protocol/messages/sasl-handshake.ts';
@@ -32,7 +32,7 @@ afterAll(async () => {
 const scp = ['openid', 'records'];
 const topicsOf = (token: () => Promise<string>) => cluster.client({ sasl: { token } }).admin().listTopics();
 
-test('a client shows a token, and may do what its subject may', async () => {
+test("a token's subject determines the client's permissions", async () => {
   const clientOf = (user: string) =>
     cluster.client({ sasl: { token: () => issuer.tokenFor(user, { scp }) } });
   await clientOf('admin').admin().createTopic({ name: 'orders' });
@@ -46,15 +46,15 @@ test.concurrent.each([
   ['that has ended', { scp, exp: Math.floor(Date.now() / 1000) - 5 }, /expired/],
   ['without an end', { scp, exp: undefined }, /"exp"/],
   ['without the scope', { scp: 'openid' }, /lacks the scope records/],
-  ['for nobody', { scp, sub: '' }, /is no name/],
-])('a token %s is refused', async (_, claims, message) => {
+  ['for nobody', { scp, sub: '' }, /must be a non-empty string/],
+])('a token %s is rejected', async (_, claims, message) => {
   await expect(topicsOf(() => issuer.tokenFor('admin', claims))).rejects.toMatchObject({
     code: 'SASL_AUTHENTICATION_FAILED',
     message: expect.stringMatching(message),
   });
 });
 
-test('a token is refused if somebody else has signed it, or nobody', async () => {
+test('an unsigned token, or one signed by another issuer, is rejected', async () => {
   const other = await Issuer.start();
   await expect(topicsOf(() => other.tokenFor('admin', { scp }))).rejects.toThrow(/signature/);
   other.close();
@@ -63,7 +63,7 @@ test('a token is refused if somebody else has signed it, or nobody', async () =>
   await expect(topicsOf(async () => unsigned)).rejects.toMatchObject({ code: 'SASL_AUTHENTICATION_FAILED' });
 });
 
-test("Kafka's clients are told when to come back with another token", async () => {
+test('Kafka clients get the session lifetime of their token', async () => {
   const peer = new KafkaPeer(cluster.node(1).kafkaAddress);
   expect((await peer.call(SaslHandshake, 1, { mechanism: 'OAUTHBEARER' })).errorCode).toBe(0);
   const authBytes = bearerMessage(`Bearer ${await issuer.tokenFor('admin', { scp })}`);
@@ -74,7 +74,7 @@ test("Kafka's clients are told when to come back with another token", async () =
   peer.close();
 });
 
-test('a token lets in over HTTP as well', async () => {
+test('a token also authenticates HTTP requests', async () => {
   const url = `${cluster.node(1).url.replace('ws:', 'http:')}/metrics`;
   const statusOf = async (token: string) =>
     (await fetch(url, { headers: { authorization: `Bearer ${token}` } })).status;
@@ -83,7 +83,7 @@ test('a token lets in over HTTP as well', async () => {
   expect(await statusOf('nonsense')).toBe(401);
 });
 
-test('a new key of the issuer is fetched when a token names it, and unknown ones not each time', async () => {
+test('a new issuer key is fetched on demand, and lookups of unknown keys are rate-limited', async () => {
   vi.useFakeTimers({ toFake: ['Date'] });
   try {
     const own = await Issuer.start();

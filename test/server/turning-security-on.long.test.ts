@@ -1,6 +1,7 @@
 /**
- * The steps of docs/security.md for a running cluster: turning everything on, then changing the secret of the cluster,
- * the certificates and a password. Records are written and read all the time, and none of them is refused or lost.
+ * Follows docs/operations/security.md on a running cluster: enables all security features, then rotates the
+ * cluster secret, the certificates and a password. Records are produced and consumed throughout, and none is
+ * rejected or lost.
  */
 import { spawnSync } from 'node:child_process';
 import { appendFileSync, copyFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
@@ -23,7 +24,7 @@ const hasOpenssl = spawnSync('openssl', ['version']).status === 0;
 
 type Security = NonNullable<NodeConfigInput['security']>;
 
-/** A program that never rests. Its clients are replaced by others, as when it is rolled out anew. */
+/** A continuous workload whose clients can be replaced, as in a redeployment. */
 class Work {
   readonly #failures: unknown[] = [];
   readonly #acknowledged = new Set<string>();
@@ -40,7 +41,7 @@ class Work {
     this.#writing = this.#write();
   }
 
-  /** The new client works before the old one ends. */
+  /** Switches to a new client, which starts before the old one is closed. */
   async moveTo(client: Odradek): Promise<void> {
     const [before, readBefore] = [this.#client, this.#reading];
     this.#client = client;
@@ -86,7 +87,7 @@ class Work {
   }
 }
 
-/** Restarts one node after the other with this block in its config. */
+/** Performs a rolling restart with this `security` config. */
 async function roll(cluster: TestCluster, security: Security): Promise<void> {
   const whole = nodeConfig({ nodeId: 1, dataDir: 'd', voters: ['1@h:1'], security });
   for (const node of cluster.nodes) {
@@ -109,7 +110,7 @@ test.skipIf(!hasOpenssl)(
     take(old);
     copyFileSync(old.certFile, files.caFile);
 
-    // Twenty restarts, with handshakes that take CPU: on a busy machine an election may take its time.
+    // Twenty restarts with TLS handshakes are CPU-intensive, so elections can be slow on a busy machine.
     const patience = { startTimeoutMs: 60_000, config: { limits: { electionTimeoutMs: 3000 } } };
     const cluster = await startCluster({ nodes: 3, topics: [TOPIC], ...patience });
     const ca = [old, next].map(({ certFile }) => readFileSync(certFile, 'utf8'));
@@ -120,7 +121,7 @@ test.skipIf(!hasOpenssl)(
       );
     const work = new Work(new Odradek({ bootstrap: cluster.bootstrap }));
 
-    // Turning it on.
+    // Enable security.
     const acls = { acls: true, superUsers: ['User:admin'] };
     const open = { ...acls, allowEveryoneIfNoAclFound: true, clusterSecret: OLD_SECRET };
     await roll(cluster, { ...open, tls: { ...files, mode: 'allowed' }, acceptUnprovenNodes: true });
@@ -148,7 +149,7 @@ test.skipIf(!hasOpenssl)(
     await expect(stranger.admin({ timeoutMs: 300 }).listTopics()).rejects.toThrow();
     await stranger.close();
 
-    // Another secret, and meanwhile another certificate.
+    // Rotate the cluster secret and the certificate together.
     appendFileSync(files.caFile, readFileSync(next.certFile));
     await roll(cluster, { ...closed, clusterSecret: OLD_SECRET, acceptedClusterSecrets: [NEW_SECRET] });
     take(next);
@@ -156,7 +157,7 @@ test.skipIf(!hasOpenssl)(
     copyFileSync(next.certFile, files.caFile);
     await roll(cluster, { ...closed, clusterSecret: NEW_SECRET });
 
-    // Another password, by way of another user.
+    // Rotate a password by switching to a new user.
     await admin.admin().setPassword('shop-2', 'of shop, the next');
     await allow('shop-2');
     await work.moveTo(secure({ username: 'shop-2', password: 'of shop, the next' }));

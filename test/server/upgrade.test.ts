@@ -7,7 +7,7 @@ import { OLDEST_PROTOCOL_VERSION, PROTOCOL_VERSION } from '../../src/protocol/pr
 import type { NodeConfigInput } from '../../src/server/config.ts';
 
 const TOPIC = 'work';
-/** Few, so that snapshots are taken and sent by nodes of either version. */
+/** A low snapshot threshold makes nodes of both versions write and send snapshots. */
 const LIMITS = { raftSnapshotEntries: 20, wipedVoterTimeoutMs: 2000 };
 
 async function started(
@@ -25,7 +25,7 @@ async function started(
   const admin = client.client().admin();
   const levels = () => cluster.nodes.map(({ node }) => node?.store.image.catalogueLevel);
   const untilReady = async () => expect(await world.runUntil(() => cluster.isReady, 30_000)).toBe(true);
-  /** Restarts a node as another release; `how` it ended before. */
+  /** Restarts a node with another protocol version. `how` is the way in which it is stopped. */
   const restart = async (id: number, version: number, how: 'stop' | 'process' | 'power') => {
     const member = cluster.member(id);
     if (how === 'stop') cluster.stop(member);
@@ -39,7 +39,7 @@ async function started(
 
 type Started = Awaited<ReturnType<typeof started>>;
 
-/** A producer that never rests; what it was told that it wrote must be there in the end. */
+/** Runs a continuous producer. Every acknowledged record must be readable at the end. */
 function work({ world, client }: Started) {
   const producer = client.client().producer();
   const acknowledged: string[] = [];
@@ -82,7 +82,7 @@ describe('a rolling upgrade', () => {
     [3, 2, 1],
   ] as const;
 
-  test.each(ORDERS)('in the order %i, %i, %i goes on under work and faults', async (...order) => {
+  test.each(ORDERS)('in the order %i, %i, %i succeeds under load and faults', async (...order) => {
     const [a, b, c] = order;
     const seed = 100 * a + 10 * b + c;
     const all = await started(3, OLDEST_PROTOCOL_VERSION, seed);
@@ -93,7 +93,7 @@ describe('a rolling upgrade', () => {
     for (const [step, id] of order.entries()) {
       expect(levels()).toEqual([2, 2, 2]);
       await restart(id, PROTOCOL_VERSION, (['stop', 'process', 'power'] as const)[(step + a) % 3] ?? 'stop');
-      // Whoever leads now dies, whatever it speaks, while the restarted one catches up.
+      // Kill the current leader, whatever its version, while the restarted node catches up.
       await world.run(world.nowMs + 300);
       const leader = cluster.controller;
       if (leader) await restart(leader.id, Number(leader.config.catalogueVersion), 'power');
@@ -113,7 +113,7 @@ describe('a rolling upgrade', () => {
     expect(cluster.nodes.flatMap(({ machine }) => machine.crashes)).toEqual([]);
   });
 
-  test('a voter that was wiped half-way gets its seat back once the last node is upgraded', async () => {
+  test('a voter wiped during the upgrade regains its vote once the last node is upgraded', async () => {
     const { world, cluster, levels, restart } = await started(3, OLDEST_PROTOCOL_VERSION);
     await restart(1, PROTOCOL_VERSION, 'stop');
     const wiped = cluster.member(2);
@@ -122,7 +122,7 @@ describe('a rolling upgrade', () => {
     wiped.config = { catalogueVersion: PROTOCOL_VERSION };
     cluster.start(wiped);
     await world.run(world.nowMs + 20_000);
-    // Node 3 could not read that the voters change: it would go on counting the old ones.
+    // The voter change must wait: node 3 could not read it, and would keep using the old voter set.
     expect(levels()).toEqual([2, 2, 2]);
     expect(wiped.node?.raft.isVoter).toBe(false);
     await restart(3, PROTOCOL_VERSION, 'process');
@@ -130,7 +130,7 @@ describe('a rolling upgrade', () => {
     expect(levels()).toEqual([PROTOCOL_VERSION, PROTOCOL_VERSION, PROTOCOL_VERSION]);
   });
 
-  test('can be taken back until the last node is through', async () => {
+  test('can be rolled back until the last node is upgraded', async () => {
     const all = await started(3, OLDEST_PROTOCOL_VERSION);
     const { world, admin, levels, untilReady, restart, cluster } = all;
     await world.settle(admin.createTopic({ name: TOPIC, partitions: 1, replicationFactor: 3 }));
@@ -155,7 +155,7 @@ describe('a mixed cluster', () => {
   test.each([
     ['an upgraded', 1],
     ['an old', 2],
-  ])('with %s controller refuses to change the voters, and says what to do', async (_which, leader) => {
+  ])('with %s controller rejects voter changes and states the remedy', async (_which, leader) => {
     const { world, cluster, admin, untilReady, restart } = await started(4, OLDEST_PROTOCOL_VERSION);
     for (const id of [1, 4]) await restart(id, PROTOCOL_VERSION, 'stop');
     await untilReady();
@@ -165,7 +165,7 @@ describe('a mixed cluster', () => {
       await untilReady();
     }
     expect(cluster.controller?.id).toBe(leader);
-    // By the upgraded ones: the old ones do not serve it at all.
+    // Send the request to an upgraded node, because the old ones do not support this API.
     const client = new ClientMachine(world, 'other', ['ws://n4:7001']);
     await expect(world.settle(client.client().admin().addVoter({ id: 4 }))).rejects.toMatchObject({
       code: 'UNSUPPORTED_VERSION',
@@ -179,8 +179,8 @@ describe('a mixed cluster', () => {
   });
 });
 
-describe('a node that is held back', () => {
-  test('refuses to start where the cluster has left its version behind, and leaves its log as it is', async () => {
+describe('a node pinned to an old protocol version', () => {
+  test('fails to start if the feature level is higher, and leaves its log unchanged', async () => {
     const { world, cluster, levels, untilReady, restart } = await started(3, PROTOCOL_VERSION);
     expect(levels()).toEqual([PROTOCOL_VERSION, PROTOCOL_VERSION, PROTOCOL_VERSION]);
     const { machine } = cluster.member(2);
@@ -194,7 +194,7 @@ describe('a node that is held back', () => {
     await untilReady();
   });
 
-  test('is not let in where it is new', async () => {
+  test('cannot join as a new node', async () => {
     const { world, cluster } = await started(4, PROTOCOL_VERSION);
     const member = cluster.member(4);
     cluster.kill(member, 'power');
@@ -205,13 +205,14 @@ describe('a node that is held back', () => {
     expect(member.machine.crashes).toMatchObject([{ code: 'CATALOGUE_TOO_OLD' }]);
   });
 
-  test('does not come back into a cluster that was upgraded while it was away', async () => {
+  test('cannot rejoin a cluster that was upgraded while it was down', async () => {
     const { world, cluster, levels, restart } = await started(3, OLDEST_PROTOCOL_VERSION);
     await restart(1, PROTOCOL_VERSION, 'stop');
     await restart(2, PROTOCOL_VERSION, 'stop');
     await world.run(world.nowMs + 3000);
     await restart(3, PROTOCOL_VERSION, 'stop');
-    // The last one tells that it can, and is back at the old version before it hears what follows from it.
+    // The last node reports the new version, and is downgraded before it learns that the feature level has
+    // risen.
     await world.runUntil(() => levels()[0] === 3, 10_000);
     await restart(3, OLDEST_PROTOCOL_VERSION, 'power');
     expect(await world.runUntil(() => cluster.member(3).machine.crashes.length > 0, 20_000)).toBe(true);

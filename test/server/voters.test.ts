@@ -19,7 +19,7 @@ async function started(nodes: number, overrides: Partial<NodeConfigInput> = {}) 
 
 const leads = ({ controller }: SimCluster) => controller?.id ?? 0;
 
-test('a fourth node gets a vote, and the quorum survives two of the first three then', async () => {
+test('after a fourth voter is added, the quorum survives the loss of two original voters', async () => {
   const { world, cluster, admin, voters } = await started(5);
   await world.settle(admin.addVoter({ id: 4 }));
   await world.settle(admin.addVoter({ id: 5 }));
@@ -31,7 +31,7 @@ test('a fourth node gets a vote, and the quorum survives two of the first three 
   await world.settle(admin.createTopic({ name: 'still', partitions: 1, replicationFactor: 1 }));
 });
 
-test('a leader that is removed hands over, goes on as a broker, and may get its vote back', async () => {
+test('a removed leader transfers leadership, continues as a broker, and can be added again', async () => {
   const { world, cluster, admin, voters } = await started(3);
   const old = leads(cluster);
   await world.settle(admin.removeVoter({ id: old }));
@@ -42,7 +42,7 @@ test('a leader that is removed hands over, goes on as a broker, and may get its 
   expect(await voters()).toEqual([1, 2, 3]);
 });
 
-test('a node that slept through a change of all voters that it knew finds the leader', async () => {
+test('a node that was down while all voters were replaced finds the leader', async () => {
   const { world, cluster, admin } = await started(5);
   const asleep = cluster.member(4);
   cluster.kill(asleep, 'process');
@@ -52,11 +52,11 @@ test('a node that slept through a change of all voters that it knew finds the le
     await world.runUntil(() => leads(cluster) !== old && leads(cluster) !== 0, 5000);
   }
   cluster.start(asleep);
-  // Its log and its config name others, and those only say that node 5 leads.
+  // Its log and config list only former voters, which report only that node 5 is the leader.
   expect(await world.runUntil(() => cluster.isReady, 20_000)).toBe(true);
 });
 
-test('changes that cannot be are refused with what to do', async () => {
+test('invalid voter changes are rejected with a remedy', async () => {
   const { world, admin } = await started(3);
   await expect(world.settle(admin.addVoter({ id: 1 }))).rejects.toMatchObject({
     code: 'DUPLICATE_VOTER',
@@ -71,7 +71,7 @@ test('changes that cannot be are refused with what to do', async () => {
   });
 });
 
-test('a node whose disk was wiped takes its seat again by itself, and the next wiped one too', async () => {
+test('successive nodes with wiped disks regain their votes automatically', async () => {
   const { world, cluster, voters } = await started(3);
   for (const id of [2, 3]) {
     const member = cluster.member(id);
@@ -83,7 +83,7 @@ test('a node whose disk was wiped takes its seat again by itself, and the next w
   }
 });
 
-test('a node whose disk was wiped waits for an operator where the config says so', async () => {
+test('with replaceWipedVoters: false, a wiped node waits for an operator', async () => {
   const { world, cluster, admin, voters } = await started(3, { replaceWipedVoters: false });
   const member = cluster.member(2);
   cluster.kill(member, 'power');

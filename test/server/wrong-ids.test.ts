@@ -5,7 +5,7 @@ import { nodeConfig } from '../../src/server/config-check.ts';
 import { OdradekNode } from '../../src/server/odradek-node.ts';
 import { checkConfiguredVoters } from '../../src/server/voter-addresses.ts';
 
-// Configs are copied from machine to machine, and with them the node id.
+// Duplicate node ids are a common mistake, because configs are copied between machines.
 async function start(world: SimWorld, machine: string, nodeId: number, voters: string[]) {
   const config = nodeConfig({ nodeId, dataDir: 'data', host: machine, voters });
   const node = await world.settle(OdradekNode.open(config, world.node(machine).platform));
@@ -13,7 +13,7 @@ async function start(world: SimWorld, machine: string, nodeId: number, voters: s
   return node;
 }
 
-test('a first start on machines that all have one id says which node is where', async () => {
+test('bootstrapping with duplicate node ids reports which id is at which address', async () => {
   const world = new SimWorld({ seed: 1 });
   const voters = ['1@a:7001', '2@b:7001'];
   const node = await start(world, 'a', 1, voters);
@@ -23,7 +23,7 @@ test('a first start on machines that all have one id says which node is where', 
   expect(node.waitingFor).toMatch(/^waiting for voter 2 to answer .+ \(voter 2: /);
 });
 
-test('a node with the id of a live one says why it is not registered', async () => {
+test('a node with the id of a live node reports why it cannot register', async () => {
   const world = new SimWorld({ seed: 1 });
   const voters = ['1@a:7001', '2@b:7001'];
   const nodes = [await start(world, 'a', 1, voters), await start(world, 'b', 2, voters)];
@@ -35,7 +35,7 @@ test('a node with the id of a live one says why it is not registered', async () 
   expect(isReady()).toBe(true);
 });
 
-test('a folder that belongs to another cluster than the configured voters is told', () => {
+test("a warning is logged if the data directory's cluster has none of the configured voters", () => {
   const lines: string[] = [];
   const logger = createLogger({ level: 'info', stream: { write: (line: string) => lines.push(line) } });
   const raft = { clusterId: 'c', voters: [{ id: 2, directoryId: 'd' }] };

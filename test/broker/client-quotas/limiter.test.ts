@@ -4,7 +4,7 @@ import { MetadataImage } from '../../../src/metadata/image.ts';
 
 type Names = { readonly user?: string | null; readonly client?: string | null };
 
-/** An image in which each entity may produce so many bytes a second. */
+/** Builds quotas that give each entity a produce rate in bytes per second. */
 function quotas(...given: readonly (readonly [Names, number])[]) {
   const records = given.map(([{ user, client }, value]) => ({
     type: 'ClientQuota' as const,
@@ -19,7 +19,7 @@ function quotas(...given: readonly (readonly [Names, number])[]) {
   return MetadataImage.EMPTY.apply(records, 1).clientQuotas;
 }
 
-test('the quota of the most specific entity counts, and a user before a client id', () => {
+test('the most specific quota applies, and a user takes precedence over a client id', () => {
   const order: Names[] = [
     { client: null },
     { client: 'c' },
@@ -37,7 +37,7 @@ test('the quota of the most specific entity counts, and a user before a client i
   });
 });
 
-test('the clients of a user share its quota, and each client id has that of all for itself', () => {
+test("a user's clients share its quota, and the default quota applies to each client id separately", () => {
   const limiter = new ClientQuotaLimiter();
   const set = quotas([{ user: 'u' }, 100], [{ client: null }, 100]);
   const wait = (user: string, client: string) =>
@@ -46,7 +46,7 @@ test('the clients of a user share its quota, and each client id has that of all 
   expect([wait('v', 'a'), wait('v', 'b'), wait('w', 'a')]).toEqual([0, 0, 1000]);
 });
 
-test('a client pays its debt also when its quota changes meanwhile, and news are told once', () => {
+test('debt survives a quota change, and only the first throttle is flagged', () => {
   const limiter = new ClientQuotaLimiter();
   const charge = (limit: number, bytes: number, nowMs: number) =>
     limiter.charge(quotas([{ user: 'u' }, limit]), 'u', '', { producer_byte_rate: bytes }, nowMs);

@@ -5,7 +5,7 @@ import { ERROR_CODE } from '../../../src/protocol/errors.ts';
 import { type Fetched, fetched, namesIn, newCache, request } from './support.ts';
 
 const NAMES = ['a/0', 'a/1', 'a/2', 'b/0', 'b/1'];
-/** An answer has room for so many batches. */
+/** The maximum number of batches in a response. */
 const BATCHES_PER_ANSWER = 2;
 
 interface Partition {
@@ -23,7 +23,7 @@ class World {
   readonly clients = [new Client(this), new Client(this)];
   nowMs = 0;
 
-  /** Reads one batch at most from each partition, as long as there is room in the answer. */
+  /** Reads at most one batch from each partition, until the response is full. */
   reader(positions: ReadonlyMap<string, number>): (name: string) => Partial<Fetched> {
     let batches = 0;
     return (name) => {
@@ -40,7 +40,7 @@ class World {
 class Client {
   readonly wanted = new Set<string>(NAMES.slice(0, 3));
   readonly positions = new Map<string, number>();
-  /** All that it was told last of each partition. */
+  /** The last state that this client received for each partition. */
   readonly view = new Map<string, object>();
   readonly #world: World;
   #session = { id: 0, epoch: 0 };
@@ -76,7 +76,7 @@ class Client {
     }
   }
 
-  /** Compares its view to the answer to a full fetch. */
+  /** Compares the client's view with the response to a full fetch. */
   check(): void {
     const full = fetched(request(0, -1, [...this.wanted]).topics, this.#world.reader(this.positions));
     for (const { topic, partitions } of full.responses) {
@@ -111,13 +111,13 @@ const STEPS: readonly Step[] = [
   },
 ];
 
-it('shows a client what full fetches would, whatever changes and whoever else fetches', () => {
+it('gives a client the same view as full fetches, despite changes and other clients', () => {
   const steps = fc.array(fc.tuple(fc.nat(STEPS.length + 4), fc.nat(2_000)), { maxLength: 120 });
   fc.assert(
     fc.property(steps, (chosen) => {
       const world = new World();
       for (const [kind, pick] of chosen) STEPS[Math.min(kind, STEPS.length - 1)]?.(world, pick);
-      // No partition starves: as many fetches as there are batches read them all.
+      // No partition starves: one fetch per batch is enough to read them all.
       for (const partition of world.partitions.values()) partition.errorCode = 0;
       const [client] = world.clients as [Client];
       client.wanted.add('a/0');

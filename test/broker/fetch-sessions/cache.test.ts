@@ -14,7 +14,7 @@ function open(cache: FetchSessionCache, partitions: readonly string[], nowMs = 0
   return answer(fetched(topics)).sessionId ?? 0;
 }
 
-/** Fetches by the session. Returns the partitions that were read, and those in the answer. */
+/** Sends an incremental fetch. Returns the partitions that were read and those in the response. */
 function next(
   cache: FetchSessionCache,
   asked: ReturnType<typeof request>,
@@ -26,7 +26,7 @@ function next(
 }
 
 describe('A fetch session', () => {
-  it('reads what was named before, and tells what is new', () => {
+  it('reads all of its partitions and returns only changes', () => {
     const cache = newCache();
     const id = open(cache, ['a/0', 'a/1', 'b/0']);
     expect(next(cache, request(id, 1, []))).toEqual({ read: ['a/0', 'a/1', 'b/0'], told: [], sessionId: id });
@@ -40,7 +40,7 @@ describe('A fetch session', () => {
     ['an error', { errorCode: ERROR_CODE.NOT_LEADER_OR_FOLLOWER }],
     ['a replica to read from', { preferredReadReplica: 2 }],
     ['the point where the logs diverge', { divergingEpoch: { epoch: 1, endOffset: 2 } }],
-  ])('tells of %s each time', (_, news) => {
+  ])('reports %s in every response', (_, news) => {
     const cache = newCache();
     const id = open(cache, ['a/0', 'a/1']);
     const read = (name: string) => (name === 'a/0' ? news : {});
@@ -48,7 +48,7 @@ describe('A fetch session', () => {
     expect(next(cache, request(id, 2, []), read).told).toEqual(['a/0']);
   });
 
-  it('tells that an error is over', () => {
+  it('reports that an error has cleared', () => {
     const cache = newCache();
     const id = open(cache, ['a/0']);
     next(cache, request(id, 1, []), () => ({ errorCode: ERROR_CODE.NOT_LEADER_OR_FOLLOWER }));
@@ -56,7 +56,7 @@ describe('A fetch session', () => {
     expect(next(cache, request(id, 3, [])).told).toEqual([]);
   });
 
-  it('adds and forgets partitions, and ends with the last one', () => {
+  it('adds and removes partitions, and closes when none remain', () => {
     const cache = newCache();
     const id = open(cache, ['a/0', 'a/1']);
     const changed = next(cache, request(id, 1, ['b/0'], ['a/0']));
@@ -65,7 +65,7 @@ describe('A fetch session', () => {
     expect(cache.begin(request(id, 3, []), false, 0)).toBe('FETCH_SESSION_ID_NOT_FOUND');
   });
 
-  it('reads the partitions last that had records last', () => {
+  it('moves partitions that returned records to the end', () => {
     const cache = newCache();
     const id = open(cache, ['a/0', 'a/1', 'a/2']);
     const records = [new Uint8Array(1)];
@@ -73,7 +73,7 @@ describe('A fetch session', () => {
     expect(next(cache, request(id, 2, [])).read).toEqual(['a/1', 'a/2', 'a/0']);
   });
 
-  it('is found by its id, and goes on in its epoch and with the names that it began with', () => {
+  it('requires a matching id, epoch and use of topic ids', () => {
     const cache = newCache();
     const id = open(cache, ['a/0']);
     expect(cache.begin(request(id + 1, 1, []), false, 0)).toBe('FETCH_SESSION_ID_NOT_FOUND');
@@ -82,7 +82,7 @@ describe('A fetch session', () => {
     expect(next(cache, request(id, 1, [])).sessionId).toBe(id);
   });
 
-  it('refuses the answer to a fetch that was overtaken by the next one', () => {
+  it('fails a fetch that was overtaken by the next one', () => {
     const cache = newCache();
     const id = open(cache, ['a/0']);
     const { topics, answer } = begun(cache.begin(request(id, 1, []), false, 0));
@@ -93,7 +93,7 @@ describe('A fetch session', () => {
     });
   });
 
-  it.each([0, -1])('ends with a full fetch that names it, in epoch %i', (epoch) => {
+  it.each([0, -1])('is closed by a full fetch with its id and epoch %i', (epoch) => {
     const cache = newCache();
     const id = open(cache, ['a/0']);
     const { topics, answer } = begun(cache.begin(request(id, epoch, ['a/0']), false, 0));
@@ -106,7 +106,7 @@ describe('A fetch session', () => {
 describe('The sessions of a node', () => {
   const MINUTE_MS = 60_000;
 
-  it('make room when they were idle for two minutes', () => {
+  it('can be evicted after two idle minutes', () => {
     const cache = newCache({ sessionsMax: 2 });
     const idle = open(cache, ['a/0', 'a/1']);
     const busy = open(cache, ['a/0', 'a/1']);
@@ -117,7 +117,7 @@ describe('The sessions of a node', () => {
     expect(typeof cache.begin(request(busy, 2, []), false, 0)).toBe('object');
   });
 
-  it('give way to larger ones, unless they are new', () => {
+  it('are evicted by larger ones, unless they are new', () => {
     const cache = newCache({ sessionsMax: 2 });
     const small = open(cache, ['a/0', 'a/1']);
     const large = open(cache, ['a/0', 'a/1', 'a/2']);
@@ -130,17 +130,17 @@ describe('The sessions of a node', () => {
     expect(typeof cache.begin(request(large, 2, []), false, nowMs)).toBe('object');
   });
 
-  it('have so many partitions together', () => {
+  it('have a limit on their total partitions', () => {
     const cache = newCache({ sessionPartitionsMax: 3 });
     const id = open(cache, ['a/0', 'a/1']);
     expect(open(cache, ['b/0', 'b/1'])).toBe(0);
     expect(open(cache, ['b/0'])).toBeGreaterThan(0);
-    // The answer has no session any more, from which the client learns to begin anew.
+    // The response has no session id, so the client starts a new session.
     expect(next(cache, request(id, 1, ['a/2']))).toMatchObject({ read: ['a/0', 'a/1', 'a/2'], sessionId: 0 });
     expect(open(cache, ['b/0', 'b/1'])).toBeGreaterThan(0);
   });
 
-  it('have ids of their own', () => {
+  it('have unique ids', () => {
     const cache = newCache();
     const ids = Array.from({ length: 100 }, () => open(cache, ['a/0']));
     expect(new Set(ids).size).toBe(100);

@@ -9,7 +9,7 @@ export type Fetched = FetchResponse['responses'][number]['partitions'][number];
 export const newCache = (limits: Partial<FetchSessionLimits> = {}) =>
   new FetchSessionCache({ float: () => 0.5, bytes: (length) => new Uint8Array(length) }, limits);
 
-/** Asks for partitions named `topic/partition`, and no longer for those to forget. */
+/** Builds a fetch request. `partitions` and `forgotten` are written as `topic/partition`. */
 export function request(
   sessionId: number,
   sessionEpoch: number,
@@ -27,7 +27,7 @@ export function request(
   return { ...LIMITS, sessionId, sessionEpoch, topics: named, forgottenTopicsData };
 }
 
-/** Answers for every partition, each with what `read` says of it. */
+/** Builds a response in which `read` supplies the fields of each partition. */
 export function fetched(
   topics: Request['topics'],
   read: (name: string) => Partial<Fetched> = () => ({}),

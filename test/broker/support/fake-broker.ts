@@ -27,7 +27,7 @@ import type { ProduceResponse } from '../../../src/protocol/messages/produce.ts'
 import { ANONYMOUS } from '../../../src/security/principal.ts';
 import { FakeLog, FakeLogger, FakeTime, fakeRandom, topicRecords } from '../../coordinator/support/fakes.ts';
 
-/** Its transaction is open in every partition. */
+/** A producer id with an open transaction in every partition. */
 export const KNOWN_PRODUCER = 7;
 export const TOPIC = 'AQEBAQEBAQEBAQEBAQEBAQ';
 export const OTHER = 'AgICAgICAgICAgICAgICAg';
@@ -48,14 +48,14 @@ export const QUORUM: DescribeQuorumResponse = {
 
 type Call = (api: { readonly name: string }, request: unknown, timeoutMs?: number) => Promise<unknown>;
 
-/** What the handlers see around them, and what the tests turn about it. */
+/** The fake environment of the handlers, which tests modify. */
 interface World {
   image: MetadataImage;
   time: FakeTime;
   logger: FakeLogger;
   controllerId: number | undefined;
   autoCreateTopics: boolean;
-  /** Undefined if the disk does not tell. */
+  /** If undefined, querying the disk space fails. */
   space: DiskSpace | undefined;
   calls: { readonly how: 'handle' | 'send'; readonly api: string; readonly timeoutMs?: number }[];
   onController: Call;
@@ -94,7 +94,7 @@ export const EVERYBODY_MAY = {
   acceptUnprovenNodes: false,
 };
 
-/** Two live brokers and a fenced one, two topics, and a controller here that agrees to everything. */
+/** Resets to two live brokers, a fenced one, two topics and a local controller that accepts every request. */
 export function resetWorld(): void {
   world.image = MetadataImage.EMPTY.apply(
     [
@@ -259,7 +259,7 @@ function fetchResponse(request: FetchRequest, errorCode: number): FetchResponse 
   return { throttleTimeMs: 0, errorCode: 0, responses };
 }
 
-/** A header of a batch, empty but for the number of its format. */
+/** Builds a batch header in which only the magic byte is set. */
 export function batchOfMagic(magic: number): Uint8Array {
   const batch = new Uint8Array(61);
   batch[16] = magic;
@@ -286,7 +286,7 @@ export const CLIENT: RequestContext = {
 };
 export const PEER: RequestContext = { ...CLIENT, clientId: 'node-2' };
 
-/** Asks the way the server does: by the table. */
+/** Sends a request through the broker's routes, as the server does. */
 export async function ask<Request, Response>(
   api: Api<Request, Response>,
   request: Request,

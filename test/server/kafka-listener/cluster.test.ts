@@ -12,7 +12,7 @@ import { errorName, kafkaListener, metadataOf } from '../support/kafka-listener.
 const { node, peer, overWebSocket, describeTopic, newTopic } = kafkaListener();
 
 describe('Metadata, DescribeCluster and FindCoordinator', () => {
-  test('name the addresses of the listener that was asked through', async () => {
+  test('return the addresses of the listener that received the request', async () => {
     const [host, port] = node().kafkaAddress.split(':');
     const here = { host, port: Number(port) };
     for (let version = 0; version <= 13; version++) {
@@ -32,7 +32,7 @@ describe('Metadata, DescribeCluster and FindCoordinator', () => {
     expect(`ws://${brokers[0]?.host}:${brokers[0]?.port}`).toBe(node().url);
   });
 
-  test('a topic that is asked for comes to be, in the very answer, unless the client or its name forbids it', async () => {
+  test('an auto-created topic is in the first response, unless the client opts out or the name is invalid', async () => {
     const ask = async (name: string, allowAutoTopicCreation: boolean, version = 9) => {
       const request = { topics: [{ topicId: ZERO_UUID, name }], allowAutoTopicCreation };
       const { topics } = await peer().call(Metadata, version, request);
@@ -40,14 +40,14 @@ describe('Metadata, DescribeCluster and FindCoordinator', () => {
     };
     expect(await ask('made', false)).toMatchObject({ error: 'UNKNOWN_TOPIC_OR_PARTITION' });
     expect(await ask('made', true)).toEqual({ error: 'NONE', leader: 1 });
-    // Versions before 4 have no say.
+    // Versions before 4 cannot opt out of auto-creation.
     expect(await ask('made-0', false, 0)).toEqual({ error: 'NONE', leader: 1 });
     expect(await ask('bad/name', true)).toMatchObject({ error: 'INVALID_TOPIC_EXCEPTION' });
     const all = await peer().call(Metadata, 0, { topics: null, allowAutoTopicCreation: true });
     expect(all.topics.map(({ name }) => name)).toContain('made-0');
   });
 
-  test('what is not here is refused by name', async () => {
+  test('unsupported requests fail with a specific error', async () => {
     const share = { key: 'x', keyType: 2, coordinatorKeys: ['x'] };
     const found = await peer().call(FindCoordinator, 3, share);
     expect(errorName(found.errorCode)).toBe('INVALID_REQUEST');
@@ -55,7 +55,7 @@ describe('Metadata, DescribeCluster and FindCoordinator', () => {
     expect(errorName(described.errorCode)).toBe('MISMATCHED_ENDPOINT_TYPE');
   });
 
-  test('a producer gets its id, and each one with the same transactional id the next epoch', async () => {
+  test('a producer gets an id, and reusing a transactional id bumps the epoch', async () => {
     const found = await peer().call(FindCoordinator, 3, { key: 'x', keyType: 1, coordinatorKeys: ['x'] });
     expect(found).toMatchObject({ errorCode: 0, nodeId: 1 });
     const init = { transactionTimeoutMs: 1000, producerId: -1, producerEpoch: -1 };

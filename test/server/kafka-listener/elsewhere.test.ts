@@ -15,7 +15,7 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.stop());
 
-test('a broker without a replica sends the client to the leader, and says only of what is nowhere that it is unknown', async () => {
+test('a broker without a replica redirects to the leader, and reports only nonexistent partitions as unknown', async () => {
   await cluster.client().admin().createTopic({ name: 'one', partitions: 1, replicationFactor: 1 });
   const answers = await Promise.all([1, 2, 3].map((id) => ask(cluster.node(id).kafkaAddress, 'one')));
   const elsewhere = Array.from({ length: 4 }, () => 'NOT_LEADER_OR_FOLLOWER');
@@ -26,7 +26,7 @@ test('a broker without a replica sends the client to the leader, and says only o
   );
 });
 
-test('any broker tells the committed offsets of a group, wherever its coordinator is', async () => {
+test("any broker returns a group's committed offsets, wherever its coordinator is", async () => {
   const admin = cluster.client().admin();
   await admin.createTopic({ name: 'read', partitions: 1 });
   await admin.alterOffsets('readers', [{ topic: 'read', partition: 0, offset: 7 }]);
@@ -47,7 +47,7 @@ test('any broker tells the committed offsets of a group, wherever its coordinato
   }
 });
 
-/** The errors of everything that only a leader answers. */
+/** Sends each request that only a leader can serve, and returns the errors. */
 async function ask(address: string, name: string): Promise<string[]> {
   const peer = new KafkaPeer(address);
   const produced = await peer.call(Produce, 9, produceOf(name, [batch(['a'])]));

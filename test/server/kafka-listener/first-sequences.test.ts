@@ -20,7 +20,7 @@ async function sendAll(client: ReturnType<typeof peer>, name: string, sequences:
   );
 }
 
-test('a producer that nothing is known of goes on with its sequence, as in Kafka, and from there in order', async () => {
+test('an unknown producer may start at any sequence, as in Kafka, and must then stay in order', async () => {
   await newTopic('forgotten');
   const client = peer();
   expect(await sendAll(client, 'forgotten', [41, 42, 41, 44])).toEqual([
@@ -29,7 +29,7 @@ test('a producer that nothing is known of goes on with its sequence, as in Kafka
   ]);
 });
 
-test('the second batch of a new one is not taken for its first while that was refused', async () => {
+test("a new producer's second batch is not accepted after its first was rejected", async () => {
   const client = peer();
   expect(await sendAll(client, 'late', [0, 1])).toEqual([
     'UNKNOWN_TOPIC_OR_PARTITION',

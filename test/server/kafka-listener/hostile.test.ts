@@ -7,7 +7,7 @@ import { batch, errorName, fetchOf, header, kafkaListener, produceOf } from '../
 
 const { bugs, peer, describeTopic, produce, fetch } = kafkaListener();
 
-describe('what has no answer closes the connection, as in Kafka', () => {
+describe('a request that cannot get a response closes the connection, as in Kafka', () => {
   test.each<[string, Buffer]>([
     ['an API that does not exist', header(999, 0)],
     ['an API of brokers', header(62, 0)],
@@ -23,7 +23,7 @@ describe('what has no answer closes the connection, as in Kafka', () => {
     await expect(client.frame()).rejects.toThrow('closed');
   });
 
-  test('answers that are due leave before it', async () => {
+  test('pending responses are sent before the connection closes', async () => {
     const client = peer();
     client.send(Produce, 9, produceOf('t', [batch(['last'])]));
     client.rawFrame(header(999, 0));
@@ -50,7 +50,7 @@ describe('what has no answer closes the connection, as in Kafka', () => {
   });
 });
 
-describe('what is wrong in itself', () => {
+describe('invalid requests', () => {
   test.each<[string, string, Uint8Array[], number]>([
     ['a version that is only advertised', 'UNSUPPORTED_VERSION', [batch(['a'])], 2],
     ['no records', 'INVALID_RECORD', [], 9],
@@ -66,13 +66,13 @@ describe('what is wrong in itself', () => {
       9,
     ],
     ['too large a batch', 'MESSAGE_TOO_LARGE', [batch(['x'.repeat(1_100_000)])], 9],
-  ])('%s is refused', async (_, error, records, version) => {
+  ])('%s is rejected', async (_, error, records, version) => {
     const { highWatermark } = await fetch('t', 0);
     expect(await produce('t', records, version)).toMatchObject({ error, baseOffset: -1 });
     expect((await fetch('t', 0)).highWatermark).toBe(highWatermark);
   });
 
-  test('other refusals name their reason', async () => {
+  test('other rejections state their reason', async () => {
     expect(await produce('nope', [batch(['a'])])).toMatchObject({ error: 'UNKNOWN_TOPIC_OR_PARTITION' });
     const client = peer();
     const ids = { producerId: 1, producerEpoch: 0, baseSequence: 0, transactional: true };

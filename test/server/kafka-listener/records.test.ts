@@ -18,7 +18,7 @@ import {
 const { peer, overWebSocket, describeTopic, newTopic, produce, fetch } = kafkaListener();
 
 describe('Produce and Fetch', () => {
-  test('answers come in the order of the requests', async () => {
+  test('responses arrive in request order', async () => {
     const client = peer();
     const ids = [
       client.send(Produce, 9, produceOf('t', [batch(['1'])])),
@@ -52,7 +52,7 @@ describe('Produce and Fetch', () => {
     },
   );
 
-  test('what one side writes the other reads, equal to the byte', async () => {
+  test("Kafka and Odradek clients read each other's records byte for byte", async () => {
     await newTopic('both');
     const client = peer();
     const webSocket = overWebSocket();
@@ -70,7 +70,7 @@ describe('Produce and Fetch', () => {
     expect(here.bytes.toString('latin1')).toMatch(/from Kafka.*from a WebSocket/s);
   });
 
-  test('an offset inside a batch gets the whole batch; the first batch comes above every limit', async () => {
+  test('an offset inside a batch returns the whole batch, and the first batch ignores size limits', async () => {
     await newTopic('inside');
     const first = batch(['a', 'b', 'c']);
     const second = batch(['d'.repeat(1000)]);
@@ -83,7 +83,7 @@ describe('Produce and Fetch', () => {
     expect((await fetch('inside', 5)).error).toBe('OFFSET_OUT_OF_RANGE');
   });
 
-  test('without acks there is no answer, and on an error no connection', async () => {
+  test('acks=0 gets no response, and an error closes the connection', async () => {
     await newTopic('silent');
     const client = peer();
     client.send(Produce, 9, produceOf('silent', [batch(['unanswered'])], 0));
@@ -94,7 +94,7 @@ describe('Produce and Fetch', () => {
     await client.closed;
   });
 
-  test('zstd is for who speaks a version that knows it: Produce 7, Fetch 10 (KIP-110)', async () => {
+  test('zstd requires Produce 7 and Fetch 10 (KIP-110)', async () => {
     await loadCompressor(COMPRESSION.zstd);
     await newTopic('zstd');
     const plain = batch(['plain']);
@@ -104,7 +104,7 @@ describe('Produce and Fetch', () => {
     expect(await produce('zstd', [packed], 7)).toMatchObject({ error: 'NONE', baseOffset: 1 });
     for (let version = 4; version <= 12; version++) {
       const isOld = version < 10;
-      // What comes before can be read.
+      // The batches before the zstd batch are still readable.
       const all = await fetch('zstd', 0, { version });
       expect(all).toMatchObject({ error: 'NONE', highWatermark: 2 });
       expect(all.bytes.length).toBe(isOld ? plain.length : plain.length + packed.length);
@@ -115,7 +115,7 @@ describe('Produce and Fetch', () => {
   });
 });
 
-test('ListOffsets finds every position, each from its version on', async () => {
+test('ListOffsets supports each special timestamp from the version that introduced it', async () => {
   await newTopic('positions');
   await produce('positions', [batch(['a', 'b'], 1000)]);
   await produce('positions', [batch(['c'], 5000)]);
@@ -126,7 +126,7 @@ test('ListOffsets finds every position, each from its version on', async () => {
     const { topics } = await peer().call(ListOffsets, version, request);
     const { errorCode, offset, leaderEpoch } = topics[0]?.partitions[0] ?? {};
     if (errorCode !== ERROR_CODE.NONE) return errorName(errorCode);
-    // The first leader's, where the version has room for it and there is a record.
+    // The leader epoch is 0 if the version has that field and a record was found.
     expect(leaderEpoch).toBe(version >= 4 && offset !== -1 ? 0 : -1);
     return offset;
   };
@@ -144,7 +144,7 @@ test('ListOffsets finds every position, each from its version on', async () => {
   }
 });
 
-test('OffsetForLeaderEpoch tells where an epoch ended: consumers ask when a partition moved', async () => {
+test('OffsetForLeaderEpoch returns the end offset of an epoch', async () => {
   await newTopic('epochs');
   await produce('epochs', [batch(['a', 'b'])]);
   const end = async (version: number, leaderEpoch: number, currentLeaderEpoch = -1, partition = 0) => {
@@ -156,7 +156,7 @@ test('OffsetForLeaderEpoch tells where an epoch ended: consumers ask when a part
   };
   for (let version = 2; version <= 4; version++) {
     expect(await end(version, 0, 0)).toEqual(['NONE', 0, 2]);
-    // Kafka answers -1, which consumers take for a loss of all: they start over, though nothing that they read is gone.
+    // Kafka returns -1 here, which makes consumers reset their position although no record was lost.
     expect(await end(version, 1)).toEqual(['NONE', 0, 2]);
     expect(await end(version, 0, 7)).toEqual(['UNKNOWN_LEADER_EPOCH', -1, -1]);
     expect(await end(version, 0, 0, 9)).toEqual(['UNKNOWN_TOPIC_OR_PARTITION', -1, -1]);

@@ -95,7 +95,7 @@ test('a response names only the first of many invalid records', async () => {
   expect(errorMessage).toContain('5000 in all');
 });
 
-test('a batch that decompresses to more than readers open is rejected permanently', async () => {
+test("a batch that decompresses beyond the consumers' limit is rejected permanently", async () => {
   const bomb = rawBatch(gzipSync(Buffer.alloc(65 * 2 ** 20), { level: 1 }), 1, COMPRESSION.gzip);
   // The corrupt batches above spent the node's budget. Until it has refilled, the error is retriable.
   await expect.poll(() => produce('t', [bomb])).toMatchObject({ error: 'MESSAGE_TOO_LARGE' });

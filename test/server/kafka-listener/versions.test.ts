@@ -6,7 +6,7 @@ import { header, hello, kafkaListener } from '../support/kafka-listener.ts';
 const { peer } = kafkaListener();
 
 describe('ApiVersions', () => {
-  test('tells of the APIs that are whole, and of no other', async () => {
+  test('lists only fully implemented APIs', async () => {
     for (const version of [0, 1, 2, 3, 4]) {
       const { errorCode, apiKeys } = await peer().call(ApiVersions, version, hello);
       expect(errorCode).toBe(0);
@@ -86,7 +86,7 @@ describe('ApiVersions', () => {
     expect(range?.maxVersion).toBeGreaterThanOrEqual(version);
   });
 
-  test('an unknown version is answered in version 0, with what there is to choose from, and the connection stays', async () => {
+  test('an unknown version gets a version 0 response with the supported range, and the connection stays open', async () => {
     const client = peer();
     client.rawFrame(Buffer.concat([header(18, 127), Buffer.from([9, 9, 9])]));
     expect(Buffer.from(await client.frame()).toString('hex')).toBe(
@@ -96,7 +96,7 @@ describe('ApiVersions', () => {
     expect((await client.call(ApiVersions, 3, hello)).errorCode).toBe(0);
   });
 
-  test('a client may be nameless', async () => {
+  test('accepts null client names', async () => {
     const client = peer();
     client.rawFrame(header(18, 0, null));
     expect(decodeKafkaResponse(ApiVersions, 0, await client.frame()).body.errorCode).toBe(0);

@@ -4,7 +4,7 @@ import { exportJWK, type GenerateKeyPairResult, generateKeyPair, SignJWT } from 
 
 export const AUDIENCE = 'the cluster';
 
-/** An issuer of tokens at a port of this machine. It publishes its keys, and gives a token to whoever names a user. */
+/** A local token issuer. It publishes its keys, and issues a token for any requested user. */
 export class Issuer {
   readonly #server = createServer(async ({ method, headers: { authorization = '' } }, answer) => {
     const [user = ''] = atob(authorization.replace('Basic ', '')).split(':');
@@ -30,7 +30,7 @@ export class Issuer {
     return `http://127.0.0.1:${(this.#server.address() as AddressInfo).port}/keys`;
   }
 
-  /** Signs by another key from now on, which takes the place of the old one. */
+  /** Replaces the signing key. */
   async changeKey(id: string, { isPublished = true } = {}): Promise<void> {
     const { publicKey, privateKey: secret } = await generateKeyPair('ES256');
     this.#key = { id, secret };

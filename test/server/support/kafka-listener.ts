@@ -14,9 +14,9 @@ import { RpcClient } from '../../../src/transport/rpc-client.ts';
 import { WsDialer } from '../../../src/transport/ws-dialer.ts';
 import { KafkaPeer } from './kafka-peer.ts';
 
-/** A node for the tests of a file, with a topic `t`, and the ways to ask it. */
+/** Starts one node with a topic `t` for a test file, and returns helpers that send requests to it. */
 export function kafkaListener() {
-  /** What was logged as an error: a handler that threw what nobody expected. */
+  /** The lines logged at `error`, each of which means that a handler threw unexpectedly. */
   const bugs: unknown[] = [];
   const ignore = () => {};
   const logger: Logger = {
@@ -65,7 +65,7 @@ export function kafkaListener() {
     await cluster.client().admin().createTopic({ name, configs });
   }
 
-  /** What became of the records of partition 0. */
+  /** Produces to partition 0 and returns its result. */
   async function produce(name: string, records: readonly Uint8Array[], version = 9) {
     const { responses } = await peer().call(Produce, version, produceOf(name, records));
     const [answer] = responses[0]?.partitionResponses ?? [];

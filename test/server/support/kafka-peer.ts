@@ -3,7 +3,7 @@ import type { Api } from '../../../src/protocol/api.ts';
 import { decodeKafkaResponse, encodeKafkaRequest } from '../../../src/protocol/kafka-codec.ts';
 import { FrameReader } from '../../../src/transport/kafka-frames.ts';
 
-/** A Kafka client as thin as can be: it sends any frame, and gives back what comes, in order. */
+/** A minimal Kafka client that sends arbitrary frames and returns the responses in order. */
 export class KafkaPeer {
   readonly #socket: Socket;
   readonly #frames = new FrameReader(64 * 2 ** 20);
@@ -30,7 +30,7 @@ export class KafkaPeer {
     });
   }
 
-  /** Sends a request and reads its answer. */
+  /** Sends a request and reads its response. */
   async call<Request, Response>(
     api: Api<Request, Response>,
     version: number,
@@ -42,7 +42,7 @@ export class KafkaPeer {
     return answer.body;
   }
 
-  /** Sends a request and reads no answer; returns its correlation id. */
+  /** Sends a request without reading a response, and returns its correlation id. */
   send<Request>(api: Api<Request, unknown>, version: number, request: Request): number {
     this.#correlationId += 1;
     this.raw(...encodeKafkaRequest(api, version, this.#correlationId, 'peer', request));
@@ -53,7 +53,7 @@ export class KafkaPeer {
     for (const part of parts) this.#socket.write(part);
   }
 
-  /** A frame of these bytes, its size in front. */
+  /** Sends these bytes with a size prefix. */
   rawFrame(body: Uint8Array): void {
     const size = Buffer.alloc(4);
     size.writeInt32BE(body.length);
@@ -68,7 +68,7 @@ export class KafkaPeer {
     return new Promise((resolve, reject) => this.#waiting.push({ resolve, reject }));
   }
 
-  /** Says goodbye behind what was sent. */
+  /** Half-closes the connection after the pending writes. */
   end(): void {
     this.#socket.end();
   }

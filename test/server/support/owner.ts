@@ -1,7 +1,7 @@
 /** The secret of a test cluster's nodes. */
 const SECRET = 'known to the nodes alone';
 
-/** The config of a cluster in which everybody logs in, and `admin` may do everything. */
+/** A security config that requires authentication and makes `admin` a super user. */
 export const security = {
   acls: true,
   loginRequired: true,
@@ -9,7 +9,7 @@ export const security = {
   superUsers: ['User:admin'],
 };
 
-/** The options of a client that has the secret, and so may do everything as well. */
+/** The options of a client that authenticates with the cluster secret, and so has full access. */
 export const owner = {
   sasl: { username: 'test', password: SECRET, mechanism: 'ODRADEK-CLUSTER-SECRET' },
 } as const;
