@@ -3,8 +3,8 @@
 import type { BrokerImage, MetadataImage, PartitionImage } from '../metadata/image.ts';
 import { ERROR_CODE, type ErrorName } from '../protocol/errors.ts';
 import type { MetadataResponse } from '../protocol/messages/metadata.ts';
-import type { RequestContext } from './caller.ts';
 import { type BrokerContext, listenerOf } from './context.ts';
+import type { RequestContext } from './request-context.ts';
 
 type PartitionResponse = MetadataResponse['topics'][number]['partitions'][number];
 

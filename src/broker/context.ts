@@ -13,16 +13,16 @@ import type { Slabs } from '../platform/slabs.ts';
 import type { Api } from '../protocol/api.ts';
 import type { DescribeQuorumResponse } from '../protocol/messages/describe-quorum.ts';
 import type { ReplicaManager } from '../replication/replica-manager.ts';
-import type { AccessControl } from './access-control.ts';
-import type { Audit } from './audit.ts';
-import type { RequestContext } from './caller.ts';
-import type { DecompressionLimiter } from './decompression-limiter.ts';
+import type { AccessControl } from './auth/access-control.ts';
+import type { Logins } from './auth/authenticator.ts';
 import type { FetchSessionCache } from './fetch-sessions/cache.ts';
-import type { Logins } from './logins.ts';
+import type { Audit } from './logging/audit.ts';
+import type { Rejections } from './logging/rejections.ts';
 import type { MetadataCatchUp } from './metadata-catch-up.ts';
-import type { OffsetsLog } from './offsets-topic/log.ts';
-import type { Rejections } from './refusals.ts';
-import type { SchemaValidator } from './schema-validator.ts';
+import type { RequestContext } from './request-context.ts';
+import type { DecompressionLimiter } from './validation/decompression-limiter.ts';
+import type { SchemaValidator } from './validation/schema-validator.ts';
+import type { VirtualTopic } from './virtual-topics.ts';
 
 /** The dependencies of the API handlers. The server assembles them, and tests use fakes. */
 export interface BrokerContext {
@@ -42,7 +42,8 @@ export interface BrokerContext {
   readonly decompression: DecompressionLimiter;
   readonly schemaValidator: SchemaValidator;
   readonly slabs: Slabs;
-  readonly offsetsLog: OffsetsLog;
+  /** The topics that the broker generates instead of storing, by topic id. */
+  readonly virtualTopics: ReadonlyMap<string, VirtualTopic>;
   readonly catchUp: Pick<MetadataCatchUp, 'until'>;
   /** Both coordinators respond with NOT_COORDINATOR unless this node is the active controller. */
   readonly coordinator: GroupCoordinator;

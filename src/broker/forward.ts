@@ -2,8 +2,8 @@ import { UndecidedChange } from '../controller/pending-replies.ts';
 import type { AnyApi, Api } from '../protocol/api.ts';
 import { ERROR_CODE, KafkaError } from '../protocol/errors.ts';
 import type { Complete } from '../protocol/schema.ts';
-import { isPeer } from './caller.ts';
 import type { BrokerContext } from './context.ts';
+import { isPeer } from './request-context.ts';
 import { type ServedApi, serves } from './serves.ts';
 
 interface AskOptions<Response> {

@@ -6,9 +6,8 @@ import type { ClientInfo } from '../coordinator/decision.ts';
 import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
 import type { ConsumerGroupHeartbeatRequest } from '../protocol/messages/consumer-group-heartbeat.ts';
 import { ANONYMOUS, principalText } from '../security/principal.ts';
-import type { RequestContext } from './caller.ts';
 import type { BrokerContext } from './context.ts';
-import { onHangUp } from './hang-ups.ts';
+import { onHangUp, type RequestContext } from './request-context.ts';
 
 export function watch(
   { coordinator }: BrokerContext,
@@ -51,4 +50,19 @@ export function clientOf(context: BrokerContext, from: RequestContext): ClientIn
     connectionId: caller.connectionId,
     heedsTimeouts: caller.encoding === 'websocket',
   };
+}
+
+/** Awaits a pending response, and calls `abandon` if the connection closes first. */
+export async function unlessAbandoned<Response>(
+  { caller }: RequestContext,
+  abandon: () => void,
+  answered: Promise<Response>,
+): Promise<Response> {
+  const actions = onHangUp(caller);
+  actions.set(answered, abandon);
+  try {
+    return await answered;
+  } finally {
+    actions.delete(answered);
+  }
 }

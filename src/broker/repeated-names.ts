@@ -7,7 +7,7 @@ import type { AnyApi } from '../protocol/api.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import { ZERO_UUID } from '../protocol/uuid.ts';
 import type { Fields } from '../security/admission.ts';
-import { isPeer } from './caller.ts';
+import { isPeer } from './request-context.ts';
 import type { ServedApi } from './serves.ts';
 
 /** Wraps a handler to remove duplicates from the lists that the API declares as `distinct`. */

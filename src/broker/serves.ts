@@ -1,17 +1,8 @@
 import type { AnyApi, Api } from '../protocol/api.ts';
+import { KafkaError } from '../protocol/errors.ts';
 import type { Complete } from '../protocol/schema.ts';
-import type { RequestContext } from './caller.ts';
 import type { BrokerContext } from './context.ts';
-
-/**
- * Handles one request. Returning `undefined` sends no response; throwing a `KafkaError` rejects the whole
- * request.
- */
-export type Handler<Request, Response> = (
-  context: BrokerContext,
-  request: Request,
-  from: RequestContext,
-) => Promise<Response | undefined> | Response | undefined;
+import { type Handler, isPeer } from './request-context.ts';
 
 interface ServesOptions {
   /** True if any broker accepts the request and may forward it to the active controller. */
@@ -26,14 +17,27 @@ interface ServesOptions {
 /** An API together with its handler. */
 export interface ServedApi extends Required<ServesOptions> {
   readonly api: AnyApi;
-  readonly handler: Handler<unknown, unknown>;
+  readonly handler: Handler<BrokerContext, unknown, unknown>;
 }
 
 /** Binds a handler to its API. The result must be exported by `apis/index.ts`. */
 export function serves<Request, Response>(
   api: Api<Request, Response>,
-  handler: Handler<Complete<Request>, NoInfer<Response>>,
+  handler: Handler<BrokerContext, Complete<Request>, NoInfer<Response>>,
   { isPassedOn = false, isGuardedWithin = false }: ServesOptions = {},
 ): ServedApi {
   return { api, handler: handler as ServedApi['handler'], isPassedOn, isGuardedWithin };
+}
+
+/** Wraps an ACL API so that clients get SECURITY_DISABLED if this node does not enforce ACLs. */
+export function ifHeeded(served: ServedApi): ServedApi {
+  const handler: ServedApi['handler'] = (context, request, from) => {
+    if (!context.access.isOn && !isPeer(from))
+      throw new KafkaError(
+        'SECURITY_DISABLED',
+        'ACLs are disabled on this node; set security.acls in its config',
+      );
+    return served.handler(context, request, from);
+  };
+  return { ...served, handler };
 }

@@ -1,4 +1,4 @@
-import type { AccessControl } from '../broker/access-control.ts';
+import type { AccessControl } from '../broker/auth/access-control.ts';
 import { Controller } from '../controller/controller.ts';
 import { GroupCoordinator } from '../coordinator/coordinator.ts';
 import {
@@ -14,7 +14,7 @@ import { ListTransactions } from '../protocol/messages/list-transactions.ts';
 import { OffsetFetch } from '../protocol/messages/offset-fetch.ts';
 import type { RaftNode } from '../raft/raft-node.ts';
 import type { NodeConfig } from './config.ts';
-import { VoterChanges } from './voter-changes.ts';
+import { VoterChanges } from './quorum.ts';
 
 export interface ActiveControllerOptions {
   readonly config: NodeConfig;

@@ -1,9 +1,9 @@
-import { isPeerId } from '../broker/caller.ts';
+import { authenticated, guarded } from '../broker/auth/access-control.ts';
 import { ClientThrottle } from '../broker/client-quotas/throttle.ts';
 import type { BrokerContext } from '../broker/context.ts';
 import { FEATURES } from '../broker/features.ts';
-import { authenticated, guarded } from '../broker/guard.ts';
-import { brokerRoutes } from '../broker/handlers.ts';
+import { isPeerId } from '../broker/request-context.ts';
+import { brokerRoutes } from '../broker/routes.ts';
 import { boundedLogger } from '../platform/logging/bounded-logger.ts';
 import type { Platform } from '../platform/ports.ts';
 import type { Api } from '../protocol/api.ts';
@@ -14,8 +14,8 @@ import { RpcServer } from '../transport/rpc-server.ts';
 import { connectionLimitsIn } from './broker-config.ts';
 import type { NodeConfig } from './config.ts';
 import { ConnectionProxy } from './connection-proxy.ts';
-import { certificatePrincipal, mustLogIn, mustNodesAuthenticate } from './node-login.ts';
 import type { Peers } from './peers.ts';
+import { certificatePrincipal, mustLogIn, mustNodesAuthenticate } from './security-settings.ts';
 
 interface Served {
   readonly config: NodeConfig;
@@ -41,7 +41,7 @@ export function apiServer(context: BrokerContext, { config, platform, raft, peer
   const raftRoute = (api: Api<unknown, unknown>) => {
     const handler = authenticated(
       api,
-      guarded(api, (_, body) => raft.handle(api, body)),
+      guarded(api, (_: BrokerContext, body) => raft.handle(api, body)),
     );
     return route(api, (body, from) => handler(context, body, from));
   };

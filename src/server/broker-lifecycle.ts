@@ -1,13 +1,15 @@
 import { asError } from '../platform/as-error.ts';
 import type { Clock, Logger, Timer, Timers } from '../platform/ports.ts';
 import { errorFor, KafkaError } from '../protocol/errors.ts';
-import type {
-  BrokerHeartbeatRequest,
-  BrokerHeartbeatResponse,
+import {
+  BrokerHeartbeat,
+  type BrokerHeartbeatRequest,
+  type BrokerHeartbeatResponse,
 } from '../protocol/messages/broker-heartbeat.ts';
-import { BrokerHeartbeat } from '../protocol/messages/broker-heartbeat.ts';
-import type { BrokerRegistrationRequest } from '../protocol/messages/broker-registration.ts';
-import { BrokerRegistration } from '../protocol/messages/broker-registration.ts';
+import {
+  BrokerRegistration,
+  type BrokerRegistrationRequest,
+} from '../protocol/messages/broker-registration.ts';
 import type { ControllerLink } from './controller-link.ts';
 
 export interface BrokerLifecycleOptions {

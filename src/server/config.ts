@@ -20,7 +20,7 @@ import {
   text,
   withoutBrackets,
 } from './listener-config.ts';
-import { checkOauthBearer, oauthBearer } from './login-config.ts';
+import { checkOauthBearer, oauthBearer } from './oauth-config.ts';
 
 const integer = (low: number, high: number) => z.int().min(low).max(high);
 const count = integer;

@@ -5,8 +5,8 @@ import { kafkaWire } from '../transport/kafka-wire.ts';
 import { msgpackWire } from '../transport/msgpack-wire.ts';
 import type { RpcServer } from '../transport/rpc-server.ts';
 import type { NodeConfig } from './config.ts';
-import { openListeners } from './exposure.ts';
 import { type ListenerConfig, listenerConfigs, NODE_LISTENER } from './listener-config.ts';
+import { openListeners } from './security-settings.ts';
 
 type ForPages = Pick<ListenOptions, 'onHttp' | 'pagesAt'>;
 

@@ -1,4 +1,4 @@
-import type { HttpAccess } from '../broker/http-access.ts';
+import type { HttpAccess } from '../broker/auth/http-access.ts';
 import { BROKER_METRICS } from '../broker/metrics.ts';
 import { CONTROLLER_METRICS } from '../controller/metrics.ts';
 import { COORDINATOR_METRICS } from '../coordinator/metrics.ts';

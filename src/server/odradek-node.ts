@@ -4,23 +4,24 @@
  * here; `main.ts` adds the parts that a real process needs.
  */
 
-import { AccessControl } from '../broker/access-control.ts';
-import { Audit } from '../broker/audit.ts';
+import { writeMarkers } from '../broker/apis/write-txn-markers.ts';
+import { AccessControl } from '../broker/auth/access-control.ts';
+import { Logins } from '../broker/auth/authenticator.ts';
+import { HttpAccess } from '../broker/auth/http-access.ts';
 import type { BrokerContext } from '../broker/context.ts';
-import { DecompressionLimiter } from '../broker/decompression-limiter.ts';
 import { FetchSessionCache } from '../broker/fetch-sessions/cache.ts';
-import { HangingTransactions } from '../broker/hanging-transactions.ts';
-import { HttpAccess } from '../broker/http-access.ts';
-import { Logins } from '../broker/logins.ts';
+import { Audit } from '../broker/logging/audit.ts';
+import { Rejections } from '../broker/logging/rejections.ts';
 import { MetadataCatchUp } from '../broker/metadata-catch-up.ts';
 import { OffsetsLog } from '../broker/offsets-topic/log.ts';
-import { Rejections } from '../broker/refusals.ts';
-import { SchemaValidator } from '../broker/schema-validator.ts';
-import { writeMarkers } from '../broker/write-txn-markers.ts';
+import { HangingTransactions } from '../broker/transactions/hanging-transactions.ts';
+import { DecompressionLimiter } from '../broker/validation/decompression-limiter.ts';
+import { SchemaValidator } from '../broker/validation/schema-validator.ts';
 import type { Controller } from '../controller/controller.ts';
 import type { GroupCoordinator } from '../coordinator/coordinator.ts';
 import type { TransactionCoordinator } from '../coordinator/transactions/coordinator.ts';
 import type { LogDirectory } from '../log/log-directory.ts';
+import { OFFSETS_TOPIC_ID } from '../metadata/offsets-topic.ts';
 import { timedDisk } from '../platform/disk/timed-disk.ts';
 import type { Listener, Logger, Platform, Sample } from '../platform/ports.ts';
 import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
@@ -41,17 +42,16 @@ import { brokerConfig } from './broker-config.ts';
 import { BrokerLifecycle } from './broker-lifecycle.ts';
 import type { NodeConfig } from './config.ts';
 import { ControllerLink } from './controller-link.ts';
-import { quorumResponse } from './describe-quorum.ts';
 import { type Health, healthRoutes } from './health.ts';
 import { type Identity, loadIdentity, makeDataDirectory, saveIdentity } from './identity.ts';
 import { addressesIn, Listeners } from './listeners.ts';
 import { cleanerTuningIn, openLogs } from './logs.ts';
 import { MetadataStore } from './metadata-store.ts';
 import { metricsRoutes, SERVER_METRICS, sampleGroupLag } from './metrics.ts';
-import { accessRules, loginRules, nodeLogin } from './node-login.ts';
 import { Peers } from './peers.ts';
-import { quorumLimits } from './quorum-limits.ts';
+import { quorumLimits, quorumResponse } from './quorum.ts';
 import { locate, StoredAddresses, type StoredLog } from './relocation.ts';
+import { accessRules, loginRules, nodeLogin } from './security-settings.ts';
 import { checkConfiguredVoters, VoterAddresses } from './voter-addresses.ts';
 
 const PEER_TIMEOUT_MS = 3000;
@@ -435,7 +435,9 @@ export class OdradekNode {
       schemaValidator: new SchemaValidator({ ...this.#ports(), decompression }),
       slabs: this.logs.slabs,
       disk: this.#platform.disk,
-      offsetsLog: new OffsetsLog(() => this.store.image, this.#platform.clock),
+      virtualTopics: new Map([
+        [OFFSETS_TOPIC_ID, new OffsetsLog(() => this.store.image, this.#platform.clock)],
+      ]),
       refusals: new Rejections(this.#ports()),
       audit: new Audit(this.#ports()),
       access,

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { BROKER_DEFAULTS } from '../../src/broker/context.ts';
-import { brokerRoutes } from '../../src/broker/handlers.ts';
+import { brokerRoutes } from '../../src/broker/routes.ts';
 import { UndecidedChange } from '../../src/controller/pending-replies.ts';
 import { ERROR_CODE, KafkaError } from '../../src/protocol/errors.ts';
 import { AllocateProducerIds } from '../../src/protocol/messages/allocate-producer-ids.ts';

@@ -1,6 +1,6 @@
 import { gzipSync } from 'node:zlib';
 import { beforeAll, expect, test, vi } from 'vitest';
-import { DecompressionLimiter } from '../../src/broker/decompression-limiter.ts';
+import { DecompressionLimiter } from '../../src/broker/validation/decompression-limiter.ts';
 import { silentLogger } from '../../src/client/cluster/rpc.ts';
 import { nodeCodecs } from '../../src/protocol/codecs/native.ts';
 import {

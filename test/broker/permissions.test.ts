@@ -1,8 +1,8 @@
 /** Calls every API without permissions, with the required permissions, and with one of them denied. */
 import { beforeEach, describe, expect, test } from 'vitest';
-import { AccessControl } from '../../src/broker/access-control.ts';
 import * as apis from '../../src/broker/apis.ts';
-import { brokerRoutes } from '../../src/broker/handlers.ts';
+import { AccessControl } from '../../src/broker/auth/access-control.ts';
+import { brokerRoutes } from '../../src/broker/routes.ts';
 import type { MetadataRecord } from '../../src/metadata/records.ts';
 import {
   CLUSTER_NAME,

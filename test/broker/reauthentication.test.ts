@@ -1,8 +1,8 @@
 /** SASL session expiry (KIP-368): a client must re-authenticate on its connection or be disconnected. */
 import { beforeEach, expect, test } from 'vitest';
 import { SimWorld } from '../../chaos/sim/world.ts';
-import { brokerRoutes } from '../../src/broker/handlers.ts';
-import { Logins } from '../../src/broker/logins.ts';
+import { Logins } from '../../src/broker/auth/authenticator.ts';
+import { brokerRoutes } from '../../src/broker/routes.ts';
 import { nodeDigests } from '../../src/platform/crypto/digests.ts';
 import { ListGroups } from '../../src/protocol/messages/list-groups.ts';
 import { scramCredential } from '../../src/protocol/scram.ts';

@@ -1,5 +1,5 @@
 import { beforeEach, expect, test, vi } from 'vitest';
-import { AccessControl } from '../../src/broker/access-control.ts';
+import { AccessControl } from '../../src/broker/auth/access-control.ts';
 import {
   NOTHING_NEW,
   STREAMS_STATUS,

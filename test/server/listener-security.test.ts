@@ -10,7 +10,7 @@ import { silentLogger } from '../../src/client/cluster/rpc.ts';
 import { Odradek, type OdradekOptions } from '../../src/client/node.ts';
 import type { NodeConfigInput } from '../../src/server/config.ts';
 import { nodeConfig } from '../../src/server/config-check.ts';
-import { openListeners } from '../../src/server/exposure.ts';
+import { openListeners } from '../../src/server/security-settings.ts';
 import { ClusterNode } from '../../src/testing/cluster-node.ts';
 import { holdFreePort } from '../../src/testing/node-sockets.ts';
 import { openStorage } from '../../src/testing/node-storage.ts';

@@ -16,10 +16,10 @@ import { type ErrorName, KafkaError } from '../../protocol/errors.ts';
 import { Fetch, type FetchRequest, type FetchResponse } from '../../protocol/messages/fetch.ts';
 import { Produce, type ProduceRequest } from '../../protocol/messages/produce.ts';
 import { rejectionFor } from '../../protocol/rejection.ts';
-import { isPeer, type RequestContext } from '../caller.ts';
-import type { BrokerRoute } from '../handlers.ts';
-import { loggable } from '../loggable.ts';
+import { loggable } from '../logging/loggable.ts';
 import { BROKER_METRICS } from '../metrics.ts';
+import { isAtLeast, isPeer, type RequestContext } from '../request-context.ts';
+import type { BrokerRoute } from '../routes.ts';
 import { type Client, ClientQuotaLimiter, type Throttle, type Usage } from './limiter.ts';
 import { mutationsOf } from './mutations.ts';
 
@@ -92,7 +92,7 @@ export class ClientThrottle {
     for (let pause = this.#pauseOf(api, from.caller); pause; pause = this.#pauseOf(api, from.caller))
       await pause;
     const mutations = mutationsOf(api, request, image(), defaultPartitions);
-    const isRefused = mutations && !isOlder(from, mutations.refusedSince);
+    const isRefused = mutations && isAtLeast(from, mutations.refusedSince);
     if (isRefused) {
       const throttle = this.#admitMutations(from, mutations.count);
       if (throttle) return rejection(api, request, 'THROTTLING_QUOTA_EXCEEDED', throttle);
@@ -256,11 +256,6 @@ const usedUp = ({ key, quota, waitMs }: Throttle): string =>
 function rejection(api: AnyApi, request: unknown, error: ErrorName, throttle: Throttle): unknown {
   const refusal = rejectionFor(api, request, new KafkaError(error, usedUp(throttle)));
   return { ...(refusal as object), throttleTimeMs: Math.ceil(throttle.waitMs) };
-}
-
-/** True for one of Kafka's clients that speaks an older version of an API. */
-function isOlder({ caller, apiVersion }: RequestContext, version: number): boolean {
-  return caller.encoding === 'kafka' && apiVersion < version;
 }
 
 function written({ topicData }: ProduceRequest): Usage {

@@ -12,7 +12,8 @@ import { ERROR_CODE } from '../../protocol/errors.ts';
 import { stampBatch } from '../../protocol/record-batch.ts';
 import { RecordBatchBuilder, type RecordInput } from '../../protocol/record-batch-builder.ts';
 import type { ListedOffset } from '../../replication/partition-reader.ts';
-import { groupPlaces } from './group-places.ts';
+import type { VirtualRead, VirtualTopic } from '../virtual-topics.ts';
+import { groupPlaces } from './group-record-offsets.ts';
 import { type Commit, commitRecord, groupRecord } from './records.ts';
 
 /**
@@ -37,12 +38,7 @@ interface Entry {
   readonly record: () => RecordInput;
 }
 
-interface OffsetsRead {
-  readonly endOffset: number;
-  readonly records: readonly Uint8Array[];
-}
-
-export class OffsetsLog {
+export class OffsetsLog implements VirtualTopic {
   readonly #newestImage: () => MetadataImage;
   readonly #clock: Clock;
   #image: MetadataImage | undefined;
@@ -61,7 +57,7 @@ export class OffsetsLog {
    * Reads whole batches of up to `bytesMax` bytes, but at least one record if there is any. Returns undefined if
    * there is no such partition.
    */
-  read(partition: number, offset: number, bytesMax: number): OffsetsRead | undefined {
+  read(partition: number, offset: number, bytesMax: number): VirtualRead | undefined {
     const image = this.#view();
     const endOffset = image.offsetsLogEnds[partition];
     if (endOffset === undefined) return undefined;

@@ -1,20 +1,21 @@
 /** A broker whose layers below are fakes, for the tests of its handlers. */
 
 import { expect } from 'vitest';
-import { AccessControl } from '../../../src/broker/access-control.ts';
-import { Audit } from '../../../src/broker/audit.ts';
-import type { RequestContext } from '../../../src/broker/caller.ts';
+import { AccessControl } from '../../../src/broker/auth/access-control.ts';
+import { Logins } from '../../../src/broker/auth/authenticator.ts';
 import { BROKER_DEFAULTS, type BrokerContext } from '../../../src/broker/context.ts';
-import { DecompressionLimiter } from '../../../src/broker/decompression-limiter.ts';
 import { FetchSessionCache } from '../../../src/broker/fetch-sessions/cache.ts';
-import { brokerRoutes } from '../../../src/broker/handlers.ts';
-import { Logins } from '../../../src/broker/logins.ts';
+import { Audit } from '../../../src/broker/logging/audit.ts';
+import { Rejections } from '../../../src/broker/logging/rejections.ts';
 import { OffsetsLog } from '../../../src/broker/offsets-topic/log.ts';
-import { Rejections } from '../../../src/broker/refusals.ts';
-import { SchemaValidator } from '../../../src/broker/schema-validator.ts';
+import type { RequestContext } from '../../../src/broker/request-context.ts';
+import { brokerRoutes } from '../../../src/broker/routes.ts';
+import { DecompressionLimiter } from '../../../src/broker/validation/decompression-limiter.ts';
+import { SchemaValidator } from '../../../src/broker/validation/schema-validator.ts';
 import { GroupCoordinator } from '../../../src/coordinator/coordinator.ts';
 import { TransactionCoordinator } from '../../../src/coordinator/transactions/coordinator.ts';
 import { MetadataImage } from '../../../src/metadata/image.ts';
+import { OFFSETS_TOPIC_ID } from '../../../src/metadata/offsets-topic.ts';
 import type { MetadataRecord } from '../../../src/metadata/records.ts';
 import type { DiskSpace } from '../../../src/platform/ports.ts';
 import { Slabs } from '../../../src/platform/slabs.ts';
@@ -157,7 +158,7 @@ export function resetWorld(): void {
     schemaValidator: new SchemaValidator({ timers: time, decompression }),
     slabs: new Slabs(),
     fetchSessions: new FetchSessionCache(fakeRandom),
-    offsetsLog: new OffsetsLog(() => world.image, time),
+    virtualTopics: new Map([[OFFSETS_TOPIC_ID, new OffsetsLog(() => world.image, time)]]),
     catchUp: { until: () => undefined },
     coordinator: groups,
     transactions: new TransactionCoordinator({

@@ -1,0 +1,14 @@
+import { ERROR_CODE } from '../../protocol/errors.ts';
+import { AddOffsetsToTxn } from '../../protocol/messages/add-offsets-to-txn.ts';
+import { knownTo } from '../request-context.ts';
+import { serves } from '../serves.ts';
+import { expectOffsets } from '../transactions/stalled-producers.ts';
+
+/** The first version of this API that supports PRODUCER_FENCED. */
+const FENCED_SINCE = 2;
+
+export const addOffsetsToTxn = serves(AddOffsetsToTxn, async (context, request, from) => {
+  const answer = await context.transactions.addOffsets(request);
+  if (answer.errorCode === ERROR_CODE.NONE) expectOffsets(context, request.transactionalId, from);
+  return { ...answer, errorCode: knownTo(from, FENCED_SINCE, answer.errorCode) };
+});

@@ -1,0 +1,36 @@
+/**
+ * APIs that the controller handles and that need no logic in the broker. Any broker accepts the client APIs
+ * and forwards them. The inter-broker APIs are served only by the controller.
+ */
+
+import { AddRaftVoter } from '../../protocol/messages/add-raft-voter.ts';
+import { AllocateProducerIds } from '../../protocol/messages/allocate-producer-ids.ts';
+import { AlterClientQuotas } from '../../protocol/messages/alter-client-quotas.ts';
+import { AlterConfigs } from '../../protocol/messages/alter-configs.ts';
+import { AlterPartition } from '../../protocol/messages/alter-partition.ts';
+import { AlterPartitionReassignments } from '../../protocol/messages/alter-partition-reassignments.ts';
+import { AlterUserScramCredentials } from '../../protocol/messages/alter-user-scram-credentials.ts';
+import { BrokerHeartbeat } from '../../protocol/messages/broker-heartbeat.ts';
+import { BrokerRegistration } from '../../protocol/messages/broker-registration.ts';
+import { CreatePartitions } from '../../protocol/messages/create-partitions.ts';
+import { ElectLeaders } from '../../protocol/messages/elect-leaders.ts';
+import { IncrementalAlterConfigs } from '../../protocol/messages/incremental-alter-configs.ts';
+import { ListPartitionReassignments } from '../../protocol/messages/list-partition-reassignments.ts';
+import { RemoveRaftVoter } from '../../protocol/messages/remove-raft-voter.ts';
+import { controllerOnly, passedOn } from '../forward.ts';
+export const createPartitions = passedOn(CreatePartitions);
+export const alterClientQuotas = passedOn(AlterClientQuotas);
+export const alterUserScramCredentials = passedOn(AlterUserScramCredentials);
+export const alterConfigs = passedOn(AlterConfigs);
+export const incrementalAlterConfigs = passedOn(IncrementalAlterConfigs);
+export const electLeaders = passedOn(ElectLeaders);
+export const alterPartitionReassignments = passedOn(AlterPartitionReassignments);
+export const listPartitionReassignments = passedOn(ListPartitionReassignments);
+
+export const addRaftVoter = passedOn(AddRaftVoter);
+export const removeRaftVoter = passedOn(RemoveRaftVoter);
+
+export const alterPartition = controllerOnly(AlterPartition);
+export const brokerRegistration = controllerOnly(BrokerRegistration);
+export const brokerHeartbeat = controllerOnly(BrokerHeartbeat);
+export const allocateProducerIds = controllerOnly(AllocateProducerIds);

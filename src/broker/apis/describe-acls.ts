@@ -1,0 +1,31 @@
+import { type AclImage, filterProblem, isWanted } from '../../metadata/acls.ts';
+import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
+import { DescribeAcls, type DescribeAclsResponse } from '../../protocol/messages/describe-acls.ts';
+import { ifHeeded, serves } from '../serves.ts';
+
+export const describeAcls = ifHeeded(
+  serves(DescribeAcls, (context, filter) => {
+    const problem = filterProblem(filter);
+    if (problem) throw new KafkaError('INVALID_REQUEST', problem);
+    const found = [...context.image().acls.values()].filter((acl) => isWanted(acl, filter));
+    return {
+      throttleTimeMs: 0,
+      errorCode: ERROR_CODE.NONE,
+      errorMessage: null,
+      resources: byResource(found),
+    };
+  }),
+);
+
+type Described = DescribeAclsResponse['resources'][number];
+
+function byResource(found: readonly AclImage[]): Described[] {
+  const resources = new Map<string, Described>();
+  for (const { resourceType, resourceName, patternType, ...acl } of found) {
+    const key = `${resourceType} ${patternType} ${resourceName}`;
+    const resource = resources.get(key) ?? { resourceType, resourceName, patternType, acls: [] };
+    resource.acls.push(acl);
+    resources.set(key, resource);
+  }
+  return [...resources.entries()].sort(([left], [right]) => (left < right ? -1 : 1)).map(([, each]) => each);
+}

@@ -1,0 +1,164 @@
+import { ALL_BROKERS, BROKER_CONFIGS } from '../../metadata/broker-configs.ts';
+import type { MetadataImage, TopicImage } from '../../metadata/image.ts';
+import { inOrder } from '../../metadata/in-order.ts';
+import { persistentMap } from '../../metadata/persistent-map.ts';
+import { topicAsked } from '../../metadata/topic-asked.ts';
+import { CONFIG_SOURCE, topicConfigsInForce } from '../../metadata/topic-config.ts';
+import { ERROR_CODE, type ErrorName } from '../../protocol/errors.ts';
+import {
+  DescribeConfigs,
+  type DescribeConfigsRequest,
+  type DescribeConfigsResponse,
+} from '../../protocol/messages/describe-configs.ts';
+import { ZERO_UUID } from '../../protocol/uuid.ts';
+import type { BrokerContext, ShownConfig } from '../context.ts';
+import { serves } from '../serves.ts';
+import { BROKER_RESOURCE, CLIENT_METRICS_RESOURCE, TOPIC_RESOURCE } from './list-config-resources.ts';
+
+/**
+ * Error messages are truncated, because a quoted resource name can exceed the protocol's 32,767-byte string
+ * limit.
+ */
+const MESSAGE_LENGTH_MAX = 2_000;
+
+/** Kafka's ConfigType. */
+const CONFIG_TYPE = { boolean: 1, enum: 2, string: 2, int: 3, long: 5, double: 6, list: 7 } as const;
+
+type Resource = DescribeConfigsRequest['resources'][number];
+type Result = DescribeConfigsResponse['results'][number];
+type Entry = Result['configs'][number];
+
+/** Describes every config of topics and of this broker, each with the source of its value. */
+export const describeConfigs = serves(DescribeConfigs, (context, request) => {
+  const results = request.resources.map((resource) => describe(context, resource, request));
+  return { throttleTimeMs: 0, results };
+});
+
+function describe(context: BrokerContext, resource: Resource, request: DescribeConfigsRequest): Result {
+  const { resourceType, resourceName, configurationKeys } = resource;
+  const keys = new Set(configurationKeys);
+  const answer = (code: ErrorName, errorMessage: string | null, configs: Entry[] = []): Result => ({
+    errorCode: ERROR_CODE[code],
+    errorMessage: errorMessage?.slice(0, MESSAGE_LENGTH_MAX) ?? null,
+    resourceType,
+    resourceName,
+    configs: configs
+      .filter(({ name }) => keys.size === 0 || keys.has(name))
+      .map((entry) => ({
+        ...entry,
+        synonyms: request.includeSynonyms ? entry.synonyms : [],
+        documentation: request.includeDocumentation ? entry.documentation : null,
+      })),
+  });
+  switch (resourceType) {
+    case TOPIC_RESOURCE: {
+      const topic = topicAsked(context.image(), ZERO_UUID, resourceName);
+      if (!topic)
+        return answer('UNKNOWN_TOPIC_OR_PARTITION', `topic ${JSON.stringify(resourceName)} does not exist`);
+      return answer('NONE', null, topicEntries(topic, context.image().topicDefaults));
+    }
+    case BROKER_RESOURCE:
+      // Each broker knows only its own configs. An empty name requests the cluster-wide defaults.
+      if (resourceName === '') return answer('NONE', null, commonEntries(context.image()));
+      if (resourceName !== String(context.nodeId))
+        return answer(
+          'INVALID_REQUEST',
+          `this is broker ${context.nodeId}; send the request to broker ${resourceName}`,
+        );
+      return answer('NONE', null, brokerEntries(context));
+    case CLIENT_METRICS_RESOURCE:
+      // Kafka describes an unknown client metrics subscription as having no configs.
+      return answer('NONE', null);
+    default:
+      return answer(
+        'INVALID_REQUEST',
+        `resource type ${resourceType} has no configs; use 2 (topic) or 4 (broker)`,
+      );
+  }
+}
+
+function topicEntries(topic: TopicImage, defaults: MetadataImage['topicDefaults']): Entry[] {
+  return topicConfigsInForce(topic.configs, defaults).map(({ definition, value, source }) => {
+    const { name, default: fallback, brokerConfig = name } = definition;
+    const common = defaults.get(name);
+    return {
+      name,
+      value,
+      readOnly: false,
+      configSource: source,
+      isSensitive: false,
+      // As in Kafka, a default is listed under the name of the broker config that sets it.
+      synonyms: [
+        ...(source === CONFIG_SOURCE.topic ? [{ name, value, source }] : []),
+        ...(common === undefined
+          ? []
+          : [{ name: brokerConfig, value: common, source: CONFIG_SOURCE.dynamicDefault }]),
+        { name: brokerConfig, value: fallback, source: CONFIG_SOURCE.default },
+      ],
+      configType: CONFIG_TYPE[definition.type],
+      documentation: definition.doc,
+    };
+  });
+}
+
+/** Returns the cluster-wide defaults of dynamic broker configs. */
+function commonEntries({ brokerConfigs }: MetadataImage): Entry[] {
+  return inOrder(brokerConfigs.get(ALL_BROKERS) ?? persistentMap<string, string>()).map(([name, value]) =>
+    dynamicEntry(name, [{ name, value, source: CONFIG_SOURCE.dynamicDefault }]),
+  );
+}
+
+/** Returns this broker's configs. Each lists its values from all sources, starting with the effective one. */
+function brokerEntries({ config, image, nodeId }: BrokerContext): Entry[] {
+  const { brokerConfigs } = image();
+  const [own, common] = [brokerConfigs.get(nodeId), brokerConfigs.get(ALL_BROKERS)];
+  const written = new Map(config.shown.map((shown) => [shown.name, shown]));
+  const dynamic = Array.from(BROKER_CONFIGS, ([name, { default: fallback }]) => {
+    const { value = fallback, isDefault = true } = written.get(name) ?? {};
+    const set: (Omit<Synonym, 'value'> & { readonly value: string | undefined })[] = [
+      { name, value: own?.get(name), source: CONFIG_SOURCE.dynamicBroker },
+      { name, value: common?.get(name), source: CONFIG_SOURCE.dynamicDefault },
+      { name, value, source: isDefault ? CONFIG_SOURCE.default : CONFIG_SOURCE.staticBroker },
+    ];
+    return dynamicEntry(
+      name,
+      set.flatMap((each) => (each.value === undefined ? [] : [{ ...each, value: each.value }])),
+    );
+  });
+  return [...config.shown.filter(({ name }) => !BROKER_CONFIGS.has(name)).map(staticEntry), ...dynamic];
+}
+
+interface Synonym {
+  readonly name: string;
+  readonly value: string;
+  readonly source: number;
+}
+
+/** Describes a dynamic config, which can be altered while the broker runs. */
+function dynamicEntry(name: string, synonyms: readonly Synonym[]): Entry {
+  const { type = 'string', doc = null } = BROKER_CONFIGS.get(name) ?? {};
+  return {
+    name,
+    value: synonyms[0]?.value ?? null,
+    configSource: synonyms[0]?.source ?? CONFIG_SOURCE.default,
+    readOnly: false,
+    isSensitive: false,
+    synonyms: [...synonyms],
+    configType: CONFIG_TYPE[type],
+    documentation: doc,
+  };
+}
+
+function staticEntry({ name, value, isDefault, type, documentation }: ShownConfig): Entry {
+  const source = isDefault ? CONFIG_SOURCE.default : CONFIG_SOURCE.staticBroker;
+  return {
+    name,
+    value,
+    readOnly: true,
+    configSource: source,
+    isSensitive: false,
+    synonyms: [{ name, value, source }],
+    configType: CONFIG_TYPE[type],
+    documentation,
+  };
+}

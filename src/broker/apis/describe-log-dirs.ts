@@ -1,0 +1,49 @@
+import { isCordoned } from '../../metadata/broker-configs.ts';
+import { partitionsByTopic } from '../../metadata/topic-asked.ts';
+import { ERROR_CODE } from '../../protocol/errors.ts';
+import { DescribeLogDirs, type DescribeLogDirsResponse } from '../../protocol/messages/describe-log-dirs.ts';
+import type { ReplicaLogDescription } from '../../replication/types.ts';
+import { serves } from '../serves.ts';
+
+type TopicResponse = DescribeLogDirsResponse['results'][number]['topics'][number];
+
+/** Reported if the size of the disk cannot be determined (KIP-827). */
+const UNKNOWN_SPACE = { totalBytes: -1, usableBytes: -1 };
+
+/** Describes the logs on this broker's disk. Requested logs that are not here are left out, as in Kafka. */
+export const describeLogDirs = serves(
+  DescribeLogDirs,
+  async ({ config, replicas, disk, image, nodeId }, { topics: asked }) => {
+    const wanted = asked && partitionsByTopic(asked.map(({ topic, partitions }) => [topic, partitions]));
+    const topics = new Map<string, TopicResponse>();
+    let isFull = false;
+    for (const log of replicas.describeLogs()) {
+      isFull ||= !log.hasRoom;
+      if (wanted !== null && !wanted.get(log.topicName)?.has(log.partition)) continue;
+      const topic = topics.get(log.topicName) ?? { name: log.topicName, partitions: [] };
+      topics.set(log.topicName, topic);
+      topic.partitions.push(answerOf(log));
+    }
+    const space = await disk.space(config.logDir).catch(() => UNKNOWN_SPACE);
+    const answer = {
+      errorCode: ERROR_CODE.NONE,
+      logDir: config.logDir,
+      topics: [...topics.values()],
+      isFull,
+      isCordoned: isCordoned(image(), nodeId),
+    };
+    return { throttleTimeMs: 0, errorCode: ERROR_CODE.NONE, results: [{ ...answer, ...space }] };
+  },
+);
+
+function answerOf(log: ReplicaLogDescription): TopicResponse['partitions'][number] {
+  const { partition, sizeBytes, logStartOffset, logEndOffset, highWatermark } = log;
+  return {
+    partitionIndex: partition,
+    partitionSize: sizeBytes,
+    offsetLag: Math.max(0, highWatermark - logEndOffset),
+    isFutureKey: false,
+    logStartOffset,
+    logEndOffset,
+  };
+}

@@ -1,0 +1,80 @@
+import { topicAsked } from '../../metadata/topic-asked.ts';
+import { ERROR_CODE, type ErrorName } from '../../protocol/errors.ts';
+import { ListOffsets, type ListOffsetsRequest } from '../../protocol/messages/list-offsets.ts';
+import { ZERO_UUID } from '../../protocol/uuid.ts';
+import type { ListedOffset } from '../../replication/partition-reader.ts';
+import type { BrokerContext } from '../context.ts';
+import { hasPartition } from '../metadata-catch-up.ts';
+import { isAtLeast, type RequestContext } from '../request-context.ts';
+import { serves } from '../serves.ts';
+
+type Asked = ListOffsetsRequest['topics'][number]['partitions'][number];
+
+/** The positions that Kafka encodes as negative timestamps, with the version that introduced each. */
+const POSITION_SINCE: ReadonlyMap<number, number> = new Map([
+  [-1, 0],
+  [-2, 0],
+  [-3, 7],
+  [-4, 8],
+  [-5, 9],
+  [-6, 11],
+]);
+const OFFSET_NOT_AVAILABLE_SINCE = 5;
+
+/** Finds offsets by timestamp in the partitions that this broker leads. */
+export const listOffsets = serves(ListOffsets, async (context, request, from) => {
+  await context.catchUp.until((image) =>
+    request.topics.every(({ name, partitions }) =>
+      partitions.every(({ partitionIndex }) => hasPartition(image, ZERO_UUID, name, partitionIndex)),
+    ),
+  );
+  const topics = await Promise.all(
+    request.topics.map(async ({ name, partitions }) => ({
+      name,
+      partitions: await Promise.all(
+        partitions.map(async (asked) =>
+          inTermsOf(from, await find(context, from, name, asked, request.isolationLevel)),
+        ),
+      ),
+    })),
+  );
+  return { throttleTimeMs: 0, topics };
+});
+
+async function find(
+  context: BrokerContext,
+  from: RequestContext,
+  name: string,
+  asked: Asked,
+  isolationLevel: number,
+): Promise<ListedOffset> {
+  const { partitionIndex, currentLeaderEpoch, timestamp } = asked;
+  const refused = (code: ErrorName): ListedOffset => ({
+    partitionIndex,
+    errorCode: ERROR_CODE[code],
+    timestamp: -1,
+    offset: -1,
+    leaderEpoch: -1,
+  });
+  const topic = topicAsked(context.image(), ZERO_UUID, name);
+  if (!topic || partitionIndex < 0 || partitionIndex >= topic.partitions.length)
+    return refused('UNKNOWN_TOPIC_OR_PARTITION');
+  if (timestamp < 0 && !isKnownPosition(from, timestamp)) return refused('UNSUPPORTED_VERSION');
+  const virtual = context.virtualTopics.get(topic.id);
+  if (virtual) return virtual.listOffset(partitionIndex, timestamp);
+  const { replicas } = context;
+  return replicas.listOffset(topic.id, partitionIndex, timestamp, currentLeaderEpoch, isolationLevel);
+}
+
+/** True if this special (negative) timestamp is defined in the request's version. */
+function isKnownPosition(from: RequestContext, timestamp: number): boolean {
+  const since = POSITION_SINCE.get(timestamp);
+  return since !== undefined && isAtLeast(from, since);
+}
+
+/** OFFSET_NOT_AVAILABLE came with version 5 (KIP-207). Older callers get another retriable error. */
+function inTermsOf(from: RequestContext, listed: ListedOffset): ListedOffset {
+  if (listed.errorCode !== ERROR_CODE.OFFSET_NOT_AVAILABLE || isAtLeast(from, OFFSET_NOT_AVAILABLE_SINCE))
+    return listed;
+  return { ...listed, errorCode: ERROR_CODE.LEADER_NOT_AVAILABLE };
+}

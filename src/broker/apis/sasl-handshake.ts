@@ -1,0 +1,15 @@
+import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
+import { SaslHandshake } from '../../protocol/messages/sasl-handshake.ts';
+import { serves } from '../serves.ts';
+
+export const saslHandshake = serves(SaslHandshake, ({ logins }, { mechanism }, from) => {
+  const mechanisms = logins.offeredTo(from.caller);
+  try {
+    logins.begin(from, mechanism);
+    return { errorCode: ERROR_CODE.NONE, mechanisms };
+  } catch (error) {
+    // The error response still lists the supported mechanisms.
+    if (error instanceof KafkaError) return { errorCode: error.errorCode, mechanisms };
+    throw error;
+  }
+});

@@ -1,0 +1,13 @@
+import { TxnOffsetCommit } from '../../protocol/messages/txn-offset-commit.ts';
+import { ownerOf } from '../group-clients.ts';
+import { isAtLeast } from '../request-context.ts';
+import { serves } from '../serves.ts';
+import { stopExpectingOffsets } from '../transactions/stalled-producers.ts';
+
+/** From this version on, the group joins the transaction without a prior AddOffsetsToTxn (KIP-890). */
+const JOINS_SINCE = 5;
+
+export const txnOffsetCommit = serves(TxnOffsetCommit, (context, request, from) => {
+  stopExpectingOffsets(context, request.transactionalId);
+  return context.transactions.commitOffsets(request, isAtLeast(from, JOINS_SINCE), ownerOf(context, from));
+});

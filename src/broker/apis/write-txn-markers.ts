@@ -1,0 +1,45 @@
+import { topicAsked } from '../../metadata/topic-asked.ts';
+import type { RequestOf, ResponseOf } from '../../protocol/api.ts';
+import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
+import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
+import { WriteTxnMarkers } from '../../protocol/messages/write-txn-markers.ts';
+import { ZERO_UUID } from '../../protocol/uuid.ts';
+import type { BrokerContext } from '../context.ts';
+import { serves } from '../serves.ts';
+
+/**
+ * Shorter than the coordinator's request timeout. The coordinator resends a marker that was not replicated in
+ * time.
+ */
+const REPLICATION_MS_MAX = 2_000;
+
+/**
+ * Writes transaction markers to partitions that this broker leads. Resolves once all in-sync replicas have
+ * them.
+ */
+export async function writeMarkers(
+  context: Pick<BrokerContext, 'image' | 'replicas'>,
+  request: RequestOf<typeof WriteTxnMarkers>,
+): Promise<ResponseOf<typeof WriteTxnMarkers>> {
+  // A replica that runs an older release could not read the stored transaction state.
+  if (context.image().catalogueLevel < FEATURE_LEVEL.transactions)
+    throw new KafkaError('UNSUPPORTED_VERSION', 'transactions require all nodes to be upgraded');
+  const markers = request.markers.map(async ({ topics, transactionResult, ...ids }) => {
+    const marker = { ...ids, isCommit: transactionResult };
+    const write = async (name: string, partitionIndex: number) => {
+      const topic = topicAsked(context.image(), ZERO_UUID, name);
+      if (!topic || partitionIndex < 0 || partitionIndex >= topic.partitions.length)
+        return { partitionIndex, errorCode: ERROR_CODE.UNKNOWN_TOPIC_OR_PARTITION };
+      const written = context.replicas.writeMarker(topic.id, partitionIndex, marker, REPLICATION_MS_MAX);
+      return { partitionIndex, errorCode: (await written).errorCode };
+    };
+    const written = topics.map(async ({ name, partitionIndexes }) => ({
+      name,
+      partitions: await Promise.all(partitionIndexes.map((partitionIndex) => write(name, partitionIndex))),
+    }));
+    return { producerId: ids.producerId, topics: await Promise.all(written) };
+  });
+  return { markers: await Promise.all(markers) };
+}
+
+export const writeTxnMarkers = serves(WriteTxnMarkers, writeMarkers);

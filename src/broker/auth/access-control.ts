@@ -1,0 +1,230 @@
+/** Authorization. `routes.ts` wraps every API handler with `authenticated` and `guarded`. */
+
+import type { MetadataImage } from '../../metadata/image.ts';
+import { topicAsked } from '../../metadata/topic-asked.ts';
+import type { Logger } from '../../platform/ports.ts';
+import { canonicalAddress } from '../../platform/text/address.ts';
+import type { Operation, Resource, Rule } from '../../protocol/access.ts';
+import type { Api } from '../../protocol/api.ts';
+import { KafkaError } from '../../protocol/errors.ts';
+import { rejectionFor } from '../../protocol/rejection.ts';
+import type { Complete } from '../../protocol/schema.ts';
+import {
+  type Admission,
+  admit,
+  DENIED,
+  type Fields,
+  type Judge,
+  withoutHidden,
+  withRejected,
+} from '../../security/admission.ts';
+import { type PermissionOptions, Permissions, type Sender } from '../../security/permissions.ts';
+import { ANONYMOUS, NODE, type Principal } from '../../security/principal.ts';
+import type { Action, Audit } from '../logging/audit.ts';
+import { claimsToBePeer, type Handler, isPeer, type RequestContext } from '../request-context.ts';
+
+export interface AccessControlOptions extends PermissionOptions {
+  /** Whether ACLs are enforced. If false, clients may perform every operation. */
+  readonly acls: boolean;
+  /** Whether requests from unauthenticated clients are denied. */
+  readonly loginRequired: boolean;
+  /** Overrides `loginRequired` by listener name. */
+  readonly loginRequiredAt?: ReadonlyMap<string, boolean>;
+  /**
+   * True if nodes authenticate with the cluster secret or certificates. Otherwise their client ids identify
+   * them.
+   */
+  readonly haveNodesProof: boolean;
+  /** Also accepts unauthenticated nodes, so that credentials can be introduced in a rolling restart. */
+  readonly acceptUnprovenNodes: boolean;
+}
+
+const NOTHING: Judge = { may: () => false, mayOnAnyTopic: () => false, topicName: () => undefined };
+
+/** Allows every operation except `clusterAction`, which is reserved for nodes. */
+const ALL_THAT_CLIENTS_DO: Judge = {
+  may: (operation) => operation !== 'clusterAction',
+  mayOnAnyTopic: () => true,
+  topicName: (topicId) => topicId,
+};
+
+/** Authorizes callers against the ACLs in the cluster metadata. */
+export class AccessControl {
+  readonly #options: AccessControlOptions;
+  readonly #image: () => MetadataImage;
+  readonly #logger: Logger;
+  /** Connections already logged for using a node's client id without authenticating as a node. */
+  readonly #impostors = new WeakSet<RequestContext['caller']>();
+  #permissions: Permissions;
+  /** The ACLs from which `#permissions` was built. */
+  #acls: MetadataImage['acls'];
+
+  constructor(options: AccessControlOptions, image: () => MetadataImage, logger: Logger) {
+    this.#logger = logger;
+    this.#options = options;
+    this.#image = image;
+    this.#acls = image().acls;
+    this.#permissions = new Permissions(this.#acls.values(), options);
+  }
+
+  get isOn(): boolean {
+    return this.#options.acls;
+  }
+
+  /**
+   * Returns whether a proxy's statement of its client's identity is trusted. If ACLs or authentication are
+   * enabled, only authenticated nodes are trusted.
+   */
+  maySpeakForOthers({ type }: Principal): boolean {
+    const { acls, loginRequired, loginRequiredAt } = this.#options;
+    const logins = [loginRequired, ...(loginRequiredAt?.values() ?? [])];
+    return type === NODE || !(acls || logins.includes(true));
+  }
+
+  /** Checks a single permission, for handlers that need more than their API's declared access rules. */
+  may(from: RequestContext, operation: Operation, resource: Resource, name: string): boolean {
+    return this.judgeOf(from)?.may(operation, resource, name) ?? true;
+  }
+
+  /** Returns whether a stored principal, such as that of a group member, may describe a topic. */
+  mayKnow(principal: string, host: string, topic: string): boolean {
+    const [type = '', name = ''] = principal.split(/:(.*)/s);
+    if (!this.#options.acls || type === NODE) return true;
+    return this.#current().may(
+      { principal: { type, name }, host: canonicalAddress(host) },
+      'describe',
+      'topic',
+      topic,
+    );
+  }
+
+  /** Returns whether the caller is anonymous on a listener that requires authentication. */
+  mustAuthenticate(from: RequestContext): boolean {
+    const { loginRequired, loginRequiredAt } = this.#options;
+    const { principal, listener } = from.caller;
+    return (
+      principal === ANONYMOUS && (loginRequiredAt?.get(listener) ?? loginRequired) && !this.#isNode(from)
+    );
+  }
+
+  /** Returns the authorizer for a caller, or undefined if the caller is unrestricted. */
+  judgeOf(from: RequestContext): Judge | undefined {
+    if (this.#isNode(from)) return undefined;
+    const { acls, haveNodesProof } = this.#options;
+    if (this.mustAuthenticate(from)) return NOTHING;
+    if (!acls) return haveNodesProof ? ALL_THAT_CLIENTS_DO : undefined;
+    const permissions = this.#current();
+    const sender = senderOf(from);
+    if (permissions.isSuperUser(sender)) return undefined;
+    return {
+      may: (operation, resource, name) => permissions.may(sender, operation, resource, name),
+      mayOnAnyTopic: (operation) => permissions.mayOnAny(sender, operation, 'topic'),
+      topicName: (topicId) => topicAsked(this.#image(), topicId, '')?.name,
+    };
+  }
+
+  #isNode(from: RequestContext): boolean {
+    if (from.caller.principal.type === NODE) return true;
+    const { haveNodesProof, acceptUnprovenNodes } = this.#options;
+    if (!claimsToBePeer(from)) return false;
+    if (!haveNodesProof || acceptUnprovenNodes) return isPeer(from);
+    const { caller, clientId } = from;
+    if (!this.#impostors.has(caller)) {
+      this.#impostors.add(caller);
+      const fields = { clientId, remote: caller.remote, configKey: 'security.clusterSecret' };
+      this.#logger.warn(fields, 'A caller uses the client id of a node but has not authenticated as one');
+    }
+    return false;
+  }
+
+  #current(): Permissions {
+    const { acls } = this.#image();
+    if (acls !== this.#acls) {
+      this.#acls = acls;
+      this.#permissions = new Permissions(acls.values(), this.#options);
+    }
+    return this.#permissions;
+  }
+}
+
+/** Returns the caller's principal and its IP address without the port. */
+const senderOf = ({ caller }: RequestContext): Sender => ({
+  principal: caller.principal,
+  host: canonicalAddress(caller.remote.replace(/:\d+$/, '')),
+});
+
+/** The part of the broker's context that the wrappers below use. */
+interface GuardContext {
+  readonly access: AccessControl;
+  readonly audit: Audit;
+}
+
+/**
+ * Wraps a handler with the access rules declared by its API. The handler receives only the authorized parts
+ * of a request, and the other parts are rejected.
+ */
+export function guarded<Context extends GuardContext, Request, Response>(
+  api: Api<Request, Response>,
+  handler: Handler<Context, Complete<Request>, Response>,
+): Handler<Context, Complete<Request>, Response> {
+  const { access } = api;
+  if (access === 'everybody') return handler;
+  return (context, request, from) => {
+    const judge = context.access.judgeOf(from);
+    return judge
+      ? answerAdmitted({ api, access, handler, judge }, context, request, from)
+      : handler(context, request, from);
+  };
+}
+
+/**
+ * Rejects unauthenticated callers on listeners that require authentication. Access rules alone are not
+ * enough: some only filter the response, and a request that names no resource violates none.
+ */
+export function authenticated<Context extends GuardContext, Request, Response>(
+  { name, access }: Api<Request, Response>,
+  handler: Handler<Context, Complete<Request>, Response>,
+): Handler<Context, Complete<Request>, Response> {
+  if (access === 'everybody') return handler;
+  return (context, request, from) => {
+    if (!context.access.mustAuthenticate(from)) return handler(context, request, from);
+    const rule = access.find(({ when }) => when?.(request as never) ?? true);
+    const { operation, on } = rule ?? { operation: 'describe', on: 'cluster' };
+    const resourceType = on === 'config' ? 'cluster' : on;
+    context.audit.denied(name, from, [{ operation, resourceType, resource: '*' }]);
+    throw new KafkaError(
+      DENIED[resourceType],
+      'this listener requires authentication, by SASL or a client certificate',
+    );
+  };
+}
+
+interface Guarded<Context extends GuardContext, Request, Response> {
+  readonly api: Api<Request, Response>;
+  readonly access: readonly Rule[];
+  readonly handler: Handler<Context, Complete<Request>, Response>;
+  readonly judge: Judge;
+}
+
+async function answerAdmitted<Context extends GuardContext, Request, Response>(
+  { api, access, handler, judge }: Guarded<Context, Request, Response>,
+  context: Context,
+  request: Complete<Request>,
+  from: RequestContext,
+): Promise<Response | undefined> {
+  const denied: Action[] = [];
+  let admission: Admission;
+  try {
+    admission = admit(access, request as Fields, judge, (operation, resourceType, resource) => {
+      denied.push({ operation, resourceType, resource });
+    });
+  } finally {
+    context.audit.denied(api.name, from, denied);
+  }
+  const { request: admitted, refused, isOver } = admission;
+  const answer = isOver ? undefined : await handler(context, admitted as Complete<Request>, from);
+  const refusals = refused.map((part) => rejectionFor(api, part.request as Request, part.error) as Fields);
+  if (isOver) return refusals.reduce(withRejected) as Response;
+  if (answer === undefined) return undefined;
+  return refusals.reduce(withRejected, withoutHidden(access, answer as Fields, judge)) as Response;
+}

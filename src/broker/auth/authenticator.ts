@@ -1,0 +1,254 @@
+import type { MetadataImage } from '../../metadata/image.ts';
+import { credentialKey } from '../../metadata/sections/scram-credentials.ts';
+import { nodeDigests } from '../../platform/crypto/digests.ts';
+import { boundedLogger } from '../../platform/logging/bounded-logger.ts';
+import { silentMeter } from '../../platform/metrics/silent-meter.ts';
+import type { Clock, HashName, Logger, Meter, Random, Timers } from '../../platform/ports.ts';
+import { KafkaError } from '../../protocol/errors.ts';
+import {
+  SCRAM_MECHANISMS,
+  type ScramCredential,
+  type ScramMechanism,
+  scramCredential,
+} from '../../protocol/scram.ts';
+import { FakeCredentials } from '../../security/fake-credentials.ts';
+import {
+  type AsyncExchange,
+  type Crypto,
+  type Exchange,
+  LoginError,
+  type Pbkdf2,
+  type Proved,
+  plainExchange,
+  scramExchange,
+} from '../../security/mechanisms.ts';
+import { CLUSTER_SECRET, NODE, type Principal, principalText, USER } from '../../security/principal.ts';
+import { BEARER } from '../../security/token-client.ts';
+import { bearerExchange, type TokenCheck } from '../../security/tokens.ts';
+import { BROKER_METRICS } from '../metrics.ts';
+import type { RequestContext } from '../request-context.ts';
+import { LoginLimiter, TooManyFailuresError } from './failure-limiter.ts';
+
+export interface LoginsOptions {
+  /** The accepted cluster secrets. A caller that authenticates with one of them has full access. */
+  readonly clusterSecrets: readonly string[];
+  /** Users must re-authenticate after this time. 0 disables re-authentication. */
+  readonly connectionsMaxReauthMs: number;
+  /** Token validation settings; undefined if OAUTHBEARER is disabled. */
+  readonly tokens?: TokenCheck | undefined;
+  readonly limits?: typeof DEFAULT_LIMITS;
+  /** Hashes the passwords of PLAIN and HTTP; on this thread by default. */
+  readonly pbkdf2?: Pbkdf2 | undefined;
+  readonly random: Random;
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly logger: Logger;
+  readonly meter?: Meter | undefined;
+  image(): MetadataImage;
+}
+
+type Caller = RequestContext['caller'];
+
+interface Attempt {
+  readonly mechanism: string;
+  readonly exchange: Exchange | AsyncExchange;
+}
+
+interface Session {
+  readonly principal: Principal;
+  readonly endsAtMs: number;
+}
+
+export interface LoginStep {
+  readonly answer: Uint8Array;
+  /**
+   * The time until the caller must re-authenticate. 0 if the session does not expire or the exchange is
+   * incomplete.
+   */
+  readonly sessionLifetimeMs: number;
+}
+
+const DEFAULT_LIMITS = { loginFailureRatePerAddressMax: 10, bytesBeforeLoginMax: 2 ** 20 };
+const SALT_BYTES = 16;
+/** The response to a failed authentication is delayed by this time to slow down password guessing. */
+const FAILURE_DELAY_MS = 500;
+const SCRAM_NAMES = Object.keys(SCRAM_MECHANISMS) as ScramMechanism[];
+
+/**
+ * Authenticates connections with SASL. A connection keeps its first principal, and may have to
+ * re-authenticate before its session expires (KIP-368).
+ */
+export class Logins {
+  readonly #options: LoginsOptions;
+  readonly #crypto: Crypto;
+  readonly #attempts = new WeakMap<Caller, Attempt>();
+  readonly #sessions = new WeakMap<Caller, Session>();
+  /** Connections on which authentication failed. They get no second attempt. */
+  readonly #refused = new WeakSet<Caller>();
+  readonly #ofNodes: readonly ScramCredential[];
+  /** Callers with a message that is being checked. */
+  readonly #checking = new WeakSet<Caller>();
+  readonly #fakes: FakeCredentials;
+  readonly #limiter: LoginLimiter;
+  readonly #logger: Logger;
+
+  constructor(options: LoginsOptions) {
+    const { clusterSecrets, random, clock, limits = DEFAULT_LIMITS } = options;
+    this.#options = options;
+    this.#crypto = { digests: nodeDigests, random };
+    const salt = random.bytes(SALT_BYTES);
+    this.#ofNodes = clusterSecrets.map((secret) => scramCredential(nodeDigests, 'sha256', secret, salt));
+    this.#fakes = new FakeCredentials(nodeDigests, random.bytes(SALT_BYTES));
+    this.#limiter = new LoginLimiter(clock, limits.loginFailureRatePerAddressMax);
+    this.#logger = boundedLogger(options.logger, clock);
+  }
+
+  /** Starts a SASL exchange. @throws KafkaError UNSUPPORTED_SASL_MECHANISM, ILLEGAL_SASL_STATE */
+  begin({ caller }: RequestContext, mechanism: string): void {
+    if (this.#refused.has(caller))
+      throw new KafkaError('ILLEGAL_SASL_STATE', 'authentication has already failed on this connection');
+    if (this.#checking.has(caller))
+      throw new KafkaError('ILLEGAL_SASL_STATE', 'an authentication is in progress on this connection');
+    const exchange = this.#exchangeFor(caller, mechanism);
+    if (!exchange) throw new KafkaError('UNSUPPORTED_SASL_MECHANISM');
+    void exchange.next();
+    this.#attempts.set(caller, { mechanism, exchange });
+  }
+
+  /** Returns the SASL mechanisms available to a caller. */
+  offeredTo(caller: Caller): string[] {
+    const { tokens } = this.#options;
+    // PLAIN and OAUTHBEARER send the secret itself, so they require TLS or a loopback connection.
+    const isPrivate = caller.isEncrypted || isLocal(caller);
+    return [
+      ...SCRAM_NAMES,
+      ...(isPrivate ? ['PLAIN'] : []),
+      ...(isPrivate && tokens ? [BEARER] : []),
+      ...(this.#ofNodes.length > 0 && caller.encoding === 'websocket' ? [CLUSTER_SECRET] : []),
+    ];
+  }
+
+  /** Processes the client's next SASL message. @throws KafkaError */
+  async next(from: RequestContext, message: Uint8Array): Promise<LoginStep> {
+    const { caller } = from;
+    const attempt = this.#attempts.get(caller);
+    // Remove the attempt during the check, so that a concurrent message on the connection is rejected.
+    this.#attempts.delete(caller);
+    if (!attempt)
+      throw new KafkaError('ILLEGAL_SASL_STATE', 'send SaslHandshake first to select a mechanism');
+    this.#checking.add(caller);
+    try {
+      const step = await this.#check(caller, attempt, message);
+      if (step.done) return this.#accept(from, attempt.mechanism, step.value);
+      this.#attempts.set(caller, attempt);
+      return { answer: step.value, sessionLifetimeMs: 0 };
+    } catch (error) {
+      await this.#failed(from, attempt.mechanism, error);
+      throw error;
+    } finally {
+      this.#checking.delete(caller);
+    }
+  }
+
+  #check(
+    caller: Caller,
+    { mechanism, exchange }: Attempt,
+    message: Uint8Array,
+  ): Promise<IteratorResult<Uint8Array, Proved>> {
+    const { bytesBeforeLoginMax } = this.#options.limits ?? DEFAULT_LIMITS;
+    // Node failures are counted separately, so that a client with a wrong password cannot lock out a node on
+    // its host.
+    const kind = mechanism === CLUSTER_SECRET ? NODE : USER;
+    return this.#limiter.check(`${kind} ${caller.remote.replace(/:\d+$/, '')}`, () => {
+      if (message.length > bytesBeforeLoginMax)
+        throw new LoginError(
+          '',
+          `the message exceeds limits.bytesBeforeLoginMax (${bytesBeforeLoginMax} bytes)`,
+        );
+      return exchange.next(message);
+    });
+  }
+
+  /** Closes the connection if its SASL session has expired. As in Kafka, this is checked on the next request. */
+  closeIfEnded({ caller, clientId }: RequestContext): boolean {
+    const session = this.#sessions.get(caller);
+    const { clock, meter = silentMeter } = this.#options;
+    if (session === undefined || clock.monotonicMs() < session.endsAtMs) return false;
+    this.#logger.info(
+      { ...session.principal, clientId, remote: caller.remote },
+      'A SASL session has expired',
+    );
+    meter.counter(BROKER_METRICS.endedLogins).add();
+    caller.close('the SASL session has expired');
+    return true;
+  }
+
+  #accept({ caller }: RequestContext, mechanism: string, { user, answer, untilMs }: Proved): LoginStep {
+    const principal = { type: mechanism === CLUSTER_SECRET ? NODE : USER, name: user };
+    const before = this.#sessions.get(caller)?.principal ?? principal;
+    if (principalText(before) !== principalText(principal))
+      throw new LoginError(user, 'this connection is already authenticated as another user');
+    const { clock, connectionsMaxReauthMs, logger } = this.#options;
+    const lifetimeMs = Math.min(
+      untilMs === undefined ? Number.POSITIVE_INFINITY : Math.max(untilMs - clock.wallMs(), 1),
+      principal.type === USER && connectionsMaxReauthMs > 0
+        ? connectionsMaxReauthMs
+        : Number.POSITIVE_INFINITY,
+    );
+    this.#sessions.set(caller, { principal, endsAtMs: clock.monotonicMs() + lifetimeMs });
+    caller.identify(principal);
+    logger.debug({ ...principal, mechanism, remote: caller.remote }, 'A caller authenticated');
+    return { answer, sessionLifetimeMs: Number.isFinite(lifetimeMs) ? Math.ceil(lifetimeMs) : 0 };
+  }
+
+  #exchangeFor(caller: Caller, mechanism: string): Exchange | AsyncExchange | undefined {
+    if (!this.offeredTo(caller).includes(mechanism)) return undefined;
+    const { tokens } = this.#options;
+    const [first, ...others] = this.#ofNodes;
+    if (mechanism === CLUSTER_SECRET && first)
+      return scramExchange('sha256', () => [first, ...others], this.#crypto);
+    if (mechanism === BEARER && tokens) return bearerExchange(tokens);
+    if (mechanism === 'PLAIN') {
+      const findAll = (user: string) => SCRAM_NAMES.map((name) => this.#credentialOf(user, name));
+      return plainExchange(findAll, nodeDigests, this.#options.pbkdf2 ?? nodeDigests.pbkdf2);
+    }
+    const name = mechanism as ScramMechanism;
+    return scramExchange(
+      SCRAM_MECHANISMS[name].hash,
+      (user) => [this.#credentialOf(user, name)],
+      this.#crypto,
+    );
+  }
+
+  #credentialOf(user: string, mechanism: ScramMechanism): ScramCredential & { readonly hash: HashName } {
+    const image = this.#options.image();
+    const { number, hash } = SCRAM_MECHANISMS[mechanism];
+    // The fake is computed for existing users too, so that timing does not reveal whether a user exists.
+    const fake = this.#fakes.of(image, user, mechanism);
+    return { ...(image.scramCredentials.get(credentialKey({ user, mechanism: number })) ?? fake), hash };
+  }
+
+  async #failed({ caller, clientId }: RequestContext, mechanism: string, error: unknown): Promise<void> {
+    const { timers, meter = silentMeter } = this.#options;
+    this.#refused.add(caller);
+    const isUnchecked = error instanceof TooManyFailuresError;
+    meter
+      .counter(BROKER_METRICS.failedLogins, isUnchecked ? 'loginFailureRatePerAddressMax' : 'credentials')
+      .add();
+    const user = error instanceof LoginError ? error.user : undefined;
+    const { message: reason } = error as Error;
+    const fields = { user, mechanism, clientId, remote: caller.remote, reason };
+    this.#logger.warn(
+      fields,
+      isUnchecked ? 'Authentication was rejected by the rate limit' : 'Authentication failed',
+    );
+    await new Promise<void>((resolve) => timers.set(FAILURE_DELAY_MS, resolve));
+    // Clients give up after an error response, but retry after a disconnect, and these credentials may be right.
+    if (isUnchecked) caller.close(reason);
+    // Close after the error response has been sent.
+    else timers.soon(() => caller.close('authentication failed'));
+  }
+}
+
+/** True for a caller on this machine. */
+const isLocal = ({ remote }: Caller): boolean => /^(::ffff:)?127\.|^::1:/.test(remote);

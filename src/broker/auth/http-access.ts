@@ -1,0 +1,183 @@
+import type { MetadataImage } from '../../metadata/image.ts';
+import type { Clock, HttpRequest, HttpResponse } from '../../platform/ports.ts';
+import type { Operation, Resource } from '../../protocol/access.ts';
+import { ANONYMOUS, type Principal } from '../../security/principal.ts';
+import { BEARER, bearerMessage } from '../../security/token-client.ts';
+import type { BrokerContext } from '../context.ts';
+import type { Action } from '../logging/audit.ts';
+import type { RequestContext } from '../request-context.ts';
+import { TooManyFailuresError } from './failure-limiter.ts';
+
+type Sent = Pick<HttpRequest, 'remote' | 'isEncrypted' | 'headers'>;
+
+const API = 'HTTP';
+/**
+ * Verified credentials are cached per connection for this long, because password hashing is deliberately
+ * slow.
+ */
+const KNOWN_FOR_MS = 60_000;
+const KNOWN_MAX = 1_000;
+
+const LOG_IN: HttpResponse = {
+  status: 401,
+  body: 'authenticate with a username and password\n',
+  headers: { 'www-authenticate': 'Basic realm="odradek", charset="UTF-8"' },
+};
+
+interface Known {
+  readonly authorization: string;
+  /** The stored credentials at the time of the check. Any change to them invalidates this entry. */
+  readonly credentials: MetadataImage['scramCredentials'];
+  readonly principal: Principal;
+  readonly untilMs: number;
+}
+
+type Context = Pick<BrokerContext, 'access' | 'audit' | 'logins' | 'image'>;
+
+/**
+ * Authenticates and authorizes HTTP requests, with Basic authentication (RFC 7617) or a bearer token (RFC
+ * 6750).
+ */
+export class HttpAccess {
+  readonly #context: Context;
+  readonly #clock: Clock;
+  /**
+   * Verified credentials by connection. A cache by IP address would let other clients at that address guess
+   * passwords without their failures being counted.
+   */
+  readonly #known = new Map<string, Known>();
+
+  constructor(context: Context, clock: Clock) {
+    this.#context = context;
+    this.#clock = clock;
+  }
+
+  /** Returns an error response if the caller is unauthenticated or unauthorized, and undefined otherwise. */
+  refusal(
+    request: Sent,
+    operation: Operation,
+    resourceType: Resource,
+    resource: string,
+  ): Promise<HttpResponse | undefined> {
+    return this.#refusal(senderOf(request), request, { operation, resourceType, resource });
+  }
+
+  /**
+   * Authorizes and executes a mutating request, and adds the change to the audit log. `reword` converts a
+   * rejection to the route's own error format.
+   */
+  async change(
+    request: Sent & Pick<HttpRequest, 'method' | 'url'>,
+    action: Action,
+    carryOut: () => Promise<HttpResponse>,
+    reword: (refusal: HttpResponse) => HttpResponse,
+  ): Promise<HttpResponse> {
+    const from = senderOf(request);
+    const refusal = await this.#refusal(from, request, action);
+    if (refusal) return reword(refusal);
+    const answer = await carryOut();
+    const { status, body } = answer;
+    // After an error of the server, such as a timeout, the change may still have been made.
+    if (status < 300 || status >= 500) {
+      const detail = { method: request.method, path: request.url, status, response: body };
+      this.#context.audit.changed(API, from, {
+        ...action,
+        detail,
+        outcome: status < 300 ? 'done' : 'unknown',
+      });
+    }
+    return answer;
+  }
+
+  async #refusal(from: RequestContext, { headers }: Sent, action: Action): Promise<HttpResponse | undefined> {
+    const { access, audit } = this.#context;
+    const { operation, resourceType, resource } = action;
+    const failure =
+      headers.authorization === undefined ? undefined : await this.#logIn(from, headers.authorization);
+    if (!failure && access.may(from, operation, resourceType, resource)) return undefined;
+    audit.denied(API, from, [action]);
+    if (failure) return { ...failure, headers: { ...failure.headers, connection: 'close' } };
+    if (from.caller.principal === ANONYMOUS) return LOG_IN;
+    return {
+      status: 403,
+      body: `the caller is not authorized to ${operation} ${resourceType} ${resource}\n`,
+    };
+  }
+
+  /** Authenticates the caller. Returns an error response on failure. */
+  async #logIn(from: RequestContext, authorization: string): Promise<HttpResponse | undefined> {
+    const { caller } = from;
+    const { logins, image } = this.#context;
+    const { scramCredentials } = image();
+    const nowMs = this.#clock.monotonicMs();
+    const known = this.#known.get(caller.remote);
+    if (
+      known?.authorization === authorization &&
+      known.credentials === scramCredentials &&
+      nowMs < known.untilMs
+    ) {
+      caller.identify(known.principal);
+      return undefined;
+    }
+    let lifetimeMs: number;
+    try {
+      const isToken = /^Bearer /i.test(authorization);
+      logins.begin(from, isToken ? BEARER : 'PLAIN');
+      const message = isToken ? bearerMessage(authorization) : plainMessage(authorization);
+      lifetimeMs = (await logins.next(from, message)).sessionLifetimeMs || KNOWN_FOR_MS;
+    } catch (error) {
+      if (!(error instanceof TooManyFailuresError)) return LOG_IN;
+      return { status: 429, body: `${error.message}\n`, headers: { 'retry-after': '1' } };
+    }
+    if (this.#known.size >= KNOWN_MAX) this.#known.clear();
+    const untilMs = nowMs + Math.min(lifetimeMs, KNOWN_FOR_MS);
+    this.#known.set(caller.remote, {
+      authorization,
+      credentials: scramCredentials,
+      principal: caller.principal,
+      untilMs,
+    });
+    return undefined;
+  }
+}
+
+/** Converts a Basic `Authorization` header to a SASL PLAIN message. @throws Error if the header is malformed */
+function plainMessage(authorization: string): Uint8Array {
+  const [, encoded = ''] = /^Basic +(\S+)$/i.exec(authorization) ?? [];
+  const [name, password] = split(atob(encoded));
+  return new TextEncoder().encode(`\0${name}\0${password}`);
+}
+
+/** Decodes the output of `atob` (one character per UTF-8 byte) and splits it into username and password. */
+function split(bytes: string): readonly [name: string, password: string] {
+  const credentials = new TextDecoder().decode(Uint8Array.from(bytes, (each) => each.charCodeAt(0)));
+  const at = credentials.indexOf(':');
+  return at < 0 ? [credentials, ''] : [credentials.slice(0, at), credentials.slice(at + 1)];
+}
+
+/** Adapts an HTTP request to the `RequestContext` that authentication and authorization expect. */
+function senderOf({ remote, isEncrypted }: Sent): RequestContext {
+  let principal = ANONYMOUS;
+  return {
+    clientId: null,
+    apiVersion: 0,
+    reserveResponse: (bytesMax) => bytesMax,
+    caller: {
+      connectionId: 0,
+      remote,
+      isEncrypted,
+      listener: 'http',
+      encoding: 'kafka',
+      closed: false,
+      get principal() {
+        return principal;
+      },
+      identify: (proved) => {
+        principal = proved;
+      },
+      handOver: () => {},
+      onClose: () => {},
+      close: () => {},
+    },
+  };
+}

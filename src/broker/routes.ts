@@ -1,0 +1,91 @@
+/** Builds the broker's routes by wrapping each API handler with the checks that all requests pass. */
+
+import type { AnyApi } from '../protocol/api.ts';
+import { codeOf } from '../protocol/errors.ts';
+import { SaslAuthenticate } from '../protocol/messages/sasl-authenticate.ts';
+import { SaslHandshake, type SaslHandshakeRequest } from '../protocol/messages/sasl-handshake.ts';
+import type { Fields } from '../security/admission.ts';
+import { CLUSTER_SECRET } from '../security/principal.ts';
+import * as apis from './apis.ts';
+import { authenticated, guarded } from './auth/access-control.ts';
+import type { BrokerContext } from './context.ts';
+import { changesIn, changingRuleOf } from './logging/administrative-changes.ts';
+import { answeringOnce } from './repeated-names.ts';
+import { isPeer, type RequestContext } from './request-context.ts';
+import type { ServedApi } from './serves.ts';
+
+/** One served API; the transport's routes have this shape. */
+export interface BrokerRoute {
+  readonly api: AnyApi;
+  readonly handler: (request: unknown, from: RequestContext) => unknown;
+}
+
+const LOGIN_APIS: ReadonlySet<number> = new Set([SaslHandshake.key, SaslAuthenticate.key]);
+
+export function brokerRoutes(context: BrokerContext): BrokerRoute[] {
+  const isUpToDate = untilRegistered(context);
+  const served: readonly ServedApi[] = Object.values(apis);
+  return served.map(({ api, handler, isPassedOn, isGuardedWithin }) => {
+    const checked = isGuardedWithin ? handler : guarded(api, handler);
+    const permitted = authenticated(api, answeringOnce(api, audited(api, checked)));
+    return {
+      api,
+      handler: async (request, from) => {
+        if ((from.caller.encoding === 'kafka' || isLoginOfUser(api, request)) && !isUpToDate()) {
+          from.caller.close('the node is starting');
+          return undefined;
+        }
+        if (!LOGIN_APIS.has(api.key) && context.logins.closeIfEnded(from)) return undefined;
+        // The forwarding node logs the rejections of a forwarded request, because only it knows the client.
+        const refusals = isPassedOn && isPeer(from) ? undefined : context.refusals;
+        try {
+          const answer = await permitted(context, request, from);
+          refusals?.inAnswer(api.name, request, answer, from);
+          return answer;
+        } catch (error) {
+          refusals?.thrown(api.name, request, error, from);
+          throw error;
+        }
+      },
+    };
+  });
+}
+
+/** Adds an administrative API's changes to the audit log, on the node that the client is connected to. */
+function audited(api: AnyApi, handler: ServedApi['handler']): ServedApi['handler'] {
+  const rule = changingRuleOf(api);
+  if (!rule) return handler;
+  return async (context, request, from) => {
+    const report = (response: unknown) => {
+      if (isPeer(from)) return;
+      for (const change of changesIn(rule, request as Fields, response as Fields))
+        context.audit.changed(api.name, from, change);
+    };
+    let response: unknown;
+    try {
+      response = await handler(context, request, from);
+    } catch (error) {
+      report({ errorCode: codeOf(error) });
+      throw error;
+    }
+    if (response !== undefined) report(response);
+    return response;
+  };
+}
+
+/** True for a user's SASL handshake. Nodes must be able to authenticate before they have loaded any users. */
+const isLoginOfUser = (api: AnyApi, request: unknown): boolean =>
+  api.key === SaslHandshake.key && (request as SaslHandshakeRequest).mechanism !== CLUSTER_SECRET;
+
+/**
+ * Returns a predicate that becomes true once this node has applied its own registration, and therefore all
+ * metadata committed before it started. Until then its topics, leaders and users may be stale or missing.
+ * Kafka clients would treat a missing topic as deleted, and a missing user would look like a wrong password.
+ */
+function untilRegistered({ nodeId, image, brokerEpoch }: BrokerContext): () => boolean {
+  let isRegistered = false;
+  return () => {
+    isRegistered ||= image().brokers.get(nodeId)?.epoch === brokerEpoch();
+    return isRegistered;
+  };
+}

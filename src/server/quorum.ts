@@ -1,0 +1,113 @@
+/** Adapts the Raft layer to the server: its limits, its DescribeQuorum response and its voter change APIs. */
+
+import type { Controller } from '../controller/controller.ts';
+import type { MetadataImage } from '../metadata/image.ts';
+import type { AnyApi, RequestOf } from '../protocol/api.ts';
+import { codeOf, ERROR_CODE, KafkaError } from '../protocol/errors.ts';
+import { AddRaftVoter, type VoterChangeResponse } from '../protocol/messages/add-raft-voter.ts';
+import type { DescribeQuorumResponse } from '../protocol/messages/describe-quorum.ts';
+import { RemoveRaftVoter } from '../protocol/messages/remove-raft-voter.ts';
+import { OLDEST_PROTOCOL_VERSION } from '../protocol/protocol-version.ts';
+import type { QuorumDescription, ReplicaDescription } from '../raft/describe.ts';
+import { DEFAULT_RAFT_NODE_LIMITS, type RaftNode, type RaftNodeLimits } from '../raft/raft-node.ts';
+import type { VoterChange } from '../raft/types.ts';
+import type { NodeConfig } from './config.ts';
+import { NODE_LISTENER } from './listener-config.ts';
+import { addressOf } from './voter-addresses.ts';
+
+/** Converts the Raft node's view of the quorum to a DescribeQuorum response. */
+export function quorumResponse(
+  quorum: QuorumDescription | undefined,
+  catalogue: ReturnType<Controller['catalogue']>,
+): DescribeQuorumResponse {
+  return {
+    errorCode: 0,
+    leaderId: quorum?.leaderId ?? -1,
+    leaderEpoch: quorum?.epoch ?? 0,
+    highWatermark: quorum?.commitIndex ?? 0,
+    currentVoters: quorum?.voters.map(replica) ?? [],
+    observers: quorum?.observers.map(replica) ?? [],
+    catalogueLevel: catalogue?.level ?? OLDEST_PROTOCOL_VERSION,
+    catalogueHeldBackBy: [...(catalogue?.heldBackBy ?? [])],
+  };
+}
+
+function replica({ id, directoryId, matchIndex, lastContactMsAgo }: ReplicaDescription) {
+  return {
+    replicaId: id,
+    directoryId,
+    logEndOffset: matchIndex,
+    lastResponseMsAgo: Math.round(lastContactMsAgo),
+  };
+}
+
+/** The limits of the quorum that follow from a node's config. */
+export function quorumLimits({ limits, replaceWipedVoters }: NodeConfig): Partial<RaftNodeLimits> {
+  // Peers close the connection on an oversized request, which would then be retried forever. A quarter of the
+  // limit is reserved for encoding overhead.
+  const bytesMax = Math.floor(0.75 * limits.requestBytesMax);
+  const { appendBytesMax, snapshotChunkBytes, proposalBytesMax, observerTimeoutMs } =
+    DEFAULT_RAFT_NODE_LIMITS;
+  return {
+    electionTimeoutMs: limits.electionTimeoutMs,
+    electionTimeoutMsMax: limits.electionTimeoutMs * 2,
+    checkQuorumMs: limits.electionTimeoutMs,
+    heartbeatMs: limits.raftHeartbeatMs,
+    // Observers only respond to the leader's requests, so their timeout scales with the election timeout.
+    observerTimeoutMs: Math.max(observerTimeoutMs, 3 * limits.electionTimeoutMs),
+    snapshotEntries: limits.raftSnapshotEntries,
+    wipedVoterTimeoutMs: replaceWipedVoters ? limits.wipedVoterTimeoutMs : Number.POSITIVE_INFINITY,
+    appendBytesMax: Math.min(appendBytesMax, bytesMax),
+    snapshotChunkBytes: Math.min(snapshotChunkBytes, bytesMax),
+    proposalBytesMax: Math.min(proposalBytesMax, bytesMax),
+  };
+}
+
+/** The time to wait when the request does not set one. */
+const TIMEOUT_MS = 10_000;
+/** Subtracted from the request's timeout, so that the response arrives before the forwarding node times out. */
+const ANSWER_MS = 250;
+
+/** Handles AddRaftVoter and RemoveRaftVoter (KIP-853) on the quorum leader. */
+export class VoterChanges {
+  readonly #raft: RaftNode;
+  readonly #image: () => MetadataImage;
+
+  constructor(raft: RaftNode, image: () => MetadataImage) {
+    this.#raft = raft;
+    this.#image = image;
+  }
+
+  /** True if this class handles the API. */
+  has({ key }: AnyApi): boolean {
+    return key === AddRaftVoter.key || key === RemoveRaftVoter.key;
+  }
+
+  /**
+   * @throws KafkaError NOT_CONTROLLER if another node is the leader. Other errors are returned in the
+   * response.
+   */
+  async handle(api: AnyApi, request: unknown): Promise<VoterChangeResponse> {
+    const { clusterId, timeoutMs } = request as { clusterId: string | null; timeoutMs?: number };
+    try {
+      if (clusterId !== null && clusterId !== this.#raft.clusterId) {
+        throw new KafkaError('INCONSISTENT_CLUSTER_ID', `this is cluster ${this.#raft.clusterId}`);
+      }
+      const waitMs = timeoutMs !== undefined && timeoutMs > 0 ? timeoutMs : TIMEOUT_MS;
+      await this.#raft.changeVoters(this.#changeOf(api, request), Math.max(0, waitMs - ANSWER_MS));
+      return { throttleTimeMs: 0, errorCode: ERROR_CODE.NONE, errorMessage: null };
+    } catch (error) {
+      if (!(error instanceof KafkaError) || error.code === 'NOT_CONTROLLER') throw error;
+      return { throttleTimeMs: 0, errorCode: codeOf(error), errorMessage: error.message };
+    }
+  }
+
+  #changeOf(api: AnyApi, request: unknown): VoterChange {
+    const { voterId: id, voterDirectoryId: directoryId } = request as RequestOf<typeof RemoveRaftVoter>;
+    if (api.key === RemoveRaftVoter.key) return { kind: 'remove', voter: { id, directoryId } };
+    const { listeners } = request as RequestOf<typeof AddRaftVoter>;
+    const given = listeners.find(({ name }) => name === NODE_LISTENER);
+    const endpoint = given ? { host: given.host, port: given.port } : addressOf(this.#image(), id);
+    return { kind: 'add', voter: { id, directoryId, endpoint } };
+  }
+}

@@ -1,0 +1,100 @@
+import type { AccessControlOptions } from '../broker/auth/access-control.ts';
+import { nodeDigests } from '../platform/crypto/digests.ts';
+import type { Platform, Random } from '../platform/ports.ts';
+import { isLoopback } from '../platform/text/address.ts';
+import { mappingOf } from '../security/mapping-rules.ts';
+import { CLUSTER_SECRET, NODE, type Principal, USER } from '../security/principal.ts';
+import { ScramClient } from '../security/scram-client.ts';
+import { escapedTwice } from '../security/subject-names.ts';
+import type { TokenCheck } from '../security/tokens.ts';
+import { issuerKeys } from '../transport/issuer-keys.ts';
+import { type Login, saslLogin } from '../transport/login.ts';
+import type { NodeConfig } from './config.ts';
+import { type ListenerConfig, listenerConfigs, NODE_LISTENER } from './listener-config.ts';
+
+/**
+ * Returns the SASL client with which this node authenticates to other nodes. SCRAM never sends the cluster
+ * secret itself. With `acceptUnprovenNodes`, nodes that do not have the secret yet are contacted without
+ * authentication.
+ */
+export function nodeLogin({ nodeId, security }: NodeConfig, random: Random): Login | undefined {
+  const { clusterSecret: password, acceptUnprovenNodes: isOptional } = security;
+  if (password === undefined) return undefined;
+  const scram = new ScramClient({ username: `node-${nodeId}`, password }, nodeDigests, random);
+  return saslLogin({ mechanism: CLUSTER_SECRET, messages: () => scram.messages(), isOptional });
+}
+
+/**
+ * Returns a function that maps a certificate subject to a node or user principal, or to undefined if no rule
+ * matches.
+ */
+export function certificatePrincipal({ principalMapping, nodeSubject }: NodeConfig['security']['tls']) {
+  const nameOf = mappingOf(principalMapping);
+  const ofNodes = nodeSubject === undefined ? undefined : new RegExp(`^(?:${nodeSubject})$`);
+  return (subject: string): Principal | undefined => {
+    if (ofNodes?.test(subject) || ofNodes?.test(escapedTwice(subject))) return { type: NODE, name: subject };
+    const name = nameOf(subject);
+    return name === undefined ? undefined : { type: USER, name };
+  };
+}
+
+/** Returns whether nodes have credentials: a cluster secret or node certificates. */
+export const haveNodesProof = ({ security }: NodeConfig): boolean =>
+  security.clusterSecret !== undefined || security.tls.nodeSubject !== undefined;
+
+/**
+ * Returns whether a caller must authenticate to be treated as a node. Otherwise a node's client id is enough.
+ */
+export const mustNodesAuthenticate = (config: NodeConfig): boolean =>
+  haveNodesProof(config) && !config.security.acceptUnprovenNodes;
+
+/**
+ * Returns a predicate for the listeners on which every connection must authenticate. The inter-node listener
+ * qualifies only if nodes must authenticate too.
+ */
+export function mustLogIn(config: NodeConfig): (listener: string) => boolean {
+  const names = listenerConfigs(config)
+    .filter(
+      ({ name, loginRequired }) => loginRequired && (name !== NODE_LISTENER || mustNodesAuthenticate(config)),
+    )
+    .map(({ name }) => name);
+  return (listener) => names.includes(listener);
+}
+
+/** Extracts the authorization settings from a node's config. */
+export function accessRules(config: NodeConfig): AccessControlOptions {
+  const loginRequiredAt = new Map(
+    listenerConfigs(config).map(({ name, loginRequired }) => [name, loginRequired]),
+  );
+  return { ...config.security, haveNodesProof: haveNodesProof(config), loginRequiredAt };
+}
+
+/** Extracts the authentication settings from a node's config. */
+export function loginRules(
+  { security, limits }: NodeConfig,
+  { clock, pbkdf2 }: Pick<Platform, 'clock' | 'pbkdf2'>,
+) {
+  const { clusterSecret, acceptedClusterSecrets, connectionsMaxReauthMs, oauthBearer } = security;
+  const { jwksEndpointUrl, ...rules } = oauthBearer;
+  const tokens: TokenCheck | undefined =
+    jwksEndpointUrl === undefined ? undefined : { rules, keys: issuerKeys(jwksEndpointUrl, clock), clock };
+  const clusterSecrets = clusterSecret === undefined ? [] : [clusterSecret, ...acceptedClusterSecrets];
+  return { clusterSecrets, connectionsMaxReauthMs, tokens, limits, pbkdf2 };
+}
+
+/**
+ * Returns the names of the listeners that are reachable from other machines and do not require
+ * authentication.
+ */
+export function openListeners(config: NodeConfig): string[] {
+  const { acls, allowEveryoneIfNoAclFound, acceptUnprovenNodes } = config.security;
+  const isAnybodyANode = !haveNodesProof(config) || acceptUnprovenNodes;
+  const isOpen = ({ host, encoding, tls, loginRequired }: ListenerConfig) => {
+    if (isLoopback(host) || (tls?.isRequired && tls.clientCertificates === 'required')) return false;
+    const isAnybodyAClient = !loginRequired && (!acls || allowEveryoneIfNoAclFound);
+    return isAnybodyAClient || (encoding === 'websocket' && isAnybodyANode);
+  };
+  return listenerConfigs(config)
+    .filter(isOpen)
+    .map(({ name }) => name);
+}
