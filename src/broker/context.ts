@@ -14,7 +14,7 @@ import type { Api } from '../protocol/api.ts';
 import type { DescribeQuorumResponse } from '../protocol/messages/describe-quorum.ts';
 import type { ReplicaManager } from '../replication/replica-manager.ts';
 import type { AccessControl } from './auth/access-control.ts';
-import type { Logins } from './auth/authenticator.ts';
+import type { Authenticator } from './auth/authenticator.ts';
 import type { FetchSessionCache } from './fetch-sessions/cache.ts';
 import type { Audit } from './logging/audit.ts';
 import type { Rejections } from './logging/rejections.ts';
@@ -31,10 +31,10 @@ export interface BrokerContext {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly logger: Logger;
-  readonly refusals: Rejections;
+  readonly rejections: Rejections;
   readonly audit: Audit;
   readonly access: AccessControl;
-  readonly logins: Logins;
+  readonly authenticator: Authenticator;
   readonly replicas: Replicas;
   /** The disk of the partitions' logs. */
   readonly disk: Pick<Disk, 'space'>;

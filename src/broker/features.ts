@@ -9,7 +9,7 @@ import { PROTOCOL_VERSION } from '../protocol/protocol-version.ts';
 /** The Kafka release whose admin APIs are implemented. Tools use it to choose their requests. */
 export const METADATA_VERSION = { name: '4.0-IV3', level: 25 } as const;
 
-export const LEVELS: ReadonlyMap<string, number> = new Map([
+export const KAFKA_FEATURE_LEVELS: ReadonlyMap<string, number> = new Map([
   ['metadata.version', METADATA_VERSION.level],
   /** Server-side partition assignment (KIP-848). */
   ['group.version', 1],
@@ -24,8 +24,12 @@ export const FEATURES: Pick<
   ApiVersionsResponse,
   'supportedFeatures' | 'finalizedFeatures' | 'finalizedFeaturesEpoch'
 > = {
-  supportedFeatures: Array.from(LEVELS, ([name, level]) => ({ name, minVersion: level, maxVersion: level })),
-  finalizedFeatures: Array.from(LEVELS, ([name, level]) => ({
+  supportedFeatures: Array.from(KAFKA_FEATURE_LEVELS, ([name, level]) => ({
+    name,
+    minVersion: level,
+    maxVersion: level,
+  })),
+  finalizedFeatures: Array.from(KAFKA_FEATURE_LEVELS, ([name, level]) => ({
     name,
     minVersionLevel: level,
     maxVersionLevel: level,

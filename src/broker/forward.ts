@@ -6,9 +6,9 @@ import type { BrokerContext } from './context.ts';
 import { isPeer } from './request-context.ts';
 import { type ServedApi, serves } from './serves.ts';
 
-interface AskOptions<Response> {
+interface SendOptions<Response> {
   /** True if the request is idempotent, so that it can be retried after a lost response. */
-  readonly isRepeatable?: boolean;
+  readonly isIdempotent?: boolean;
   /** The timeout of one attempt. It can be short, because a hung controller is soon replaced. */
   readonly attemptTimeoutMs?: number;
   /** Returns true if the response shows that its sender is not the active controller. */
@@ -22,16 +22,16 @@ interface AskOptions<Response> {
  * A request whose response was lost may have been executed, and a retry would then fail, for example with
  * TOPIC_ALREADY_EXISTS. So a request is retried only if it was definitely rejected or is idempotent.
  */
-export async function askController<Request, Response>(
+export async function sendToController<Request, Response>(
   context: BrokerContext,
   api: Api<Request, Response>,
   request: Request,
   timeoutMs: number,
   {
-    isRepeatable = false,
+    isIdempotent = false,
     attemptTimeoutMs = Number.POSITIVE_INFINITY,
     isMoved = isNotController,
-  }: AskOptions<Response> = {},
+  }: SendOptions<Response> = {},
 ): Promise<Response> {
   const { controller, clock, config } = context;
   const waitMs = Math.min(
@@ -46,8 +46,8 @@ export async function askController<Request, Response>(
       if (!isMoved(response)) return response;
     } catch (error) {
       if ((error as { readonly code?: unknown } | null)?.code === 'unsupported-version') throw notServed(api);
-      const mayRepeat = isSurelyRefused(error) || (isRepeatable && isLost(error));
-      if (!mayRepeat) throw asTimeout(error);
+      const mayRetry = isDefinitelyRejected(error) || (isIdempotent && isLost(error));
+      if (!mayRetry) throw asTimeout(error);
       context.logger.debug({ api: api.name, error }, 'A request to the controller failed');
     }
     if (clock.monotonicMs() + config.controllerRetryIntervalMs >= deadlineMs) {
@@ -61,7 +61,7 @@ export async function askController<Request, Response>(
  * Serves a client API by forwarding it to the controller, within the request's `timeoutMs`. `translate`
  * converts requests of older versions to the form that the controller expects.
  */
-export function passedOn<Request, Response>(
+export function forwardedToController<Request, Response>(
   api: Api<Request, Response>,
   translate: (request: Complete<Request>) => Request = (request) => request as Request,
 ): ServedApi {
@@ -71,7 +71,7 @@ export function passedOn<Request, Response>(
       const translated = translate(request);
       if (!isPeer(from)) {
         const { timeoutMs = 0 } = request as { readonly timeoutMs?: number };
-        return await askController(context, api, translated, timeoutMs);
+        return await sendToController(context, api, translated, timeoutMs);
       }
       return await context.controller.handle(api, translated).catch((error: unknown) => {
         // If the outcome of a change is unknown, the error must not be NOT_CONTROLLER: the forwarding node
@@ -79,7 +79,7 @@ export function passedOn<Request, Response>(
         throw asTimeout(error);
       });
     },
-    { isPassedOn: true },
+    { isForwarded: true },
   );
 }
 
@@ -105,7 +105,7 @@ function isNotController(response: unknown): boolean {
 }
 
 /** True if the request was definitely not executed: it was explicitly rejected or never sent. */
-function isSurelyRefused(error: unknown): boolean {
+function isDefinitelyRejected(error: unknown): boolean {
   if (error instanceof UndecidedChange) return false;
   if (error instanceof KafkaError)
     return error.code === 'NOT_CONTROLLER' || error.code === 'BROKER_NOT_AVAILABLE';

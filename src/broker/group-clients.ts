@@ -7,9 +7,9 @@ import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
 import type { ConsumerGroupHeartbeatRequest } from '../protocol/messages/consumer-group-heartbeat.ts';
 import { ANONYMOUS, principalText } from '../security/principal.ts';
 import type { BrokerContext } from './context.ts';
-import { onHangUp, type RequestContext } from './request-context.ts';
+import { closeCallbacks, type RequestContext } from './request-context.ts';
 
-export function watch(
+export function watchMember(
   { coordinator }: BrokerContext,
   {
     groupId,
@@ -19,9 +19,9 @@ export function watch(
   { caller }: RequestContext,
 ): void {
   const key = `${groupId} ${memberId}`;
-  if (memberEpoch < 0) onHangUp(caller).delete(key);
+  if (memberEpoch < 0) closeCallbacks(caller).delete(key);
   else
-    onHangUp(caller).set(key, () => {
+    closeCallbacks(caller).set(key, () => {
       // A client with a blocked event loop misses pings, so a ping timeout is left to the session timeout to
       // handle.
       if (!caller.timedOut) coordinator.memberDisconnected(groupId, memberId, caller.connectionId);
@@ -34,18 +34,18 @@ export function watch(
  */
 export function ownerOf({ access }: BrokerContext, { caller }: RequestContext): string | null {
   const principal = principalText(caller.principal);
-  return access.isOn || principal !== principalText(ANONYMOUS) ? principal : null;
+  return access.isEnabled || principal !== principalText(ANONYMOUS) ? principal : null;
 }
 
 export function clientOf(context: BrokerContext, from: RequestContext): ClientInfo {
   const { access, image } = context;
   const { caller, clientId } = from;
-  const hasRights = access.isOn && image().catalogueLevel >= FEATURE_LEVEL.memberPrincipals;
+  const storesPrincipal = access.isEnabled && image().catalogueLevel >= FEATURE_LEVEL.memberPrincipals;
   return {
     clientId: clientId ?? '',
     // The port is left out, because it changes with each connection while the member stays the same.
     clientHost: caller.remote.replace(/:\d+$/, ''),
-    ...(hasRights && { principal: principalText(caller.principal) }),
+    ...(storesPrincipal && { principal: principalText(caller.principal) }),
     owner: ownerOf(context, from),
     connectionId: caller.connectionId,
     heedsTimeouts: caller.encoding === 'websocket',
@@ -56,13 +56,13 @@ export function clientOf(context: BrokerContext, from: RequestContext): ClientIn
 export async function unlessAbandoned<Response>(
   { caller }: RequestContext,
   abandon: () => void,
-  answered: Promise<Response>,
+  response: Promise<Response>,
 ): Promise<Response> {
-  const actions = onHangUp(caller);
-  actions.set(answered, abandon);
+  const actions = closeCallbacks(caller);
+  actions.set(response, abandon);
   try {
-    return await answered;
+    return await response;
   } finally {
-    actions.delete(answered);
+    actions.delete(response);
   }
 }

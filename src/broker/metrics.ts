@@ -1,7 +1,7 @@
 import type { Metric } from '../platform/ports.ts';
 
 export const BROKER_METRICS = {
-  refusals: {
+  rejections: {
     name: 'odradek_refusals_total',
     type: 'counter',
     labels: ['api', 'error'],
@@ -43,14 +43,14 @@ export const BROKER_METRICS = {
     worry:
       'it keeps growing: a producer uses the wrong serializer or subject, or the topic _schemas cannot be read',
   },
-  failedLogins: {
+  failedAuthentications: {
     name: 'odradek_failed_logins_total',
     type: 'counter',
     labels: ['reason'],
     help: 'Failed SASL and HTTP authentications, by reason: invalid (credentials) or rate-limited (loginFailureRatePerAddressMax)',
     worry: 'it keeps growing: a client has outdated credentials, or somebody is guessing passwords',
   },
-  endedLogins: {
+  expiredSessions: {
     name: 'odradek_ended_logins_total',
     type: 'counter',
     help: 'Connections closed because the client did not re-authenticate before its session expired',

@@ -11,7 +11,7 @@ import { isPeer } from './request-context.ts';
 import type { ServedApi } from './serves.ts';
 
 /** Wraps a handler to remove duplicates from the lists that the API declares as `distinct`. */
-export function answeringOnce({ distinct }: AnyApi, handler: ServedApi['handler']): ServedApi['handler'] {
+export function deduplicated({ distinct }: AnyApi, handler: ServedApi['handler']): ServedApi['handler'] {
   if (!distinct) return handler;
   const [inRequest = [], inResponse = []] = [distinct.request, distinct.response].map((paths) =>
     paths?.map((path) => path.split('.')),
@@ -19,10 +19,10 @@ export function answeringOnce({ distinct }: AnyApi, handler: ServedApi['handler'
   return (context, request, from) => {
     // Skip requests from nodes: they contain no duplicates, and follower fetches are the hottest path.
     if (isPeer(from)) return handler(context, request, from);
-    const response = handler(context, withoutRepetitions(request as Fields, inRequest, true), from);
+    const response = handler(context, withoutDuplicates(request as Fields, inRequest, true), from);
     if (inResponse.length === 0) return response;
     return Promise.resolve(response).then(
-      (all) => all && withoutRepetitions(all as Fields, inResponse, false),
+      (all) => all && withoutDuplicates(all as Fields, inResponse, false),
     );
   };
 }
@@ -40,7 +40,7 @@ const nothingSeen = (): Seen => ({ items: new Map(), within: new Map() });
  * consumers rotate partitions for fairness (KIP-74).
  * @throws KafkaError if `mustAgree` is set and a duplicate differs from the first occurrence
  */
-function withoutRepetitions(message: Fields, paths: readonly string[][], mustAgree: boolean): Fields {
+function withoutDuplicates(message: Fields, paths: readonly string[][], mustAgree: boolean): Fields {
   const prune = (owner: Fields, [field = '', ...inner]: readonly string[], seen: Seen): Fields => {
     const items = owner[field];
     if (!Array.isArray(items)) return owner;

@@ -92,7 +92,11 @@ export function isAtLeast(
 }
 
 /** Replaces PRODUCER_FENCED with INVALID_PRODUCER_EPOCH for request versions below `fencedSince`. */
-export const knownTo = (from: RequestContext, fencedSince: number, errorCode: number): number =>
+export const compatibleFencingError = (
+  from: RequestContext,
+  fencedSince: number,
+  errorCode: number,
+): number =>
   errorCode === ERROR_CODE.PRODUCER_FENCED && !isAtLeast(from, fencedSince)
     ? ERROR_CODE.INVALID_PRODUCER_EPOCH
     : errorCode;
@@ -105,7 +109,7 @@ const watched = new WeakMap<Caller, Map<unknown, () => void>>();
  * Returns the callbacks to run when a connection closes. They are keyed so that they can be canceled, and
  * share one close listener per connection.
  */
-export function onHangUp(caller: Caller): Map<unknown, () => void> {
+export function closeCallbacks(caller: Caller): Map<unknown, () => void> {
   const known = watched.get(caller);
   if (known) return known;
   const actions = new Map<unknown, () => void>();

@@ -9,8 +9,8 @@ import { CLUSTER_SECRET } from '../security/principal.ts';
 import * as apis from './apis.ts';
 import { authenticated, guarded } from './auth/access-control.ts';
 import type { BrokerContext } from './context.ts';
-import { changesIn, changingRuleOf } from './logging/administrative-changes.ts';
-import { answeringOnce } from './repeated-names.ts';
+import { administrativeRuleOf, changesIn } from './logging/administrative-changes.ts';
+import { deduplicated } from './repeated-names.ts';
 import { isPeer, type RequestContext } from './request-context.ts';
 import type { ServedApi } from './serves.ts';
 
@@ -20,30 +20,30 @@ export interface BrokerRoute {
   readonly handler: (request: unknown, from: RequestContext) => unknown;
 }
 
-const LOGIN_APIS: ReadonlySet<number> = new Set([SaslHandshake.key, SaslAuthenticate.key]);
+const SASL_APIS: ReadonlySet<number> = new Set([SaslHandshake.key, SaslAuthenticate.key]);
 
 export function brokerRoutes(context: BrokerContext): BrokerRoute[] {
   const isUpToDate = untilRegistered(context);
   const served: readonly ServedApi[] = Object.values(apis);
-  return served.map(({ api, handler, isPassedOn, isGuardedWithin }) => {
-    const checked = isGuardedWithin ? handler : guarded(api, handler);
-    const permitted = authenticated(api, answeringOnce(api, audited(api, checked)));
+  return served.map(({ api, handler, isForwarded, authorizesItself }) => {
+    const checked = authorizesItself ? handler : guarded(api, handler);
+    const permitted = authenticated(api, deduplicated(api, audited(api, checked)));
     return {
       api,
       handler: async (request, from) => {
-        if ((from.caller.encoding === 'kafka' || isLoginOfUser(api, request)) && !isUpToDate()) {
+        if ((from.caller.encoding === 'kafka' || isUserHandshake(api, request)) && !isUpToDate()) {
           from.caller.close('the node is starting');
           return undefined;
         }
-        if (!LOGIN_APIS.has(api.key) && context.logins.closeIfEnded(from)) return undefined;
+        if (!SASL_APIS.has(api.key) && context.authenticator.closeIfExpired(from)) return undefined;
         // The forwarding node logs the rejections of a forwarded request, because only it knows the client.
-        const refusals = isPassedOn && isPeer(from) ? undefined : context.refusals;
+        const rejections = isForwarded && isPeer(from) ? undefined : context.rejections;
         try {
-          const answer = await permitted(context, request, from);
-          refusals?.inAnswer(api.name, request, answer, from);
-          return answer;
+          const response = await permitted(context, request, from);
+          rejections?.inResponse(api.name, request, response, from);
+          return response;
         } catch (error) {
-          refusals?.thrown(api.name, request, error, from);
+          rejections?.thrown(api.name, request, error, from);
           throw error;
         }
       },
@@ -53,7 +53,7 @@ export function brokerRoutes(context: BrokerContext): BrokerRoute[] {
 
 /** Adds an administrative API's changes to the audit log, on the node that the client is connected to. */
 function audited(api: AnyApi, handler: ServedApi['handler']): ServedApi['handler'] {
-  const rule = changingRuleOf(api);
+  const rule = administrativeRuleOf(api);
   if (!rule) return handler;
   return async (context, request, from) => {
     const report = (response: unknown) => {
@@ -74,7 +74,7 @@ function audited(api: AnyApi, handler: ServedApi['handler']): ServedApi['handler
 }
 
 /** True for a user's SASL handshake. Nodes must be able to authenticate before they have loaded any users. */
-const isLoginOfUser = (api: AnyApi, request: unknown): boolean =>
+const isUserHandshake = (api: AnyApi, request: unknown): boolean =>
   api.key === SaslHandshake.key && (request as SaslHandshakeRequest).mechanism !== CLUSTER_SECRET;
 
 /**

@@ -6,12 +6,12 @@ import { type Handler, isPeer } from './request-context.ts';
 
 interface ServesOptions {
   /** True if any broker accepts the request and may forward it to the active controller. */
-  readonly isPassedOn?: boolean;
+  readonly isForwarded?: boolean;
   /**
    * True if the handler calls `guarded` itself, because the request alone does not list all affected
    * resources.
    */
-  readonly isGuardedWithin?: boolean;
+  readonly authorizesItself?: boolean;
 }
 
 /** An API together with its handler. */
@@ -24,15 +24,15 @@ export interface ServedApi extends Required<ServesOptions> {
 export function serves<Request, Response>(
   api: Api<Request, Response>,
   handler: Handler<BrokerContext, Complete<Request>, NoInfer<Response>>,
-  { isPassedOn = false, isGuardedWithin = false }: ServesOptions = {},
+  { isForwarded = false, authorizesItself = false }: ServesOptions = {},
 ): ServedApi {
-  return { api, handler: handler as ServedApi['handler'], isPassedOn, isGuardedWithin };
+  return { api, handler: handler as ServedApi['handler'], isForwarded, authorizesItself };
 }
 
 /** Wraps an ACL API so that clients get SECURITY_DISABLED if this node does not enforce ACLs. */
-export function ifHeeded(served: ServedApi): ServedApi {
+export function requiringAcls(served: ServedApi): ServedApi {
   const handler: ServedApi['handler'] = (context, request, from) => {
-    if (!context.access.isOn && !isPeer(from))
+    if (!context.access.isEnabled && !isPeer(from))
       throw new KafkaError(
         'SECURITY_DISABLED',
         'ACLs are disabled on this node; set security.acls in its config',

@@ -10,7 +10,7 @@ import type { ReserveResponse } from '../replication/fetch-purgatory.ts';
 import type { ListedOffset } from '../replication/partition-reader.ts';
 import { fetchRejection } from '../replication/refusals.ts';
 import type { ReplicaManager } from '../replication/replica-manager.ts';
-import { isAnswer } from './fetch-sessions/session.ts';
+import { mustReport } from './fetch-sessions/session.ts';
 
 export interface VirtualTopic {
   /** Reads up to `bytesMax` bytes of batches from `offset`. Returns undefined if the partition does not exist. */
@@ -53,18 +53,18 @@ export async function fetchWithVirtualTopics(
   for (;;) {
     const bytesMax = reserve(Math.min(request.maxBytes, BYTES_MAX));
     const { responses, bytes } = readVirtual(context, virtual, bytesMax);
-    const leftMs = hasAnswer(responses) ? 0 : Math.max(0, deadlineMs - clock.monotonicMs());
+    const leftMs = hasResult(responses) ? 0 : Math.max(0, deadlineMs - clock.monotonicMs());
     const maxWaitMs = Math.min(leftMs, POLL_INTERVAL_MS);
     const fetched = await replicas.fetch(
       { ...request, topics: others, maxWaitMs },
       (more) => reserve(bytes + more) - bytes,
     );
-    if (leftMs === 0 || hasAnswer(fetched.responses))
+    if (leftMs === 0 || hasResult(fetched.responses))
       return { ...fetched, responses: [...fetched.responses, ...responses] };
   }
 }
 
-const hasAnswer = (responses: Responses) => responses.some(({ partitions }) => partitions.some(isAnswer));
+const hasResult = (responses: Responses) => responses.some(({ partitions }) => partitions.some(mustReport));
 
 function readVirtual(
   { virtualTopics }: FetchSources,
@@ -74,15 +74,17 @@ function readVirtual(
   let bytes = 0;
   const responses = topics.map(({ topicId, partitions }) => ({
     topicId,
-    partitions: partitions.map((asked): FetchedPartition => {
-      if (asked.fetchOffset < 0) return fetchRejection(undefined, asked, 'OFFSET_OUT_OF_RANGE');
-      const partitionBytesMax = Math.min(asked.partitionMaxBytes, bytesMax - bytes);
-      const read = virtualTopics.get(topicId)?.read(asked.partition, asked.fetchOffset, partitionBytesMax);
-      if (!read) return fetchRejection(undefined, asked, 'UNKNOWN_TOPIC_OR_PARTITION');
+    partitions: partitions.map((requested): FetchedPartition => {
+      if (requested.fetchOffset < 0) return fetchRejection(undefined, requested, 'OFFSET_OUT_OF_RANGE');
+      const partitionBytesMax = Math.min(requested.partitionMaxBytes, bytesMax - bytes);
+      const read = virtualTopics
+        .get(topicId)
+        ?.read(requested.partition, requested.fetchOffset, partitionBytesMax);
+      if (!read) return fetchRejection(undefined, requested, 'UNKNOWN_TOPIC_OR_PARTITION');
       for (const { length } of read.records) bytes += length;
       const { endOffset, records } = read;
       return {
-        partitionIndex: asked.partition,
+        partitionIndex: requested.partition,
         errorCode: ERROR_CODE.NONE,
         highWatermark: endOffset,
         lastStableOffset: endOffset,

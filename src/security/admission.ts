@@ -9,7 +9,7 @@ import { type ErrorName, KafkaError } from '../protocol/errors.ts';
 import { ZERO_UUID } from '../protocol/uuid.ts';
 
 /** Makes the authorization decisions for one caller. */
-export interface Judge {
+export interface Authorizer {
   may(operation: Operation, resource: Resource, name: string): boolean;
   mayOnAnyTopic(operation: Operation): boolean;
   /** Returns the name of the topic with this id, if it exists. */
@@ -20,7 +20,7 @@ export interface Judge {
 export type Fields = Readonly<Record<string, unknown>>;
 
 /** A rejected part of a request. */
-interface Refused {
+interface Rejected {
   readonly request: Fields;
   readonly error: KafkaError;
 }
@@ -28,9 +28,9 @@ interface Refused {
 export interface Admission {
   /** The request, reduced to its authorized items. */
   readonly request: Fields;
-  readonly refused: readonly Refused[];
+  readonly rejected: readonly Rejected[];
   /** True if no item remains and the handler must be skipped, because it would read an empty list as "all". */
-  readonly isOver: boolean;
+  readonly isEmpty: boolean;
 }
 
 export const DENIED: Readonly<Record<Resource, ErrorName>> = {
@@ -46,52 +46,52 @@ export const DENIED: Readonly<Record<Resource, ErrorName>> = {
 export function admit(
   rules: readonly Rule[],
   request: Fields,
-  asked: Judge,
+  delegate: Authorizer,
   onDenied: (operation: Operation, resource: Resource, name: string) => void = () => {},
 ): Admission {
-  const judge: Judge = {
-    ...asked,
+  const authorizer: Authorizer = {
+    ...delegate,
     may(operation, resource, name) {
-      const isAllowed = asked.may(operation, resource, name);
+      const isAllowed = delegate.may(operation, resource, name);
       if (!isAllowed) onDenied(operation, resource, name);
       return isAllowed;
     },
   };
-  const refused: Refused[] = [];
+  const rejected: Rejected[] = [];
   let admitted = request;
-  let isOver = false;
+  let isEmpty = false;
   for (const rule of rules) {
     if (rule.when && !rule.when(request as never)) continue;
-    if (hasOtherRight(rule, asked)) continue;
+    if (hasAlternativePermission(rule, delegate)) continue;
     if (rule.on === 'cluster') {
-      if (!judge.may(rule.operation, 'cluster', CLUSTER_NAME)) throw new KafkaError(DENIED.cluster);
+      if (!authorizer.may(rule.operation, 'cluster', CLUSTER_NAME)) throw new KafkaError(DENIED.cluster);
       continue;
     }
     if (rule.named === undefined) continue;
     const [field = '', ...inner] = rule.named.split('.');
     if (rule.isWhole) {
-      const problems = valuesAt(admitted, [field, ...inner]).map((item) => problemOf(rule, item, judge));
+      const problems = valuesAt(admitted, [field, ...inner]).map((item) => problemOf(rule, item, authorizer));
       const problem = problems.find(Boolean);
       if (problem) throw new KafkaError(problem);
       continue;
     }
     const value = admitted[field];
     if (typeof value === 'string') {
-      const problem = problemOf(rule, value, judge);
+      const problem = problemOf(rule, value, authorizer);
       if (problem) throw new KafkaError(problem);
     }
     if (!Array.isArray(value) || value.length === 0) continue;
-    const { kept, cut } = split(value, inner, (item) => problemOf(rule, item, judge));
-    for (const [problem, items] of cut) {
-      refused.push({
+    const { kept, denied } = split(value, inner, (item) => problemOf(rule, item, authorizer));
+    for (const [problem, items] of denied) {
+      rejected.push({
         request: { ...withoutLists(request, rules), [field]: items },
         error: new KafkaError(problem),
       });
     }
-    if (cut.size > 0) admitted = { ...admitted, [field]: kept };
-    isOver ||= rule.isAllIfEmpty === true && kept.length === 0;
+    if (denied.size > 0) admitted = { ...admitted, [field]: kept };
+    isEmpty ||= rule.isAllIfEmpty === true && kept.length === 0;
   }
-  return { request: admitted, refused, isOver };
+  return { request: admitted, rejected, isEmpty };
 }
 
 /** Returns all values at a field path, descending through structs and lists. */
@@ -103,29 +103,29 @@ function valuesAt(value: unknown, path: readonly string[]): unknown[] {
 }
 
 /** Removes from a response the resources that the caller is not authorized to see. */
-export function withoutHidden(rules: readonly Rule[], answer: Fields, judge: Judge): Fields {
-  let shown = answer;
+export function withoutHidden(rules: readonly Rule[], response: Fields, authorizer: Authorizer): Fields {
+  let shown = response;
   for (const rule of rules) {
-    if (rule.shown === undefined || hasOtherRight(rule, judge)) continue;
+    if (rule.shown === undefined || hasAlternativePermission(rule, authorizer)) continue;
     const [field = '', ...inner] = rule.shown.split('.');
     const value = shown[field];
     if (!Array.isArray(value)) continue;
     const isHidden = (item: unknown) => {
       // Authorize by name if there is one. A topic without a name does not exist, so it need not be hidden.
       const named = isFields(item) && item.name ? { ...item, topicId: ZERO_UUID } : item;
-      const problem = problemOf(rule, named, judge);
+      const problem = problemOf(rule, named, authorizer);
       return problem === 'UNKNOWN_TOPIC_ID' ? undefined : problem;
     };
-    const { kept, cut } = split(value, inner, isHidden);
-    if (cut.size > 0) shown = { ...shown, [field]: kept };
+    const { kept, denied } = split(value, inner, isHidden);
+    if (denied.size > 0) shown = { ...shown, [field]: kept };
   }
   return shown;
 }
 
 /** Merges the error response for the rejected items into the handler's response. */
-export function withRejected(answer: Fields, refusal: Fields): Fields {
-  const joined: Record<string, unknown> = { ...answer };
-  for (const [field, items] of Object.entries(refusal)) {
+export function withRejected(response: Fields, rejection: Fields): Fields {
+  const joined: Record<string, unknown> = { ...response };
+  for (const [field, items] of Object.entries(rejection)) {
     if (Array.isArray(items) && items.length > 0) joined[field] = joinedLists(joined[field], items);
   }
   return joined;
@@ -135,14 +135,14 @@ export function withRejected(answer: Fields, refusal: Fields): Fields {
  * Concatenates two result lists. A partly rejected item, such as a group with several topics, is merged into
  * one.
  */
-function joinedLists(answered: unknown, refused: readonly unknown[]): unknown[] {
-  const joined = Array.isArray(answered) ? [...answered] : [];
-  const places = new Map(joined.map((item, index) => [ownerOf(item), index]));
-  for (const item of refused) {
+function joinedLists(handled: unknown, rejected: readonly unknown[]): unknown[] {
+  const joined = Array.isArray(handled) ? [...handled] : [];
+  const indexes = new Map(joined.map((item, index) => [ownerOf(item), index]));
+  for (const item of rejected) {
     const owner = ownerOf(item);
-    const place = owner === undefined ? undefined : places.get(owner);
-    if (place === undefined) joined.push(item);
-    else joined[place] = withRejected(joined[place], item as Fields);
+    const position = owner === undefined ? undefined : indexes.get(owner);
+    if (position === undefined) joined.push(item);
+    else joined[position] = withRejected(joined[position], item as Fields);
   }
   return joined;
 }
@@ -152,15 +152,15 @@ const ownerOf = (item: unknown): unknown =>
 
 const isFields = (value: unknown): value is Fields => typeof value === 'object' && value !== null;
 
-function hasOtherRight({ orOnCluster, orOnAnyTopic }: Rule, judge: Judge): boolean {
-  if (orOnCluster && judge.may(orOnCluster, 'cluster', CLUSTER_NAME)) return true;
-  return orOnAnyTopic !== undefined && judge.mayOnAnyTopic(orOnAnyTopic);
+function hasAlternativePermission({ orOnCluster, orOnAnyTopic }: Rule, authorizer: Authorizer): boolean {
+  if (orOnCluster && authorizer.may(orOnCluster, 'cluster', CLUSTER_NAME)) return true;
+  return orOnAnyTopic !== undefined && authorizer.mayOnAnyTopic(orOnAnyTopic);
 }
 
 interface Split {
   readonly kept: unknown[];
   /** The rejected items, grouped by error. */
-  readonly cut: ReadonlyMap<ErrorName, unknown[]>;
+  readonly denied: ReadonlyMap<ErrorName, unknown[]>;
 }
 
 /**
@@ -173,11 +173,11 @@ function split(
   problemWith: (item: unknown) => ErrorName | undefined,
 ): Split {
   const kept: unknown[] = [];
-  const cut = new Map<ErrorName, unknown[]>();
+  const denied = new Map<ErrorName, unknown[]>();
   const put = (problem: ErrorName, item: unknown) => {
-    const items = cut.get(problem);
+    const items = denied.get(problem);
     if (items) items.push(item);
-    else cut.set(problem, [item]);
+    else denied.set(problem, [item]);
   };
   for (const item of items) {
     if (inner === undefined) {
@@ -189,10 +189,10 @@ function split(
     const owner = item as Fields;
     const within = owner[inner];
     const parts = Array.isArray(within) ? split(within, [], problemWith) : undefined;
-    for (const [problem, part] of parts?.cut ?? []) put(problem, { ...owner, [inner]: part });
-    kept.push(parts && parts.cut.size > 0 ? { ...owner, [inner]: parts.kept } : owner);
+    for (const [problem, part] of parts?.denied ?? []) put(problem, { ...owner, [inner]: part });
+    kept.push(parts && parts.denied.size > 0 ? { ...owner, [inner]: parts.kept } : owner);
   }
-  return { kept, cut };
+  return { kept, denied };
 }
 
 /** Returns a copy of the request with empty resource lists, as a template for its rejected parts. */
@@ -221,9 +221,9 @@ export function configResourceOf({ resourceType, resourceName }: Fields): {
   return { resourceType: 'cluster', resource: CLUSTER_NAME };
 }
 
-function problemOf({ on, operation }: Rule, item: unknown, judge: Judge): ErrorName | undefined {
+function problemOf({ on, operation }: Rule, item: unknown, authorizer: Authorizer): ErrorName | undefined {
   const problem = (resource: Resource, name: string) =>
-    judge.may(operation, resource, name) ? undefined : DENIED[resource];
+    authorizer.may(operation, resource, name) ? undefined : DENIED[resource];
   if (typeof item === 'string') return problem(on === 'config' ? 'cluster' : on, item);
   const fields = item as Fields;
   switch (on) {
@@ -232,7 +232,7 @@ function problemOf({ on, operation }: Rule, item: unknown, judge: Judge): ErrorN
       return problem(resourceType, resource);
     }
     case 'topic': {
-      const names = topicNames(fields, judge);
+      const names = topicNames(fields, authorizer);
       return names ? names.map((name) => problem('topic', name)).find(Boolean) : 'UNKNOWN_TOPIC_ID';
     }
     default:
@@ -245,10 +245,10 @@ function problemOf({ on, operation }: Rule, item: unknown, judge: Judge): ErrorN
  * handlers differ in which they use. Returns undefined for an unknown id: the topic may be so new that only
  * other nodes know it.
  */
-function topicNames({ name, topic, topicId }: Fields, judge: Judge): string[] | undefined {
+function topicNames({ name, topic, topicId }: Fields, authorizer: Authorizer): string[] | undefined {
   const given = name ?? topic ?? '';
   if (typeof topicId !== 'string' || topicId === ZERO_UUID) return [String(given)];
-  const found = judge.topicName(topicId);
+  const found = authorizer.topicName(topicId);
   if (found === undefined) return undefined;
   return given === '' ? [found] : [found, String(given)];
 }

@@ -38,13 +38,13 @@ export interface Crypto {
  * returns the user with the final response.
  * @throws KafkaError SASL_AUTHENTICATION_FAILED
  */
-export type Exchange = Generator<Uint8Array, Proved, Uint8Array>;
+export type Exchange = Generator<Uint8Array, Authenticated, Uint8Array>;
 /** An `Exchange` with asynchronous steps. */
-export type AsyncExchange = AsyncGenerator<Uint8Array, Proved, Uint8Array>;
+export type AsyncExchange = AsyncGenerator<Uint8Array, Authenticated, Uint8Array>;
 
-export interface Proved {
+export interface Authenticated {
   readonly user: string;
-  readonly answer: Uint8Array;
+  readonly response: Uint8Array;
   /** The wall-clock time at which the credential expires, if it does. */
   readonly untilMs?: number;
 }
@@ -52,7 +52,7 @@ export interface Proved {
 const NONCE_BYTES = 18;
 
 /** Authentication failed. `user` is unverified client input, for logging only. */
-export class LoginError extends KafkaError {
+export class AuthenticationError extends KafkaError {
   readonly user: string;
 
   constructor(user: string, message = 'invalid username or password') {
@@ -68,8 +68,8 @@ export function* scramExchange(hash: HashName, find: FindCredentials, { digests,
   const { n, r: clientNonce = '' } = attributesOf(clientFirst);
   const user = unescapedName(n ?? '');
   if (n === undefined || clientNonce === '')
-    throw new LoginError(user, 'malformed SCRAM client-first message');
-  checkActsForItself(user, unescapedName(authorized.slice(2)));
+    throw new AuthenticationError(user, 'malformed SCRAM client-first message');
+  checkAuthorizationId(user, unescapedName(authorized.slice(2)));
   const credentials = find(user);
   const [{ salt, iterations }] = credentials;
   const nonce = clientNonce + toBase64(random.bytes(NONCE_BYTES));
@@ -79,22 +79,22 @@ export function* scramExchange(hash: HashName, find: FindCredentials, { digests,
   const { c = '', r, p = '' } = attributesOf(last);
   const header = first.slice(0, first.length - clientFirst.length);
   // librdkafka before 2.6.1 prepends its own nonce a second time, and Kafka accepts that.
-  if (!r?.endsWith(nonce) || c !== toBase64(bytesOf(header))) throw new LoginError(user);
+  if (!r?.endsWith(nonce) || c !== toBase64(bytesOf(header))) throw new AuthenticationError(user);
   const signed = bytesOf(`${clientFirst},${serverFirst},${last.slice(0, last.lastIndexOf(',p='))}`);
   const proof = proofIn(p, user);
-  const proved = credentials.find(({ storedKey }) => {
+  const verified = credentials.find(({ storedKey }) => {
     const clientKey = xor(digests.hmac(hash, storedKey, signed), proof);
     return isEqual(digests.hash(hash, clientKey), storedKey);
   });
-  if (!proved) throw new LoginError(user);
-  return { user, answer: bytesOf(`v=${toBase64(digests.hmac(hash, proved.serverKey, signed))}`) };
+  if (!verified) throw new AuthenticationError(user);
+  return { user, response: bytesOf(`v=${toBase64(digests.hmac(hash, verified.serverKey, signed))}`) };
 }
 
 function proofIn(encoded: string, user: string): Uint8Array {
   try {
     return fromBase64(encoded);
   } catch {
-    throw new LoginError(user);
+    throw new AuthenticationError(user);
   }
 }
 
@@ -108,16 +108,16 @@ export async function* plainExchange(
   pbkdf2: Pbkdf2,
 ): AsyncExchange {
   const [authorized = '', user = '', password = '', rest] = textOf(yield new Uint8Array(0)).split('\0', 4);
-  if (rest !== undefined || password === '') throw new LoginError(user);
-  checkActsForItself(user, authorized);
+  if (rest !== undefined || password === '') throw new AuthenticationError(user);
+  checkAuthorizationId(user, authorized);
   for (const { hash, salt, iterations, storedKey } of find(user)) {
     const given = scramKeys(digests, hash, await pbkdf2(hash, bytesOf(password), salt, iterations));
-    if (isEqual(given.storedKey, storedKey)) return { user, answer: new Uint8Array(0) };
+    if (isEqual(given.storedKey, storedKey)) return { user, response: new Uint8Array(0) };
   }
-  throw new LoginError(user);
+  throw new AuthenticationError(user);
 }
 
-export function checkActsForItself(user: string, authorized: string): void {
+export function checkAuthorizationId(user: string, authorized: string): void {
   if (authorized !== '' && authorized !== user)
-    throw new LoginError(user, 'the authorization id must be empty or equal to the username');
+    throw new AuthenticationError(user, 'the authorization id must be empty or equal to the username');
 }

@@ -31,7 +31,7 @@ export interface PermissionOptions {
 const EVERYBODY = `User:${WILDCARD}`;
 
 /** A character that occurs in no ACL's resource name. */
-const IN_NO_NAME = '\u0000';
+const UNUSED_CHARACTER = '\u0000';
 
 /** For each operation, the operations whose ALLOW entries imply it. DENY entries imply nothing. */
 const IMPLIED_BY: { readonly [operation in Operation]?: readonly Operation[] } = {
@@ -66,7 +66,7 @@ class Entries {
       const grant = obtain(grants, grantee, () => ({ allowed: 0, denied: 0 }));
       if (permissionType === PERMISSION.deny) grant.denied |= 1 << operation;
       else {
-        const name = isPrefix ? resourceName + IN_NO_NAME : resourceName;
+        const name = isPrefix ? resourceName + UNUSED_CHARACTER : resourceName;
         if (grant.allowed === 0) obtain(this.allowedTo, grantee, () => []).push({ name, grant });
         grant.allowed |= 1 << operation;
       }
@@ -138,7 +138,7 @@ export class Permissions {
   mayOnAny(sender: Sender, operation: Operation, resource: Resource): boolean {
     // Only wildcard ACLs match this name. Any other permission must come from one of the sender's ALLOW
     // entries.
-    if (this.may(sender, operation, resource, IN_NO_NAME)) return true;
+    if (this.may(sender, operation, resource, UNUSED_CHARACTER)) return true;
     const { allowedTo } = this.#entriesOf(resource);
     const wanted = allowing(operation);
     return this.#identitiesOf(sender).grantees.some((grantee) =>

@@ -4,7 +4,7 @@ import type { JWTPayload, JWTVerifyGetKey } from 'jose';
 import { truncated } from '../platform/logging/bounded-logger.ts';
 import type { Clock } from '../platform/ports.ts';
 import { textOf } from '../protocol/scram.ts';
-import { type AsyncExchange, checkActsForItself, LoginError } from './mechanisms.ts';
+import { type AsyncExchange, AuthenticationError, checkAuthorizationId } from './mechanisms.ts';
 import { SEPARATOR } from './token-client.ts';
 
 interface TokenRules {
@@ -34,13 +34,14 @@ const PAIRS_MAX = 64;
 export async function* bearerExchange(check: TokenCheck): AsyncExchange {
   const [header = '', ...pairs] = textOf(yield new Uint8Array(0)).split(SEPARATOR, PAIRS_MAX);
   const token = pairs.map((pair) => /^auth=Bearer +(\S+)$/i.exec(pair)?.[1]).find(Boolean);
-  if (token === undefined) throw new LoginError('', 'the OAUTHBEARER message contains no bearer token');
-  const { user, untilMs } = await proved(token, check);
-  checkActsForItself(user, /^[ny],a=(.*),$/s.exec(header)?.[1] ?? '');
-  return { user, untilMs, answer: new Uint8Array(0) };
+  if (token === undefined)
+    throw new AuthenticationError('', 'the OAUTHBEARER message contains no bearer token');
+  const { user, untilMs } = await verified(token, check);
+  checkAuthorizationId(user, /^[ny],a=(.*),$/s.exec(header)?.[1] ?? '');
+  return { user, untilMs, response: new Uint8Array(0) };
 }
 
-async function proved(token: string, { rules, keys, clock }: TokenCheck) {
+async function verified(token: string, { rules, keys, clock }: TokenCheck) {
   const { decodeJwt, jwtVerify } = await import('jose');
   const { expectedAudience, expectedIssuer, subClaimName, scopeClaimName, requiredScope } = rules;
   const nowMs = clock.wallMs();
@@ -60,7 +61,7 @@ async function proved(token: string, { rules, keys, clock }: TokenCheck) {
       throw new Error(`it lacks the scope ${requiredScope}`);
     return { user: nameIn(payload, subClaimName), untilMs };
   } catch (error) {
-    throw new LoginError(
+    throw new AuthenticationError(
       claimed(() => nameIn(decodeJwt(token), subClaimName)),
       reasonOf(error),
     );

@@ -15,7 +15,7 @@ import { connectionLimitsIn } from './broker-config.ts';
 import type { NodeConfig } from './config.ts';
 import { ConnectionProxy } from './connection-proxy.ts';
 import type { Peers } from './peers.ts';
-import { certificatePrincipal, mustLogIn, mustNodesAuthenticate } from './security-settings.ts';
+import { certificatePrincipal, mustNodesAuthenticate, requiresAuthentication } from './security-settings.ts';
 
 interface Served {
   readonly config: NodeConfig;
@@ -29,7 +29,7 @@ export function apiServer(context: BrokerContext, { config, platform, raft, peer
   const { network, clock, timers, logger, meter } = platform;
   const { image } = context;
   const { nodeId, limits, catalogueVersion } = config;
-  const passingOn = new ConnectionProxy(peers, boundedLogger(logger, clock));
+  const proxy = new ConnectionProxy(peers, boundedLogger(logger, clock));
   const throttle = new ClientThrottle({
     clock,
     timers,
@@ -60,8 +60,8 @@ export function apiServer(context: BrokerContext, { config, platform, raft, peer
     mustPeersAuthenticate: mustNodesAuthenticate(config),
     peerHandshakeMs: limits.electionTimeoutMs,
     principalOf: certificatePrincipal(config.security.tls),
-    isLoginRequired: mustLogIn(config),
-    passOn: (connection, id, listener) => passingOn.connect(connection, id, listener),
+    isLoginRequired: requiresAuthentication(config),
+    passOn: (connection, id, listener) => proxy.connect(connection, id, listener),
     routes: [
       ...brokerRoutes(context).map((each) => throttle.limited(each)),
       ...RAFT_APIS.map((api) => raftRoute(api as Api<unknown, unknown>)),

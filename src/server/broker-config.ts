@@ -74,7 +74,7 @@ export function connectionLimitsIn(
 }
 
 /** Maps Kafka's broker config names to the equivalent Odradek keys. */
-const OF_NODES: Readonly<Record<string, string>> = {
+const KEYS_BY_KAFKA_NAME: Readonly<Record<string, string>> = {
   'node.id': 'nodeId',
   'broker.id': 'nodeId',
   'broker.rack': 'rack',
@@ -101,7 +101,7 @@ const OF_NODES: Readonly<Record<string, string>> = {
 };
 
 /** Kafka configs without an Odradek key, each with the value that describes Odradek's behavior. */
-const AS_IF: readonly Pick<ShownConfig, 'name' | 'type' | 'value' | 'documentation'>[] = [
+const EMULATED_CONFIGS: readonly Pick<ShownConfig, 'name' | 'type' | 'value' | 'documentation'>[] = [
   {
     name: 'inter.broker.protocol.version',
     type: 'string',
@@ -118,15 +118,15 @@ const AS_IF: readonly Pick<ShownConfig, 'name' | 'type' | 'value' | 'documentati
  * Returns the configs that Kafka tools expect, under their Kafka names. `shown` lists them under Odradek's
  * names.
  */
-export function kafkaNamed(shown: readonly ShownConfig[], logDir: string): ShownConfig[] {
+function kafkaNamed(shown: readonly ShownConfig[], logDir: string): ShownConfig[] {
   const byName = new Map(shown.map((config) => [config.name, config]));
-  const ofNodes = Object.entries(OF_NODES).flatMap(([name, key]): ShownConfig[] => {
+  const ofNodes = Object.entries(KEYS_BY_KAFKA_NAME).flatMap(([name, key]): ShownConfig[] => {
     const config = byName.get(key);
     return config ? [{ ...config, name }] : [];
   });
   const ofTopics = Array.from(TOPIC_CONFIGS.values()).flatMap((definition): ShownConfig[] => {
     const { brokerConfig: name, type, default: value, doc: documentation } = definition;
-    return name === undefined || name in OF_NODES
+    return name === undefined || name in KEYS_BY_KAFKA_NAME
       ? []
       : [{ name, type, value, isDefault: true, documentation }];
   });
@@ -137,5 +137,10 @@ export function kafkaNamed(shown: readonly ShownConfig[], logDir: string): Shown
     isDefault: false,
     documentation: null,
   } as const;
-  return [...ofNodes, ...ofTopics, logDirs, ...AS_IF.map((config) => ({ ...config, isDefault: true }))];
+  return [
+    ...ofNodes,
+    ...ofTopics,
+    logDirs,
+    ...EMULATED_CONFIGS.map((config) => ({ ...config, isDefault: true })),
+  ];
 }

@@ -27,7 +27,7 @@ export interface BrokerLifecycleOptions {
   /** The last metadata index applied here. */
   metadataIndex(): number;
   /** Returns the local replicas that are corrupt. */
-  damagedReplicas(): BrokerHeartbeatRequest['offlineReplicas'];
+  corruptReplicas(): BrokerHeartbeatRequest['offlineReplicas'];
   /** The `machine` config: the name of the host that this broker shares with other nodes. */
   readonly machine: string | null;
   /**
@@ -60,7 +60,7 @@ export class BrokerLifecycle {
   readonly #options: BrokerLifecycleOptions;
   #brokerEpoch = -1;
   #fenced = true;
-  #refusal: string | undefined;
+  #rejection: string | undefined;
   #wantShutDown = false;
   #wantFence = false;
   #lastHeardMs: number;
@@ -84,8 +84,8 @@ export class BrokerLifecycle {
   }
 
   /** The reason why the controller rejects this broker's registration, if it does. */
-  get refusal(): string | undefined {
-    return this.#refusal;
+  get rejection(): string | undefined {
+    return this.#rejection;
   }
 
   start(): void {
@@ -166,7 +166,7 @@ export class BrokerLifecycle {
     const response = await this.#options.controller.send(BrokerRegistration, request);
     if (response.errorCode !== 0) throw errorFor(response.errorCode, response.errorMessage ?? undefined);
     this.#brokerEpoch = response.brokerEpoch;
-    this.#refusal = undefined;
+    this.#rejection = undefined;
     this.#heard();
     this.#options.logger.info({ brokerEpoch: response.brokerEpoch }, 'Registered with the controller');
     return 0;
@@ -181,18 +181,18 @@ export class BrokerLifecycle {
       wantFence: this.#wantFence,
       wantShutDown: this.#wantShutDown,
       catalogueVersion: this.#options.catalogueVersion,
-      offlineReplicas: this.#options.damagedReplicas(),
+      offlineReplicas: this.#options.corruptReplicas(),
       machine: this.#options.machine,
     });
     if (response.errorCode !== 0) throw errorFor(response.errorCode);
     this.#heard();
-    return this.#obey(response, reported);
+    return this.#applyHeartbeatResponse(response, reported);
   }
 
-  #obey(response: BrokerHeartbeatResponse, reported: number): number {
+  #applyHeartbeatResponse(response: BrokerHeartbeatResponse, reported: number): number {
     this.#setFenced(response.isFenced);
     if (response.isFenced) this.#wantFence = false;
-    if (response.shouldShutDown) this.#letGo();
+    if (response.shouldShutDown) this.#completeShutdown();
     // Each step of startup and shutdown requires a heartbeat, so send them more often during both.
     if (this.#wantShutDown) return RETRY_MS;
     if (response.isFenced) return this.#options.metadataIndex() > reported ? 0 : RETRY_MS;
@@ -208,25 +208,25 @@ export class BrokerLifecycle {
       this.#setFenced(true);
     }
     if (code === 'UNSUPPORTED_VERSION') this.#options.onTooOld();
-    if (this.#silentMs() > CONTROLLER_LOST_MS) this.#letGo();
-    if (code === 'DUPLICATE_BROKER_REGISTRATION') return this.#refused(message);
+    if (this.#silentMs() > CONTROLLER_LOST_MS) this.#completeShutdown();
+    if (code === 'DUPLICATE_BROKER_REGISTRATION') return this.#rejected(message);
     this.#options.logger.debug({ code, message }, 'A request to the controller failed; retrying');
     return RETRY_MS;
   }
 
-  #refused(reason: string): number {
-    if (reason !== this.#refusal) {
+  #rejected(reason: string): number {
+    if (reason !== this.#rejection) {
       const { logger, brokerId } = this.#options;
       logger.warn(
         { brokerId, reason },
         'The controller rejected the registration because the node id is in use; set a different nodeId',
       );
     }
-    this.#refusal = reason;
+    this.#rejection = reason;
     return DUPLICATE_RETRY_MS;
   }
 
-  #letGo(): void {
+  #completeShutdown(): void {
     this.#mayStop?.();
     this.#mayStop = undefined;
   }

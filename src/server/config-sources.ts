@@ -8,7 +8,7 @@ import { nearest } from '../platform/text/nearest.ts';
 import type { NodeConfig } from './config.ts';
 import { ConfigError, checkConfig, unknownKey } from './config-check.ts';
 import { configKey, configKeys, ENV_PREFIX, keyOfVariable, keysIn } from './config-keys.ts';
-import { folderOf, valueOfText } from './config-values.ts';
+import { expandHome, valueOfText } from './config-values.ts';
 
 /** The environment variable with the path of the config file. It is not a config key. */
 export const CONFIG_FILE_ENV = `${ENV_PREFIX}CONFIG`;
@@ -63,7 +63,7 @@ export function resolveConfig({ file, env = {}, set = [] }: ConfigSources): Reso
   }
   const dataDir = chosen.get('dataDir');
   if (typeof dataDir?.value === 'string')
-    chosen.set('dataDir', { ...dataDir, value: folderOf(dataDir.value, env.HOME) });
+    chosen.set('dataDir', { ...dataDir, value: expandHome(dataDir.value, env.HOME) });
   const result = checkConfig(treeOf(chosen.values()));
   if ('problems' in result) {
     for (const { name, message } of result.problems) {
@@ -84,10 +84,10 @@ function originOf(name: string, settings: Iterable<Setting>): string | undefined
 function fileSettings({ name, text }: { name: string; text: string }): Setting[] {
   const lines = new LineCounter();
   const document = parseDocument(text, { lineCounter: lines, prettyErrors: false });
-  const place = (position: number | undefined) =>
+  const locationOf = (position: number | undefined) =>
     position === undefined ? name : `${name}:${lines.linePos(position).line}`;
   const [error] = document.errors;
-  if (error) throw new ConfigError(`${place(error.pos[0])}: invalid YAML: ${error.message}`);
+  if (error) throw new ConfigError(`${locationOf(error.pos[0])}: invalid YAML: ${error.message}`);
   const { contents } = document;
   if (contents === null || (isScalar(contents) && contents.value === null)) return [];
   if (!isMap(contents))
@@ -96,7 +96,7 @@ function fileSettings({ name, text }: { name: string; text: string }): Setting[]
   const settingsOf = (map: YAMLMap, prefix: string): Setting[] =>
     map.items.flatMap(({ key, value }): Setting[] => {
       const path = prefix + String(isScalar(key) ? key.value : key);
-      const origin = place(isScalar(key) ? key.range?.[0] : undefined);
+      const origin = locationOf(isScalar(key) ? key.range?.[0] : undefined);
       if (isMap(value) && !configKey(path)) {
         // Report an unknown section once, not once for each of its keys.
         return keysIn(path).length > 0 ? settingsOf(value, `${path}.`) : [{ name: path, value: {}, origin }];

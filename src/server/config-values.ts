@@ -38,7 +38,7 @@ export function valueOfText(key: ConfigKey, text: string): unknown {
 }
 
 /** Expands a leading `~` to the home directory, as a shell does. */
-export function folderOf(text: string, home: string | undefined): string {
+export function expandHome(text: string, home: string | undefined): string {
   return home && /^~(\/|$)/.test(text) ? home + text.slice(1) : text;
 }
 

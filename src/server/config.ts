@@ -11,9 +11,9 @@ import { MESSAGE_LIMITS } from '../protocol/message-limits.ts';
 import { OLDEST_PROTOCOL_VERSION, PROTOCOL_VERSION } from '../protocol/protocol-version.ts';
 import { mappingOf } from '../security/mapping-rules.ts';
 import {
+  additionalListeners,
   advertisedPort,
   checkListeners,
-  furtherListeners,
   host,
   kafkaListener,
   port,
@@ -487,7 +487,7 @@ export const configSchema = z
         "The origins of web pages that may connect from a browser, in addition to the cluster's own addresses. List exact origins, such as `https://app.example.org`, or `*` for all. Clients outside browsers are not affected.",
       ),
     kafka: kafkaListener.prefault({}).describe('The listener for clients that use the Kafka protocol.'),
-    listeners: furtherListeners.default({}).describe('Additional listeners, by name.'),
+    listeners: additionalListeners.default({}).describe('Additional listeners, by name.'),
     registry: z
       .strictObject({
         port: port
@@ -551,58 +551,58 @@ export const configSchema = z
     limits: limits.prefault({}).describe('Timeouts and resource limits.'),
   })
   .superRefine((config, context) => {
-    const refuse = (path: string[], message: string) => context.addIssue({ code: 'custom', path, message });
+    const reject = (path: string[], message: string) => context.addIssue({ code: 'custom', path, message });
     const ids = config.voters.map((each) => each.id);
-    if (new Set(ids).size < ids.length) refuse(['voters'], `duplicate node id in ${ids.join(', ')}`);
-    checkListeners(config, (key, message) => refuse(key.split('.'), message));
+    if (new Set(ids).size < ids.length) reject(['voters'], `duplicate node id in ${ids.join(', ')}`);
+    checkListeners(config, (key, message) => reject(key.split('.'), message));
     const { acls, superUsers, allowEveryoneIfNoAclFound, clusterSecret, acceptUnprovenNodes } =
       config.security;
     checkOauthBearer(config.security.oauthBearer, (key, message) =>
-      refuse(['security', 'oauthBearer', key], message),
+      reject(['security', 'oauthBearer', key], message),
     );
     const { certFile, keyFile, ...others } = config.security.tls;
     if ((certFile === undefined) !== (keyFile === undefined))
-      refuse(
+      reject(
         ['security', 'tls', certFile ? 'keyFile' : 'certFile'],
         'certFile and keyFile must be set together',
       );
     if (certFile === undefined && (others.caFile !== undefined || others.clientCertificates !== 'none'))
-      refuse(['security', 'tls', 'certFile'], 'required when caFile or clientCertificates is set');
+      reject(['security', 'tls', 'certFile'], 'required when caFile or clientCertificates is set');
     if (config.security.acceptedClusterSecrets.length > 0 && clusterSecret === undefined)
-      refuse(['security', 'clusterSecret'], 'required when security.acceptedClusterSecrets is set');
+      reject(['security', 'clusterSecret'], 'required when security.acceptedClusterSecrets is set');
     if (others.nodeSubject !== undefined && others.clientCertificates === 'none')
-      refuse(
+      reject(
         ['security', 'tls', 'clientCertificates'],
         'must be requested or required when security.tls.nodeSubject is set',
       );
     if (acceptUnprovenNodes && clusterSecret === undefined && others.nodeSubject === undefined)
-      refuse(
+      reject(
         ['security', 'clusterSecret'],
         'security.acceptUnprovenNodes requires this key or security.tls.nodeSubject',
       );
     if (!acls && (superUsers.length > 0 || allowEveryoneIfNoAclFound))
-      refuse(['security', 'acls'], 'must be true when superUsers or allowEveryoneIfNoAclFound is set');
+      reject(['security', 'acls'], 'must be true when superUsers or allowEveryoneIfNoAclFound is set');
     if (acls && superUsers.length === 0 && !allowEveryoneIfNoAclFound)
-      refuse(
+      reject(
         ['security', 'superUsers'],
         'list at least one principal, or no client could create the first ACL',
       );
     const { electionTimeoutMs, raftHeartbeatMs, brokerSessionTimeoutMs, brokerHeartbeatMs } = config.limits;
     if (raftHeartbeatMs * 3 > electionTimeoutMs) {
-      refuse(
+      reject(
         ['limits', 'raftHeartbeatMs'],
         `must be at most a third of limits.electionTimeoutMs, ${electionTimeoutMs}`,
       );
     }
     const { groupMinSessionTimeoutMs, groupMaxSessionTimeoutMs } = config.limits;
     if (groupMinSessionTimeoutMs > groupMaxSessionTimeoutMs) {
-      refuse(
+      reject(
         ['limits', 'groupMinSessionTimeoutMs'],
         `must be at most limits.groupMaxSessionTimeoutMs, ${groupMaxSessionTimeoutMs}`,
       );
     }
     if (brokerHeartbeatMs * 3 > brokerSessionTimeoutMs) {
-      refuse(
+      reject(
         ['limits', 'brokerHeartbeatMs'],
         `must be at most a third of limits.brokerSessionTimeoutMs, ${brokerSessionTimeoutMs}`,
       );

@@ -23,9 +23,9 @@ export class ConnectionProxy {
   connect(caller: Connection, nodeId: number, listener: string): ConnectionHandlers {
     const { remote, tls } = caller;
     let node: Connection | undefined;
-    let isOver = false;
+    let isClosed = false;
     const end = (reason: string) => {
-      if (isOver) return;
+      if (isClosed) return;
       this.#logger.info(
         { peerId: nodeId, remote, reason },
         'A proxied connection to another node was closed',
@@ -36,30 +36,30 @@ export class ConnectionProxy {
     caller.setReading(false);
     this.#peers
       .connectFor(nodeId, original, {
-        onMessage: (parts) => node && pass(parts, node, caller),
+        onMessage: (parts) => node && relay(parts, node, caller),
         onDrain: () => caller.setReading(true),
         onClose: ({ message }) => end(message),
       })
       .then(
         (connection) => {
           node = connection;
-          if (isOver) node.close();
+          if (isClosed) node.close();
           else caller.setReading(true);
         },
         (error: Error) => end(error.message),
       );
     return {
-      onMessage: (parts) => node && pass(parts, caller, node),
+      onMessage: (parts) => node && relay(parts, caller, node),
       onDrain: () => node?.setReading(true),
       onClose: () => {
-        isOver = true;
+        isClosed = true;
         node?.close();
       },
     };
   }
 }
 
-function pass(parts: Uint8Array[], from: Connection, to: Connection): void {
+function relay(parts: Uint8Array[], from: Connection, to: Connection): void {
   to.send(parts);
   if (to.bufferedBytes > BUFFERED_BYTES_MAX) from.setReading(false);
 }

@@ -28,16 +28,16 @@ const HEADERS = {
 };
 
 /** Serves the web console. It needs only static files, because the page is an ordinary WebSocket client. */
-export function consoleRoutes(folder: string, image: () => Pick<MetadataImage, 'brokers'>): HttpRoute[] {
-  const files = new StaticFiles(folder, HEADERS);
+export function consoleRoutes(directory: string, image: () => Pick<MetadataImage, 'brokers'>): HttpRoute[] {
+  const files = new StaticFiles(directory, HEADERS);
   return [
     {
       method: 'GET',
       path: '/',
       async answer(call) {
-        const answer = await files.answer('index.html', call.headers);
-        const headers = { ...answer.headers, 'content-security-policy': policy(...nodesFor(call, image())) };
-        return { ...answer, headers };
+        const page = await files.answer('index.html', call.headers);
+        const headers = { ...page.headers, 'content-security-policy': policy(...nodesFor(call, image())) };
+        return { ...page, headers };
       },
     },
     {

@@ -63,7 +63,7 @@ export class ControllerLink {
     for (const waiting of this.#waiting) if (waiting.controllerId !== controllerId) waiting.giveUp();
   }
 
-  #untilReplaced<T>(controllerId: number, what: string, answer: Promise<T>): Promise<T> {
+  #untilReplaced<T>(controllerId: number, what: string, response: Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       const waiting: Waiting = {
         controllerId,
@@ -73,7 +73,7 @@ export class ControllerLink {
         },
       };
       this.#waiting.add(waiting);
-      answer.finally(() => this.#waiting.delete(waiting)).then(resolve, reject);
+      response.finally(() => this.#waiting.delete(waiting)).then(resolve, reject);
     });
   }
 }

@@ -26,12 +26,12 @@ export interface Health {
 export function healthRoutes(health: () => Health): HttpRoute[] {
   return [
     { method: 'GET', path: '/healthz', answer: () => ({ status: 200, body: 'ok\n' }) },
-    { method: 'GET', path: '/readyz', answer: () => answer('ready', health().waitingFor) },
-    { method: 'GET', path: '/insyncz', answer: () => answer('in sync', outOfSync(health())) },
+    { method: 'GET', path: '/readyz', answer: () => probeResponse('ready', health().waitingFor) },
+    { method: 'GET', path: '/insyncz', answer: () => probeResponse('in sync', outOfSync(health())) },
   ];
 }
 
-function answer(good: string, reason: string | undefined): HttpResponse {
+function probeResponse(good: string, reason: string | undefined): HttpResponse {
   return reason === undefined ? { status: 200, body: `${good}\n` } : { status: 503, body: `${reason}\n` };
 }
 

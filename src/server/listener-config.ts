@@ -69,7 +69,7 @@ export const kafkaListener = z.strictObject({
 
 const ENCODINGS = ['websocket', 'kafka'] as const satisfies readonly Encoding[];
 
-const furtherListener = z.strictObject({
+const additionalListener = z.strictObject({
   encoding: z
     .enum(ENCODINGS)
     .describe(
@@ -93,7 +93,7 @@ const furtherListener = z.strictObject({
 });
 
 /** The user-defined listeners, by name. */
-export const furtherListeners = z.record(z.string(), furtherListener);
+export const additionalListeners = z.record(z.string(), additionalListener);
 
 type OwnKeys = z.output<typeof kafkaListener>;
 
@@ -113,7 +113,7 @@ interface ListenerKeys {
       readonly clientCertificates: ListenerTls['clientCertificates'];
     };
   };
-  readonly listeners: z.output<typeof furtherListeners>;
+  readonly listeners: z.output<typeof additionalListeners>;
 }
 
 /** A listener's TLS settings. */
@@ -185,15 +185,15 @@ function tlsOf(keys: OwnKeys, { security: { tls: all } }: ListenerKeys): Listene
 }
 
 /** Validates constraints that span several listener keys, and reports each violation with the key to change. */
-export function checkListeners(config: ListenerKeys, refuse: (key: string, message: string) => void): void {
+export function checkListeners(config: ListenerKeys, reject: (key: string, message: string) => void): void {
   const { kafka, listeners, advertisedHost } = config;
   for (const name of Object.keys(listeners)) {
     if (name === NODE_LISTENER)
-      refuse(`listeners.${name}`, 'this name is reserved; configure the listener with host and port');
+      reject(`listeners.${name}`, 'this name is reserved; configure the listener with host and port');
     else if (name === KAFKA_LISTENER)
-      refuse(`listeners.${name}`, 'this name is reserved; configure the listener with kafka.port');
+      reject(`listeners.${name}`, 'this name is reserved; configure the listener with kafka.port');
     else if (!/^[a-z][a-z0-9]{0,30}$/.test(name))
-      refuse(
+      reject(
         `listeners.${name}`,
         'a listener name must consist of lower-case letters and digits, such as external',
       );
@@ -206,25 +206,25 @@ export function checkListeners(config: ListenerKeys, refuse: (key: string, messa
   ];
   for (const [prefix, keys] of sections) {
     if (isWildcard(keys.host) && keys.advertisedHost === undefined && advertisedHost === undefined)
-      refuse(
+      reject(
         `${prefix}advertisedHost`,
         `${keys.host} cannot be advertised; set the host name that clients and other nodes use to reach this node`,
       );
     if ((keys.certFile === undefined) !== (keys.keyFile === undefined))
-      refuse(
+      reject(
         `${prefix}${keys.certFile ? 'keyFile' : 'certFile'}`,
         'certFile and keyFile must be set together',
       );
-    const asksForTls = (keys.tls ?? 'none') !== 'none' || (keys.clientCertificates ?? 'none') !== 'none';
-    if (asksForTls && tlsOf(keys, config) === undefined)
-      refuse(`${prefix}certFile`, 'TLS requires a certificate; set this key or security.tls.certFile');
+    const requestsTls = (keys.tls ?? 'none') !== 'none' || (keys.clientCertificates ?? 'none') !== 'none';
+    if (requestsTls && tlsOf(keys, config) === undefined)
+      reject(`${prefix}certFile`, 'TLS requires a certificate; set this key or security.tls.certFile');
   }
   const before: ListenerConfig[] = [];
   for (const listener of listenerConfigs(config)) {
     const { portKey } = listener;
     const other = before.find((each) => haveSameAddress(each, listener));
     if (other)
-      refuse(
+      reject(
         portKey,
         `the listener ${other.name} already uses port ${other.port}; give each listener its own port`,
       );

@@ -8,7 +8,7 @@ import type { NodeConfig } from './config.ts';
 import { type ListenerConfig, listenerConfigs, NODE_LISTENER } from './listener-config.ts';
 import { openListeners } from './security-settings.ts';
 
-type ForPages = Pick<ListenOptions, 'onHttp' | 'pagesAt'>;
+type HttpOptions = Pick<ListenOptions, 'onHttp' | 'pagesAt'>;
 
 /** Opens and tracks a node's configured listeners. */
 export class Listeners {
@@ -32,7 +32,7 @@ export class Listeners {
   }
 
   /** Opens all listeners, or none if one fails. @throws Error if a port cannot be bound */
-  async open({ onHttp, ...options }: ForPages): Promise<void> {
+  async open({ onHttp, ...options }: HttpOptions): Promise<void> {
     try {
       for (const config of this.#configs) {
         const { name, encoding, host } = config;
@@ -55,7 +55,7 @@ export class Listeners {
     }
   }
 
-  #listen({ name, encoding, host, port, portKey }: ListenerConfig, options: ForPages): Promise<Listener> {
+  #listen({ name, encoding, host, port, portKey }: ListenerConfig, options: HttpOptions): Promise<Listener> {
     if (encoding === 'websocket')
       return this.#server.listen({ name, host, port, wire: msgpackWire, ...options });
     const { kafkaNetwork: network } = this.#platform;

@@ -88,8 +88,8 @@ export function sampleGroupLag(image: MetadataImage, replicas: ReplicaManager, s
 export function metricsRoutes(meter: Meter | undefined, access: HttpAccess): HttpRoute[] {
   if (!meter) return [];
   const answer = async (call: HttpCall): Promise<HttpResponse> => {
-    const refusal = await access.refusal(call, 'describe', 'cluster', CLUSTER_NAME);
-    return refusal ?? { status: 200, ...(await meter.scrape()) };
+    const rejection = await access.refusal(call, 'describe', 'cluster', CLUSTER_NAME);
+    return rejection ?? { status: 200, ...(await meter.scrape()) };
   };
   return [{ method: 'GET', path: '/metrics', answer }];
 }

@@ -39,14 +39,14 @@ export const oauthBearer = z.strictObject({
 /** Validates constraints that span several of these keys, and reports each violation with the key to change. */
 export function checkOauthBearer(
   { jwksEndpointUrl, expectedAudience, requiredScope }: z.output<typeof oauthBearer>,
-  refuse: (key: string, message: string) => void,
+  reject: (key: string, message: string) => void,
 ): void {
   const isNarrow = expectedAudience.length > 0 || requiredScope !== undefined;
   if (jwksEndpointUrl !== undefined && !isNarrow)
-    refuse(
+    reject(
       'expectedAudience',
       'set this key or requiredScope; otherwise tokens issued for other services would be accepted',
     );
   if (jwksEndpointUrl === undefined && isNarrow)
-    refuse('jwksEndpointUrl', 'required to verify tokens when expectedAudience or requiredScope is set');
+    reject('jwksEndpointUrl', 'required to verify tokens when expectedAudience or requiredScope is set');
 }

@@ -6,7 +6,7 @@
 
 import { writeMarkers } from '../broker/apis/write-txn-markers.ts';
 import { AccessControl } from '../broker/auth/access-control.ts';
-import { Logins } from '../broker/auth/authenticator.ts';
+import { Authenticator } from '../broker/auth/authenticator.ts';
 import { HttpAccess } from '../broker/auth/http-access.ts';
 import type { BrokerContext } from '../broker/context.ts';
 import { FetchSessionCache } from '../broker/fetch-sessions/cache.ts';
@@ -51,7 +51,7 @@ import { metricsRoutes, SERVER_METRICS, sampleGroupLag } from './metrics.ts';
 import { Peers } from './peers.ts';
 import { quorumLimits, quorumResponse } from './quorum.ts';
 import { locate, StoredAddresses, type StoredLog } from './relocation.ts';
-import { accessRules, loginRules, nodeLogin } from './security-settings.ts';
+import { authenticationOptions, authorizationOptions, nodeAuthentication } from './security-settings.ts';
 import { checkConfiguredVoters, VoterAddresses } from './voter-addresses.ts';
 
 const PEER_TIMEOUT_MS = 3000;
@@ -128,7 +128,7 @@ export class OdradekNode {
     this.raft = this.#createRaft();
     const image = () => this.store.image;
     this.#voterAddresses = new VoterAddresses({ raft: this.raft, image, logger: platform.logger });
-    const access = new AccessControl(accessRules(config), image, platform.logger);
+    const access = new AccessControl(authorizationOptions(config), image, platform.logger);
     this.#active = new ActiveController({
       config,
       platform,
@@ -163,7 +163,7 @@ export class OdradekNode {
     this.#hangingTransactions = new HangingTransactions({
       ...this.#ports(),
       replicas: this.replicas,
-      ask: (api, request) => this.#link.send(api, request),
+      send: (api, request) => this.#link.send(api, request),
     });
     const context = this.#brokerContext(access);
     this.#server = apiServer(context, { config, platform, raft: this.raft, peers: this.#peers });
@@ -220,8 +220,8 @@ export class OdradekNode {
     const blocked = this.raft.bootstrapBlocked();
     if (blocked !== undefined) return blocked;
     if (this.raft.leaderId === undefined) return 'the metadata quorum to elect a leader';
-    const { brokerEpoch, refusal } = this.#lifecycle;
-    if (brokerEpoch < 0) return `its registration with the controller${refusal ? ` (${refusal})` : ''}`;
+    const { brokerEpoch, rejection } = this.#lifecycle;
+    if (brokerEpoch < 0) return `its registration with the controller${rejection ? ` (${rejection})` : ''}`;
     if (this.#lifecycle.fenced) return 'the controller to unfence it';
     return undefined;
   }
@@ -315,7 +315,7 @@ export class OdradekNode {
   #createPeers(): Peers {
     const { tls } = this.config.security;
     // Shared by all connections, so that the secret is not hashed again for each.
-    const login = nodeLogin(this.config, this.#platform.random);
+    const login = nodeAuthentication(this.config, this.#platform.random);
     return new Peers({
       clientId: `node-${this.config.nodeId}`,
       scheme: tls.certFile === undefined || tls.mode === 'allowed' ? 'ws' : 'wss',
@@ -348,7 +348,7 @@ export class OdradekNode {
       endpoint: () => this.#listeners.endpoint,
       onRecovered: (log) => this.#locate(log),
       onAnnounced: (id, endpoint) => this.#peers.announced(id, endpoint),
-      onVotersTold: (voters) => this.#peers.told(voters),
+      onVotersTold: (voters) => this.#peers.reported(voters),
       onChange: () => this.#onQuorumChange(),
       stateMachine: {
         apply: (entries) => this.store.apply(entries),
@@ -374,7 +374,7 @@ export class OdradekNode {
       // case the first ends in a split vote.
       isolationTimeoutMs: limits.brokerSessionTimeoutMs + 2 * limits.electionTimeoutMs,
       metadataIndex: () => this.store.image.index,
-      damagedReplicas: () => this.replicas.damaged(),
+      corruptReplicas: () => this.replicas.damaged(),
       machine: machine ?? null,
       onFenced: (fenced) => this.replicas.setFenced(fenced),
       onTooOld: () => this.#platform.crash(tooOld(catalogueVersion)),
@@ -438,12 +438,12 @@ export class OdradekNode {
       virtualTopics: new Map([
         [OFFSETS_TOPIC_ID, new OffsetsLog(() => this.store.image, this.#platform.clock)],
       ]),
-      refusals: new Rejections(this.#ports()),
+      rejections: new Rejections(this.#ports()),
       audit: new Audit(this.#ports()),
       access,
-      logins: new Logins({
+      authenticator: new Authenticator({
         ...this.#ports(),
-        ...loginRules(this.config, this.#platform),
+        ...authenticationOptions(this.config, this.#platform),
         image: () => this.store.image,
       }),
       nodeId,

@@ -1,5 +1,5 @@
 /** The sources of a peer's address. Each returns undefined when it has none. */
-export interface Whereabouts {
+export interface AddressSources {
   /**
    * The address in this node's config. It is needed before any metadata is loaded, and after a whole cluster
    * moves.
@@ -14,9 +14,9 @@ export interface Whereabouts {
 interface Peer {
   readonly url: string;
   /** The address at which this process last reached the peer. */
-  readonly foundAt: string | undefined;
+  readonly reachedUrl: string | undefined;
   /** The peer's latest self-reported address at the time it was last reached. */
-  readonly saidAt: string | undefined;
+  readonly reportedUrl: string | undefined;
 }
 
 interface Announcement {
@@ -33,20 +33,20 @@ interface Announcement {
  * still list its old address. The first address that works is used until it fails.
  */
 export class PeerAddresses {
-  readonly #whereabouts: Whereabouts;
+  readonly #sources: AddressSources;
   readonly #peers = new Map<number, Peer>();
   readonly #announced = new Map<number, Announcement>();
-  readonly #told = new Map<number, string>();
+  readonly #reported = new Map<number, string>();
 
-  constructor(whereabouts: Whereabouts) {
-    this.#whereabouts = whereabouts;
+  constructor(sources: AddressSources) {
+    this.#sources = sources;
   }
 
   /** The address at which to call the peer now; undefined when no source has one. */
   urlOf(id: number): string | undefined {
     const peer = this.#peers.get(id);
     // Fast path for the usual case, because this runs for every request to a peer.
-    if (peer && this.#whereabouts.configured(id) === peer.url) return peer.url;
+    if (peer && this.#sources.configured(id) === peer.url) return peer.url;
     const candidates = this.#candidates(id);
     if (peer && candidates.includes(peer.url)) return peer.url;
     const [url] = candidates;
@@ -56,18 +56,18 @@ export class PeerAddresses {
 
   /** Records an address that the peer itself announced. */
   announced(id: number, url: string): void {
-    this.#announced.set(id, { url, registered: this.#whereabouts.registered(id) });
+    this.#announced.set(id, { url, registered: this.#sources.registered(id) });
   }
 
   /** Records an address from another peer's log, which may be newer or older than this node's. */
-  told(id: number, url: string): void {
-    this.#told.set(id, url);
+  reported(id: number, url: string): void {
+    this.#reported.set(id, url);
   }
 
   /** Records a successful connection. Returns true if the peer was previously reached at a different address. */
   found(id: number, url: string): boolean {
-    const before = this.#peers.get(id)?.foundAt;
-    this.#peers.set(id, { url, foundAt: url, saidAt: this.#newest(id) });
+    const before = this.#peers.get(id)?.reachedUrl;
+    this.#peers.set(id, { url, reachedUrl: url, reportedUrl: this.#newest(id) });
     return before !== undefined && before !== url;
   }
 
@@ -82,27 +82,27 @@ export class PeerAddresses {
    * True when a refused connection at this address proves that the peer's process is gone. It proves nothing
    * when the peer may be at another address.
    */
-  isHome(id: number, url: string): boolean {
+  isCurrentAddress(id: number, url: string): boolean {
     const newest = this.#newest(id);
     if (newest === undefined || newest === url) return true;
     const peer = this.#peers.get(id);
-    return peer?.foundAt === url && peer.saidAt === newest;
+    return peer?.reachedUrl === url && peer.reportedUrl === newest;
   }
 
   #goTo(id: number, url: string): void {
-    this.#peers.set(id, { foundAt: undefined, saidAt: undefined, ...this.#peers.get(id), url });
+    this.#peers.set(id, { reachedUrl: undefined, reportedUrl: undefined, ...this.#peers.get(id), url });
   }
 
   /** The address that the peer itself last reported. */
   #newest(id: number): string | undefined {
-    const registered = this.#whereabouts.registered(id);
+    const registered = this.#sources.registered(id);
     const announced = this.#announced.get(id);
     return announced?.registered === registered ? announced?.url : (registered ?? announced?.url);
   }
 
   #candidates(id: number): string[] {
-    const { configured, voting } = this.#whereabouts;
-    const all = [configured(id), this.#newest(id), voting(id), this.#told.get(id)];
+    const { configured, voting } = this.#sources;
+    const all = [configured(id), this.#newest(id), voting(id), this.#reported.get(id)];
     return [...new Set(all)].filter((url) => url !== undefined);
   }
 }

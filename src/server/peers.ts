@@ -15,7 +15,7 @@ import type { Endpoint, Voter } from '../raft/types.ts';
 import type { Login } from '../transport/login.ts';
 import { RpcClient } from '../transport/rpc-client.ts';
 import type { NodeConfig } from './config.ts';
-import { PeerAddresses, type Whereabouts } from './peer-addresses.ts';
+import { type AddressSources, PeerAddresses } from './peer-addresses.ts';
 import { addressOf } from './voter-addresses.ts';
 
 /**
@@ -69,7 +69,7 @@ export class Peers {
   constructor(options: PeersOptions) {
     this.#options = options;
     this.#logger = options.platform.logger;
-    this.#addresses = new PeerAddresses(whereaboutsBy(options));
+    this.#addresses = new PeerAddresses(addressSourcesOf(options));
     const { electionTimeoutMs, fetchBytesMax, requestBytesMax } = options.limits;
     // Connecting takes several round trips. Clusters with high latency raise the election timeout, so use it
     // here too.
@@ -134,9 +134,10 @@ export class Peers {
   }
 
   /** Records the voter addresses that a peer reported. */
-  told(voters: readonly Voter[]): void {
+  reported(voters: readonly Voter[]): void {
     for (const { id, endpoint } of voters)
-      if (endpoint && this.#options.mayDial(id, endpoint)) this.#addresses.told(id, this.#urlOf(endpoint));
+      if (endpoint && this.#options.mayDial(id, endpoint))
+        this.#addresses.reported(id, this.#urlOf(endpoint));
   }
 
   close(): void {
@@ -188,10 +189,10 @@ export class Peers {
    */
   #lost(id: number, url: string, reason: CloseReason, wasOpen: boolean): void {
     if (this.#closed) return;
-    const isHome = this.#addresses.isHome(id, url);
+    const isCurrentAddress = this.#addresses.isCurrentAddress(id, url);
     if (!wasOpen) this.#addresses.missed(id, url);
     if (reason.code === 'refused') {
-      if (isHome) this.#options.onDead(id);
+      if (isCurrentAddress) this.#options.onDead(id);
       return;
     }
     if (this.#probing.has(id)) return;
@@ -220,7 +221,7 @@ export class Peers {
           // `debug`.
           if (lost.wasOpen) this.#logger.info(fields, 'Lost the connection to a peer');
           else this.#logger.debug(fields, 'No connection to a peer');
-          if (outcome === 'refused' && !this.#closed && this.#addresses.isHome(id, url))
+          if (outcome === 'refused' && !this.#closed && this.#addresses.isCurrentAddress(id, url))
             this.#options.onDead(id);
         },
       },
@@ -230,7 +231,7 @@ export class Peers {
 
 const urlIn = (scheme: string, { host, port }: Endpoint): string => `${scheme}://${addressText(host, port)}`;
 
-function whereaboutsBy({ configured, voters, image, mayDial, scheme }: PeersOptions): Whereabouts {
+function addressSourcesOf({ configured, voters, image, mayDial, scheme }: PeersOptions): AddressSources {
   const urlOf = (at: Endpoint) => urlIn(scheme, at);
   const storedUrl = (id: number, at: Endpoint | undefined) => (at && mayDial(id, at) ? urlOf(at) : undefined);
   const urls = new Map(configured.map((voter) => [voter.id, urlOf(voter)]));

@@ -66,7 +66,7 @@ export function quorumLimits({ limits, replaceWipedVoters }: NodeConfig): Partia
 /** The time to wait when the request does not set one. */
 const TIMEOUT_MS = 10_000;
 /** Subtracted from the request's timeout, so that the response arrives before the forwarding node times out. */
-const ANSWER_MS = 250;
+const RESPONSE_MARGIN_MS = 250;
 
 /** Handles AddRaftVoter and RemoveRaftVoter (KIP-853) on the quorum leader. */
 export class VoterChanges {
@@ -94,7 +94,7 @@ export class VoterChanges {
         throw new KafkaError('INCONSISTENT_CLUSTER_ID', `this is cluster ${this.#raft.clusterId}`);
       }
       const waitMs = timeoutMs !== undefined && timeoutMs > 0 ? timeoutMs : TIMEOUT_MS;
-      await this.#raft.changeVoters(this.#changeOf(api, request), Math.max(0, waitMs - ANSWER_MS));
+      await this.#raft.changeVoters(this.#changeOf(api, request), Math.max(0, waitMs - RESPONSE_MARGIN_MS));
       return { throttleTimeMs: 0, errorCode: ERROR_CODE.NONE, errorMessage: null };
     } catch (error) {
       if (!(error instanceof KafkaError) || error.code === 'NOT_CONTROLLER') throw error;

@@ -48,8 +48,8 @@ export function locate(
   // Voter sets of feature level 2 have no addresses.
   const known = stored.length > 0 ? stored : (before?.configured ?? []);
   const former = before?.relocation?.formerVoters ?? [];
-  const isSamePlace = known.length === 0 || known.some((address) => configured.includes(address));
-  if (!log || isSamePlace) return { ...before, configured };
+  const isSameLocation = known.length === 0 || known.some((address) => configured.includes(address));
+  if (!log || isSameLocation) return { ...before, configured };
   const formerVoters = [...new Set([...former, ...known])].filter((address) => !configured.includes(address));
   return { configured, relocation: { index: log.lastIndex, formerVoters } };
 }

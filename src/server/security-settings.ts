@@ -17,7 +17,7 @@ import { type ListenerConfig, listenerConfigs, NODE_LISTENER } from './listener-
  * secret itself. With `acceptUnprovenNodes`, nodes that do not have the secret yet are contacted without
  * authentication.
  */
-export function nodeLogin({ nodeId, security }: NodeConfig, random: Random): Login | undefined {
+export function nodeAuthentication({ nodeId, security }: NodeConfig, random: Random): Login | undefined {
   const { clusterSecret: password, acceptUnprovenNodes: isOptional } = security;
   if (password === undefined) return undefined;
   const scram = new ScramClient({ username: `node-${nodeId}`, password }, nodeDigests, random);
@@ -39,20 +39,20 @@ export function certificatePrincipal({ principalMapping, nodeSubject }: NodeConf
 }
 
 /** Returns whether nodes have credentials: a cluster secret or node certificates. */
-export const haveNodesProof = ({ security }: NodeConfig): boolean =>
+const hasNodeCredentials = ({ security }: NodeConfig): boolean =>
   security.clusterSecret !== undefined || security.tls.nodeSubject !== undefined;
 
 /**
  * Returns whether a caller must authenticate to be treated as a node. Otherwise a node's client id is enough.
  */
 export const mustNodesAuthenticate = (config: NodeConfig): boolean =>
-  haveNodesProof(config) && !config.security.acceptUnprovenNodes;
+  hasNodeCredentials(config) && !config.security.acceptUnprovenNodes;
 
 /**
  * Returns a predicate for the listeners on which every connection must authenticate. The inter-node listener
  * qualifies only if nodes must authenticate too.
  */
-export function mustLogIn(config: NodeConfig): (listener: string) => boolean {
+export function requiresAuthentication(config: NodeConfig): (listener: string) => boolean {
   const names = listenerConfigs(config)
     .filter(
       ({ name, loginRequired }) => loginRequired && (name !== NODE_LISTENER || mustNodesAuthenticate(config)),
@@ -62,15 +62,15 @@ export function mustLogIn(config: NodeConfig): (listener: string) => boolean {
 }
 
 /** Extracts the authorization settings from a node's config. */
-export function accessRules(config: NodeConfig): AccessControlOptions {
+export function authorizationOptions(config: NodeConfig): AccessControlOptions {
   const loginRequiredAt = new Map(
     listenerConfigs(config).map(({ name, loginRequired }) => [name, loginRequired]),
   );
-  return { ...config.security, haveNodesProof: haveNodesProof(config), loginRequiredAt };
+  return { ...config.security, hasNodeCredentials: hasNodeCredentials(config), loginRequiredAt };
 }
 
 /** Extracts the authentication settings from a node's config. */
-export function loginRules(
+export function authenticationOptions(
   { security, limits }: NodeConfig,
   { clock, pbkdf2 }: Pick<Platform, 'clock' | 'pbkdf2'>,
 ) {
@@ -88,7 +88,7 @@ export function loginRules(
  */
 export function openListeners(config: NodeConfig): string[] {
   const { acls, allowEveryoneIfNoAclFound, acceptUnprovenNodes } = config.security;
-  const isAnybodyANode = !haveNodesProof(config) || acceptUnprovenNodes;
+  const isAnybodyANode = !hasNodeCredentials(config) || acceptUnprovenNodes;
   const isOpen = ({ host, encoding, tls, loginRequired }: ListenerConfig) => {
     if (isLoopback(host) || (tls?.isRequired && tls.clientCertificates === 'required')) return false;
     const isAnybodyAClient = !loginRequired && (!acls || allowEveryoneIfNoAclFound);

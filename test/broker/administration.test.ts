@@ -26,22 +26,22 @@ describe('DescribeTopicPartitions', () => {
   type Cursor = { topicName: string; partitionIndex: number } | null;
   const page = async (names: string[], responsePartitionLimit = 2000, cursor: Cursor = null) => {
     const topics = names.map((name) => ({ name }));
-    const answer = await ask(DescribeTopicPartitions, { topics, responsePartitionLimit, cursor });
+    const response = await ask(DescribeTopicPartitions, { topics, responsePartitionLimit, cursor });
     return {
-      partitions: answer.topics.map(({ name, partitions }) => [
+      partitions: response.topics.map(({ name, partitions }) => [
         name,
         ...partitions.map(({ partitionIndex }) => partitionIndex),
       ]),
-      errors: answer.topics.map(({ errorCode }) => errorCode),
-      next: answer.nextCursor,
+      errors: response.topics.map(({ errorCode }) => errorCode),
+      next: response.nextCursor,
     };
   };
 
   it('describes a partition with its eligible leaders', async () => {
     const topics = [{ name: 't' }];
-    const answer = await ask(DescribeTopicPartitions, { topics, responsePartitionLimit: 1, cursor: null });
-    expect(answer.topics).toMatchObject([{ errorCode: 0, name: 't', topicId: TOPIC, isInternal: false }]);
-    expect(answer.topics[0]?.partitions).toEqual([
+    const response = await ask(DescribeTopicPartitions, { topics, responsePartitionLimit: 1, cursor: null });
+    expect(response.topics).toMatchObject([{ errorCode: 0, name: 't', topicId: TOPIC, isInternal: false }]);
+    expect(response.topics[0]?.partitions).toEqual([
       {
         errorCode: 0,
         partitionIndex: 0,
@@ -103,9 +103,9 @@ describe('DescribeTopicPartitions', () => {
   });
 
   it('rejects an invalid cursor', async () => {
-    const refused = failure('INVALID_REQUEST');
-    await expect(page(['t'], 9, { topicName: 'u', partitionIndex: 0 })).rejects.toEqual(refused);
-    await expect(page(['t'], 9, { topicName: 't', partitionIndex: -1 })).rejects.toEqual(refused);
+    const rejected = failure('INVALID_REQUEST');
+    await expect(page(['t'], 9, { topicName: 'u', partitionIndex: 0 })).rejects.toEqual(rejected);
+    await expect(page(['t'], 9, { topicName: 't', partitionIndex: -1 })).rejects.toEqual(rejected);
   });
 });
 
@@ -146,8 +146,10 @@ describe('DescribeQuorum for a Kafka client', () => {
 
 describe('ListConfigResources', () => {
   const listed = async (resourceTypes: number[], apiVersion = 1) => {
-    const answer = await ask(ListConfigResources, { resourceTypes }, { ...KAFKA, apiVersion });
-    return answer.configResources.map(({ resourceType, resourceName }) => `${resourceType} ${resourceName}`);
+    const response = await ask(ListConfigResources, { resourceTypes }, { ...KAFKA, apiVersion });
+    return response.configResources.map(
+      ({ resourceType, resourceName }) => `${resourceType} ${resourceName}`,
+    );
   };
 
   it('lists topics and brokers, optionally filtered by type', async () => {
@@ -176,8 +178,8 @@ describe('UpdateFeatures', () => {
         results: [{ feature: name }],
       });
     expect(await update('unheard.of', 0)).toMatchObject({ errorCode: 0 });
-    const refused = failure('INVALID_UPDATE_VERSION');
-    await expect(update('group.version', 0)).rejects.toEqual(refused);
-    await expect(update('unheard.of', 1)).rejects.toEqual(refused);
+    const rejected = failure('INVALID_UPDATE_VERSION');
+    await expect(update('group.version', 0)).rejects.toEqual(rejected);
+    await expect(update('unheard.of', 1)).rejects.toEqual(rejected);
   });
 });

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { groupPlaces } from '../../src/broker/offsets-topic/group-record-offsets.ts';
+import { groupRecordOffsets } from '../../src/broker/offsets-topic/group-record-offsets.ts';
 import type { Commit } from '../../src/broker/offsets-topic/records.ts';
 
 /** Commits of some groups, where the first one of each group takes two offsets. */
@@ -30,7 +30,7 @@ it('each group gets one unused offset, regardless of where a fetch starts', () =
   fc.assert(
     fc.property(history, fc.nat(60), (steps, from) => {
       const commits = commitsOf(steps);
-      const places = groupPlaces(commits, 0, () => true);
+      const places = groupRecordOffsets(commits, 0, () => true);
       expect(places.map(({ newest }) => newest.groupId).sort()).toEqual(
         [...new Set(commits.map(({ groupId }) => groupId))].sort(),
       );
@@ -40,7 +40,7 @@ it('each group gets one unused offset, regardless of where a fetch starts', () =
       expect(new Set(taken).size).toBe(taken.length);
       const later = commits.filter(({ committed }) => committed.logOffset >= from);
       const expected = places.filter(({ logOffset }) => logOffset >= from);
-      expect(groupPlaces(later, from, () => true)).toEqual(expected);
+      expect(groupRecordOffsets(later, from, () => true)).toEqual(expected);
     }),
   );
 });

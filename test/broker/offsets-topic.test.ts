@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { RENEWAL_MS } from '../../src/broker/offsets-topic/log.ts';
+import { REFRESH_MS } from '../../src/broker/offsets-topic/log.ts';
 import { commitRecord } from '../../src/broker/offsets-topic/records.ts';
 import { OFFSETS_TOPIC_ID, OFFSETS_TOPIC_NAME } from '../../src/metadata/offsets-topic.ts';
 import type { MetadataRecord } from '../../src/metadata/records.ts';
@@ -139,7 +139,7 @@ describe('__consumer_offsets', () => {
     commit(groupId, 0, 1);
     expect((await readFrom(0)).seen).toHaveLength(1);
     commit(groupId, 0, 2);
-    world.time.nowMs += RENEWAL_MS;
+    world.time.nowMs += REFRESH_MS;
     const { seen } = await readFrom(0);
     expect(seen).toMatchObject([{ offset: 0, key, value }, { offset: 1 }]);
   });
@@ -161,7 +161,7 @@ describe('__consumer_offsets', () => {
         const offsets = new Set<number>();
         let position = 0;
         const read = async (maxBytes?: number) => {
-          world.time.nowMs += RENEWAL_MS;
+          world.time.nowMs += REFRESH_MS;
           const { seen, next, highWatermark } = await readFrom(position, maxBytes);
           for (const { offset, key, value } of seen) {
             expect(offsets.has(offset)).toBe(false);
@@ -219,28 +219,28 @@ describe('__consumer_offsets', () => {
     };
     const answer = ask(Fetch, {
       replicaState: { replicaId: -1, replicaEpoch: -1 },
-      maxWaitMs: 10 * RENEWAL_MS,
+      maxWaitMs: 10 * REFRESH_MS,
       minBytes: 1,
       maxBytes: 1_000,
       isolationLevel: 0,
       rackId: '',
       topics: [{ topicId: OFFSETS_TOPIC_ID, partitions }],
     });
-    await world.time.pass(2 * RENEWAL_MS);
+    await world.time.pass(2 * REFRESH_MS);
     commit('', 0, 5);
     const startMs = world.time.nowMs;
-    await world.time.pass(2 * RENEWAL_MS);
+    await world.time.pass(2 * REFRESH_MS);
     const { responses } = await answer;
     expect(responses[0]?.partitions[0]?.records).toHaveLength(1);
-    expect(world.time.nowMs - startMs).toBe(2 * RENEWAL_MS);
+    expect(world.time.nowMs - startMs).toBe(2 * REFRESH_MS);
   });
 
   it('rejects writes, negative offsets and unknown partitions', async () => {
     const partitionData = [{ index: 0, records: [batchOfMagic(2)] }];
     const topicData = [{ name: OFFSETS_TOPIC_NAME, topicId: ZERO_UUID, partitionData }];
     const { responses } = await ask(Produce, { transactionalId: null, acks: -1, timeoutMs: 1, topicData });
-    const refused = { errorCode: ERROR_CODE.INVALID_TOPIC_EXCEPTION };
-    expect(responses[0]?.partitionResponses[0]).toMatchObject(refused);
+    const rejected = { errorCode: ERROR_CODE.INVALID_TOPIC_EXCEPTION };
+    expect(responses[0]?.partitionResponses[0]).toMatchObject(rejected);
     expect(await fetch(-1)).toMatchObject({ errorCode: ERROR_CODE.OFFSET_OUT_OF_RANGE });
     const unknown = { errorCode: ERROR_CODE.UNKNOWN_TOPIC_OR_PARTITION };
     expect(await fetch(0, { partition: 50 })).toMatchObject(unknown);

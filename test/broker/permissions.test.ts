@@ -19,7 +19,7 @@ import type { Schema } from '../../src/protocol/schema.ts';
 import { ZERO_UUID } from '../../src/protocol/uuid.ts';
 import { NODE } from '../../src/security/principal.ts';
 import { catalogue } from '../protocol/support/catalogue.ts';
-import { ask, CLIENT, EVERYBODY_MAY, PEER, resetWorld, world } from './support/fake-broker.ts';
+import { ask, CLIENT, OPEN_ACCESS, PEER, resetWorld, world } from './support/fake-broker.ts';
 
 const NAME = 'mine';
 const DENIALS = [
@@ -37,7 +37,7 @@ const LISTS = ['ListGroups', 'ListTransactions'];
 beforeEach(() => {
   resetWorld();
   world.onController = async () => ({ topics: [] });
-  const options = { ...EVERYBODY_MAY, acls: true, superUsers: ['User:root'] };
+  const options = { ...OPEN_ACCESS, acls: true, superUsers: ['User:root'] };
   world.context = { ...world.context, access: new AccessControl(options, () => world.image, world.logger) };
 });
 
@@ -82,10 +82,10 @@ async function isDenied(api: AnyApi, from = CLIENT): Promise<boolean> {
   }
 }
 
-function hasDenial(answer: unknown): boolean {
-  if (Array.isArray(answer)) return answer.some(hasDenial);
-  if (typeof answer !== 'object' || answer === null || answer instanceof Uint8Array) return false;
-  return Object.entries(answer).some(([key, value]) =>
+function hasDenial(response: unknown): boolean {
+  if (Array.isArray(response)) return response.some(hasDenial);
+  if (typeof response !== 'object' || response === null || response instanceof Uint8Array) return false;
+  return Object.entries(response).some(([key, value]) =>
     /errorCode$/i.test(key) ? DENIALS.includes(value) : hasDenial(value),
   );
 }
@@ -132,26 +132,22 @@ describe('permissions', () => {
 });
 
 test('a proxy is trusted only after it has authenticated as a node', async () => {
-  const told = { remote: '10.0.0.1:5', listener: 'open', isEncrypted: true, subject: 'CN=root' };
+  const original = { remote: '10.0.0.1:5', listener: 'open', isEncrypted: true, subject: 'CN=root' };
   const handedOver: OriginalCaller[] = [];
   const handOver = (to: OriginalCaller) => void handedOver.push(to);
   const { remote, listener } = PEER.caller;
   const node = { type: NODE, name: 'node-2' };
-  await ask(ProxyConnection, told, { ...PEER, caller: { ...PEER.caller, handOver } });
-  await ask(ProxyConnection, told, { ...PEER, caller: { ...PEER.caller, handOver, principal: node } });
-  expect(handedOver).toEqual([{ remote, listener, isEncrypted: false, subject: null }, told]);
+  await ask(ProxyConnection, original, { ...PEER, caller: { ...PEER.caller, handOver } });
+  await ask(ProxyConnection, original, { ...PEER, caller: { ...PEER.caller, handOver, principal: node } });
+  expect(handedOver).toEqual([{ remote, listener, isEncrypted: false, subject: null }, original]);
 });
 
 test('before authentication, only the handlers of open APIs run', async () => {
-  const access = new AccessControl(
-    { ...EVERYBODY_MAY, loginRequired: true },
-    () => world.image,
-    world.logger,
-  );
+  const access = new AccessControl({ ...OPEN_ACCESS, loginRequired: true }, () => world.image, world.logger);
   // Any handler that runs must access another part of the context, which the proxy records.
-  const { audit, refusals, logins } = world.context;
+  const { audit, rejections, authenticator } = world.context;
   const reached: (string | symbol)[] = [];
-  const allowed: Record<string | symbol, unknown> = { access, audit, refusals, logins };
+  const allowed: Record<string | symbol, unknown> = { access, audit, rejections, authenticator };
   const context = new Proxy(world.context, {
     get(all, name) {
       if (!(name in allowed)) reached.push(name);

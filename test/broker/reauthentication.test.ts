@@ -1,7 +1,7 @@
 /** SASL session expiry (KIP-368): a client must re-authenticate on its connection or be disconnected. */
 import { beforeEach, expect, test } from 'vitest';
 import { SimWorld } from '../../chaos/sim/world.ts';
-import { Logins } from '../../src/broker/auth/authenticator.ts';
+import { Authenticator } from '../../src/broker/auth/authenticator.ts';
 import { brokerRoutes } from '../../src/broker/routes.ts';
 import { nodeDigests } from '../../src/platform/crypto/digests.ts';
 import { ListGroups } from '../../src/protocol/messages/list-groups.ts';
@@ -27,7 +27,7 @@ beforeEach(async () => {
     return { type: 'ScramCredential', user, mechanism: 1, ...credential } as const;
   });
   world.image = world.image.apply(records, 2);
-  const logins = new Logins({
+  const authenticator = new Authenticator({
     clusterSecrets: [],
     connectionsMaxReauthMs: LIFETIME_MS,
     random,
@@ -41,7 +41,7 @@ beforeEach(async () => {
     clock,
     timers,
     logger,
-    routes: brokerRoutes({ ...world.context, logins }),
+    routes: brokerRoutes({ ...world.context, authenticator }),
   });
   await server.listen({ host: '0.0.0.0', port: 1 });
 });
@@ -83,13 +83,13 @@ async function callsWith(login: Login) {
 
 test('the Odradek client re-authenticates in time and keeps its connection', async () => {
   const login = logInAs('alice');
-  let logins = 0;
+  let authenticator = 0;
   const counted: Login = (ask, serves) => {
-    logins += 1;
+    authenticator += 1;
     return login(ask, serves);
   };
   expect(await callsWith(counted)).toEqual({ answered: 35, failed: 0, connections: 1 });
-  expect(logins).toBe(4);
+  expect(authenticator).toBe(4);
 });
 
 test('a client that does not re-authenticate is disconnected on its next request', async () => {
@@ -101,8 +101,8 @@ test('a client that does not re-authenticate is disconnected on its next request
 });
 
 test('a connection cannot re-authenticate as another user', async () => {
-  const logins = ['alice', 'bob'].map(logInAs);
-  const changing: Login = (ask, serves) => logins.shift()?.(ask, serves) ?? Promise.resolve(0);
+  const authenticator = ['alice', 'bob'].map(logInAs);
+  const changing: Login = (ask, serves) => authenticator.shift()?.(ask, serves) ?? Promise.resolve(0);
   expect(await callsWith(changing)).toMatchObject({ failed: 1, connections: 2 });
   const failures = world.logger.lines.filter(({ message }) => message === 'Authentication failed');
   expect(failures).toMatchObject([

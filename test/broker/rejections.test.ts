@@ -10,7 +10,7 @@ it.each([
   ['UNKNOWN_MEMBER_ID', 'info'],
 ] as const)('the group error %s is logged at %s', (error, level) => {
   const logger = new FakeLogger();
-  const refusals = new Rejections({ clock: new FakeTime(), logger });
-  refusals.inAnswer('JoinGroup', { groupId: 'g' }, { errorCode: ERROR_CODE[error] }, CLIENT);
+  const rejections = new Rejections({ clock: new FakeTime(), logger });
+  rejections.inResponse('JoinGroup', { groupId: 'g' }, { errorCode: ERROR_CODE[error] }, CLIENT);
   expect(logger.lines).toMatchObject([{ level, fields: { error, groupId: 'g' } }]);
 });

@@ -1,7 +1,7 @@
 /** Every API responds to a name once, however often the request repeats it. */
 import { expect, test } from 'vitest';
 import * as apis from '../../src/broker/apis.ts';
-import { answeringOnce } from '../../src/broker/repeated-names.ts';
+import { deduplicated } from '../../src/broker/repeated-names.ts';
 import type { AnyApi } from '../../src/protocol/api.ts';
 import { Fetch } from '../../src/protocol/messages/fetch.ts';
 import { OffsetFetch } from '../../src/protocol/messages/offset-fetch.ts';
@@ -12,7 +12,7 @@ import { CLIENT, world } from './support/fake-broker.ts';
 /** APIs whose results match request items by position. Each item is data or a change, not a name. */
 const BY_POSITION = ['CreateAcls', 'DeleteAcls', 'LeaveGroup', 'Produce', 'WriteTxnMarkers'];
 /** APIs whose lists are filters, or state that the response does not repeat. */
-const NOT_ANSWERED = [
+const NOT_ECHOED = [
   ...[
     'ConsumerGroupHeartbeat',
     'DescribeClientQuotas',
@@ -36,7 +36,7 @@ function sampleOf({ shape }: Schema<unknown>, copies: number): unknown {
 
 async function seenBy(api: AnyApi, request: unknown, response: unknown = {}) {
   let seen: unknown;
-  const handler = answeringOnce(api, (_, body) => {
+  const handler = deduplicated(api, (_, body) => {
     seen = body;
     return response;
   });
@@ -49,7 +49,7 @@ const withLists = Object.values(apis)
 
 test('every client API with a list declares it as distinct or is exempt', () => {
   const others = withLists.filter(({ distinct }) => !distinct).map(({ name }) => name);
-  expect(others.sort()).toEqual([...BY_POSITION, ...NOT_ANSWERED].sort());
+  expect(others.sort()).toEqual([...BY_POSITION, ...NOT_ECHOED].sort());
 });
 
 test.each(withLists.filter(({ distinct }) => distinct))('$name', async (api) => {

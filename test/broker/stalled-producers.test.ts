@@ -37,9 +37,9 @@ test.each([
       ask(TxnOffsetCommit, { ...sender, generationId: -1, memberId: '', groupInstanceId: null, topics: [] }),
   ],
   ['aborts', () => ask(EndTxn, { ...sender, committed: false })],
-])('it stays open when the producer %s on another connection', async (_, goOn) => {
+])('it stays open when the producer %s on another connection', async (_, incrementalFetch) => {
   const close = await announceOffsets('kafka');
-  await goOn();
+  await incrementalFetch();
   await world.time.pass(10_000);
   expect(close).not.toHaveBeenCalled();
 });

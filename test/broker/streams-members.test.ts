@@ -6,7 +6,7 @@ import {
   StreamsGroupHeartbeat,
   type StreamsGroupHeartbeatRequest,
 } from '../../src/protocol/messages/streams-group-heartbeat.ts';
-import { ask, CLIENT, EVERYBODY_MAY, resetWorld, world } from './support/fake-broker.ts';
+import { ask, CLIENT, OPEN_ACCESS, resetWorld, world } from './support/fake-broker.ts';
 
 /** Counts the records of the topic `t`, which has two partitions. */
 const REQUEST: StreamsGroupHeartbeatRequest = {
@@ -88,7 +88,7 @@ test('a member must be allowed to describe the internal topics too', async () =>
     [{ type: 'AccessControlEntry', ...denial, operation: 8, permissionType: 2 }],
     2,
   );
-  const options = { ...EVERYBODY_MAY, acls: true, allowEveryoneIfNoAclFound: true };
+  const options = { ...OPEN_ACCESS, acls: true, allowEveryoneIfNoAclFound: true };
   world.context = { ...world.context, access: new AccessControl(options, () => world.image, world.logger) };
   await expect(ask(StreamsGroupHeartbeat, REQUEST, CLIENT)).rejects.toMatchObject({
     code: 'TOPIC_AUTHORIZATION_FAILED',

@@ -53,9 +53,9 @@ async function send(transactionalId: string, indexes: number[], apiVersion?: num
     timeoutMs: 1000,
     topicData: [{ topicId: TOPIC, partitionData }],
   };
-  const answer = ask(Produce, request, apiVersion === undefined ? CLIENT : kafka);
+  const response = ask(Produce, request, apiVersion === undefined ? CLIENT : kafka);
   await world.time.pass(1);
-  const { responses } = await answer;
+  const { responses } = await response;
   return responses[0]?.partitionResponses.map(({ errorCode }) => errorCode);
 }
 
@@ -135,8 +135,8 @@ it('writes markers and returns a result for each', async () => {
 
 it('describes the producers of the partitions that it leads', async () => {
   const topics = ['t', 'led-elsewhere', 'gone'].map((name) => ({ name, partitionIndexes: [0] }));
-  const answer = await ask(DescribeProducers, { topics });
-  const [known, elsewhere, gone] = answer.topics.map(({ partitions }) => partitions[0]);
+  const response = await ask(DescribeProducers, { topics });
+  const [known, elsewhere, gone] = response.topics.map(({ partitions }) => partitions[0]);
   expect(known?.activeProducers).toMatchObject([
     { producerId: 7, producerEpoch: 5, lastSequence: 6, coordinatorEpoch: 3, currentTxnStartOffset: 40 },
   ]);

@@ -9,21 +9,27 @@ import { Metadata } from '../../src/protocol/messages/metadata.ts';
 import { OffsetFetch } from '../../src/protocol/messages/offset-fetch.ts';
 import { rejectionFor } from '../../src/protocol/rejection.ts';
 import { ZERO_UUID } from '../../src/protocol/uuid.ts';
-import { admit, type Fields, type Judge, withoutHidden, withRejected } from '../../src/security/admission.ts';
+import {
+  type Authorizer,
+  admit,
+  type Fields,
+  withoutHidden,
+  withRejected,
+} from '../../src/security/admission.ts';
 
 const MINE = 'AQEBAQEBAQEBAQEBAQEBAQ';
 const THEIRS = 'AgICAgICAgICAgICAgICAg';
 
 /** Allows every operation on resources whose names start with `mine`, and nothing else. */
-const judge: Judge = {
+const authorizer: Authorizer = {
   may: (_, resource, name) => resource !== 'cluster' && name.startsWith('mine'),
   mayOnAnyTopic: () => false,
   topicName: (id) => ({ [MINE]: 'mine', [THEIRS]: 'theirs' })[id],
 };
-const onCluster: Judge = { ...judge, may: (_, resource) => resource === 'cluster' };
+const onCluster: Authorizer = { ...authorizer, may: (_, resource) => resource === 'cluster' };
 
 const rulesOf = ({ access }: AnyApi) => access as readonly Rule[];
-const errorsOf = ({ refused }: ReturnType<typeof admit>) => refused.map(({ error }) => error.code);
+const errorsOf = ({ rejected }: ReturnType<typeof admit>) => rejected.map(({ error }) => error.code);
 
 test('topics are authorized by name and by id, and an unknown id is rejected', () => {
   const topics = [
@@ -35,14 +41,14 @@ test('topics are authorized by name and by id, and an unknown id is rejected', (
     { name: null, topicId: 'AwMDAwMDAwMDAwMDAwMDAw' },
   ];
   const request = { topics, topicNames: ['mine too', 'not there'], timeoutMs: 1 };
-  const admission = admit(rulesOf(DeleteTopics), request, judge);
+  const admission = admit(rulesOf(DeleteTopics), request, authorizer);
   expect(admission.request).toEqual({ ...request, topics: topics.slice(0, 2), topicNames: ['mine too'] });
   expect(errorsOf(admission)).toEqual([
     'TOPIC_AUTHORIZATION_FAILED',
     'UNKNOWN_TOPIC_ID',
     'TOPIC_AUTHORIZATION_FAILED',
   ]);
-  expect(admission.refused.map(({ request: part }) => part)).toEqual([
+  expect(admission.rejected.map(({ request: part }) => part)).toEqual([
     { ...request, topics: topics.slice(2, 5), topicNames: [] },
     { ...request, topics: topics.slice(5), topicNames: [] },
     { ...request, topics: [], topicNames: ['not there'] },
@@ -57,20 +63,20 @@ test('a group with some rejected topics appears once in the response', () => {
     { groupId: 'mine too', topics: null },
   ];
   const request = { groupId: '', topics: null, groups, requireStable: false };
-  const { request: admitted, refused } = admit(rulesOf(OffsetFetch), request, judge);
+  const { request: admitted, rejected } = admit(rulesOf(OffsetFetch), request, authorizer);
   expect(admitted.groups).toEqual([{ groupId: 'mine', topics: [topic('mine')] }, groups[2]]);
 
   const fetched = (name: string, errorCode = 0) => ({ name, partitions: [{ errorCode }] });
-  const answer = {
+  const response = {
     errorCode: 0,
     groups: [
       { groupId: 'mine', errorCode: 0, topics: [fetched('mine')] },
       { groupId: 'mine too', errorCode: 0, topics: [fetched('mine'), fetched('theirs')] },
     ],
   };
-  const joined = refused
+  const joined = rejected
     .map((part) => rejectionFor(OffsetFetch as AnyApi, part.request, part.error) as Fields)
-    .reduce(withRejected, withoutHidden(rulesOf(OffsetFetch), answer, judge));
+    .reduce(withRejected, withoutHidden(rulesOf(OffsetFetch), response, authorizer));
   expect(joined).toMatchObject({
     errorCode: 0,
     groups: [
@@ -84,19 +90,21 @@ test('a group with some rejected topics appears once in the response', () => {
 
 test('rules can be conditional, and can be satisfied by an alternative permission', () => {
   const find = (keyType: number, ...coordinatorKeys: string[]) =>
-    admit(rulesOf(FindCoordinator), { key: '', keyType, coordinatorKeys }, judge);
+    admit(rulesOf(FindCoordinator), { key: '', keyType, coordinatorKeys }, authorizer);
   expect(errorsOf(find(0, 'mine', 'theirs'))).toEqual(['GROUP_AUTHORIZATION_FAILED']);
   expect(errorsOf(find(1, 'mine', 'theirs'))).toEqual(['TRANSACTIONAL_ID_AUTHORIZATION_FAILED']);
 
-  const initialize = (asked: Judge) => admit(rulesOf(InitProducerId), { transactionalId: null }, asked);
-  expect(() => initialize(judge)).toThrow(expect.objectContaining({ code: 'CLUSTER_AUTHORIZATION_FAILED' }));
-  expect(initialize({ ...judge, mayOnAnyTopic: () => true }).refused).toEqual([]);
-  expect(initialize(onCluster).refused).toEqual([]);
+  const initialize = (asked: Authorizer) => admit(rulesOf(InitProducerId), { transactionalId: null }, asked);
+  expect(() => initialize(authorizer)).toThrow(
+    expect.objectContaining({ code: 'CLUSTER_AUTHORIZATION_FAILED' }),
+  );
+  expect(initialize({ ...authorizer, mayOnAnyTopic: () => true }).rejected).toEqual([]);
+  expect(initialize(onCluster).rejected).toEqual([]);
 });
 
 test('listings omit resources that the caller may not see', () => {
   const groups = { errorCode: 0, groups: [{ groupId: 'mine' }, { groupId: 'theirs' }] };
-  expect(withoutHidden(rulesOf(ListGroups), groups, judge)).toEqual({
+  expect(withoutHidden(rulesOf(ListGroups), groups, authorizer)).toEqual({
     errorCode: 0,
     groups: [groups.groups[0]],
   });
@@ -107,7 +115,7 @@ test('listings omit resources that the caller may not see', () => {
       { name: 'theirs', topicId: THEIRS },
     ],
   };
-  expect(withoutHidden(rulesOf(Metadata), topics, judge)).toEqual({ topics: [topics.topics[0]] });
-  const knowsNoIds = { ...judge, topicName: () => undefined };
+  expect(withoutHidden(rulesOf(Metadata), topics, authorizer)).toEqual({ topics: [topics.topics[0]] });
+  const knowsNoIds = { ...authorizer, topicName: () => undefined };
   expect(withoutHidden(rulesOf(Metadata), topics, knowsNoIds)).toEqual({ topics: [topics.topics[0]] });
 });

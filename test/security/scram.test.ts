@@ -4,7 +4,12 @@ import { backgroundPbkdf2, nodeDigests } from '../../src/platform/crypto/digests
 import { nodeRandom } from '../../src/platform/crypto/random.ts';
 import { javascriptDigests } from '../../src/platform/crypto/sha256.ts';
 import { bytesOf, fromBase64, scramCredential, textOf } from '../../src/protocol/scram.ts';
-import { type Exchange, type Proved, plainExchange, scramExchange } from '../../src/security/mechanisms.ts';
+import {
+  type Authenticated,
+  type Exchange,
+  plainExchange,
+  scramExchange,
+} from '../../src/security/mechanisms.ts';
 import { type Login, ScramClient } from '../../src/security/scram-client.ts';
 
 const crypto = { digests: nodeDigests, random: nodeRandom };
@@ -17,16 +22,16 @@ const server = (password: string): Exchange => {
 };
 
 /** Runs a SCRAM exchange between a client and a server, and returns the authenticated user. */
-function logIn(login: Login, exchange: Exchange): string {
+function authenticate(login: Login, exchange: Exchange): string {
   const messages = new ScramClient(login, javascriptDigests, nodeRandom).messages();
   let sent = messages.next();
   for (;;) {
-    const answer = exchange.next(sent.value as Uint8Array);
-    const { value } = answer;
-    sent = messages.next(answer.done ? (value as Proved).answer : (value as Uint8Array));
-    if (answer.done) {
+    const response = exchange.next(sent.value as Uint8Array);
+    const { value } = response;
+    sent = messages.next(response.done ? (value as Authenticated).response : (value as Uint8Array));
+    if (response.done) {
       expect(sent.done).toBe(true);
-      return (value as Proved).user;
+      return (value as Authenticated).user;
     }
   }
 }
@@ -49,9 +54,9 @@ describe('SCRAM', () => {
     const text = fc.string({ minLength: 1, maxLength: 20, unit: 'binary' });
     fc.assert(
       fc.property(text, text, text, (username, password, other) => {
-        expect(logIn({ username, password }, server(password))).toBe(username);
+        expect(authenticate({ username, password }, server(password))).toBe(username);
         fc.pre(other !== password);
-        expect(() => logIn({ username, password: other }, server(password))).toThrow(
+        expect(() => authenticate({ username, password: other }, server(password))).toThrow(
           expect.objectContaining({ code: 'SASL_AUTHENTICATION_FAILED', user: username }),
         );
       }),

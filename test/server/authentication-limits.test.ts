@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { type AddressInfo, connect } from 'node:net';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { LoginLimiter, TooManyFailuresError } from '../../src/broker/auth/failure-limiter.ts';
+import { FailureLimiter, TooManyFailuresError } from '../../src/broker/auth/failure-limiter.ts';
 import { nodeDigests } from '../../src/platform/crypto/digests.ts';
 import { nodeClock } from '../../src/platform/time/clock.ts';
 import { nodeTimers } from '../../src/platform/time/timers.ts';
@@ -94,7 +94,7 @@ test('HTTP and SASL share the failure rate of an address, and hash off the event
 
 test('the limiter counts only failures, per source, and allows the configured rate', async () => {
   let nowMs = 0;
-  const limiter = new LoginLimiter({ monotonicMs: () => nowMs, wallMs: () => nowMs }, 10);
+  const limiter = new FailureLimiter({ monotonicMs: () => nowMs, wallMs: () => nowMs }, 10);
   const checked = async (source: string, check: () => unknown) => {
     const outcomes = await Promise.allSettled(
       Array.from({ length: 100 }, () => limiter.check(source, check)),

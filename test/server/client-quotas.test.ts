@@ -73,12 +73,12 @@ test('quotas survive a restart, and invalid ones are rejected', async () => {
   await world.runUntil(() => nodes.isReady, 10_000);
   const described = await world.settle(admin.describeQuotas());
   expect(described).toEqual([{ ...both, quotas: { request_percentage: 12.5, consumer_byte_rate: 1 } }]);
-  const refused = (of: object, quotas: object) =>
+  const rejected = (of: object, quotas: object) =>
     expect(world.settle(admin.alterQuotas(of, quotas))).rejects.toMatchObject({ code: 'INVALID_REQUEST' });
-  await refused({}, { producer_byte_rate: 1 });
-  await refused({ user: '' }, { producer_byte_rate: 1 });
-  await refused({ user: 'alice' }, { producer_byte_rate: 0 });
-  await refused({ user: 'alice' }, { bytes: 5 });
+  await rejected({}, { producer_byte_rate: 1 });
+  await rejected({ user: '' }, { producer_byte_rate: 1 });
+  await rejected({ user: 'alice' }, { producer_byte_rate: 0 });
+  await rejected({ user: 'alice' }, { bytes: 5 });
 });
 
 test('a client over its mutation quota is rejected until its debt is repaid', async () => {
@@ -105,12 +105,12 @@ test('a client over its mutation quota is rejected until its debt is repaid', as
 
 test('an IP address supports only a connection quota', async () => {
   const { world, clientOn, admin } = await cluster();
-  const refused = (of: object, quotas: object) =>
+  const rejected = (of: object, quotas: object) =>
     expect(world.settle(admin.alterQuotas(of, quotas))).rejects.toMatchObject({ code: 'INVALID_REQUEST' });
-  await refused({ ip: '10.0.0.1' }, { producer_byte_rate: 1 });
-  await refused({ ip: '10.0.0.1', user: 'alice' }, { connection_creation_rate: 1 });
-  await refused({ ip: 'somewhere' }, { connection_creation_rate: 1 });
-  await refused({ user: 'alice' }, { connection_creation_rate: 1 });
+  await rejected({ ip: '10.0.0.1' }, { producer_byte_rate: 1 });
+  await rejected({ ip: '10.0.0.1', user: 'alice' }, { connection_creation_rate: 1 });
+  await rejected({ ip: 'somewhere' }, { connection_creation_rate: 1 });
+  await rejected({ user: 'alice' }, { connection_creation_rate: 1 });
   await world.settle(admin.alterQuotas({ ip: null }, { connection_creation_rate: 1 }));
   await world.settle(admin.alterQuotas({ ip: '10.0.0.1' }, { connection_creation_rate: 50 }));
   expect(await world.settle(admin.describeQuotas())).toEqual([
@@ -119,8 +119,8 @@ test('an IP address supports only a connection quota', async () => {
   ]);
   const connect = () => world.settle(clientOn('hasty').admin().listTopics());
   for (let i = 0; i < 3; i++) await connect();
-  const refusals = world.log.filter(
+  const rejections = world.log.filter(
     ({ message }) => message === 'A connection was refused: there are too many',
   );
-  expect(refusals[0]?.fields).toMatchObject({ connectionRatePerAddressMax: 1 });
+  expect(rejections[0]?.fields).toMatchObject({ connectionRatePerAddressMax: 1 });
 });

@@ -27,7 +27,7 @@ const message = (text: string) => [Buffer.from(text)];
 async function connected() {
   const [client, node] = [new FakeConnection(), new FakeConnection()];
   let ofNode: ConnectionHandlers | undefined;
-  const passingOn = new ConnectionProxy(
+  const proxy = new ConnectionProxy(
     {
       connectFor: async (id, original, handlers) => {
         expect([id, original]).toEqual([
@@ -40,7 +40,7 @@ async function connected() {
     },
     silentLogger,
   );
-  const ofClient = passingOn.connect(client, 3, 'web');
+  const ofClient = proxy.connect(client, 3, 'web');
   expect(client.isRead).toBe(false);
   await Promise.resolve();
   await Promise.resolve();

@@ -88,13 +88,13 @@ test('a per-broker limit overrides the cluster-wide one, and invalid values are 
   ).toContainEqual(
     expect.objectContaining({ name: 'max.connections.per.ip', value: '5', source: 'dynamic-broker' }),
   );
-  const refused = (broker: number | 'all', name: string, value: string) =>
+  const rejected = (broker: number | 'all', name: string, value: string) =>
     expect(world.settle(admin.alterConfigs({ broker }, { [name]: value })), name).rejects.toMatchObject({
       code: 'INVALID_CONFIG',
     });
-  await refused(1, 'log.retention.ms', '1000');
-  await refused('all', 'cordoned.log.dirs', '*');
-  await refused('all', 'log.retention.ms', 'long');
-  await refused('all', 'max.connections', '0');
-  await refused('all', 'min.insync.replicas', '2');
+  await rejected(1, 'log.retention.ms', '1000');
+  await rejected('all', 'cordoned.log.dirs', '*');
+  await rejected('all', 'log.retention.ms', 'long');
+  await rejected('all', 'max.connections', '0');
+  await rejected('all', 'min.insync.replicas', '2');
 });

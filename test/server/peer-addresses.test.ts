@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { PeerAddresses, type Whereabouts } from '../../src/server/peer-addresses.ts';
+import { type AddressSources, PeerAddresses } from '../../src/server/peer-addresses.ts';
 
-type Known = { readonly [Source in keyof Whereabouts]?: string };
+type Known = { readonly [Source in keyof AddressSources]?: string };
 
 function peerAt(first: Known) {
   let known = first;
@@ -55,14 +55,14 @@ test('an announced address applies until the peer registers again', () => {
 
 test('a refused connection means a dead peer only at its current address', () => {
   const { addresses, learn } = peerAt({ configured: 'a' });
-  expect(addresses.isHome(1, 'a')).toBe(true);
+  expect(addresses.isCurrentAddress(1, 'a')).toBe(true);
   learn({ registered: 'public' });
-  expect(addresses.isHome(1, 'public')).toBe(true);
+  expect(addresses.isCurrentAddress(1, 'public')).toBe(true);
   // The peer was never reached at this address, so it may have moved long ago.
-  expect(addresses.isHome(1, 'a')).toBe(false);
+  expect(addresses.isCurrentAddress(1, 'a')).toBe(false);
   addresses.found(1, 'a');
-  expect(addresses.isHome(1, 'a')).toBe(true);
+  expect(addresses.isCurrentAddress(1, 'a')).toBe(true);
   learn({ registered: 'elsewhere' });
-  expect(addresses.isHome(1, 'a')).toBe(false);
+  expect(addresses.isCurrentAddress(1, 'a')).toBe(false);
   expect(addresses.found(1, 'elsewhere')).toBe(true);
 });

@@ -4,7 +4,7 @@ import {
   type ConsumerGroupDescribeResponse,
 } from '../../protocol/messages/consumer-group-describe.ts';
 import { withOperations } from '../auth/authorized-operations.ts';
-import { HIDDEN_TOPICS, hasHiddenTopic, topicsOfGroup } from '../auth/hidden-topics.ts';
+import { HIDDEN_TOPICS_MESSAGE, hasHiddenTopic, topicsOfGroup } from '../auth/hidden-topics.ts';
 import { serves } from '../serves.ts';
 
 /**
@@ -12,22 +12,24 @@ import { serves } from '../serves.ts';
  * for them.
  */
 export const consumerGroupDescribe = serves(ConsumerGroupDescribe, async (context, request, from) => {
-  const answer = await context.coordinator.describeGroups(request, {
+  const response = await context.coordinator.describeGroups(request, {
     alsoClassic: from.caller.encoding === 'websocket',
   });
-  const groups = answer.groups.map((group) =>
-    hasHiddenTopic(ConsumerGroupDescribe, context, from, () => topicsOfGroup(group)) ? refused(group) : group,
+  const groups = response.groups.map((group) =>
+    hasHiddenTopic(ConsumerGroupDescribe, context, from, () => topicsOfGroup(group))
+      ? rejected(group)
+      : group,
   );
-  if (!request.includeAuthorizedOperations) return { ...answer, groups };
-  return { ...answer, groups: withOperations(groups, context, from) };
+  if (!request.includeAuthorizedOperations) return { ...response, groups };
+  return { ...response, groups: withOperations(groups, context, from) };
 });
 
 type Described = ConsumerGroupDescribeResponse['groups'][number];
 
-const refused = ({ groupId }: Described): Described => ({
+const rejected = ({ groupId }: Described): Described => ({
   groupId,
   errorCode: ERROR_CODE.TOPIC_AUTHORIZATION_FAILED,
-  errorMessage: HIDDEN_TOPICS,
+  errorMessage: HIDDEN_TOPICS_MESSAGE,
   groupState: '',
   groupEpoch: 0,
   assignmentEpoch: 0,

@@ -1,5 +1,5 @@
 import { CreateAcls } from '../../protocol/messages/create-acls.ts';
-import { passedOn } from '../forward.ts';
-import { ifHeeded } from '../serves.ts';
+import { forwardedToController } from '../forward.ts';
+import { requiringAcls } from '../serves.ts';
 
-export const createAcls = ifHeeded(passedOn(CreateAcls));
+export const createAcls = requiringAcls(forwardedToController(CreateAcls));

@@ -1,9 +1,9 @@
 import { ERROR_CODE } from '../../protocol/errors.ts';
 import { CreateTopics, type CreateTopicsResponse } from '../../protocol/messages/create-topics.ts';
-import { passedOn } from '../forward.ts';
+import { forwardedToController } from '../forward.ts';
 import type { ServedApi } from '../serves.ts';
 
-const forwarded = passedOn(CreateTopics);
+const forwarded = forwardedToController(CreateTopics);
 
 /**
  * Creates topics. The response omits configs and sizes that the caller is not authorized to describe
@@ -13,12 +13,13 @@ export const createTopics: ServedApi = {
   ...forwarded,
   async handler(context, request, from) {
     const response = (await forwarded.handler(context, request, from)) as CreateTopicsResponse;
-    const judge = context.access.judgeOf(from);
-    if (!judge) return response;
+    const authorizer = context.access.authorizerFor(from);
+    if (!authorizer) return response;
     const topics = response.topics.map((topic) => {
-      if (!topic.configs || judge.may('describeConfigs', 'topic', topic.name)) return topic;
+      if (!topic.configs || authorizer.may('describeConfigs', 'topic', topic.name)) return topic;
       const hidden = { ...topic, configs: null, topicConfigErrorCode: ERROR_CODE.TOPIC_AUTHORIZATION_FAILED };
-      const mayKnowSize = topic.errorCode === ERROR_CODE.NONE || judge.may('describe', 'topic', topic.name);
+      const mayKnowSize =
+        topic.errorCode === ERROR_CODE.NONE || authorizer.may('describe', 'topic', topic.name);
       return mayKnowSize ? hidden : { ...hidden, numPartitions: -1, replicationFactor: -1 };
     });
     return { ...response, topics };

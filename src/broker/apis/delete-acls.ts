@@ -1,5 +1,5 @@
 import { DeleteAcls } from '../../protocol/messages/delete-acls.ts';
-import { passedOn } from '../forward.ts';
-import { ifHeeded } from '../serves.ts';
+import { forwardedToController } from '../forward.ts';
+import { requiringAcls } from '../serves.ts';
 
-export const deleteAcls = ifHeeded(passedOn(DeleteAcls));
+export const deleteAcls = requiringAcls(forwardedToController(DeleteAcls));

@@ -1,9 +1,9 @@
 import { type AclImage, filterProblem, isWanted } from '../../metadata/acls.ts';
 import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
 import { DescribeAcls, type DescribeAclsResponse } from '../../protocol/messages/describe-acls.ts';
-import { ifHeeded, serves } from '../serves.ts';
+import { requiringAcls, serves } from '../serves.ts';
 
-export const describeAcls = ifHeeded(
+export const describeAcls = requiringAcls(
   serves(DescribeAcls, (context, filter) => {
     const problem = filterProblem(filter);
     if (problem) throw new KafkaError('INVALID_REQUEST', problem);

@@ -37,7 +37,7 @@ export const describeConfigs = serves(DescribeConfigs, (context, request) => {
 function describe(context: BrokerContext, resource: Resource, request: DescribeConfigsRequest): Result {
   const { resourceType, resourceName, configurationKeys } = resource;
   const keys = new Set(configurationKeys);
-  const answer = (code: ErrorName, errorMessage: string | null, configs: Entry[] = []): Result => ({
+  const respond = (code: ErrorName, errorMessage: string | null, configs: Entry[] = []): Result => ({
     errorCode: ERROR_CODE[code],
     errorMessage: errorMessage?.slice(0, MESSAGE_LENGTH_MAX) ?? null,
     resourceType,
@@ -54,23 +54,23 @@ function describe(context: BrokerContext, resource: Resource, request: DescribeC
     case TOPIC_RESOURCE: {
       const topic = topicAsked(context.image(), ZERO_UUID, resourceName);
       if (!topic)
-        return answer('UNKNOWN_TOPIC_OR_PARTITION', `topic ${JSON.stringify(resourceName)} does not exist`);
-      return answer('NONE', null, topicEntries(topic, context.image().topicDefaults));
+        return respond('UNKNOWN_TOPIC_OR_PARTITION', `topic ${JSON.stringify(resourceName)} does not exist`);
+      return respond('NONE', null, topicEntries(topic, context.image().topicDefaults));
     }
     case BROKER_RESOURCE:
       // Each broker knows only its own configs. An empty name requests the cluster-wide defaults.
-      if (resourceName === '') return answer('NONE', null, commonEntries(context.image()));
+      if (resourceName === '') return respond('NONE', null, commonEntries(context.image()));
       if (resourceName !== String(context.nodeId))
-        return answer(
+        return respond(
           'INVALID_REQUEST',
           `this is broker ${context.nodeId}; send the request to broker ${resourceName}`,
         );
-      return answer('NONE', null, brokerEntries(context));
+      return respond('NONE', null, brokerEntries(context));
     case CLIENT_METRICS_RESOURCE:
       // Kafka describes an unknown client metrics subscription as having no configs.
-      return answer('NONE', null);
+      return respond('NONE', null);
     default:
-      return answer(
+      return respond(
         'INVALID_REQUEST',
         `resource type ${resourceType} has no configs; use 2 (topic) or 4 (broker)`,
       );

@@ -1,7 +1,7 @@
 import { ERROR_CODE } from '../../protocol/errors.ts';
 import { DescribeGroups } from '../../protocol/messages/describe-groups.ts';
 import { withOperations } from '../auth/authorized-operations.ts';
-import { HIDDEN_TOPICS, hasHiddenTopic, topicsOfClassicGroup } from '../auth/hidden-topics.ts';
+import { HIDDEN_TOPICS_MESSAGE, hasHiddenTopic, topicsOfClassicGroup } from '../auth/hidden-topics.ts';
 import { isAtLeast } from '../request-context.ts';
 import { serves } from '../serves.ts';
 
@@ -9,16 +9,16 @@ import { serves } from '../serves.ts';
 const NOT_FOUND_SINCE = 6;
 
 export const describeGroups = serves(DescribeGroups, async (context, request, from) => {
-  const answer = await context.coordinator.describeClassicGroups(request);
-  const shown = answer.groups.map((group) => {
+  const response = await context.coordinator.describeClassicGroups(request);
+  const shown = response.groups.map((group) => {
     if (!hasHiddenTopic(DescribeGroups, context, from, () => topicsOfClassicGroup(group))) return group;
     const errorCode = ERROR_CODE.TOPIC_AUTHORIZATION_FAILED;
-    return { ...group, errorCode, errorMessage: HIDDEN_TOPICS, members: [] };
+    return { ...group, errorCode, errorMessage: HIDDEN_TOPICS_MESSAGE, members: [] };
   });
   const groups = request.includeAuthorizedOperations ? withOperations(shown, context, from) : shown;
-  if (isAtLeast(from, NOT_FOUND_SINCE)) return { ...answer, groups };
+  if (isAtLeast(from, NOT_FOUND_SINCE)) return { ...response, groups };
   const older = groups.map((group) =>
     group.errorCode === ERROR_CODE.GROUP_ID_NOT_FOUND ? { ...group, errorCode: ERROR_CODE.NONE } : group,
   );
-  return { ...answer, groups: older };
+  return { ...response, groups: older };
 });

@@ -13,8 +13,9 @@ const UNKNOWN_SPACE = { totalBytes: -1, usableBytes: -1 };
 /** Describes the logs on this broker's disk. Requested logs that are not here are left out, as in Kafka. */
 export const describeLogDirs = serves(
   DescribeLogDirs,
-  async ({ config, replicas, disk, image, nodeId }, { topics: asked }) => {
-    const wanted = asked && partitionsByTopic(asked.map(({ topic, partitions }) => [topic, partitions]));
+  async ({ config, replicas, disk, image, nodeId }, { topics: requested }) => {
+    const wanted =
+      requested && partitionsByTopic(requested.map(({ topic, partitions }) => [topic, partitions]));
     const topics = new Map<string, TopicResponse>();
     let isFull = false;
     for (const log of replicas.describeLogs()) {
@@ -22,21 +23,21 @@ export const describeLogDirs = serves(
       if (wanted !== null && !wanted.get(log.topicName)?.has(log.partition)) continue;
       const topic = topics.get(log.topicName) ?? { name: log.topicName, partitions: [] };
       topics.set(log.topicName, topic);
-      topic.partitions.push(answerOf(log));
+      topic.partitions.push(partitionResultOf(log));
     }
     const space = await disk.space(config.logDir).catch(() => UNKNOWN_SPACE);
-    const answer = {
+    const response = {
       errorCode: ERROR_CODE.NONE,
       logDir: config.logDir,
       topics: [...topics.values()],
       isFull,
       isCordoned: isCordoned(image(), nodeId),
     };
-    return { throttleTimeMs: 0, errorCode: ERROR_CODE.NONE, results: [{ ...answer, ...space }] };
+    return { throttleTimeMs: 0, errorCode: ERROR_CODE.NONE, results: [{ ...response, ...space }] };
   },
 );
 
-function answerOf(log: ReplicaLogDescription): TopicResponse['partitions'][number] {
+function partitionResultOf(log: ReplicaLogDescription): TopicResponse['partitions'][number] {
   const { partition, sizeBytes, logStartOffset, logEndOffset, highWatermark } = log;
   return {
     partitionIndex: partition,

@@ -18,7 +18,7 @@ export const describeProducers = serves(DescribeProducers, (context, request) =>
 }));
 
 function describe(context: BrokerContext, name: string, partitionIndex: number) {
-  const refused = (code: ErrorName) => ({
+  const rejected = (code: ErrorName) => ({
     partitionIndex,
     errorCode: ERROR_CODE[code],
     errorMessage: null,
@@ -26,9 +26,9 @@ function describe(context: BrokerContext, name: string, partitionIndex: number) 
   });
   const topic = topicAsked(context.image(), ZERO_UUID, name);
   if (!topic || partitionIndex < 0 || partitionIndex >= topic.partitions.length)
-    return refused('UNKNOWN_TOPIC_OR_PARTITION');
+    return rejected('UNKNOWN_TOPIC_OR_PARTITION');
   const known = context.replicas.describeProducers(topic.id, partitionIndex);
-  if (typeof known === 'string') return refused(known);
+  if (typeof known === 'string') return rejected(known);
   const activeProducers = known.map((entry) => ({
     producerId: entry.producerId,
     producerEpoch: entry.epoch,

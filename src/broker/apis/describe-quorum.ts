@@ -31,12 +31,12 @@ export const describeQuorum = serves(
       controllerId === context.nodeId
         ? context.describeQuorum()
         : await controller.send(DescribeQuorum, {}, TIMEOUT_MS);
-    return from.caller.encoding === 'kafka' ? inKafkasTerms(context, quorum, request) : quorum;
+    return from.caller.encoding === 'kafka' ? toKafkaResponse(context, quorum, request) : quorum;
   },
-  { isPassedOn: true },
+  { isForwarded: true },
 );
 
-function inKafkasTerms(
+function toKafkaResponse(
   context: BrokerContext,
   quorum: DescribeQuorumResponse,
   { topics = [] }: DescribeQuorumRequest,

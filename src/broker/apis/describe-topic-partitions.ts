@@ -23,19 +23,20 @@ const PARTITIONS_MAX = 2_000;
  */
 export const describeTopicPartitions = serves(DescribeTopicPartitions, (context, request, from) => {
   const view = viewOf(context, from);
-  const { cursor, topics: asked } = request;
+  const { cursor, topics: requested } = request;
   const limit = Math.max(1, Math.min(PARTITIONS_MAX, request.responsePartitionLimit));
   const topics: TopicResponse[] = [];
-  const answer = (nextCursor: DescribeTopicPartitionsResponse['nextCursor']) => {
+  const respond = (nextCursor: DescribeTopicPartitionsResponse['nextCursor']) => {
     return { throttleTimeMs: 0, topics, nextCursor };
   };
   let left = limit;
-  const isShown = (name: string) => asked.length > 0 || context.access.may(from, 'describe', 'topic', name);
+  const isShown = (name: string) =>
+    requested.length > 0 || context.access.may(from, 'describe', 'topic', name);
   for (const topicName of namesFrom(view, request).filter(isShown)) {
-    if (left === 0) return answer({ topicName, partitionIndex: 0 });
+    if (left === 0) return respond({ topicName, partitionIndex: 0 });
     const topic = topicAsked(view.image, ZERO_UUID, topicName);
     if (!topic) {
-      if (asked.length > 0) topics.push(missing(topicName));
+      if (requested.length > 0) topics.push(missing(topicName));
       continue;
     }
     const start = topicName === cursor?.topicName ? cursor.partitionIndex : 0;
@@ -56,9 +57,9 @@ export const describeTopicPartitions = serves(DescribeTopicPartitions, (context,
     });
     left -= partitions.length;
     const end = start + partitions.length;
-    if (end < topic.partitions.length) return answer({ topicName, partitionIndex: end });
+    if (end < topic.partitions.length) return respond({ topicName, partitionIndex: end });
   }
-  return answer(null);
+  return respond(null);
 });
 
 /** Returns the distinct, sorted topic names from the cursor onwards. An empty topic list means all topics. */

@@ -1,5 +1,5 @@
 import { EndTxn } from '../../protocol/messages/end-txn.ts';
-import { isAtLeast, knownTo } from '../request-context.ts';
+import { compatibleFencingError, isAtLeast } from '../request-context.ts';
 import { serves } from '../serves.ts';
 import { stopExpectingOffsets } from '../transactions/stalled-producers.ts';
 
@@ -11,6 +11,6 @@ const FENCED_SINCE = 2;
 
 export const endTxn = serves(EndTxn, async (context, request, from) => {
   stopExpectingOffsets(context, request.transactionalId);
-  const answer = await context.transactions.end(request, isAtLeast(from, RAISES_EPOCH_SINCE));
-  return { ...answer, errorCode: knownTo(from, FENCED_SINCE, answer.errorCode) };
+  const response = await context.transactions.end(request, isAtLeast(from, RAISES_EPOCH_SINCE));
+  return { ...response, errorCode: compatibleFencingError(from, FENCED_SINCE, response.errorCode) };
 });

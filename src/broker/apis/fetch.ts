@@ -24,7 +24,7 @@ const ZSTD_SINCE = 10;
 /** The first version of Fetch with KAFKA_STORAGE_ERROR. Older consumers treat it as an unknown, fatal error. */
 const STORAGE_ERROR_SINCE = 6;
 /** The first WebSocket version of Fetch whose consumers follow `preferredReadReplica` (KIP-392). */
-const GOES_ELSEWHERE_SINCE = 1;
+const READ_REPLICA_SINCE = 1;
 /** The first version of Fetch that identifies topics by id (KIP-516). */
 const TOPIC_IDS_SINCE = 13;
 
@@ -39,23 +39,23 @@ export const fetch = serves(
     // Followers have their own fetch sessions, which the replication layer manages.
     if (request.replicaState.replicaId >= 0) return readPermitted(context, request, from);
     const usesTopicIds = isAtLeast(from, TOPIC_IDS_SINCE);
-    const begun = context.fetchSessions.begin(
+    const plan = context.fetchSessions.begin(
       request,
       usesTopicIds,
       context.clock.monotonicMs(),
       principalText(from.caller.principal),
     );
-    if (typeof begun === 'string') return { throttleTimeMs: 0, errorCode: ERROR_CODE[begun], responses: [] };
-    const { topics, answer } = begun;
+    if (typeof plan === 'string') return { throttleTimeMs: 0, errorCode: ERROR_CODE[plan], responses: [] };
+    const { topics, toResponse } = plan;
     // A fetch without partitions, such as one that closes its session, returns immediately.
     const maxWaitMs = topics.length > 0 ? request.maxWaitMs : 0;
     // Older Odradek clients send their rack but ignore `preferredReadReplica`, so they must not be
     // redirected.
-    const rackId = isAtLeast(from, 0, GOES_ELSEWHERE_SINCE) ? request.rackId : '';
+    const rackId = isAtLeast(from, 0, READ_REPLICA_SINCE) ? request.rackId : '';
     const fetched = await readPermitted(context, { ...request, topics, maxWaitMs, rackId }, from);
-    return fetched && answer(fetched);
+    return fetched && toResponse(fetched);
   },
-  { isGuardedWithin: true },
+  { authorizesItself: true },
 );
 
 /** Permissions are checked for all partitions of a session, and not only for those that a request names. */
@@ -76,13 +76,13 @@ async function read(
     );
   const catchingUp = request.replicaState.replicaId < 0 && context.catchUp.until(isKnown);
   if (catchingUp) await catchingUp;
-  const { asked, names, unknown } = byId(context, request);
+  const { requested, names, unknown } = byId(context, request);
   const { replicas, virtualTopics } = context;
   const reserve = (bytesMax: number) => from.reserveResponse(bytesMax);
-  const hasVirtual = asked.topics.some(({ topicId }) => virtualTopics.has(topicId));
+  const hasVirtual = requested.topics.some(({ topicId }) => virtualTopics.has(topicId));
   const fetched = await (hasVirtual
-    ? fetchWithVirtualTopics(context, asked, reserve)
-    : replicas.fetch(asked, reserve));
+    ? fetchWithVirtualTopics(context, requested, reserve)
+    : replicas.fetch(requested, reserve));
   from.afterSent?.(() => giveBack(context.slabs, fetched));
   const found = isAtLeast(from, ZSTD_SINCE) ? fetched.responses : fetched.responses.map(upToZstd);
   const leaders = new Set<number>();
@@ -91,9 +91,9 @@ async function read(
     if (name === undefined && topic.partitions.every(isFetched)) return topic;
     const partitions = topic.partitions.map((partition) => {
       if (isFetched(partition)) return partition;
-      const refused = explain(context, from, topic.topicId, partition, name);
-      leaders.add(refused.currentLeader.leaderId);
-      return refused;
+      const rejected = explain(context, from, topic.topicId, partition, name);
+      leaders.add(rejected.currentLeader.leaderId);
+      return rejected;
     });
     return { topic: name ?? '', topicId: topic.topicId, partitions };
   });
@@ -117,7 +117,7 @@ function giveBack(slabs: Slabs, { responses }: FetchResponse): void {
 }
 
 interface Resolved {
-  readonly asked: FetchRequest;
+  readonly requested: FetchRequest;
   /** The names of the topics that were requested by name, keyed by topic id. */
   readonly names: ReadonlyMap<string, string> | undefined;
   /** Error responses for unknown topic names, which are not passed to the replica manager. */
@@ -126,25 +126,25 @@ interface Resolved {
 
 function byId(context: BrokerContext, request: Complete<FetchRequest>): Resolved {
   if (!request.topics.some(({ topicId }) => topicId === ZERO_UUID))
-    return { asked: request, names: undefined, unknown: [] };
+    return { requested: request, names: undefined, unknown: [] };
   const names = new Map<string, string>();
   const unknown: TopicResponse[] = [];
-  const topics = request.topics.flatMap((asked) => {
-    const topicId = topicAsked(context.image(), asked.topicId, asked.topic)?.id;
-    if (topicId === undefined && asked.topicId === ZERO_UUID) {
-      const partitions = asked.partitions.map((entry) =>
+  const topics = request.topics.flatMap((requested) => {
+    const topicId = topicAsked(context.image(), requested.topicId, requested.topic)?.id;
+    if (topicId === undefined && requested.topicId === ZERO_UUID) {
+      const partitions = requested.partitions.map((entry) =>
         fetchRejection(undefined, entry, 'UNKNOWN_TOPIC_OR_PARTITION'),
       );
-      unknown.push({ topic: asked.topic, topicId: ZERO_UUID, partitions });
+      unknown.push({ topic: requested.topic, topicId: ZERO_UUID, partitions });
       return [];
     }
-    if (asked.topicId !== ZERO_UUID || topicId === undefined) return [asked];
-    names.set(topicId, asked.topic);
-    return [{ ...asked, topicId }];
+    if (requested.topicId !== ZERO_UUID || topicId === undefined) return [requested];
+    names.set(topicId, requested.topic);
+    return [{ ...requested, topicId }];
   });
   // An error is reported at once instead of after the wait.
   const maxWaitMs = unknown.length > 0 ? 0 : request.maxWaitMs;
-  return { asked: { ...request, topics, maxWaitMs }, names, unknown };
+  return { requested: { ...request, topics, maxWaitMs }, names, unknown };
 }
 
 /**

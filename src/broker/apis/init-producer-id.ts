@@ -2,9 +2,9 @@ import { codeOf, ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.
 import { AllocateProducerIds } from '../../protocol/messages/allocate-producer-ids.ts';
 import { InitProducerId, type InitProducerIdResponse } from '../../protocol/messages/init-producer-id.ts';
 import type { BrokerContext } from '../context.ts';
-import { askController } from '../forward.ts';
+import { sendToController } from '../forward.ts';
 import { ownerOf } from '../group-clients.ts';
-import { knownTo } from '../request-context.ts';
+import { compatibleFencingError } from '../request-context.ts';
 import { serves } from '../serves.ts';
 
 /** The first version of InitProducerId that supports PRODUCER_FENCED. */
@@ -14,7 +14,7 @@ const PRODUCER_EPOCH_MAX = 32_767;
 const ALLOCATION_TIMEOUT_MS = 30_000;
 const ATTEMPT_TIMEOUT_MS = 3_000;
 /** Transient allocation errors: the broker is about to register or re-register, or the controller is busy. */
-const PASSING: ReadonlySet<string> = new Set([
+const TRANSIENT_ERRORS: ReadonlySet<string> = new Set([
   'BROKER_ID_NOT_REGISTERED',
   'STALE_BROKER_EPOCH',
   'THROTTLING_QUOTA_EXCEEDED',
@@ -42,8 +42,14 @@ class ProducerIdBlock {
   async #allocate(context: BrokerContext): Promise<void> {
     const request = { brokerId: context.nodeId, brokerEpoch: context.brokerEpoch() };
     // A block that was allocated but never arrived only leaves a gap in the ids.
-    const options = { isRepeatable: true, attemptTimeoutMs: ATTEMPT_TIMEOUT_MS };
-    const block = await askController(context, AllocateProducerIds, request, ALLOCATION_TIMEOUT_MS, options);
+    const options = { isIdempotent: true, attemptTimeoutMs: ATTEMPT_TIMEOUT_MS };
+    const block = await sendToController(
+      context,
+      AllocateProducerIds,
+      request,
+      ALLOCATION_TIMEOUT_MS,
+      options,
+    );
     if (block.errorCode !== ERROR_CODE.NONE) throw errorFor(block.errorCode);
     this.#next = block.producerIdStart;
     this.#end = block.producerIdStart + block.producerIdLen;
@@ -59,22 +65,22 @@ export const initProducerId = serves(InitProducerId, async (context, request, fr
   const { transactionalId, producerId, producerEpoch } = request;
   if (transactionalId !== null) {
     const initialized = await context.transactions.initProducer(request, ownerOf(context, from));
-    return { ...initialized, errorCode: knownTo(from, FENCED_SINCE, initialized.errorCode) };
+    return { ...initialized, errorCode: compatibleFencingError(from, FENCED_SINCE, initialized.errorCode) };
   }
   const block = blocks.get(context) ?? new ProducerIdBlock();
   blocks.set(context, block);
   try {
     if (producerId >= 0 && producerEpoch >= 0 && producerEpoch < PRODUCER_EPOCH_MAX)
-      return answer(ERROR_CODE.NONE, producerId, producerEpoch + 1);
-    return answer(ERROR_CODE.NONE, await block.take(context), 0);
+      return respond(ERROR_CODE.NONE, producerId, producerEpoch + 1);
+    return respond(ERROR_CODE.NONE, await block.take(context), 0);
   } catch (error) {
     // Report transient errors as COORDINATOR_NOT_AVAILABLE, which every client retries.
-    if (error instanceof KafkaError && PASSING.has(error.code))
-      return answer(ERROR_CODE.COORDINATOR_NOT_AVAILABLE, -1, -1);
-    return answer(codeOf(error), -1, -1);
+    if (error instanceof KafkaError && TRANSIENT_ERRORS.has(error.code))
+      return respond(ERROR_CODE.COORDINATOR_NOT_AVAILABLE, -1, -1);
+    return respond(codeOf(error), -1, -1);
   }
 });
 
-function answer(errorCode: number, producerId: number, producerEpoch: number): InitProducerIdResponse {
+function respond(errorCode: number, producerId: number, producerEpoch: number): InitProducerIdResponse {
   return { throttleTimeMs: 0, errorCode, producerId, producerEpoch };
 }

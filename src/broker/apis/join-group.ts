@@ -4,7 +4,7 @@ import { isAtLeast } from '../request-context.ts';
 import { serves } from '../serves.ts';
 
 /** From this version on, a new member must first obtain a member id (KIP-394). */
-const ASKS_FOR_ID_SINCE = 4;
+const MEMBER_ID_REQUIRED_SINCE = 4;
 
 /** From this version on, the group leader supports `skipAssignment` (KIP-814). */
 const SKIPS_ASSIGNMENT_SINCE = 9;
@@ -14,7 +14,7 @@ export const joinGroup = serves(JoinGroup, (context, request, from) => {
   const joining = {
     request,
     client: clientOf(context, from),
-    asksForId: isAtLeast(from, ASKS_FOR_ID_SINCE),
+    asksForId: isAtLeast(from, MEMBER_ID_REQUIRED_SINCE),
     canSkipAssignment: isAtLeast(from, SKIPS_ASSIGNMENT_SINCE),
   };
   return unlessAbandoned(from, () => coordinator.abandoned(request), coordinator.join(joining));

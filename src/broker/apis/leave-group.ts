@@ -13,6 +13,6 @@ export const leaveGroup = serves(LeaveGroup, async ({ coordinator }, request, fr
   const { memberId } = request;
   if (memberId === '' && isAtLeast(from, LISTS_MEMBERS_SINCE)) return await coordinator.leave(request);
   const members = [{ memberId, groupInstanceId: null, reason: null }];
-  const answer = await coordinator.leave({ ...request, members });
-  return { ...answer, errorCode: answer.members[0]?.errorCode ?? answer.errorCode };
+  const response = await coordinator.leave({ ...request, members });
+  return { ...response, errorCode: response.members[0]?.errorCode ?? response.errorCode };
 });

@@ -7,7 +7,7 @@ import { serves } from '../serves.ts';
  * list.
  */
 export const listGroups = serves(ListGroups, async ({ coordinator }, request, { caller }) => {
-  const answer = await coordinator.listGroups(request);
-  const hasNone = caller.encoding === 'kafka' && answer.errorCode === ERROR_CODE.NOT_COORDINATOR;
-  return hasNone ? { ...answer, errorCode: ERROR_CODE.NONE } : answer;
+  const response = await coordinator.listGroups(request);
+  const hasNone = caller.encoding === 'kafka' && response.errorCode === ERROR_CODE.NOT_COORDINATOR;
+  return hasNone ? { ...response, errorCode: ERROR_CODE.NONE } : response;
 });

@@ -8,7 +8,7 @@ import { hasPartition } from '../metadata-catch-up.ts';
 import { isAtLeast, type RequestContext } from '../request-context.ts';
 import { serves } from '../serves.ts';
 
-type Asked = ListOffsetsRequest['topics'][number]['partitions'][number];
+type Requested = ListOffsetsRequest['topics'][number]['partitions'][number];
 
 /** The positions that Kafka encodes as negative timestamps, with the version that introduced each. */
 const POSITION_SINCE: ReadonlyMap<number, number> = new Map([
@@ -32,8 +32,8 @@ export const listOffsets = serves(ListOffsets, async (context, request, from) =>
     request.topics.map(async ({ name, partitions }) => ({
       name,
       partitions: await Promise.all(
-        partitions.map(async (asked) =>
-          inTermsOf(from, await find(context, from, name, asked, request.isolationLevel)),
+        partitions.map(async (requested) =>
+          forVersion(from, await find(context, from, name, requested, request.isolationLevel)),
         ),
       ),
     })),
@@ -45,11 +45,11 @@ async function find(
   context: BrokerContext,
   from: RequestContext,
   name: string,
-  asked: Asked,
+  requested: Requested,
   isolationLevel: number,
 ): Promise<ListedOffset> {
-  const { partitionIndex, currentLeaderEpoch, timestamp } = asked;
-  const refused = (code: ErrorName): ListedOffset => ({
+  const { partitionIndex, currentLeaderEpoch, timestamp } = requested;
+  const rejected = (code: ErrorName): ListedOffset => ({
     partitionIndex,
     errorCode: ERROR_CODE[code],
     timestamp: -1,
@@ -58,8 +58,8 @@ async function find(
   });
   const topic = topicAsked(context.image(), ZERO_UUID, name);
   if (!topic || partitionIndex < 0 || partitionIndex >= topic.partitions.length)
-    return refused('UNKNOWN_TOPIC_OR_PARTITION');
-  if (timestamp < 0 && !isKnownPosition(from, timestamp)) return refused('UNSUPPORTED_VERSION');
+    return rejected('UNKNOWN_TOPIC_OR_PARTITION');
+  if (timestamp < 0 && !isKnownPosition(from, timestamp)) return rejected('UNSUPPORTED_VERSION');
   const virtual = context.virtualTopics.get(topic.id);
   if (virtual) return virtual.listOffset(partitionIndex, timestamp);
   const { replicas } = context;
@@ -73,7 +73,7 @@ function isKnownPosition(from: RequestContext, timestamp: number): boolean {
 }
 
 /** OFFSET_NOT_AVAILABLE came with version 5 (KIP-207). Older callers get another retriable error. */
-function inTermsOf(from: RequestContext, listed: ListedOffset): ListedOffset {
+function forVersion(from: RequestContext, listed: ListedOffset): ListedOffset {
   if (listed.errorCode !== ERROR_CODE.OFFSET_NOT_AVAILABLE || isAtLeast(from, OFFSET_NOT_AVAILABLE_SINCE))
     return listed;
   return { ...listed, errorCode: ERROR_CODE.LEADER_NOT_AVAILABLE };

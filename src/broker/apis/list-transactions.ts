@@ -7,7 +7,7 @@ import { serves } from '../serves.ts';
  * empty list.
  */
 export const listTransactions = serves(ListTransactions, async ({ transactions }, request, { caller }) => {
-  const answer = await transactions.list(request);
-  const hasNone = caller.encoding === 'kafka' && answer.errorCode === ERROR_CODE.NOT_COORDINATOR;
-  return hasNone ? { ...answer, errorCode: ERROR_CODE.NONE } : answer;
+  const response = await transactions.list(request);
+  const hasNone = caller.encoding === 'kafka' && response.errorCode === ERROR_CODE.NOT_COORDINATOR;
+  return hasNone ? { ...response, errorCode: ERROR_CODE.NONE } : response;
 });

@@ -10,13 +10,13 @@ import { ZERO_UUID } from '../../protocol/uuid.ts';
 import { authorizedOperations } from '../auth/authorized-operations.ts';
 import { type ClusterView, describePartition, viewOf } from '../cluster-view.ts';
 import type { BrokerContext } from '../context.ts';
-import { askController } from '../forward.ts';
+import { sendToController } from '../forward.ts';
 import type { Action } from '../logging/audit.ts';
 import { loggable } from '../logging/loggable.ts';
 import { isAtLeast, type RequestContext } from '../request-context.ts';
 import { serves } from '../serves.ts';
 
-type Asked = NonNullable<MetadataRequest['topics']>[number];
+type Requested = NonNullable<MetadataRequest['topics']>[number];
 type TopicResponse = MetadataResponse['topics'][number];
 
 /** The maximum wait for an auto-created topic. It is below kcat's metadata timeout of 5 s. */
@@ -44,11 +44,11 @@ export const metadata = serves(Metadata, async (context, request, from) => {
     : 'LEADER_NOT_AVAILABLE';
   const topics = request.topics
     ? request.topics.map(
-        (asked) =>
-          describeAsked(view, asked, unreachable) ??
+        (requested) =>
+          describeRequested(view, requested, unreachable) ??
           missing(
-            asked,
-            isCreating && !mayCreate(asked.name ?? '') ? 'TOPIC_AUTHORIZATION_FAILED' : undefined,
+            requested,
+            isCreating && !mayCreate(requested.name ?? '') ? 'TOPIC_AUTHORIZATION_FAILED' : undefined,
           ),
       )
     : allTopics(image).map((topic) => describeTopic(view, topic, unreachable));
@@ -92,9 +92,9 @@ function controllerFor(context: BrokerContext, { reachable }: ClusterView): numb
   return reachable.has(context.nodeId) ? context.nodeId : -1;
 }
 
-function describeAsked(
+function describeRequested(
   view: ClusterView,
-  { topicId, name }: Asked,
+  { topicId, name }: Requested,
   unreachable: ErrorName,
 ): TopicResponse | undefined {
   const topic = topicAsked(view.image, topicId, name ?? '');
@@ -105,9 +105,9 @@ function describeAsked(
  * Describes a missing topic. `denial` is set if auto-creation was skipped because the caller is not
  * authorized.
  */
-function missing({ topicId, name }: Asked, denial: ErrorName | undefined): TopicResponse {
-  const isNoName = topicId === ZERO_UUID && topicNameProblem(name ?? '') !== undefined;
-  const code: ErrorName = isNoName ? 'INVALID_TOPIC_EXCEPTION' : (denial ?? unknownTopic(topicId));
+function missing({ topicId, name }: Requested, denial: ErrorName | undefined): TopicResponse {
+  const isInvalidName = topicId === ZERO_UUID && topicNameProblem(name ?? '') !== undefined;
+  const code: ErrorName = isInvalidName ? 'INVALID_TOPIC_EXCEPTION' : (denial ?? unknownTopic(topicId));
   return { errorCode: ERROR_CODE[code], name, topicId, isInternal: false, partitions: [] };
 }
 
@@ -132,7 +132,7 @@ function describeTopic(view: ClusterView, topic: TopicImage, unreachable: ErrorN
  */
 async function createMissing(
   context: BrokerContext,
-  topics: readonly Asked[],
+  topics: readonly Requested[],
   mayCreate: (name: string) => boolean,
   from: RequestContext,
 ): Promise<void> {
@@ -155,12 +155,12 @@ async function createMissing(
     validateOnly: false,
   };
   try {
-    const created = await askController(context, CreateTopics, request, AUTO_CREATE_TIMEOUT_MS);
-    const isThere = ({ errorCode }: { readonly errorCode: number }) =>
+    const created = await sendToController(context, CreateTopics, request, AUTO_CREATE_TIMEOUT_MS);
+    const exists = ({ errorCode }: { readonly errorCode: number }) =>
       errorCode === ERROR_CODE.NONE || errorCode === ERROR_CODE.TOPIC_ALREADY_EXISTS;
-    const refused = created.topics.filter((topic) => !isThere(topic));
-    context.refusals.inAnswer(CreateTopics.name, request, { topics: refused }, from);
-    for (const { name, errorCode } of created.topics.filter(isThere)) {
+    const rejected = created.topics.filter((topic) => !exists(topic));
+    context.rejections.inResponse(CreateTopics.name, request, { topics: rejected }, from);
+    for (const { name, errorCode } of created.topics.filter(exists)) {
       if (errorCode === ERROR_CODE.NONE)
         context.audit.changed(Metadata.name, from, { ...creationOf(name), outcome: 'done' });
       if (await isApplied(context, name))

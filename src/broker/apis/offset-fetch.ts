@@ -6,22 +6,22 @@ import {
 } from '../../protocol/messages/offset-fetch.ts';
 import { ZERO_UUID } from '../../protocol/uuid.ts';
 import type { BrokerContext } from '../context.ts';
-import { askController } from '../forward.ts';
+import { sendToController } from '../forward.ts';
 import type { RequestContext } from '../request-context.ts';
 import { serves } from '../serves.ts';
 
 /** The forwarding timeout. It is below the session timeout, because heartbeats queue on the same connection. */
-const PASSED_ON_MS_MAX = 3_000;
+const FORWARD_TIMEOUT_MS = 3_000;
 
 /** Fetches committed offsets. Older versions query a single group and return its offsets in top-level fields. */
 export const offsetFetch = serves(OffsetFetch, async (context, request, from) => {
   const { groupId, topics, requireStable } = request;
   if (groupId === '') return await fetchOffsets(context, request, from);
   const group = { groupId, memberId: null, memberEpoch: -1, topics: topics?.map(byName) ?? null };
-  const answer = await fetchOffsets(context, { groups: [group], requireStable }, from);
-  const [found] = answer.groups;
+  const response = await fetchOffsets(context, { groups: [group], requireStable }, from);
+  const [found] = response.groups;
   const named = found?.topics.map(({ name = '', partitions }) => ({ name, partitions })) ?? [];
-  return { ...answer, topics: named, errorCode: found?.errorCode ?? ERROR_CODE.NONE };
+  return { ...response, topics: named, errorCode: found?.errorCode ?? ERROR_CODE.NONE };
 });
 
 /**
@@ -33,10 +33,12 @@ async function fetchOffsets(
   request: OffsetFetchRequest,
   { caller }: RequestContext,
 ): Promise<OffsetFetchResponse> {
-  const answer = await context.coordinator.fetchOffsets(request);
-  if (caller.encoding !== 'kafka' || !isElsewhere(answer)) return answer;
-  const options = { isRepeatable: true, isMoved: isElsewhere };
-  return await askController(context, OffsetFetch, request, PASSED_ON_MS_MAX, options).catch(() => answer);
+  const response = await context.coordinator.fetchOffsets(request);
+  if (caller.encoding !== 'kafka' || !isElsewhere(response)) return response;
+  const options = { isIdempotent: true, isMoved: isElsewhere };
+  return await sendToController(context, OffsetFetch, request, FORWARD_TIMEOUT_MS, options).catch(
+    () => response,
+  );
 }
 
 const isElsewhere = ({ groups }: OffsetFetchResponse): boolean =>

@@ -7,7 +7,7 @@ import type { EpochEndOffset } from '../../replication/partition-reader.ts';
 import type { BrokerContext } from '../context.ts';
 import { serves } from '../serves.ts';
 
-type Asked = OffsetForLeaderEpochRequest['topics'][number]['partitions'][number];
+type Requested = OffsetForLeaderEpochRequest['topics'][number]['partitions'][number];
 
 /**
  * Returns the offset at which a leader epoch ends in the log, so that a reader learns whether its position
@@ -17,14 +17,14 @@ export const offsetForLeaderEpoch = serves(OffsetForLeaderEpoch, async (context,
   const topics = await Promise.all(
     request.topics.map(async ({ topic, partitions }) => ({
       topic,
-      partitions: await Promise.all(partitions.map((asked) => find(context, topic, asked))),
+      partitions: await Promise.all(partitions.map((requested) => find(context, topic, requested))),
     })),
   );
   return { throttleTimeMs: 0, topics };
 });
 
-async function find(context: BrokerContext, name: string, asked: Asked): Promise<EpochEndOffset> {
-  const { partition, currentLeaderEpoch, leaderEpoch } = asked;
+async function find(context: BrokerContext, name: string, requested: Requested): Promise<EpochEndOffset> {
+  const { partition, currentLeaderEpoch, leaderEpoch } = requested;
   const topic = context.image().topicByName(name);
   if (!topic || partition < 0 || partition >= topic.partitions.length) {
     return { errorCode: ERROR_CODE.UNKNOWN_TOPIC_OR_PARTITION, partition, leaderEpoch: -1, endOffset: -1 };

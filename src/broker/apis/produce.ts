@@ -20,7 +20,7 @@ import { isAtLeast, type RequestContext } from '../request-context.ts';
 import { serves } from '../serves.ts';
 import { verifyTransaction } from '../transactions/verification.ts';
 import { FirstSequence } from '../validation/first-sequences.ts';
-import type { Admission } from '../validation/schema-validator.ts';
+import type { ValidationResult } from '../validation/schema-validator.ts';
 
 type TopicResponse = ProduceResponse['responses'][number];
 type PartitionData = ProduceRequest['topicData'][number]['partitionData'][number];
@@ -31,35 +31,40 @@ const ACKS_VALID: ReadonlySet<number> = new Set([-1, 0, 1]);
 
 /** Appends to partitions that this broker leads, and responds once the `acks` requirement is met. */
 export const produce = serves(Produce, async (context, request, from) => {
-  const refusal = requestProblem(request);
-  if (refusal?.code === 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED')
+  const requestError = requestProblem(request);
+  if (requestError?.code === 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED')
     context.audit.denied(Produce.name, from, [
       { operation: 'write', resourceType: 'transactionalId', resource: '' },
     ]);
   const loading = context.decompression.loadCodecs(request);
   if (loading) await loading;
   const decompressor = context.decompression.forRequest();
-  const unchecked: Admission = { decompressor };
+  const unchecked: ValidationResult = { decompressor };
   const responses = await Promise.all(
     request.topicData.map(async ({ topicId, name, partitionData }): Promise<TopicResponse> => {
       let topic = topicAsked(context.image(), topicId, name);
-      const answer = (data: PartitionData, admission: Admission, mayGoOn: () => boolean) => {
-        if (refusal) return produceRejection(undefined, data.index, refusal.code, refusal.message);
+      const producePartition = (
+        data: PartitionData,
+        validation: ValidationResult,
+        mayGoOn: () => boolean,
+      ) => {
+        if (requestError)
+          return produceRejection(undefined, data.index, requestError.code, requestError.message);
         if (!topic) return produceRejection(undefined, data.index, unknownTopic(topicId));
         const problem = partitionProblem(context, topic, data, from);
         if (problem) return produceRejection(undefined, data.index, problem.code, problem.message);
-        return append(context, request, topic, data, from, mayGoOn, admission);
+        return append(context, request, topic, data, from, mayGoOn, validation);
       };
-      const inSequence = (data: PartitionData, admission: Admission) => {
+      const inSequence = (data: PartitionData, validation: ValidationResult) => {
         // Odradek clients restart their sequence when the log does not know them, so they need no exception.
-        if (from.caller.encoding === 'websocket') return answer(data, admission, () => false);
+        if (from.caller.encoding === 'websocket') return producePartition(data, validation, () => false);
         const first = new FirstSequence(from.caller, `${name} ${topicId} ${data.index}`, data.records[0]);
         // Record the rejection now: a transactional batch is appended asynchronously, together with the next
         // batch, whose sequence check depends on it.
-        if (admission.rejection) first.answered(true);
-        const produced = answer(data, admission, () => first.isTaken);
-        if (!(produced instanceof Promise)) first.answered(produced.errorCode !== ERROR_CODE.NONE);
-        else void produced.then(({ errorCode }) => first.answered(errorCode !== ERROR_CODE.NONE));
+        if (validation.rejection) first.recordResult(true);
+        const produced = producePartition(data, validation, () => first.isAcceptable);
+        if (!(produced instanceof Promise)) first.recordResult(produced.errorCode !== ERROR_CODE.NONE);
+        else void produced.then(({ errorCode }) => first.recordResult(errorCode !== ERROR_CODE.NONE));
         return produced;
       };
       const validated = (data: PartitionData) => {
@@ -67,7 +72,7 @@ export const produce = serves(Produce, async (context, request, from) => {
         const { caller } = from;
         if (!topic || !schemaValidator.concerns(topic, caller)) return inSequence(data, unchecked);
         const batch = { topic, partition: data.index, bytes: data.records[0], caller, decompressor };
-        return schemaValidator.admit(batch, (admission) => inSequence(data, admission));
+        return schemaValidator.admit(batch, (validation) => inSequence(data, validation));
       };
       // Each partition waits separately. Otherwise a later request could overtake this one on a known
       // partition.
@@ -85,19 +90,19 @@ export const produce = serves(Produce, async (context, request, from) => {
     }),
   );
   const leaders = new Set<number>();
-  let refused = 0;
+  let rejected = 0;
   for (const { partitionResponses } of responses) {
     for (const { errorCode, currentLeader } of partitionResponses) {
       if (errorCode === ERROR_CODE.NONE) continue;
-      refused++;
+      rejected++;
       leaders.add(currentLeader.leaderId);
     }
   }
   if (request.acks !== 0)
     return { responses, throttleTimeMs: 0, nodeEndpoints: leaderEndpoints(context, leaders, from) };
-  context.refusals.inAnswer(Produce.name, request, { responses }, from);
+  context.rejections.inResponse(Produce.name, request, { responses }, from);
   // With `acks=0` there is no response, so a failed write closes the connection, as in Kafka.
-  if (refused > 0 && from.caller.encoding === 'kafka')
+  if (rejected > 0 && from.caller.encoding === 'kafka')
     from.caller.close('a produce request with acks=0 failed');
   return undefined;
 });
@@ -163,7 +168,7 @@ function append(
   data: PartitionData,
   from: RequestContext,
   mayGoOn: () => boolean,
-  { decompressor, rejection }: Admission,
+  { decompressor, rejection }: ValidationResult,
 ): ProducedPartition | Promise<ProducedPartition> {
   const { acks, timeoutMs, transactionalId } = request;
   const { index, records, expectedEndOffset } = data;

@@ -9,7 +9,7 @@ import { serves } from '../serves.ts';
  */
 export const proxyConnection = serves(ProxyConnection, ({ access }, original, { caller }) => {
   const { remote, listener } = caller;
-  const isBelieved = access.maySpeakForOthers(caller.principal);
-  caller.handOver(isBelieved ? original : { remote, listener, isEncrypted: false, subject: null });
+  const isTrusted = access.isTrustedProxy(caller.principal);
+  caller.handOver(isTrusted ? original : { remote, listener, isEncrypted: false, subject: null });
   return { errorCode: ERROR_CODE.NONE };
 });

@@ -2,10 +2,10 @@ import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
 import { SaslHandshake } from '../../protocol/messages/sasl-handshake.ts';
 import { serves } from '../serves.ts';
 
-export const saslHandshake = serves(SaslHandshake, ({ logins }, { mechanism }, from) => {
-  const mechanisms = logins.offeredTo(from.caller);
+export const saslHandshake = serves(SaslHandshake, ({ authenticator }, { mechanism }, from) => {
+  const mechanisms = authenticator.offeredTo(from.caller);
   try {
-    logins.begin(from, mechanism);
+    authenticator.begin(from, mechanism);
     return { errorCode: ERROR_CODE.NONE, mechanisms };
   } catch (error) {
     // The error response still lists the supported mechanisms.

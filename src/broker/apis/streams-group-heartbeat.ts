@@ -16,8 +16,8 @@ import {
 } from '../../protocol/messages/streams-group-heartbeat.ts';
 import { hasHiddenTopic } from '../auth/hidden-topics.ts';
 import type { BrokerContext } from '../context.ts';
-import { askController } from '../forward.ts';
-import { clientOf, watch } from '../group-clients.ts';
+import { sendToController } from '../forward.ts';
+import { clientOf, watchMember } from '../group-clients.ts';
 import type { RequestContext } from '../request-context.ts';
 import { serves } from '../serves.ts';
 
@@ -33,24 +33,24 @@ export const streamsGroupHeartbeat = serves(StreamsGroupHeartbeat, async (contex
       'TOPIC_AUTHORIZATION_FAILED',
       'the topology has topics that the caller may not describe',
     );
-  watch(context, request, from);
-  const answer = await context.coordinator.streamsHeartbeat(request, clientOf(context, from));
+  watchMember(context, request, from);
+  const response = await context.coordinator.streamsHeartbeat(request, clientOf(context, from));
   const isMissing = ({ statusCode }: { statusCode: number }) =>
     statusCode === STREAMS_STATUS.missingInternalTopics;
   const topology = request.topology ?? context.image().groups.get(request.groupId)?.topology;
-  if (!topology || !answer.status?.some(isMissing)) return answer;
+  if (!topology || !response.status?.some(isMissing)) return response;
   const { missing } = arrange(topology, context.image());
   const problems = await createTopics(context, missing, from);
-  return problems.length === 0 ? answer : withDetail(answer, isMissing, statusDetailOf(problems, '; '));
+  return problems.length === 0 ? response : withDetail(response, isMissing, statusDetailOf(problems, '; '));
 });
 
 const withDetail = (
-  answer: StreamsGroupHeartbeatResponse,
-  isMeant: (status: { statusCode: number }) => boolean,
+  response: StreamsGroupHeartbeatResponse,
+  matches: (status: { statusCode: number }) => boolean,
   statusDetail: string,
 ): StreamsGroupHeartbeatResponse => ({
-  ...answer,
-  status: answer.status?.map((status) => (isMeant(status) ? { ...status, statusDetail } : status)) ?? null,
+  ...response,
+  status: response.status?.map((status) => (matches(status) ? { ...status, statusDetail } : status)) ?? null,
 });
 
 /** Creates internal topics, and returns a message for each failure. */
@@ -82,8 +82,8 @@ async function createTopics(
     validateOnly: false,
   };
   try {
-    const created = await askController(context, CreateTopics, request, CREATE_TIMEOUT_MS);
-    const isThere = ({ errorCode }: { readonly errorCode: number }) =>
+    const created = await sendToController(context, CreateTopics, request, CREATE_TIMEOUT_MS);
+    const exists = ({ errorCode }: { readonly errorCode: number }) =>
       errorCode === ERROR_CODE.NONE || errorCode === ERROR_CODE.TOPIC_ALREADY_EXISTS;
     for (const { name: resource } of created.topics.filter(({ errorCode }) => errorCode === ERROR_CODE.NONE))
       context.audit.changed(StreamsGroupHeartbeat.name, from, {
@@ -92,9 +92,9 @@ async function createTopics(
         resource,
         outcome: 'done',
       });
-    const refused = created.topics.filter((topic) => !isThere(topic));
-    context.refusals.inAnswer(CreateTopics.name, request, { topics: refused }, from);
-    return refused.map(({ name, errorMessage }) => `${name}: ${errorMessage}`);
+    const rejected = created.topics.filter((topic) => !exists(topic));
+    context.rejections.inResponse(CreateTopics.name, request, { topics: rejected }, from);
+    return rejected.map(({ name, errorMessage }) => `${name}: ${errorMessage}`);
   } catch (error) {
     context.logger.info({ names: topics.map(({ name }) => name), err: error }, 'Topics could not be created');
     return [error instanceof Error ? error.message : String(error)];

@@ -5,9 +5,13 @@ import { serves } from '../serves.ts';
 import { stopExpectingOffsets } from '../transactions/stalled-producers.ts';
 
 /** From this version on, the group joins the transaction without a prior AddOffsetsToTxn (KIP-890). */
-const JOINS_SINCE = 5;
+const IMPLICIT_ADD_SINCE = 5;
 
 export const txnOffsetCommit = serves(TxnOffsetCommit, (context, request, from) => {
   stopExpectingOffsets(context, request.transactionalId);
-  return context.transactions.commitOffsets(request, isAtLeast(from, JOINS_SINCE), ownerOf(context, from));
+  return context.transactions.commitOffsets(
+    request,
+    isAtLeast(from, IMPLICIT_ADD_SINCE),
+    ownerOf(context, from),
+  );
 });

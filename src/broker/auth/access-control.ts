@@ -11,10 +11,10 @@ import { rejectionFor } from '../../protocol/rejection.ts';
 import type { Complete } from '../../protocol/schema.ts';
 import {
   type Admission,
+  type Authorizer,
   admit,
   DENIED,
   type Fields,
-  type Judge,
   withoutHidden,
   withRejected,
 } from '../../security/admission.ts';
@@ -34,15 +34,15 @@ export interface AccessControlOptions extends PermissionOptions {
    * True if nodes authenticate with the cluster secret or certificates. Otherwise their client ids identify
    * them.
    */
-  readonly haveNodesProof: boolean;
+  readonly hasNodeCredentials: boolean;
   /** Also accepts unauthenticated nodes, so that credentials can be introduced in a rolling restart. */
   readonly acceptUnprovenNodes: boolean;
 }
 
-const NOTHING: Judge = { may: () => false, mayOnAnyTopic: () => false, topicName: () => undefined };
+const DENY_ALL: Authorizer = { may: () => false, mayOnAnyTopic: () => false, topicName: () => undefined };
 
 /** Allows every operation except `clusterAction`, which is reserved for nodes. */
-const ALL_THAT_CLIENTS_DO: Judge = {
+const ALLOW_CLIENT_OPERATIONS: Authorizer = {
   may: (operation) => operation !== 'clusterAction',
   mayOnAnyTopic: () => true,
   topicName: (topicId) => topicId,
@@ -67,7 +67,7 @@ export class AccessControl {
     this.#permissions = new Permissions(this.#acls.values(), options);
   }
 
-  get isOn(): boolean {
+  get isEnabled(): boolean {
     return this.#options.acls;
   }
 
@@ -75,15 +75,15 @@ export class AccessControl {
    * Returns whether a proxy's statement of its client's identity is trusted. If ACLs or authentication are
    * enabled, only authenticated nodes are trusted.
    */
-  maySpeakForOthers({ type }: Principal): boolean {
+  isTrustedProxy({ type }: Principal): boolean {
     const { acls, loginRequired, loginRequiredAt } = this.#options;
-    const logins = [loginRequired, ...(loginRequiredAt?.values() ?? [])];
-    return type === NODE || !(acls || logins.includes(true));
+    const required = [loginRequired, ...(loginRequiredAt?.values() ?? [])];
+    return type === NODE || !(acls || required.includes(true));
   }
 
   /** Checks a single permission, for handlers that need more than their API's declared access rules. */
   may(from: RequestContext, operation: Operation, resource: Resource, name: string): boolean {
-    return this.judgeOf(from)?.may(operation, resource, name) ?? true;
+    return this.authorizerFor(from)?.may(operation, resource, name) ?? true;
   }
 
   /** Returns whether a stored principal, such as that of a group member, may describe a topic. */
@@ -108,11 +108,11 @@ export class AccessControl {
   }
 
   /** Returns the authorizer for a caller, or undefined if the caller is unrestricted. */
-  judgeOf(from: RequestContext): Judge | undefined {
+  authorizerFor(from: RequestContext): Authorizer | undefined {
     if (this.#isNode(from)) return undefined;
-    const { acls, haveNodesProof } = this.#options;
-    if (this.mustAuthenticate(from)) return NOTHING;
-    if (!acls) return haveNodesProof ? ALL_THAT_CLIENTS_DO : undefined;
+    const { acls, hasNodeCredentials } = this.#options;
+    if (this.mustAuthenticate(from)) return DENY_ALL;
+    if (!acls) return hasNodeCredentials ? ALLOW_CLIENT_OPERATIONS : undefined;
     const permissions = this.#current();
     const sender = senderOf(from);
     if (permissions.isSuperUser(sender)) return undefined;
@@ -125,9 +125,9 @@ export class AccessControl {
 
   #isNode(from: RequestContext): boolean {
     if (from.caller.principal.type === NODE) return true;
-    const { haveNodesProof, acceptUnprovenNodes } = this.#options;
+    const { hasNodeCredentials, acceptUnprovenNodes } = this.#options;
     if (!claimsToBePeer(from)) return false;
-    if (!haveNodesProof || acceptUnprovenNodes) return isPeer(from);
+    if (!hasNodeCredentials || acceptUnprovenNodes) return isPeer(from);
     const { caller, clientId } = from;
     if (!this.#impostors.has(caller)) {
       this.#impostors.add(caller);
@@ -170,9 +170,9 @@ export function guarded<Context extends GuardContext, Request, Response>(
   const { access } = api;
   if (access === 'everybody') return handler;
   return (context, request, from) => {
-    const judge = context.access.judgeOf(from);
-    return judge
-      ? answerAdmitted({ api, access, handler, judge }, context, request, from)
+    const authorizer = context.access.authorizerFor(from);
+    return authorizer
+      ? handleAuthorized({ api, access, handler, authorizer }, context, request, from)
       : handler(context, request, from);
   };
 }
@@ -203,11 +203,11 @@ interface Guarded<Context extends GuardContext, Request, Response> {
   readonly api: Api<Request, Response>;
   readonly access: readonly Rule[];
   readonly handler: Handler<Context, Complete<Request>, Response>;
-  readonly judge: Judge;
+  readonly authorizer: Authorizer;
 }
 
-async function answerAdmitted<Context extends GuardContext, Request, Response>(
-  { api, access, handler, judge }: Guarded<Context, Request, Response>,
+async function handleAuthorized<Context extends GuardContext, Request, Response>(
+  { api, access, handler, authorizer }: Guarded<Context, Request, Response>,
   context: Context,
   request: Complete<Request>,
   from: RequestContext,
@@ -215,16 +215,16 @@ async function answerAdmitted<Context extends GuardContext, Request, Response>(
   const denied: Action[] = [];
   let admission: Admission;
   try {
-    admission = admit(access, request as Fields, judge, (operation, resourceType, resource) => {
+    admission = admit(access, request as Fields, authorizer, (operation, resourceType, resource) => {
       denied.push({ operation, resourceType, resource });
     });
   } finally {
     context.audit.denied(api.name, from, denied);
   }
-  const { request: admitted, refused, isOver } = admission;
-  const answer = isOver ? undefined : await handler(context, admitted as Complete<Request>, from);
-  const refusals = refused.map((part) => rejectionFor(api, part.request as Request, part.error) as Fields);
-  if (isOver) return refusals.reduce(withRejected) as Response;
-  if (answer === undefined) return undefined;
-  return refusals.reduce(withRejected, withoutHidden(access, answer as Fields, judge)) as Response;
+  const { request: admitted, rejected, isEmpty } = admission;
+  const response = isEmpty ? undefined : await handler(context, admitted as Complete<Request>, from);
+  const rejections = rejected.map((part) => rejectionFor(api, part.request as Request, part.error) as Fields);
+  if (isEmpty) return rejections.reduce(withRejected) as Response;
+  if (response === undefined) return undefined;
+  return rejections.reduce(withRejected, withoutHidden(access, response as Fields, authorizer)) as Response;
 }

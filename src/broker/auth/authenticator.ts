@@ -14,11 +14,11 @@ import {
 import { FakeCredentials } from '../../security/fake-credentials.ts';
 import {
   type AsyncExchange,
+  type Authenticated,
+  AuthenticationError,
   type Crypto,
   type Exchange,
-  LoginError,
   type Pbkdf2,
-  type Proved,
   plainExchange,
   scramExchange,
 } from '../../security/mechanisms.ts';
@@ -27,9 +27,9 @@ import { BEARER } from '../../security/token-client.ts';
 import { bearerExchange, type TokenCheck } from '../../security/tokens.ts';
 import { BROKER_METRICS } from '../metrics.ts';
 import type { RequestContext } from '../request-context.ts';
-import { LoginLimiter, TooManyFailuresError } from './failure-limiter.ts';
+import { FailureLimiter, TooManyFailuresError } from './failure-limiter.ts';
 
-export interface LoginsOptions {
+export interface AuthenticatorOptions {
   /** The accepted cluster secrets. A caller that authenticates with one of them has full access. */
   readonly clusterSecrets: readonly string[];
   /** Users must re-authenticate after this time. 0 disables re-authentication. */
@@ -56,11 +56,11 @@ interface Attempt {
 
 interface Session {
   readonly principal: Principal;
-  readonly endsAtMs: number;
+  readonly expiresAtMs: number;
 }
 
-export interface LoginStep {
-  readonly answer: Uint8Array;
+export interface SaslStep {
+  readonly response: Uint8Array;
   /**
    * The time until the caller must re-authenticate. 0 if the session does not expire or the exchange is
    * incomplete.
@@ -78,34 +78,36 @@ const SCRAM_NAMES = Object.keys(SCRAM_MECHANISMS) as ScramMechanism[];
  * Authenticates connections with SASL. A connection keeps its first principal, and may have to
  * re-authenticate before its session expires (KIP-368).
  */
-export class Logins {
-  readonly #options: LoginsOptions;
+export class Authenticator {
+  readonly #options: AuthenticatorOptions;
   readonly #crypto: Crypto;
   readonly #attempts = new WeakMap<Caller, Attempt>();
   readonly #sessions = new WeakMap<Caller, Session>();
   /** Connections on which authentication failed. They get no second attempt. */
-  readonly #refused = new WeakSet<Caller>();
-  readonly #ofNodes: readonly ScramCredential[];
+  readonly #rejected = new WeakSet<Caller>();
+  readonly #nodeCredentials: readonly ScramCredential[];
   /** Callers with a message that is being checked. */
   readonly #checking = new WeakSet<Caller>();
   readonly #fakes: FakeCredentials;
-  readonly #limiter: LoginLimiter;
+  readonly #limiter: FailureLimiter;
   readonly #logger: Logger;
 
-  constructor(options: LoginsOptions) {
+  constructor(options: AuthenticatorOptions) {
     const { clusterSecrets, random, clock, limits = DEFAULT_LIMITS } = options;
     this.#options = options;
     this.#crypto = { digests: nodeDigests, random };
     const salt = random.bytes(SALT_BYTES);
-    this.#ofNodes = clusterSecrets.map((secret) => scramCredential(nodeDigests, 'sha256', secret, salt));
+    this.#nodeCredentials = clusterSecrets.map((secret) =>
+      scramCredential(nodeDigests, 'sha256', secret, salt),
+    );
     this.#fakes = new FakeCredentials(nodeDigests, random.bytes(SALT_BYTES));
-    this.#limiter = new LoginLimiter(clock, limits.loginFailureRatePerAddressMax);
+    this.#limiter = new FailureLimiter(clock, limits.loginFailureRatePerAddressMax);
     this.#logger = boundedLogger(options.logger, clock);
   }
 
   /** Starts a SASL exchange. @throws KafkaError UNSUPPORTED_SASL_MECHANISM, ILLEGAL_SASL_STATE */
   begin({ caller }: RequestContext, mechanism: string): void {
-    if (this.#refused.has(caller))
+    if (this.#rejected.has(caller))
       throw new KafkaError('ILLEGAL_SASL_STATE', 'authentication has already failed on this connection');
     if (this.#checking.has(caller))
       throw new KafkaError('ILLEGAL_SASL_STATE', 'an authentication is in progress on this connection');
@@ -124,12 +126,12 @@ export class Logins {
       ...SCRAM_NAMES,
       ...(isPrivate ? ['PLAIN'] : []),
       ...(isPrivate && tokens ? [BEARER] : []),
-      ...(this.#ofNodes.length > 0 && caller.encoding === 'websocket' ? [CLUSTER_SECRET] : []),
+      ...(this.#nodeCredentials.length > 0 && caller.encoding === 'websocket' ? [CLUSTER_SECRET] : []),
     ];
   }
 
   /** Processes the client's next SASL message. @throws KafkaError */
-  async next(from: RequestContext, message: Uint8Array): Promise<LoginStep> {
+  async next(from: RequestContext, message: Uint8Array): Promise<SaslStep> {
     const { caller } = from;
     const attempt = this.#attempts.get(caller);
     // Remove the attempt during the check, so that a concurrent message on the connection is rejected.
@@ -141,7 +143,7 @@ export class Logins {
       const step = await this.#check(caller, attempt, message);
       if (step.done) return this.#accept(from, attempt.mechanism, step.value);
       this.#attempts.set(caller, attempt);
-      return { answer: step.value, sessionLifetimeMs: 0 };
+      return { response: step.value, sessionLifetimeMs: 0 };
     } catch (error) {
       await this.#failed(from, attempt.mechanism, error);
       throw error;
@@ -154,14 +156,14 @@ export class Logins {
     caller: Caller,
     { mechanism, exchange }: Attempt,
     message: Uint8Array,
-  ): Promise<IteratorResult<Uint8Array, Proved>> {
+  ): Promise<IteratorResult<Uint8Array, Authenticated>> {
     const { bytesBeforeLoginMax } = this.#options.limits ?? DEFAULT_LIMITS;
     // Node failures are counted separately, so that a client with a wrong password cannot lock out a node on
     // its host.
     const kind = mechanism === CLUSTER_SECRET ? NODE : USER;
     return this.#limiter.check(`${kind} ${caller.remote.replace(/:\d+$/, '')}`, () => {
       if (message.length > bytesBeforeLoginMax)
-        throw new LoginError(
+        throw new AuthenticationError(
           '',
           `the message exceeds limits.bytesBeforeLoginMax (${bytesBeforeLoginMax} bytes)`,
         );
@@ -170,24 +172,28 @@ export class Logins {
   }
 
   /** Closes the connection if its SASL session has expired. As in Kafka, this is checked on the next request. */
-  closeIfEnded({ caller, clientId }: RequestContext): boolean {
+  closeIfExpired({ caller, clientId }: RequestContext): boolean {
     const session = this.#sessions.get(caller);
     const { clock, meter = silentMeter } = this.#options;
-    if (session === undefined || clock.monotonicMs() < session.endsAtMs) return false;
+    if (session === undefined || clock.monotonicMs() < session.expiresAtMs) return false;
     this.#logger.info(
       { ...session.principal, clientId, remote: caller.remote },
       'A SASL session has expired',
     );
-    meter.counter(BROKER_METRICS.endedLogins).add();
+    meter.counter(BROKER_METRICS.expiredSessions).add();
     caller.close('the SASL session has expired');
     return true;
   }
 
-  #accept({ caller }: RequestContext, mechanism: string, { user, answer, untilMs }: Proved): LoginStep {
+  #accept(
+    { caller }: RequestContext,
+    mechanism: string,
+    { user, response, untilMs }: Authenticated,
+  ): SaslStep {
     const principal = { type: mechanism === CLUSTER_SECRET ? NODE : USER, name: user };
     const before = this.#sessions.get(caller)?.principal ?? principal;
     if (principalText(before) !== principalText(principal))
-      throw new LoginError(user, 'this connection is already authenticated as another user');
+      throw new AuthenticationError(user, 'this connection is already authenticated as another user');
     const { clock, connectionsMaxReauthMs, logger } = this.#options;
     const lifetimeMs = Math.min(
       untilMs === undefined ? Number.POSITIVE_INFINITY : Math.max(untilMs - clock.wallMs(), 1),
@@ -195,16 +201,16 @@ export class Logins {
         ? connectionsMaxReauthMs
         : Number.POSITIVE_INFINITY,
     );
-    this.#sessions.set(caller, { principal, endsAtMs: clock.monotonicMs() + lifetimeMs });
+    this.#sessions.set(caller, { principal, expiresAtMs: clock.monotonicMs() + lifetimeMs });
     caller.identify(principal);
     logger.debug({ ...principal, mechanism, remote: caller.remote }, 'A caller authenticated');
-    return { answer, sessionLifetimeMs: Number.isFinite(lifetimeMs) ? Math.ceil(lifetimeMs) : 0 };
+    return { response, sessionLifetimeMs: Number.isFinite(lifetimeMs) ? Math.ceil(lifetimeMs) : 0 };
   }
 
   #exchangeFor(caller: Caller, mechanism: string): Exchange | AsyncExchange | undefined {
     if (!this.offeredTo(caller).includes(mechanism)) return undefined;
     const { tokens } = this.#options;
-    const [first, ...others] = this.#ofNodes;
+    const [first, ...others] = this.#nodeCredentials;
     if (mechanism === CLUSTER_SECRET && first)
       return scramExchange('sha256', () => [first, ...others], this.#crypto);
     if (mechanism === BEARER && tokens) return bearerExchange(tokens);
@@ -230,12 +236,15 @@ export class Logins {
 
   async #failed({ caller, clientId }: RequestContext, mechanism: string, error: unknown): Promise<void> {
     const { timers, meter = silentMeter } = this.#options;
-    this.#refused.add(caller);
+    this.#rejected.add(caller);
     const isUnchecked = error instanceof TooManyFailuresError;
     meter
-      .counter(BROKER_METRICS.failedLogins, isUnchecked ? 'loginFailureRatePerAddressMax' : 'credentials')
+      .counter(
+        BROKER_METRICS.failedAuthentications,
+        isUnchecked ? 'loginFailureRatePerAddressMax' : 'credentials',
+      )
       .add();
-    const user = error instanceof LoginError ? error.user : undefined;
+    const user = error instanceof AuthenticationError ? error.user : undefined;
     const { message: reason } = error as Error;
     const fields = { user, mechanism, clientId, remote: caller.remote, reason };
     this.#logger.warn(

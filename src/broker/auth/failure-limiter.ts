@@ -29,7 +29,7 @@ const FORGET_AFTER_MS = 5000;
  * Rate-limits failed authentications per source. A source's checks run one at a time, so parallel attempts
  * cannot bypass the limit, and each source has at most one password being hashed.
  */
-export class LoginLimiter {
+export class FailureLimiter {
   readonly #clock: Clock;
   readonly #failureRateMax: number;
   readonly #sources = new Map<string, Source>();

@@ -21,8 +21,8 @@ export function hasHiddenTopic(
   from: RequestContext,
   topics: () => readonly string[],
 ): boolean {
-  const judge = access.isOn ? access.judgeOf(from) : undefined;
-  const resource = judge && topics().find((name) => !judge.may('describe', 'topic', name));
+  const authorizer = access.isEnabled ? access.authorizerFor(from) : undefined;
+  const resource = authorizer && topics().find((name) => !authorizer.may('describe', 'topic', name));
   if (resource === undefined) return false;
   audit.denied(api.name, from, [{ operation: 'describe', resourceType: 'topic', resource }]);
   return true;
@@ -55,4 +55,4 @@ function ifReadable(read: () => string[]): string[] {
   }
 }
 
-export const HIDDEN_TOPICS = 'the group has topics that the caller may not describe';
+export const HIDDEN_TOPICS_MESSAGE = 'the group has topics that the caller may not describe';

@@ -8,23 +8,23 @@ import type { Action } from '../logging/audit.ts';
 import type { RequestContext } from '../request-context.ts';
 import { TooManyFailuresError } from './failure-limiter.ts';
 
-type Sent = Pick<HttpRequest, 'remote' | 'isEncrypted' | 'headers'>;
+type HttpCaller = Pick<HttpRequest, 'remote' | 'isEncrypted' | 'headers'>;
 
 const API = 'HTTP';
 /**
  * Verified credentials are cached per connection for this long, because password hashing is deliberately
  * slow.
  */
-const KNOWN_FOR_MS = 60_000;
-const KNOWN_MAX = 1_000;
+const CACHE_TTL_MS = 60_000;
+const CACHE_ENTRIES_MAX = 1_000;
 
-const LOG_IN: HttpResponse = {
+const UNAUTHORIZED: HttpResponse = {
   status: 401,
   body: 'authenticate with a username and password\n',
   headers: { 'www-authenticate': 'Basic realm="odradek", charset="UTF-8"' },
 };
 
-interface Known {
+interface CachedCredentials {
   readonly authorization: string;
   /** The stored credentials at the time of the check. Any change to them invalidates this entry. */
   readonly credentials: MetadataImage['scramCredentials'];
@@ -32,7 +32,7 @@ interface Known {
   readonly untilMs: number;
 }
 
-type Context = Pick<BrokerContext, 'access' | 'audit' | 'logins' | 'image'>;
+type Context = Pick<BrokerContext, 'access' | 'audit' | 'authenticator' | 'image'>;
 
 /**
  * Authenticates and authorizes HTTP requests, with Basic authentication (RFC 7617) or a bearer token (RFC
@@ -45,7 +45,7 @@ export class HttpAccess {
    * Verified credentials by connection. A cache by IP address would let other clients at that address guess
    * passwords without their failures being counted.
    */
-  readonly #known = new Map<string, Known>();
+  readonly #known = new Map<string, CachedCredentials>();
 
   constructor(context: Context, clock: Clock) {
     this.#context = context;
@@ -54,12 +54,12 @@ export class HttpAccess {
 
   /** Returns an error response if the caller is unauthenticated or unauthorized, and undefined otherwise. */
   refusal(
-    request: Sent,
+    request: HttpCaller,
     operation: Operation,
     resourceType: Resource,
     resource: string,
   ): Promise<HttpResponse | undefined> {
-    return this.#refusal(senderOf(request), request, { operation, resourceType, resource });
+    return this.#authorize(senderOf(request), request, { operation, resourceType, resource });
   }
 
   /**
@@ -67,16 +67,16 @@ export class HttpAccess {
    * rejection to the route's own error format.
    */
   async change(
-    request: Sent & Pick<HttpRequest, 'method' | 'url'>,
+    request: HttpCaller & Pick<HttpRequest, 'method' | 'url'>,
     action: Action,
-    carryOut: () => Promise<HttpResponse>,
-    reword: (refusal: HttpResponse) => HttpResponse,
+    execute: () => Promise<HttpResponse>,
+    reword: (rejection: HttpResponse) => HttpResponse,
   ): Promise<HttpResponse> {
     const from = senderOf(request);
-    const refusal = await this.#refusal(from, request, action);
-    if (refusal) return reword(refusal);
-    const answer = await carryOut();
-    const { status, body } = answer;
+    const rejection = await this.#authorize(from, request, action);
+    if (rejection) return reword(rejection);
+    const response = await execute();
+    const { status, body } = response;
     // After an error of the server, such as a timeout, the change may still have been made.
     if (status < 300 || status >= 500) {
       const detail = { method: request.method, path: request.url, status, response: body };
@@ -86,18 +86,22 @@ export class HttpAccess {
         outcome: status < 300 ? 'done' : 'unknown',
       });
     }
-    return answer;
+    return response;
   }
 
-  async #refusal(from: RequestContext, { headers }: Sent, action: Action): Promise<HttpResponse | undefined> {
+  async #authorize(
+    from: RequestContext,
+    { headers }: HttpCaller,
+    action: Action,
+  ): Promise<HttpResponse | undefined> {
     const { access, audit } = this.#context;
     const { operation, resourceType, resource } = action;
     const failure =
-      headers.authorization === undefined ? undefined : await this.#logIn(from, headers.authorization);
+      headers.authorization === undefined ? undefined : await this.#authenticate(from, headers.authorization);
     if (!failure && access.may(from, operation, resourceType, resource)) return undefined;
     audit.denied(API, from, [action]);
     if (failure) return { ...failure, headers: { ...failure.headers, connection: 'close' } };
-    if (from.caller.principal === ANONYMOUS) return LOG_IN;
+    if (from.caller.principal === ANONYMOUS) return UNAUTHORIZED;
     return {
       status: 403,
       body: `the caller is not authorized to ${operation} ${resourceType} ${resource}\n`,
@@ -105,9 +109,9 @@ export class HttpAccess {
   }
 
   /** Authenticates the caller. Returns an error response on failure. */
-  async #logIn(from: RequestContext, authorization: string): Promise<HttpResponse | undefined> {
+  async #authenticate(from: RequestContext, authorization: string): Promise<HttpResponse | undefined> {
     const { caller } = from;
-    const { logins, image } = this.#context;
+    const { authenticator, image } = this.#context;
     const { scramCredentials } = image();
     const nowMs = this.#clock.monotonicMs();
     const known = this.#known.get(caller.remote);
@@ -122,15 +126,15 @@ export class HttpAccess {
     let lifetimeMs: number;
     try {
       const isToken = /^Bearer /i.test(authorization);
-      logins.begin(from, isToken ? BEARER : 'PLAIN');
+      authenticator.begin(from, isToken ? BEARER : 'PLAIN');
       const message = isToken ? bearerMessage(authorization) : plainMessage(authorization);
-      lifetimeMs = (await logins.next(from, message)).sessionLifetimeMs || KNOWN_FOR_MS;
+      lifetimeMs = (await authenticator.next(from, message)).sessionLifetimeMs || CACHE_TTL_MS;
     } catch (error) {
-      if (!(error instanceof TooManyFailuresError)) return LOG_IN;
+      if (!(error instanceof TooManyFailuresError)) return UNAUTHORIZED;
       return { status: 429, body: `${error.message}\n`, headers: { 'retry-after': '1' } };
     }
-    if (this.#known.size >= KNOWN_MAX) this.#known.clear();
-    const untilMs = nowMs + Math.min(lifetimeMs, KNOWN_FOR_MS);
+    if (this.#known.size >= CACHE_ENTRIES_MAX) this.#known.clear();
+    const untilMs = nowMs + Math.min(lifetimeMs, CACHE_TTL_MS);
     this.#known.set(caller.remote, {
       authorization,
       credentials: scramCredentials,
@@ -156,7 +160,7 @@ function split(bytes: string): readonly [name: string, password: string] {
 }
 
 /** Adapts an HTTP request to the `RequestContext` that authentication and authorization expect. */
-function senderOf({ remote, isEncrypted }: Sent): RequestContext {
+function senderOf({ remote, isEncrypted }: HttpCaller): RequestContext {
   let principal = ANONYMOUS;
   return {
     clientId: null,
@@ -172,8 +176,8 @@ function senderOf({ remote, isEncrypted }: Sent): RequestContext {
       get principal() {
         return principal;
       },
-      identify: (proved) => {
-        principal = proved;
+      identify: (verified) => {
+        principal = verified;
       },
       handOver: () => {},
       onClose: () => {},

@@ -8,15 +8,15 @@ import { ZERO_UUID } from '../../protocol/uuid.ts';
 
 interface Mutating {
   /** The first Kafka version of the API that supports THROTTLING_QUOTA_EXCEEDED. */
-  readonly refusedSince: number;
+  readonly rejectedSince: number;
   /** Counts the partitions that a request creates or deletes. */
   readonly count: (request: never, image: MetadataImage, defaultPartitions: number) => number;
 }
 
 const MUTATING: ReadonlyMap<number, Mutating> = new Map<number, Mutating>([
-  [CreateTopics.key, { refusedSince: 6, count: created }],
-  [DeleteTopics.key, { refusedSince: 5, count: deleted }],
-  [CreatePartitions.key, { refusedSince: 3, count: added }],
+  [CreateTopics.key, { rejectedSince: 6, count: created }],
+  [DeleteTopics.key, { rejectedSince: 5, count: deleted }],
+  [CreatePartitions.key, { rejectedSince: 3, count: added }],
 ]);
 
 /**
@@ -28,7 +28,7 @@ export function mutationsOf(
   request: unknown,
   image: MetadataImage,
   defaultPartitions: number,
-): { readonly count: number; readonly refusedSince: number } | undefined {
+): { readonly count: number; readonly rejectedSince: number } | undefined {
   const mutating = MUTATING.get(api.key);
   return mutating && { ...mutating, count: mutating.count(request as never, image, defaultPartitions) };
 }

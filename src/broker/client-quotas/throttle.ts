@@ -47,7 +47,7 @@ export interface ThrottleOptions {
   readonly defaultPartitions: number;
 }
 
-interface ProduceTurn {
+interface ProduceHold {
   /** Resolves when the request may proceed. Undefined if it may proceed immediately. */
   readonly over: Promise<void> | undefined;
   readonly throttleTimeMs: number;
@@ -92,16 +92,17 @@ export class ClientThrottle {
     for (let pause = this.#pauseOf(api, from.caller); pause; pause = this.#pauseOf(api, from.caller))
       await pause;
     const mutations = mutationsOf(api, request, image(), defaultPartitions);
-    const isRefused = mutations && isAtLeast(from, mutations.refusedSince);
-    if (isRefused) {
+    const isRejectable = mutations && isAtLeast(from, mutations.rejectedSince);
+    if (isRejectable) {
       const throttle = this.#admitMutations(from, mutations.count);
       if (throttle) return rejection(api, request, 'THROTTLING_QUOTA_EXCEEDED', throttle);
     }
     let producedMs = 0;
     if (api.key === Produce.key) {
-      const turn = this.#turnOf(request as ProduceRequest, from);
+      const turn = this.#holdProduce(request as ProduceRequest, from);
       // With `acks=0` there is no response, so the error is signaled by closing the connection.
-      if ('key' in turn && (request as ProduceRequest).acks === 0) return from.caller.close(usedUp(turn));
+      if ('key' in turn && (request as ProduceRequest).acks === 0)
+        return from.caller.close(exhaustedMessage(turn));
       if ('key' in turn) return rejection(api, request, 'REQUEST_TIMED_OUT', turn);
       if (turn.over) await turn.over;
       // The client disconnected while the request was held, and may already have resent it.
@@ -109,27 +110,30 @@ export class ClientThrottle {
       producedMs = turn.throttleTimeMs;
     }
     const startMs = clock.monotonicMs();
-    const answering =
+    const pending =
       api.key === Fetch.key
         ? this.#fetch(handler, request as FetchRequest, from)
         : handler(request, { ...from, admitTopics: (counts) => this.#admitTopics(from, counts) });
     // Only the handler's synchronous time on the event loop is charged, not the time that it waits
     // afterwards.
     const busyMs = clock.monotonicMs() - startMs;
-    const answer = await answering;
-    const fetchedMs = api.key === Fetch.key && answer ? this.#chargeFetch(from, answer as FetchResponse) : 0;
+    const response = await pending;
+    const fetchedMs =
+      api.key === Fetch.key && response ? this.#chargeFetch(from, response as FetchResponse) : 0;
     // A `request_percentage` of 100 equals 1,000 ms of handler time per second.
-    const mutated = mutations && !isRefused ? { controller_mutation_rate: mutations.count } : {};
-    const answeredMs = this.#charge(from, { request_percentage: busyMs / 10, ...mutated });
-    const throttleTimeMs = Math.max(producedMs, fetchedMs, answeredMs);
-    return answer === undefined || throttleTimeMs === 0 ? answer : { ...(answer as object), throttleTimeMs };
+    const mutated = mutations && !isRejectable ? { controller_mutation_rate: mutations.count } : {};
+    const requestMs = this.#charge(from, { request_percentage: busyMs / 10, ...mutated });
+    const throttleTimeMs = Math.max(producedMs, fetchedMs, requestMs);
+    return response === undefined || throttleTimeMs === 0
+      ? response
+      : { ...(response as object), throttleTimeMs };
   }
 
   /**
    * Charges a produce request on arrival, and holds it until the client's earlier debt, from any connection,
    * is repaid. Returns a throttle instead if the hold would exceed the request's timeout.
    */
-  #turnOf(request: ProduceRequest, from: RequestContext): ProduceTurn | Throttle {
+  #holdProduce(request: ProduceRequest, from: RequestContext): ProduceHold | Throttle {
     const key = 'producer_byte_rate';
     const { quota = 0, debtMs = 0 } = this.#balance(from, key) ?? {};
     const holdMs = Math.ceil(debtMs);
@@ -174,10 +178,10 @@ export class ClientThrottle {
 
   #admitTopics(from: RequestContext, partitionCounts: readonly number[]): number {
     const { defaultPartitions } = this.#options;
-    const refusedAt = partitionCounts.findIndex((count) =>
+    const rejectedAt = partitionCounts.findIndex((count) =>
       this.#admitMutations(from, count > 0 ? count : defaultPartitions),
     );
-    return refusedAt < 0 ? partitionCounts.length : refusedAt;
+    return rejectedAt < 0 ? partitionCounts.length : rejectedAt;
   }
 
   /**
@@ -250,12 +254,12 @@ const clientOf = ({ caller, clientId }: RequestContext): Client => ({
   clientId: clientId ?? '',
 });
 
-const usedUp = ({ key, quota, waitMs }: Throttle): string =>
+const exhaustedMessage = ({ key, quota, waitMs }: Throttle): string =>
   `the quota ${key}=${quota} is exhausted for the next ${Math.ceil(waitMs)} ms`;
 
 function rejection(api: AnyApi, request: unknown, error: ErrorName, throttle: Throttle): unknown {
-  const refusal = rejectionFor(api, request, new KafkaError(error, usedUp(throttle)));
-  return { ...(refusal as object), throttleTimeMs: Math.ceil(throttle.waitMs) };
+  const response = rejectionFor(api, request, new KafkaError(error, exhaustedMessage(throttle)));
+  return { ...(response as object), throttleTimeMs: Math.ceil(throttle.waitMs) };
 }
 
 function written({ topicData }: ProduceRequest): Usage {

@@ -36,11 +36,11 @@ const DEFAULT_LIMITS: FetchSessionLimits = {
   sessionKeptMsMin: 120_000,
 };
 
-export interface BegunFetch {
+export interface FetchPlan {
   /** All partitions to read, in this order. */
   readonly topics: Complete<FetchRequest>['topics'];
   /** Converts the result of reading `topics` into the response for the client. */
-  readonly answer: (fetched: FetchResponse) => FetchResponse;
+  readonly toResponse: (fetched: FetchResponse) => FetchResponse;
 }
 
 export class FetchSessionCache {
@@ -65,14 +65,17 @@ export class FetchSessionCache {
     usesTopicIds: boolean,
     nowMs: number,
     principal = principalText(ANONYMOUS),
-  ): BegunFetch | ErrorName {
+  ): FetchPlan | ErrorName {
     const { sessionId, sessionEpoch, topics } = request;
     const found = this.#sessions.get(sessionId);
     const session = found?.owner === principal ? found : undefined;
     if (sessionEpoch === INITIAL_EPOCH || sessionEpoch === FINAL_EPOCH) {
       if (session) this.#remove(session);
-      if (sessionEpoch === FINAL_EPOCH) return { topics, answer: (fetched) => fetched };
-      return { topics, answer: (fetched) => this.#create(request, fetched, usesTopicIds, nowMs, principal) };
+      if (sessionEpoch === FINAL_EPOCH) return { topics, toResponse: (fetched) => fetched };
+      return {
+        topics,
+        toResponse: (fetched) => this.#create(request, fetched, usesTopicIds, nowMs, principal),
+      };
     }
     if (!session) return 'FETCH_SESSION_ID_NOT_FOUND';
     if (sessionEpoch !== session.epoch) return 'INVALID_FETCH_SESSION_EPOCH';
@@ -82,7 +85,7 @@ export class FetchSessionCache {
     session.advance();
     session.usedAtMs = nowMs;
     const isKept = session.size > 0 && this.#add(session, nowMs);
-    return goOn(session, isKept);
+    return incrementalFetch(session, isKept);
   }
 
   sample(sample: Sample): void {
@@ -100,7 +103,7 @@ export class FetchSessionCache {
   ): FetchResponse {
     const session = new FetchSession(this.#newId(), usesTopicIds, nowMs, principal);
     session.update(request);
-    session.newsIn(fetched.responses);
+    session.changedIn(fetched.responses);
     return { ...fetched, sessionId: this.#add(session, nowMs) ? session.id : NO_SESSION };
   }
 
@@ -155,9 +158,9 @@ export class FetchSessionCache {
  * Begins an incremental fetch. If the session was dropped, the response has no session id and the client
  * starts over.
  */
-function goOn(session: FetchSession, isKept: boolean): BegunFetch {
+function incrementalFetch(session: FetchSession, isKept: boolean): FetchPlan {
   const { id, epoch } = session;
-  const answer = (fetched: FetchResponse): FetchResponse => {
+  const toResponse = (fetched: FetchResponse): FetchResponse => {
     // The client abandoned this fetch and has sent the next one on another connection.
     if (session.epoch !== epoch)
       return {
@@ -169,8 +172,8 @@ function goOn(session: FetchSession, isKept: boolean): BegunFetch {
     return {
       ...fetched,
       sessionId: isKept ? id : NO_SESSION,
-      responses: session.newsIn(fetched.responses),
+      responses: session.changedIn(fetched.responses),
     };
   };
-  return { topics: session.topics(), answer };
+  return { topics: session.topics(), toResponse };
 }

@@ -1,18 +1,18 @@
 import type { FetchRequest, FetchResponse } from '../../protocol/messages/fetch.ts';
 import type { Complete } from '../../protocol/schema.ts';
 
-type AskedTopic = Complete<FetchRequest>['topics'][number];
-type AskedPartition = AskedTopic['partitions'][number];
+type RequestedTopic = Complete<FetchRequest>['topics'][number];
+type RequestedPartition = RequestedTopic['partitions'][number];
 type FetchedTopic = FetchResponse['responses'][number];
 type FetchedPartition = FetchedTopic['partitions'][number];
 type Offsets = Pick<FetchedPartition, 'highWatermark' | 'lastStableOffset' | 'logStartOffset'>;
 
-interface Wanted {
+interface SessionPartition {
   readonly topic: string;
   readonly topicId: string;
-  asked: AskedPartition;
+  requested: RequestedPartition;
   /** The offsets last sent to the client. Undefined before the first response and after an error. */
-  told: Offsets | undefined;
+  reported: Offsets | undefined;
 }
 
 /** The fields of a fetch that change a session. */
@@ -32,7 +32,7 @@ export class FetchSession {
   /** The epoch of the next fetch. */
   epoch = 1;
   /** The session's partitions, in the order in which they are read. */
-  readonly #wanted = new Map<string, Wanted>();
+  readonly #cached = new Map<string, SessionPartition>();
 
   constructor(id: number, usesTopicIds: boolean, nowMs: number, owner: string) {
     this.owner = owner;
@@ -43,31 +43,31 @@ export class FetchSession {
   }
 
   get size(): number {
-    return this.#wanted.size;
+    return this.#cached.size;
   }
 
   /** Every partition of the session, in the form of a request. */
-  topics(): AskedTopic[] {
-    const topics: AskedTopic[] = [];
-    for (const { topic, topicId, asked } of this.#wanted.values()) {
+  topics(): RequestedTopic[] {
+    const topics: RequestedTopic[] = [];
+    for (const { topic, topicId, requested } of this.#cached.values()) {
       const last = topics.at(-1);
-      if (last?.topicId === topicId && last.topic === topic) last.partitions.push(asked);
-      else topics.push({ topic, topicId, partitions: [asked] });
+      if (last?.topicId === topicId && last.topic === topic) last.partitions.push(requested);
+      else topics.push({ topic, topicId, partitions: [requested] });
     }
     return topics;
   }
 
   update({ topics, forgottenTopicsData }: SessionChange): void {
     for (const { topic, topicId, partitions } of topics) {
-      for (const asked of partitions) {
-        const key = keyOf(topic, topicId, asked.partition);
-        const known = this.#wanted.get(key);
-        if (known) known.asked = asked;
-        else this.#wanted.set(key, { topic, topicId, asked, told: undefined });
+      for (const requested of partitions) {
+        const key = keyOf(topic, topicId, requested.partition);
+        const known = this.#cached.get(key);
+        if (known) known.requested = requested;
+        else this.#cached.set(key, { topic, topicId, requested, reported: undefined });
       }
     }
     for (const { topic, topicId, partitions } of forgottenTopicsData)
-      for (const partition of partitions) this.#wanted.delete(keyOf(topic, topicId, partition));
+      for (const partition of partitions) this.#cached.delete(keyOf(topic, topicId, partition));
   }
 
   advance(): void {
@@ -75,31 +75,31 @@ export class FetchSession {
   }
 
   /** Returns only the partitions that changed since the last response, and records them as reported. */
-  newsIn(responses: readonly FetchedTopic[]): FetchedTopic[] {
+  changedIn(responses: readonly FetchedTopic[]): FetchedTopic[] {
     return responses.flatMap((topic) => {
-      const partitions = topic.partitions.filter((fetched) => this.#isNews(topic, fetched));
+      const partitions = topic.partitions.filter((fetched) => this.#hasChanged(topic, fetched));
       return partitions.length > 0 ? [{ ...topic, partitions }] : [];
     });
   }
 
-  #isNews({ topic, topicId }: FetchedTopic, fetched: FetchedPartition): boolean {
+  #hasChanged({ topic, topicId }: FetchedTopic, fetched: FetchedPartition): boolean {
     const key = keyOf(topic, topicId, fetched.partitionIndex);
-    const wanted = this.#wanted.get(key);
-    if (!wanted) return true;
+    const cached = this.#cached.get(key);
+    if (!cached) return true;
     const { highWatermark, lastStableOffset, logStartOffset } = fetched;
-    const { told } = wanted;
+    const { reported } = cached;
     const isKnown =
-      told?.highWatermark === highWatermark &&
-      told.lastStableOffset === lastStableOffset &&
-      told.logStartOffset === logStartOffset;
-    if (fetched.errorCode !== 0) wanted.told = undefined;
-    else if (!isKnown) wanted.told = { highWatermark, lastStableOffset, logStartOffset };
+      reported?.highWatermark === highWatermark &&
+      reported.lastStableOffset === lastStableOffset &&
+      reported.logStartOffset === logStartOffset;
+    if (fetched.errorCode !== 0) cached.reported = undefined;
+    else if (!isKnown) cached.reported = { highWatermark, lastStableOffset, logStartOffset };
     if (fetched.records.length > 0) {
       // Responses are limited in size, so a partition that returned records moves to the end for fairness.
-      this.#wanted.delete(key);
-      this.#wanted.set(key, wanted);
+      this.#cached.delete(key);
+      this.#cached.set(key, cached);
     }
-    return !isKnown || isAnswer(fetched);
+    return !isKnown || mustReport(fetched);
   }
 }
 
@@ -107,7 +107,7 @@ export class FetchSession {
  * True if a partition must be reported even with unchanged offsets: it has records, an error, a preferred
  * read replica or a diverging epoch.
  */
-export function isAnswer(fetched: FetchedPartition): boolean {
+export function mustReport(fetched: FetchedPartition): boolean {
   const { errorCode, records, preferredReadReplica, divergingEpoch } = fetched;
   return errorCode !== 0 || records.length > 0 || preferredReadReplica >= 0 || divergingEpoch.epoch >= 0;
 }

@@ -13,7 +13,7 @@ import type { Change } from './audit.ts';
 const CHANGING: ReadonlySet<Operation> = new Set(['create', 'delete', 'alter', 'alterConfigs']);
 
 /** Returns the access rule that makes an API administrative, or undefined if it has none. */
-export const changingRuleOf = ({ access }: AnyApi): Rule | undefined =>
+export const administrativeRuleOf = ({ access }: AnyApi): Rule | undefined =>
   access === 'everybody' ? undefined : access.find(({ operation }) => CHANGING.has(operation));
 
 /** Returns a change for each item of the request that the response does not reject. */

@@ -25,11 +25,11 @@ const ID_KEYS = [
 ];
 
 /** These errors are a normal part of every classic group rebalance (KIP-394), so they are logged at `debug`. */
-const STEPS_OF_JOINING: ReadonlySet<string> = new Set(['MEMBER_ID_REQUIRED', 'REBALANCE_IN_PROGRESS']);
+const REBALANCE_ERRORS: ReadonlySet<string> = new Set(['MEMBER_ID_REQUIRED', 'REBALANCE_IN_PROGRESS']);
 
 type Fields = Readonly<Record<string, unknown>>;
 
-export interface RefusalsOptions {
+export interface RejectionsOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly meter?: Meter | undefined;
@@ -40,19 +40,19 @@ export interface RefusalsOptions {
  * no handler can forget to report one. The log lines are rate-limited.
  */
 export class Rejections {
-  readonly #options: RefusalsOptions;
+  readonly #options: RejectionsOptions;
   readonly #meter: Meter;
   readonly #lines = new LineLimit();
 
-  constructor(options: RefusalsOptions) {
+  constructor(options: RejectionsOptions) {
     this.#options = options;
     this.#meter = options.meter ?? silentMeter;
   }
 
   /** Reports the errors in a response that is about to be sent. */
-  inAnswer(api: string, request: unknown, answer: unknown, from: RequestContext): void {
-    if (isObject(answer))
-      search(answer, [], (errorCode, refused) => this.#report(api, request, errorCode, refused, from));
+  inResponse(api: string, request: unknown, response: unknown, from: RequestContext): void {
+    if (isObject(response))
+      search(response, [], (errorCode, rejected) => this.#report(api, request, errorCode, rejected, from));
   }
 
   /** Reports a request that was rejected as a whole. */
@@ -68,21 +68,21 @@ export class Rejections {
     api: string,
     request: unknown,
     errorCode: number,
-    refused: () => Fields,
+    rejected: () => Fields,
     from: RequestContext,
   ): void {
     const { name: error, action } = errorDefinition(errorCode);
-    this.#meter.counter(BROKER_METRICS.refusals, api, error).add();
+    this.#meter.counter(BROKER_METRICS.rejections, api, error).add();
     const suppressed = this.#lines.admit(`${api} ${error}`, this.#options.clock.monotonicMs());
     if (suppressed === undefined) return;
-    const asked = isObject(request) ? idsOf(request) : {};
+    const requested = isObject(request) ? idsOf(request) : {};
     const { clientId, caller } = from;
     const principal = principalText(caller.principal);
-    const ids = loggable({ ...asked, ...idsOf(refused()), principal, clientId, remote: caller.remote });
+    const ids = loggable({ ...requested, ...idsOf(rejected()), principal, clientId, remote: caller.remote });
     // Nodes find the controller and the leaders by trial, so every start and election causes transient
     // rejections. The requesting node logs those that persist.
-    const isSearch = isPeer(from) && (action === 'refresh-metadata' || action === 'retry');
-    this.#options.logger[isSearch || STEPS_OF_JOINING.has(error) ? 'debug' : 'info'](
+    const isDiscovery = isPeer(from) && (action === 'refresh-metadata' || action === 'retry');
+    this.#options.logger[isDiscovery || REBALANCE_ERRORS.has(error) ? 'debug' : 'info'](
       { api, error, ...ids, ...(suppressed > 0 && { suppressed }) },
       'Rejected a request',
     );
@@ -96,7 +96,7 @@ export class Rejections {
 function search(
   node: Fields,
   path: Fields[],
-  found: (errorCode: number, refused: () => Fields) => void,
+  found: (errorCode: number, rejected: () => Fields) => void,
 ): void {
   const { errorCode } = node;
   if (typeof errorCode === 'number' && errorCode !== ERROR_CODE.NONE)

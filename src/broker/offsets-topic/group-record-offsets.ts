@@ -8,7 +8,7 @@
 import type { Commit } from './records.ts';
 
 /** An unused log offset assigned to a group's metadata record. */
-export interface GroupPlace {
+export interface GroupRecordOffset {
   readonly logOffset: number;
   /** The newest commit of the group. */
   readonly newest: Commit;
@@ -19,14 +19,14 @@ export interface GroupPlace {
  * `from` onwards, in order. The chosen offsets do not depend on `from`, so a consumer that reads in several
  * fetches misses none.
  */
-export function groupPlaces(
+export function groupRecordOffsets(
   commits: readonly Commit[],
   from: number,
   hasRecord: (groupId: string) => boolean,
-): GroupPlace[] {
+): GroupRecordOffset[] {
   const seen = new Set<string>();
   const waiting = new Map<string, Commit>();
-  const places: GroupPlace[] = [];
+  const assigned: GroupRecordOffset[] = [];
   for (let i = commits.length - 1; i >= 0; i--) {
     const next = commits[i] as Commit;
     if (!seen.has(next.groupId) && hasRecord(next.groupId)) waiting.set(next.groupId, next);
@@ -36,8 +36,8 @@ export function groupPlaces(
       const newest = waiting.get(next.groupId) ?? waiting.values().next().value;
       if (!newest) break;
       waiting.delete(newest.groupId);
-      places.push({ logOffset, newest });
+      assigned.push({ logOffset, newest });
     }
   }
-  return places;
+  return assigned;
 }

@@ -13,14 +13,14 @@ import { stampBatch } from '../../protocol/record-batch.ts';
 import { RecordBatchBuilder, type RecordInput } from '../../protocol/record-batch-builder.ts';
 import type { ListedOffset } from '../../replication/partition-reader.ts';
 import type { VirtualRead, VirtualTopic } from '../virtual-topics.ts';
-import { groupPlaces } from './group-record-offsets.ts';
+import { groupRecordOffsets } from './group-record-offsets.ts';
 import { type Commit, commitRecord, groupRecord } from './records.ts';
 
 /**
  * The maximum delay until consumers see a new commit. A refresh scans every group, which is too expensive to
  * do for each commit.
  */
-export const RENEWAL_MS = 100;
+export const REFRESH_MS = 100;
 /** An abort marker without a transaction. */
 const MARKER = { key: new Uint8Array(4), value: new Uint8Array(6) };
 const MARKER_BATCH_BYTES = 100;
@@ -42,7 +42,7 @@ export class OffsetsLog implements VirtualTopic {
   readonly #newestImage: () => MetadataImage;
   readonly #clock: Clock;
   #image: MetadataImage | undefined;
-  #renewedAtMs = 0;
+  #refreshedAtMs = 0;
   /** The groups of each partition, computed on the first read. */
   #groups: readonly (readonly GroupImage[])[] | undefined;
   /** Caches the highest log offset of a group's commits. Each commit replaces the map that serves as the key. */
@@ -85,11 +85,11 @@ export class OffsetsLog implements VirtualTopic {
 
   #view(): MetadataImage {
     const nowMs = this.#clock.monotonicMs();
-    if (this.#image && nowMs - this.#renewedAtMs < RENEWAL_MS) return this.#image;
+    if (this.#image && nowMs - this.#refreshedAtMs < REFRESH_MS) return this.#image;
     const image = this.#newestImage();
     if (image.groups !== this.#image?.groups) this.#groups = undefined;
     this.#image = image;
-    this.#renewedAtMs = nowMs;
+    this.#refreshedAtMs = nowMs;
     return image;
   }
 
@@ -132,11 +132,11 @@ function byPartition({ groups, offsetsLogEnds }: MetadataImage): GroupImage[][] 
 function withGroups(image: MetadataImage, commits: readonly Commit[], from: number): Entry[] {
   const { groups } = image;
   // A group that never had members has no state.
-  const places = groupPlaces(commits, from, (groupId) => (groups.get(groupId)?.groupEpoch ?? 0) > 0);
+  const assigned = groupRecordOffsets(commits, from, (groupId) => (groups.get(groupId)?.groupEpoch ?? 0) > 0);
   const entries = commits.map((commit): Entry => {
     return { logOffset: commit.committed.logOffset, record: () => commitRecord(commit) };
   });
-  for (const { logOffset, newest } of places) {
+  for (const { logOffset, newest } of assigned) {
     const group = groups.get(newest.groupId);
     const { commitTimestampMs } = newest.committed;
     if (group) entries.push({ logOffset, record: () => groupRecord(group, image, commitTimestampMs) });

@@ -26,7 +26,7 @@ const REPLICATION_MS_MAX = 2_000;
 export interface HangingTransactionsOptions {
   readonly replicas: Pick<ReplicaManager, 'partitions' | 'writeMarker'>;
   /** Sends a request to the transaction coordinator once. */
-  ask<Request, Response>(api: Api<Request, Response>, request: Request): Promise<Response>;
+  send<Request, Response>(api: Api<Request, Response>, request: Request): Promise<Response>;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly logger: Logger;
@@ -36,7 +36,7 @@ export interface HangingTransactionsOptions {
 type ProducerEntry = ReturnType<PartitionLeader['describeProducers']>[number];
 
 /** An open transaction in a partition that this broker leads. */
-interface Open {
+interface OpenTransaction {
   readonly partition: Partition;
   readonly entry: ProducerEntry;
 }
@@ -71,10 +71,10 @@ export class HangingTransactions {
     const silent = this.#silent();
     if (silent.length === 0) return;
     const known = await this.#describe([...new Set(silent.map(({ entry }) => entry.producerId))]);
-    for (const open of silent) if (!isGoingOn(open, known.get(open.entry.producerId))) this.#abort(open);
+    for (const open of silent) if (!isInProgress(open, known.get(open.entry.producerId))) this.#abort(open);
   }
 
-  #silent(): Open[] {
+  #silent(): OpenTransaction[] {
     const { replicas, clock } = this.#options;
     const beforeMs = clock.wallMs() - SILENT_MS;
     return replicas.partitions().flatMap((partition) => {
@@ -89,17 +89,17 @@ export class HangingTransactions {
 
   /** Returns the coordinator's transaction states by producer id. */
   async #describe(producerIdFilters: number[]): Promise<ReadonlyMap<number, Described>> {
-    const { ask } = this.#options;
+    const { send } = this.#options;
     const filters = { stateFilters: [], durationFilter: -1, transactionalIdPattern: null };
-    const listed = await ask(ListTransactions, { producerIdFilters, ...filters });
+    const listed = await send(ListTransactions, { producerIdFilters, ...filters });
     const transactionalIds = listed.transactionStates.map(({ transactionalId }) => transactionalId);
-    const { transactionStates } = await ask(DescribeTransactions, { transactionalIds });
-    const refusal = [listed, ...transactionStates].find(({ errorCode }) => errorCode !== ERROR_CODE.NONE);
-    if (refusal) throw new Error(errorDefinition(refusal.errorCode).name);
+    const { transactionStates } = await send(DescribeTransactions, { transactionalIds });
+    const rejection = [listed, ...transactionStates].find(({ errorCode }) => errorCode !== ERROR_CODE.NONE);
+    if (rejection) throw new Error(errorDefinition(rejection.errorCode).name);
     return new Map(transactionStates.map((described) => [described.producerId, described]));
   }
 
-  #abort({ partition, entry }: Open): void {
+  #abort({ partition, entry }: OpenTransaction): void {
     // If the entry was replaced, the producer has written again or a marker has arrived since the check
     // began.
     if (!partition.led?.describeProducers().includes(entry)) return;
@@ -123,7 +123,7 @@ export class HangingTransactions {
 }
 
 /** True if a marker is still to be written: the transaction is ongoing, or is being committed or aborted. */
-function isGoingOn({ partition, entry }: Open, described: Described | undefined): boolean {
+function isInProgress({ partition, entry }: OpenTransaction, described: Described | undefined): boolean {
   if (!described) return false;
   const { transactionState, producerEpoch, topics } = described;
   const takesPart = topics.some(

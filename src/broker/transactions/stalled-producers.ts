@@ -8,7 +8,7 @@
  */
 
 import type { BrokerContext } from '../context.ts';
-import { onHangUp, type RequestContext } from '../request-context.ts';
+import { closeCallbacks, type RequestContext } from '../request-context.ts';
 
 /** How long to wait for TxnOffsetCommit. Every client sends it right after AddOffsetsToTxn. */
 const OFFSETS_WAIT_MS = 2_000;
@@ -38,10 +38,10 @@ export function expectOffsets(
   const stop = () => {
     timers.clear(timer);
     ofNode.delete(transactionalId);
-    onHangUp(caller).delete(stop);
+    closeCallbacks(caller).delete(stop);
   };
   ofNode.set(transactionalId, stop);
-  onHangUp(caller).set(stop, stop);
+  closeCallbacks(caller).set(stop, stop);
 }
 
 /** Call this when the producer continues its transaction, on any connection. */

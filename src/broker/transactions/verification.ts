@@ -13,18 +13,18 @@ import {
 import { FIELD } from '../../protocol/record-batch.ts';
 import type { Verification } from '../../replication/types.ts';
 import type { BrokerContext } from '../context.ts';
-import { askController } from '../forward.ts';
+import { sendToController } from '../forward.ts';
 import { isAtLeast, type RequestContext } from '../request-context.ts';
 
 /** From this version of Produce on, the broker adds the partition to the transaction for the producer. */
-const JOINS_SINCE = 12;
+const IMPLICIT_ADD_SINCE = 12;
 const ABORTABLE_SINCE = 11;
-const ANSWER_MS_MAX = 10_000;
+const RESPONSE_TIMEOUT_MS = 10_000;
 const ATTEMPT_MS_MAX = 3_000;
 
 /** Replaces transient coordinator errors. Producers retry this error without refreshing their metadata. */
 const TRY_AGAIN = 'NOT_ENOUGH_REPLICAS';
-const PASSING: ReadonlySet<ErrorName> = new Set([
+const TRANSIENT_ERRORS: ReadonlySet<ErrorName> = new Set([
   ...(['COORDINATOR_NOT_AVAILABLE', 'COORDINATOR_LOAD_IN_PROGRESS', 'NOT_COORDINATOR'] as const),
   ...(['REQUEST_TIMED_OUT', 'BROKER_NOT_AVAILABLE', 'THROTTLING_QUOTA_EXCEEDED'] as const),
 ]);
@@ -60,20 +60,20 @@ export function verifyTransaction(
   // producer id.
   const isOwner = context.image().transactions.get(transactionalId)?.producerId === producerId;
   if (unverified === undefined && isOwner) return undefined;
-  const verifyOnly = !isAtLeast(from, JOINS_SINCE) || unverified === undefined;
+  const verifyOnly = !isAtLeast(from, IMPLICIT_ADD_SINCE) || unverified === undefined;
   const verification = unverified && { ...unverified, hasOwnEpoch: !verifyOnly };
   const checks = checksOf.get(context) ?? new TransactionChecks(context);
   checksOf.set(context, checks);
   return checks
-    .ask({ transactionalId, ...producer, verifyOnly, topic: topic.name, partition: index })
-    .then((error) => ({ error: inTermsOf(from, error), verification }));
+    .verify({ transactionalId, ...producer, verifyOnly, topic: topic.name, partition: index })
+    .then((error) => ({ error: forVersion(from, error), verification }));
 }
 
 /** Maps a coordinator error to one that producers can handle in the request's version of Produce. */
-function inTermsOf(from: RequestContext, error: ErrorName): ErrorName {
-  if (PASSING.has(error)) return TRY_AGAIN;
+function forVersion(from: RequestContext, error: ErrorName): ErrorName {
+  if (TRANSIENT_ERRORS.has(error)) return TRY_AGAIN;
   if (error === 'PRODUCER_FENCED') return 'INVALID_PRODUCER_EPOCH';
-  if (error === 'CONCURRENT_TRANSACTIONS' && !isAtLeast(from, JOINS_SINCE)) return TRY_AGAIN;
+  if (error === 'CONCURRENT_TRANSACTIONS' && !isAtLeast(from, IMPLICIT_ADD_SINCE)) return TRY_AGAIN;
   if (error === 'TRANSACTION_ABORTABLE' && !isAtLeast(from, ABORTABLE_SINCE)) return 'INVALID_TXN_STATE';
   return error;
 }
@@ -93,16 +93,16 @@ class TransactionChecks {
   }
 
   /** Queues a verification. Identical ones share a promise, which keeps a producer's batches in order. */
-  ask(check: Check): Promise<ErrorName> {
+  verify(check: Check): Promise<ErrorName> {
     const key = JSON.stringify(check);
     const pending = this.#pending.get(key);
     if (pending) return pending;
-    const answer = new Promise<ErrorName>((resolve) => {
+    const response = new Promise<ErrorName>((resolve) => {
       if (this.#waiting.push({ check, resolve }) === 1) this.#context.timers.soon(() => void this.#send());
     });
-    this.#pending.set(key, answer);
-    void answer.then(() => this.#pending.delete(key));
-    return answer;
+    this.#pending.set(key, response);
+    void response.then(() => this.#pending.delete(key));
+    return response;
   }
 
   async #send(): Promise<void> {
@@ -115,15 +115,21 @@ class TransactionChecks {
   /** Sends the request, and returns a function that looks up the result of each check. */
   async #request(transactions: ReadonlyMap<string, Transaction>): Promise<(check: Check) => ErrorName> {
     const request = { transactions: [...transactions.values()] };
-    const options = { isRepeatable: true, attemptTimeoutMs: ATTEMPT_MS_MAX };
+    const options = { isIdempotent: true, attemptTimeoutMs: ATTEMPT_MS_MAX };
     try {
-      const answer = await askController(this.#context, AddPartitionsToTxn, request, ANSWER_MS_MAX, options);
-      const { errorCode = ERROR_CODE.NONE } = answer;
+      const response = await sendToController(
+        this.#context,
+        AddPartitionsToTxn,
+        request,
+        RESPONSE_TIMEOUT_MS,
+        options,
+      );
+      const { errorCode = ERROR_CODE.NONE } = response;
       if (errorCode !== ERROR_CODE.NONE) return () => errorDefinition(errorCode).name;
       // Results are matched by position, because the request may contain a transactional id twice.
       const errors = new Map<string, number>();
       for (const [at, key] of [...transactions.keys()].entries())
-        for (const { name, resultsByPartition } of answer.resultsByTransaction[at]?.topicResults ?? [])
+        for (const { name, resultsByPartition } of response.resultsByTransaction[at]?.topicResults ?? [])
           for (const { partitionIndex, partitionErrorCode } of resultsByPartition)
             errors.set(`${partitionIndex} ${name} ${key}`, partitionErrorCode);
       return (check) => {

@@ -14,38 +14,38 @@ import { FIELD, RECORD_BATCH_HEADER_BYTES } from '../../protocol/record-batch.ts
 import type { RequestContext } from '../request-context.ts';
 
 /** The maximum number of rejected batches tracked per connection. The oldest is evicted first. */
-const REFUSED_MAX = 10_000;
+const REJECTED_MAX = 10_000;
 
 /** For each connection, the base sequences of rejected batches, by partition and producer. */
-const refusedOn = new WeakMap<RequestContext['caller'], Map<string, number>>();
+const rejectedOn = new WeakMap<RequestContext['caller'], Map<string, number>>();
 
 export class FirstSequence {
-  readonly #refused: Map<string, number>;
+  readonly #rejected: Map<string, number>;
   readonly #key: string;
   readonly #sequence: number;
 
   /** `partition` is a key that identifies the partition as the client named it. */
   constructor(caller: RequestContext['caller'], partition: string, batch: Uint8Array | undefined) {
     const isWhole = batch !== undefined && batch.length >= RECORD_BATCH_HEADER_BYTES;
-    this.#refused = refusedOn.get(caller) ?? new Map();
-    refusedOn.set(caller, this.#refused);
+    this.#rejected = rejectedOn.get(caller) ?? new Map();
+    rejectedOn.set(caller, this.#rejected);
     this.#key = `${partition} ${isWhole ? readInt64(batch, FIELD.producerId) : -1}`;
     this.#sequence = isWhole ? readInt32(batch, FIELD.baseSequence) : -1;
   }
 
   /** True when a log that does not know the producer may accept the batch, whatever its sequence is. */
-  get isTaken(): boolean {
-    return (this.#refused.get(this.#key) ?? this.#sequence) >= this.#sequence;
+  get isAcceptable(): boolean {
+    return (this.#rejected.get(this.#key) ?? this.#sequence) >= this.#sequence;
   }
 
   /** Records whether the batch was rejected. Call it before the connection's next request is handled. */
-  answered(isRefused: boolean): void {
+  recordResult(isRejected: boolean): void {
     if (this.#sequence < 0) return;
-    if (!isRefused) this.#refused.delete(this.#key);
-    else if (this.isTaken) this.#refused.set(this.#key, this.#sequence);
-    if (this.#refused.size <= REFUSED_MAX) return;
-    for (const oldest of this.#refused.keys()) {
-      this.#refused.delete(oldest);
+    if (!isRejected) this.#rejected.delete(this.#key);
+    else if (this.isAcceptable) this.#rejected.set(this.#key, this.#sequence);
+    if (this.#rejected.size <= REJECTED_MAX) return;
+    for (const oldest of this.#rejected.keys()) {
+      this.#rejected.delete(oldest);
       return;
     }
   }

@@ -40,7 +40,7 @@ export interface ProducedBatch {
  * The validation result passed to the log with a batch. The log runs its own checks before it applies
  * `rejection`, so that a corrupt batch is reported as corrupt.
  */
-export interface Admission {
+export interface ValidationResult {
   readonly decompressor: Decompressor;
   readonly rejection?: KafkaError | undefined;
 }
@@ -51,7 +51,7 @@ export interface SchemaValidatorOptions {
   readonly decompression: Pick<DecompressionLimiter, 'forRequest'>;
 }
 
-interface Verdict extends Admission {
+interface Verdict extends ValidationResult {
   readonly reason?: 'missing_id' | 'unknown_id' | 'unavailable';
 }
 
@@ -88,13 +88,13 @@ export class SchemaValidator {
   /** Validates a batch and calls `append` exactly once, either immediately or after earlier waiting batches. */
   admit<Result>(
     batch: ProducedBatch,
-    append: (admission: Admission) => Result | Promise<Result>,
+    append: (admission: ValidationResult) => Result | Promise<Result>,
   ): Result | Promise<Result> {
     const { caller, topic, partition } = batch;
     const key = `${topic.id} ${partition}`;
     const ahead = this.#queues.get(caller)?.get(key);
     if (!ahead) {
-      const verdict = this.#judge(batch, batch.decompressor);
+      const verdict = this.#validate(batch, batch.decompressor);
       if (verdict.reason !== 'unknown_id') return append(this.#counted(verdict));
     }
     const queues = this.#queues.get(caller) ?? new Map<string, Promise<Outage>>();
@@ -118,7 +118,7 @@ export class SchemaValidator {
     // If the preceding batch must be retried, this one must be too, to preserve their order.
     let outage = await ahead;
     if (ahead && outage === undefined) {
-      const verdict = this.#judge(batch, batch.decompressor);
+      const verdict = this.#validate(batch, batch.decompressor);
       if (verdict.reason !== 'unknown_id') return { verdict };
       return this.#wait(batch, undefined);
     }
@@ -128,11 +128,11 @@ export class SchemaValidator {
     this.#secondBudgets.set(batch.decompressor, decompressor);
     return {
       outage,
-      verdict: outage === undefined ? this.#judge(batch, decompressor) : unavailable(outage, decompressor),
+      verdict: outage === undefined ? this.#validate(batch, decompressor) : unavailable(outage, decompressor),
     };
   }
 
-  #judge({ topic, bytes }: ProducedBatch, budget: Decompressor): Verdict {
+  #validate({ topic, bytes }: ProducedBatch, budget: Decompressor): Verdict {
     const validation = topic.config.schemaValidation;
     if (!validation || !bytes) return { decompressor: budget };
     const decompressor = sharedOnce(budget);
@@ -153,7 +153,7 @@ export class SchemaValidator {
     }
   }
 
-  #counted(verdict: Verdict): Admission {
+  #counted(verdict: Verdict): ValidationResult {
     const { meter = silentMeter } = this.#options;
     if (verdict.reason) meter.counter(BROKER_METRICS.schemaRejections, verdict.reason).add();
     return verdict;

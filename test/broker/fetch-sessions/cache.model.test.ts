@@ -6,7 +6,7 @@ import { type Fetched, fetched, namesIn, newCache, request } from './support.ts'
 
 const NAMES = ['a/0', 'a/1', 'a/2', 'b/0', 'b/1'];
 /** The maximum number of batches in a response. */
-const BATCHES_PER_ANSWER = 2;
+const BATCHES_PER_RESPONSE = 2;
 
 interface Partition {
   highWatermark: number;
@@ -29,7 +29,8 @@ class World {
     return (name) => {
       const partition = this.partitions.get(name);
       if (partition?.errorCode !== 0) return { ...partition, highWatermark: -1 };
-      const hasRecords = (positions.get(name) ?? 0) < partition.highWatermark && batches < BATCHES_PER_ANSWER;
+      const hasRecords =
+        (positions.get(name) ?? 0) < partition.highWatermark && batches < BATCHES_PER_RESPONSE;
       if (hasRecords) batches++;
       return { ...partition, records: hasRecords ? [new Uint8Array(1)] : [] };
     };
@@ -62,7 +63,7 @@ class Client {
       return;
     }
     expect(new Set(namesIn(begun.topics))).toEqual(this.wanted);
-    const { responses, sessionId = 0 } = begun.answer(
+    const { responses, sessionId = 0 } = begun.toResponse(
       fetched(begun.topics, this.#world.reader(this.positions)),
     );
     this.#named = new Set(this.wanted);

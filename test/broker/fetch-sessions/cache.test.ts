@@ -1,17 +1,17 @@
 import { describe, expect, it } from 'vitest';
-import type { BegunFetch, FetchSessionCache } from '../../../src/broker/fetch-sessions/cache.ts';
+import type { FetchPlan, FetchSessionCache } from '../../../src/broker/fetch-sessions/cache.ts';
 import { ERROR_CODE } from '../../../src/protocol/errors.ts';
 import { type Fetched, fetched, namesIn, newCache, request } from './support.ts';
 
-function begun(result: ReturnType<FetchSessionCache['begin']>): BegunFetch {
+function begun(result: ReturnType<FetchSessionCache['begin']>): FetchPlan {
   if (typeof result === 'string') throw new Error(result);
   return result;
 }
 
 /** Opens a session for these partitions. Returns its id, or 0 if there is no room. */
 function open(cache: FetchSessionCache, partitions: readonly string[], nowMs = 0): number {
-  const { topics, answer } = begun(cache.begin(request(0, 0, partitions), false, nowMs));
-  return answer(fetched(topics)).sessionId ?? 0;
+  const { topics, toResponse } = begun(cache.begin(request(0, 0, partitions), false, nowMs));
+  return toResponse(fetched(topics)).sessionId ?? 0;
 }
 
 /** Sends an incremental fetch. Returns the partitions that were read and those in the response. */
@@ -20,8 +20,8 @@ function next(
   asked: ReturnType<typeof request>,
   read?: (name: string) => Partial<Fetched>,
 ) {
-  const { topics, answer } = begun(cache.begin(asked, false, 0));
-  const response = answer(fetched(topics, read));
+  const { topics, toResponse } = begun(cache.begin(asked, false, 0));
+  const response = toResponse(fetched(topics, read));
   return { read: namesIn(topics), told: namesIn(response.responses), sessionId: response.sessionId };
 }
 
@@ -85,9 +85,9 @@ describe('A fetch session', () => {
   it('fails a fetch that was overtaken by the next one', () => {
     const cache = newCache();
     const id = open(cache, ['a/0']);
-    const { topics, answer } = begun(cache.begin(request(id, 1, []), false, 0));
+    const { topics, toResponse } = begun(cache.begin(request(id, 1, []), false, 0));
     next(cache, request(id, 2, []));
-    expect(answer(fetched(topics))).toMatchObject({
+    expect(toResponse(fetched(topics))).toMatchObject({
       errorCode: ERROR_CODE.INVALID_FETCH_SESSION_EPOCH,
       sessionId: id,
     });
@@ -96,8 +96,8 @@ describe('A fetch session', () => {
   it.each([0, -1])('is closed by a full fetch with its id and epoch %i', (epoch) => {
     const cache = newCache();
     const id = open(cache, ['a/0']);
-    const { topics, answer } = begun(cache.begin(request(id, epoch, ['a/0']), false, 0));
-    const { sessionId = 0 } = answer(fetched(topics));
+    const { topics, toResponse } = begun(cache.begin(request(id, epoch, ['a/0']), false, 0));
+    const { sessionId = 0 } = toResponse(fetched(topics));
     expect(sessionId > 0).toBe(epoch === 0);
     expect(cache.begin(request(id, 1, []), false, 0)).toBe('FETCH_SESSION_ID_NOT_FOUND');
   });

@@ -2,7 +2,7 @@
 
 import { expect } from 'vitest';
 import { AccessControl } from '../../../src/broker/auth/access-control.ts';
-import { Logins } from '../../../src/broker/auth/authenticator.ts';
+import { Authenticator } from '../../../src/broker/auth/authenticator.ts';
 import { BROKER_DEFAULTS, type BrokerContext } from '../../../src/broker/context.ts';
 import { FetchSessionCache } from '../../../src/broker/fetch-sessions/cache.ts';
 import { Audit } from '../../../src/broker/logging/audit.ts';
@@ -86,12 +86,12 @@ export function broker(brokerId: number, fenced: boolean): MetadataRecord[] {
 }
 
 /** The access control of a node without a `security` block. */
-export const EVERYBODY_MAY = {
+export const OPEN_ACCESS = {
   acls: false,
   superUsers: [],
   allowEveryoneIfNoAclFound: false,
   loginRequired: false,
-  haveNodesProof: false,
+  hasNodeCredentials: false,
   acceptUnprovenNodes: false,
 };
 
@@ -141,10 +141,10 @@ export function resetWorld(): void {
     clock: time,
     timers,
     logger,
-    refusals: new Rejections({ clock: time, logger }),
+    rejections: new Rejections({ clock: time, logger }),
     audit: new Audit({ clock: time, logger }),
-    access: new AccessControl(EVERYBODY_MAY, () => world.image, logger),
-    logins: new Logins({
+    access: new AccessControl(OPEN_ACCESS, () => world.image, logger),
+    authenticator: new Authenticator({
       clusterSecrets: [],
       connectionsMaxReauthMs: 0,
       random: fakeRandom,

@@ -98,8 +98,8 @@ describe('topics and configs', () => {
     }
     expect(errorName((await describeTopic('created-6')).errorCode)).toBe('UNKNOWN_TOPIC_OR_PARTITION');
     const again = { topics: [topic('created-2')], timeoutMs: 5000, validateOnly: false };
-    const [refused] = (await peer().call(CreateTopics, 2, again)).topics;
-    expect(errorName(refused?.errorCode)).toBe('TOPIC_ALREADY_EXISTS');
+    const [rejected] = (await peer().call(CreateTopics, 2, again)).topics;
+    expect(errorName(rejected?.errorCode)).toBe('TOPIC_ALREADY_EXISTS');
   });
 
   test('topics are deleted by name and by id', async () => {

@@ -17,10 +17,10 @@ afterAll(() => cluster.stop());
 
 test('a broker without a replica redirects to the leader, and reports only nonexistent partitions as unknown', async () => {
   await cluster.client().admin().createTopic({ name: 'one', partitions: 1, replicationFactor: 1 });
-  const answers = await Promise.all([1, 2, 3].map((id) => ask(cluster.node(id).kafkaAddress, 'one')));
+  const responses = await Promise.all([1, 2, 3].map((id) => ask(cluster.node(id).kafkaAddress, 'one')));
   const elsewhere = Array.from({ length: 4 }, () => 'NOT_LEADER_OR_FOLLOWER');
   const here = Array.from({ length: 4 }, () => 'NONE');
-  expect(answers.toSorted()).toEqual([here, elsewhere, elsewhere]);
+  expect(responses.toSorted()).toEqual([here, elsewhere, elsewhere]);
   expect(new Set(await ask(cluster.node(1).kafkaAddress, 'none'))).toEqual(
     new Set(['UNKNOWN_TOPIC_OR_PARTITION']),
   );
@@ -67,5 +67,5 @@ async function ask(address: string, name: string): Promise<string[]> {
     fetched.responses[0]?.partitions[0],
     listed.topics[0]?.partitions[0],
     ended.topics[0]?.partitions[0],
-  ].map((answer) => errorName(answer?.errorCode));
+  ].map((response) => errorName(response?.errorCode));
 }

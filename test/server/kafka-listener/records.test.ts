@@ -44,10 +44,12 @@ describe('Produce and Fetch', () => {
         const request = fetchOf(name, 0);
         const topics = request.topics.map((topic) => (reader >= 13 ? { ...topic, topicId: id } : topic));
         const { responses } = await peer().call(Fetch, reader, { ...request, topics });
-        const [answer] = responses[0]?.partitions ?? [];
-        expect(answer).toMatchObject({ errorCode: 0, highWatermark: 3, lastStableOffset: 3 });
+        const [response] = responses[0]?.partitions ?? [];
+        expect(response).toMatchObject({ errorCode: 0, highWatermark: 3, lastStableOffset: 3 });
         // The broker wrote the leader epoch, outside the checksum.
-        expect(Buffer.concat(answer?.records ?? []).subarray(16)).toEqual(Buffer.from(written.subarray(16)));
+        expect(Buffer.concat(response?.records ?? []).subarray(16)).toEqual(
+          Buffer.from(written.subarray(16)),
+        );
       }
     },
   );
@@ -151,8 +153,8 @@ test('OffsetForLeaderEpoch returns the end offset of an epoch', async () => {
     const partitions = [{ partition, currentLeaderEpoch, leaderEpoch }];
     const request = { replicaId: -1, topics: [{ topic: 'epochs', partitions }] };
     const { topics } = await peer().call(OffsetForLeaderEpoch, version, request);
-    const answer = topics[0]?.partitions[0];
-    return [errorName(answer?.errorCode), answer?.leaderEpoch, answer?.endOffset];
+    const response = topics[0]?.partitions[0];
+    return [errorName(response?.errorCode), response?.leaderEpoch, response?.endOffset];
   };
   for (let version = 2; version <= 4; version++) {
     expect(await end(version, 0, 0)).toEqual(['NONE', 0, 2]);

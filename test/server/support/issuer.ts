@@ -6,14 +6,14 @@ export const AUDIENCE = 'the cluster';
 
 /** A local token issuer. It publishes its keys, and issues a token for any requested user. */
 export class Issuer {
-  readonly #server = createServer(async ({ method, headers: { authorization = '' } }, answer) => {
+  readonly #server = createServer(async ({ method, headers: { authorization = '' } }, response) => {
     const [user = ''] = atob(authorization.replace('Basic ', '')).split(':');
     if (method === 'GET') this.timesAsked += 1;
     const told =
       method === 'GET'
         ? { keys: this.#published }
         : { access_token: await this.tokenFor(user), token_type: 'Bearer', expires_in: 3600 };
-    answer.setHeader('content-type', 'application/json').end(JSON.stringify(told));
+    response.setHeader('content-type', 'application/json').end(JSON.stringify(told));
   });
   #published: object[] = [];
   #key: { readonly id: string; readonly secret: GenerateKeyPairResult['privateKey'] } | undefined;

@@ -68,14 +68,18 @@ export function kafkaListener() {
   /** Produces to partition 0 and returns its result. */
   async function produce(name: string, records: readonly Uint8Array[], version = 9) {
     const { responses } = await peer().call(Produce, version, produceOf(name, records));
-    const [answer] = responses[0]?.partitionResponses ?? [];
-    return { ...answer, error: errorName(answer?.errorCode) };
+    const [response] = responses[0]?.partitionResponses ?? [];
+    return { ...response, error: errorName(response?.errorCode) };
   }
 
   async function fetch(name: string, offset: number, { version = 11, ...limits }: FetchLimits = {}) {
     const { responses } = await peer().call(Fetch, version, fetchOf(name, offset, limits));
-    const [answer] = responses[0]?.partitions ?? [];
-    return { ...answer, error: errorName(answer?.errorCode), bytes: Buffer.concat(answer?.records ?? []) };
+    const [response] = responses[0]?.partitions ?? [];
+    return {
+      ...response,
+      error: errorName(response?.errorCode),
+      bytes: Buffer.concat(response?.records ?? []),
+    };
   }
 
   return { bugs, node, peer, overWebSocket, describeTopic, newTopic, produce, fetch };

@@ -37,9 +37,9 @@ export class KafkaPeer {
     request: Request,
   ): Promise<Response> {
     const correlationId = this.send(api, version, request);
-    const answer = decodeKafkaResponse(api, version, await this.frame());
-    if (answer.correlationId !== correlationId) throw new Error(`the answer to ${answer.correlationId}`);
-    return answer.body;
+    const response = decodeKafkaResponse(api, version, await this.frame());
+    if (response.correlationId !== correlationId) throw new Error(`the answer to ${response.correlationId}`);
+    return response.body;
   }
 
   /** Sends a request without reading a response, and returns its correlation id. */
