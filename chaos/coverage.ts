@@ -1,16 +1,15 @@
 /**
- * Counts what runs reached: the faults that struck, the workloads at work, the situations that the cluster got into
- * (`situations.ts`). So nobody trusts a generator that never brings about what it is for. The counts are plain, and add up
- * over runs and over processes.
+ * Counts the faults, workloads and situations (`situations.ts`) that runs reach, to detect a generator that
+ * never produces its intended case. Counts can be summed across runs and processes.
  */
 
-/** `fault`: struck for real; `held back`: it could not strike without going too far. */
+/** `fault` counts injected faults. `held back` counts faults that were skipped as unsafe or inapplicable. */
 export type Family = 'fault' | 'held back' | 'workload' | 'situation';
 
-/** By `<family>: <name>`: in one run how often, over many runs in how many of them. */
+/** Keyed by `<family>: <name>`. Counts occurrences within one run, or runs when aggregated. */
 export type Counts = Readonly<Record<string, number>>;
 
-/** Counts what one run reached. */
+/** The coverage counters of one run. */
 export class Coverage {
   readonly #times: Record<string, number> = {};
 
@@ -24,7 +23,7 @@ export class Coverage {
   }
 }
 
-/** Counts the runs that reached each thing. */
+/** Counts how many runs reached each coverage key. */
 export class RunsCovered {
   runs = 0;
   readonly #reached: Record<string, number> = {};
@@ -33,7 +32,7 @@ export class RunsCovered {
     this.merge(1, Object.fromEntries(Object.keys(run).map((key) => [key, 1])));
   }
 
-  /** Takes over what other runs, perhaps of another process, reached. */
+  /** Adds the counts of other runs, such as those of a worker process. */
   merge(runs: number, reached: Counts): void {
     this.runs += runs;
     for (const [key, count] of Object.entries(reached))
@@ -44,12 +43,12 @@ export class RunsCovered {
     return this.#reached;
   }
 
-  /** Which of the expected never happened. */
+  /** Returns the expected keys that no run reached. */
   missing(expected: readonly string[]): string[] {
     return expected.filter((key) => !this.#reached[key]);
   }
 
-  /** One line each: what, in how many runs, their share. Those that never happened are listed, too. */
+  /** Formats one line per key with the number and percentage of runs, including expected keys with no runs. */
   table(expected: readonly string[]): string {
     const keys = [...new Set([...expected, ...Object.keys(this.#reached).sort()])];
     const width = Math.max(0, ...keys.map(({ length }) => length));

@@ -7,7 +7,7 @@ import type { Coverage } from './coverage.ts';
 import type { Invariant } from './invariants/invariant.ts';
 import type { SimLogLine } from './sim/timeline.ts';
 
-/** The messages in the nodes' logs that tell of a situation, and its name here. */
+/** Maps log messages to the situations that they indicate. */
 const TOLD: Readonly<Record<string, string>> = {
   'Elected leader of the metadata quorum': 'election of the quorum',
   'Truncating a branch that was never committed': 'truncation of the quorum log',
@@ -15,34 +15,34 @@ const TOLD: Readonly<Record<string, string>> = {
   'Sending a snapshot': 'snapshot sent',
   'Installing a snapshot': 'snapshot installed',
   'Saved a snapshot': 'snapshot saved',
-  'Starting over at the log start of the leader': 'replica started over',
+  'Starting over at the log start of the leader': 'replica reset to the log start of the leader',
   'Cutting off the torn tail of a log': 'torn tail of a partition log',
-  'The log is corrupt and stands down': 'damage of a partition log found',
+  'The log is corrupt and stands down': 'corrupt partition log detected',
   'Rebuilding the replica': 'replica rebuilt',
   'Fenced: this broker serves no partition': 'broker fenced',
   'Rebalanced a group': 'rebalance of a group',
   'Group member removed': 'member evicted',
   'The disk is full, appends are refused': 'full disk',
   'The disk has room again, appends are taken': 'full disk with room again',
-  'The disk failed; the process ends': 'node ended by its disk',
+  'The disk failed; the process ends': 'node exited on a disk error',
   'Retention removes segments': 'retention removed segments',
   'Compacted a log': 'log compacted',
   'Changing the voters': 'voters changed by an administrator',
   'Handing leadership over: this node is no voter any more': 'removed leader handed over',
-  'Adding a voter in place of one whose disk was wiped': 'wiped voter took its seat again',
-  'Got no answer to ISR changes, will send them again': 'ISR change without an answer',
+  'Adding a voter in place of one whose disk was wiped': 'wiped voter replaced',
+  'Got no answer to ISR changes, will send them again': 'ISR change without a response',
 };
 
-/** Every situation that plans of any kind must bring about now and then. */
+/** The situations that random plans must reach for the coverage check to pass. */
 export const SITUATIONS: readonly string[] = [
   ...Object.values(TOLD),
   'two faults at once',
   'last replica lost its power (KIP-966)',
-  'damaged quorum log refused',
-  'sync that lied came to light',
+  'corrupt quorum log rejected',
+  'data lost to a lying fsync',
   'truncation of a partition log',
   'logs that diverge (KIP-101)',
-  'refusal of an old leader epoch',
+  'stale leader epoch rejected',
   'rebalance during a fail-over',
   'start after a clean stop',
   'start after an unclean stop',
@@ -57,25 +57,25 @@ export const SITUATIONS: readonly string[] = [
   'leaders moved by a controlled shutdown',
   'election of the quorum among two releases',
   'fail-over among two releases',
-  'rolling upgrade through',
+  'rolling upgrade completed',
   'no living leader of the quorum for 1 s',
   'no living leader of a partition for 1 s',
 ];
 
-/** Within this time of a fail-over, a rebalance counts as during it. */
+/** A rebalance and a failover count as concurrent if they are this close. */
 const FAILOVER_MS = 1000;
-/** A snapshot that was not installed by then was lost, or whom it was for. */
+/** A snapshot transfer that takes longer than this is assumed to be abandoned. */
 const INSTALL_MS = 5000;
 const LONG_MS = 1000;
-/** The time between two looks at who leads. Elections take a while, and events come in thousands a second. */
+/** The interval between leadership checks. Checking on every event would be needlessly slow. */
 const LOOK_MS = 100;
 
-/** Notes which situations a cluster gets into, from what its nodes log and from committed metadata. */
+/** Derives coverage counts from the nodes' log lines and the committed metadata. */
 export class Situations implements Invariant {
   readonly #cluster: SimCluster;
   readonly #coverage: Coverage;
   readonly #image: () => MetadataImage;
-  /** To whom a snapshot is on its way, and since when. */
+  /** The start time of each snapshot transfer, by receiving node. */
   readonly #installing = new Map<string, number>();
   readonly #leaderlessSince = new Map<string, number>();
   readonly #watched = new WeakSet<PartitionLog>();
@@ -88,7 +88,7 @@ export class Situations implements Invariant {
     this.#image = image;
     this.#coverage = coverage;
     cluster.world.onLogLine.push((line) => this.#onLine(line));
-    cluster.onRefused.push(() => this.#note('damaged quorum log refused'));
+    cluster.onRefused.push(() => this.#note('corrupt quorum log rejected'));
   }
 
   attach(_: ClusterNode, node: OdradekNode): void {
@@ -183,12 +183,12 @@ export class Situations implements Invariant {
         if (this.#isMixed()) this.#note('election of the quorum among two releases');
         break;
       case 'Raised the catalogue level: every node can read it':
-        // Else the cluster is just being founded.
-        if (this.#image().topics.size > 0) this.#note('rolling upgrade through');
+        // Without topics, this is the bootstrap of the cluster and not an upgrade.
+        if (this.#image().topics.size > 0) this.#note('rolling upgrade completed');
         break;
       case 'Installing a snapshot':
         this.#installing.delete(node);
-        // Too seldom to be expected: `make sim SCENARIO=upgrades` has it in one of twenty runs.
+        // Too rare to be required: `make sim SCENARIO=upgrades` reaches it in one of twenty runs.
         if (this.#isMixed()) this.#note('snapshot installed among two releases');
         break;
       case 'Truncating to the log of the leader': {
@@ -206,16 +206,16 @@ export class Situations implements Invariant {
         this.#duringFailover();
         break;
     }
-    if (details.error === 'FENCED_LEADER_EPOCH') this.#note('refusal of an old leader epoch');
+    if (details.error === 'FENCED_LEADER_EPOCH') this.#note('stale leader epoch rejected');
   }
 
-  /** The quorum elected: was a snapshot under way to somebody who is there? */
+  /** Records whether an election happened during a snapshot transfer to a running node. */
   #duringInstall(): void {
     const { nowMs } = this.#cluster.world;
     const isUnderWay = ({ machine }: ClusterNode) =>
       machine.running &&
       nowMs - (this.#installing.get(machine.name) ?? Number.NEGATIVE_INFINITY) < INSTALL_MS;
-    // Too seldom to be expected: `make sim SCENARIO=installs` has it in two of five runs.
+    // Too rare to be required: `make sim SCENARIO=installs` reaches it in two of five runs.
     if (this.#cluster.nodes.some(isUnderWay)) this.#note('election during a snapshot install');
     this.#installing.clear();
   }

@@ -1,8 +1,10 @@
 /**
- * The history checker: the rules of Jepsen's Kafka workload as a pure function over what clients did and saw and what
- * each node holds. It knows nothing of how a history came about, so the simulator and runs of real processes share it.
- * Begin with `history.ts` (the operations) and `versions.ts` (the order of each partition); then one file per family of
- * rules. May import nothing of the product.
+ * The history checker applies the rules of Jepsen's Kafka workload to client operations and the nodes' final
+ * logs. It is a pure function, shared by the simulator and the tests on real processes, and imports nothing
+ * from `src/`.
+ *
+ * Start with `history.ts` (the operations) and `versions.ts` (the record order of each partition). Each
+ * family of rules has its own file.
  */
 
 import { commitsGoingBack, ownersStartingElsewhere, readsWithoutOwning, twoOwners } from './group-rules.ts';
@@ -16,7 +18,7 @@ import { topicsFromNowhere } from './topic-rules.ts';
 import { cyclesOfTransactions, tornTransactions } from './transaction-rules.ts';
 import { versionsOf } from './versions.ts';
 
-/** Every anomaly of a history; none for one that a correct system may have produced. */
+/** Returns all anomalies in a history. A correct system produces none. */
 export function checkHistory(history: History): Anomaly[] {
   const versions = versionsOf(history);
   return [

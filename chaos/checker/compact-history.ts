@@ -1,12 +1,12 @@
 import type { NodeLog, Operation, Outcome, Poll, SeenRecord, Send } from './history.ts';
 
 /**
- * A history of millions of records in little memory: each value is kept once, however many readers see it, and what was
- * sent and seen are numbers in columns. Operations come out as they went in, made anew at each walk.
+ * Stores a history of millions of records in little memory. Values are interned, and sends and polls are
+ * stored in numeric columns. Iteration rebuilds the operations in insertion order.
  */
 export class CompactHistory implements Iterable<Operation> {
   readonly #texts = new Texts();
-  /** Of each operation, its kind and its number among those of that kind. */
+  /** For each operation, its kind and its index within that kind, packed into one number. */
   readonly #order = new Column((size) => new Float64Array(size));
   readonly #sends = new Sends(this.#texts);
   readonly #polls = new Polls(this.#texts);
@@ -51,7 +51,7 @@ const KINDS = 4;
 const OUTCOMES: readonly Outcome[] = ['ok', 'failed', 'unknown'];
 const NO_OFFSET = -1;
 
-/** Numbers, in a typed array that grows by doubling. */
+/** A growable typed array. */
 class Column<A extends Float64Array | Uint32Array> {
   readonly #make: (size: number) => A;
   #values: A;
@@ -79,7 +79,7 @@ class Column<A extends Float64Array | Uint32Array> {
 const wholes = () => new Column((size) => new Uint32Array(size));
 const floats = () => new Column((size) => new Float64Array(size));
 
-/** Texts by number, each kept once. */
+/** Interns strings and identifies them by number. */
 class Texts {
   readonly #numbers = new Map<string, number>();
   readonly #texts: string[] = [];
@@ -133,7 +133,7 @@ class Sends {
   }
 }
 
-/** Records that somebody saw, in runs that belong together. */
+/** Stores lists of observed records, one list per poll or node log. */
 class Runs {
   readonly #texts: Texts;
   readonly #ends = floats();

@@ -1,7 +1,7 @@
 import type { Anomaly, Commit, History, Operation, Ownership } from './history.ts';
 import type { Versions } from './versions.ts';
 
-/** A commit that began after another had ended must not be lower, unless somebody meant to set the offset back. */
+/** Checks that a commit is not lower than one that finished before it started, unless the offset was reset. */
 export function commitsGoingBack(history: History): Anomaly[] {
   const anomalies: Anomaly[] = [];
   const resets = commitsByPartition(history, ({ isReset }) => isReset === true);
@@ -24,7 +24,7 @@ const isBetween = (reset: Commit, earlier: Commit, later: Commit) =>
 
 const keyOf = ({ group, partition }: Commit) => `${group} ${partition}`;
 
-/** The first record that a new owner gets is the one at the committed offset, neither before nor past it. */
+/** Checks that a partition's new owner starts reading exactly at the committed offset. */
 export function ownersStartingElsewhere(history: History, { orders, starts }: Versions): Anomaly[] {
   const anomalies: Anomaly[] = [];
   const commits = new Map(
@@ -45,7 +45,7 @@ export function ownersStartingElsewhere(history: History, { orders, starts }: Ve
       fresh.delete(owner);
       const allowed = commits.get(`${start.group} ${partition}`)?.offsetsAt(start.at) ?? [0];
       const order = orders.get(partition);
-      // Records that it had yet to read may have been deleted. Then it begins where the log does.
+      // If unread records were deleted, the new owner starts at the log start offset.
       const before = order?.offsets[order.rankOf(offset) - 1] ?? -1;
       const isAllowed = (each: number) =>
         order?.atOrAfter(each) === offset || (offset > each && before < starts.mostAt(partition, place));
@@ -69,10 +69,10 @@ function commitsByPartition(history: History, isWanted: (commit: Commit) => bool
   return commits;
 }
 
-/** All commits of a group in a partition, to be asked what somebody may find at a time. */
+/** Indexes a group's commits for one partition by time. */
 class CommitTimes {
   readonly #byStart: readonly Commit[];
-  /** Of each commit and all that began before it, when the last one ended. */
+  /** For each index in `#byStart`, the latest end time of the commits up to that index. */
   readonly #endedBy: readonly number[];
 
   constructor(commits: readonly Commit[]) {
@@ -85,8 +85,8 @@ class CommitTimes {
   }
 
   /**
-   * Returns the offsets that an owner may find from the moment `at` on: those of every commit begun before that is not
-   * surely replaced by a later one, and offset 0 if no commit surely took effect.
+   * Returns the committed offsets that an owner could see at time `at`: that of every started commit that was
+   * not definitely overwritten, plus 0 if no commit definitely succeeded.
    */
   offsetsAt(at: number): number[] {
     const begun = this.#countBegun(at);
@@ -120,8 +120,8 @@ class CommitTimes {
 }
 
 /**
- * Two members got a partition in the same generation; or they hold it at once, and the first of them never learned that
- * it had lost it.
+ * Finds partitions that were assigned to two members in one generation, or that two members held at once
+ * without the first being notified of its loss.
  */
 export function twoOwners(history: History): Anomaly[] {
   const anomalies = twoInOneGeneration(history);
@@ -160,7 +160,7 @@ function twoInOneGeneration(history: History): Anomaly[] {
   const owners = new Map<string, string>();
   for (const operation of history) {
     if (operation.type !== 'assigned' || operation.generation === undefined) continue;
-    // A static member that restarts is back in the same generation.
+    // A restarted static member rejoins in the same generation.
     const owner = operation.instance ?? operation.member;
     for (const partition of operation.partitions) {
       const key = `${operation.group} ${partition} in generation ${operation.generation}`;
@@ -173,7 +173,7 @@ function twoInOneGeneration(history: History): Anomaly[] {
   return anomalies;
 }
 
-/** A member hands out records of the partitions that it owns, and of no others. */
+/** Checks that a member only returns records from partitions that it owns. */
 export function readsWithoutOwning(history: History): Anomaly[] {
   const anomalies: Anomaly[] = [];
   const owned = new Map<string, Set<string>>();

@@ -1,14 +1,13 @@
 /**
- * A history lists the operations of clients, in the order in which they ended. Partitions are named `topic-0`. All times
- * are of one clock, in milliseconds; operations that end and start at the same time overlap.
+ * A history lists client operations in order of completion. Partitions are named like `topic-0`. All times
+ * are milliseconds on one clock. If one operation ends when another starts, the two count as concurrent.
  *
- * Record attempts rather than calls: a client that tries again after an answer was lost may do a thing twice, so what is
- * checked for linearizability (topics, offsets with fetches) has to be one request each.
+ * Operations that are checked for linearizability (topic changes, offset commits and fetches) must be one
+ * request each, because a retry after a lost response can take effect twice.
  *
- * A run of real processes for an hour has millions of records. The checker walks a history a few times and takes any
- * `Iterable`: `compact-history.ts`, which the recorder of both kinds of runs uses, keeps one in columns: 16 bytes for each
- * sighting of a record, and each value once, however many readers and nodes show it.
- * Values may be short (`p0-17`): they need only be unique.
+ * An hour on real processes produces millions of records, so the checker accepts any `Iterable`. The recorder
+ * uses `compact-history.ts`, which needs 16 bytes per observed record and stores each value once. Values must
+ * be unique but can be short (`p0-17`).
  */
 
 export interface SeenRecord {
@@ -17,41 +16,41 @@ export interface SeenRecord {
   readonly value: string;
 }
 
-/** `failed`: surely without effect; `unknown`: an answer was lost. */
+/** `failed` means that the operation definitely had no effect. `unknown` means that the response was lost. */
 export type Outcome = 'ok' | 'failed' | 'unknown';
 
 export interface Send {
   readonly type: 'send';
   readonly process: string;
-  /** Counts the sends of one process, in the order in which it called. */
+  /** Numbers the sends of one process in call order. */
   readonly sequence: number;
   readonly partition: string;
   /** Unique in the history. */
   readonly value: string;
   readonly outcome: Outcome;
-  /** Only when `ok`. */
+  /** Set only if the outcome is `ok`. */
   readonly offset?: number;
 }
 
 /**
- * A transaction. Its records are told of as sends, too, once its fate is known: they are `ok` if it was committed, and
- * `failed` if it was aborted. Readers of it read what is committed.
+ * A transaction. Once its outcome is known, its records are also recorded as sends: `ok` if it committed and
+ * `failed` if it aborted. All readers in such a history must use `read_committed`.
  */
 export interface Transaction {
   readonly type: 'transaction';
   readonly process: string;
   readonly outcome: Outcome;
   readonly writes: readonly Pick<SeenRecord, 'partition' | 'value'>[];
-  /** The values that had been read when it was committed, and that it rests on. */
+  /** The values that the transaction read before it committed. */
   readonly reads: readonly string[];
   /**
-   * Nobody else writes to its partitions before it has ended, as where a group deals out who may. Otherwise Kafka lets the
-   * writes of two transactions interleave.
+   * True if no other producer writes to these partitions during the transaction, for example because a group
+   * assigns them exclusively. Otherwise Kafka lets the writes of two transactions interleave.
    */
   readonly isAlone?: boolean;
 }
 
-/** The records that one `poll` returned. A `final` reader began at the start of the log after everything was healed. */
+/** The records that one `poll` returned. A final reader reads the whole log after all faults are healed. */
 export interface Poll {
   readonly type: 'poll';
   readonly reader: string;
@@ -59,7 +58,7 @@ export interface Poll {
   readonly records: readonly SeenRecord[];
 }
 
-/** A reader's position was set: by an assignment, a seek or a rebalance. What it reads next need not follow. */
+/** An assignment, seek or rebalance set a reader's position, so its next record need not follow its last. */
 interface Reposition {
   readonly type: 'reposition';
   readonly reader: string;
@@ -69,21 +68,20 @@ interface Reposition {
 }
 
 /**
- * A partition's log begins here now, and what was below has been deleted as it was asked for (by retention or by an
- * administrator). To be recorded whenever it moved, or now and then, and once at the end; of a topic whose records are
- * kept there is none, so that what is missing at the start is lost.
+ * Retention or an administrator advanced a partition's log start offset. Record this on every change or
+ * periodically, and once at the end. Without it, records missing from the start of a log count as lost.
  */
 export interface LogStart {
   readonly type: 'logStart';
   readonly partition: string;
   readonly offset: number;
-  /** Of the node that said so, at that moment. */
+  /** The reporting node's high watermark at that moment. */
   readonly highWatermark?: number;
 }
 
 interface Timed {
   readonly startedAt: number;
-  /** When the answer came, or nobody waited for it any longer. */
+  /** The time at which the response arrived or the client gave up. */
   readonly endedAt: number;
 }
 
@@ -92,21 +90,21 @@ export interface Commit extends Timed {
   readonly group: string;
   readonly member: string;
   readonly partition: string;
-  /** That of the next record to read. */
+  /** The offset of the next record to read. */
   readonly offset: number;
-  /** One that was refused because its member or its epoch is fenced is `failed`. */
+  /** A commit that was rejected because its member or epoch is fenced is `failed`. */
   readonly outcome: Outcome;
-  /** Meant to set the offset anywhere, also back: by an administrator, or a client that is no member. */
+  /** True for a deliberate reset by an administrator or non-member, which may lower the offset. */
   readonly isReset?: boolean;
 }
 
-/** The answer to a request for a committed offset. Those without an answer say nothing and are not recorded. */
+/** The response to an OffsetFetch request. Requests without a response are not recorded. */
 export interface FetchedOffset extends Timed {
   readonly type: 'fetchedOffset';
   readonly group: string;
   readonly process: string;
   readonly partition: string;
-  /** None: nothing is committed. */
+  /** Undefined if no offset is committed. */
   readonly offset?: number;
 }
 
@@ -116,48 +114,48 @@ export interface TopicChange extends Timed {
   readonly process: string;
   readonly topic: string;
   readonly outcome: Outcome;
-  /** Of what was created or deleted, when `ok`. */
+  /** The id of the created or deleted topic, if the outcome is `ok`. */
   readonly topicId?: string;
-  /** Why it failed, where that tells of the topic: there is one already, or there is none. */
+  /** Set if the request failed because the topic already exists or does not exist. */
   readonly refusal?: 'exists' | 'missing';
 }
 
-/** One node's answer about a topic. */
+/** One node's metadata response for a topic. */
 export interface DescribedTopic extends Timed {
   readonly type: 'describedTopic';
   readonly process: string;
   readonly topic: string;
-  /** None: there is no such topic. */
+  /** Undefined if the topic does not exist. */
   readonly topicId?: string;
   /**
-   * The node was asked after everything was healed, so its answer must be the newest. Before that a node may lag behind,
-   * as any broker does with its metadata, and only a topic that nobody made is wrong.
+   * True if the request was made after all faults were healed, so the response must be current. Earlier
+   * responses may be stale, and are wrong only if they list a topic that was never created.
    */
   readonly isFinal?: boolean;
 }
 
-/** A member got partitions, or gave them up (`revoked`), or learned that they are others' already (`lost`). */
+/** A member received partitions, released them (`revoked`), or found them already reassigned (`lost`). */
 export interface Ownership {
   readonly type: 'assigned' | 'revoked' | 'lost';
   readonly group: string;
   readonly member: string;
   readonly partitions: readonly string[];
   readonly at: number;
-  /** The generation of the group in which the member got them; of an assignment, where the client tells. */
+  /** The group generation of an assignment, if the client exposes it. */
   readonly generation?: number;
-  /** The name of a static member (`group.instance.id`), which goes from one process to the next. */
+  /** The `group.instance.id` of a static member, which survives restarts. */
   readonly instance?: string;
 }
 
-/** All members of a group are static and have come: from here on they restart, but none joins or leaves for good. */
+/** All static members of a group have joined. From now on they may restart, but membership is fixed. */
 interface Settled {
   readonly type: 'settled';
   readonly group: string;
-  /** A member that is back within this time finds its partitions where they were. */
+  /** A member that rejoins within this time must keep its partitions. */
   readonly awayMsMax: number;
 }
 
-/** The records that one node holds of a partition below its high watermark, read from its own log at the end. */
+/** One replica's records below its high watermark, read directly from its log at the end of the run. */
 export interface NodeLog {
   readonly type: 'nodeLog';
   readonly node: string;
@@ -181,10 +179,10 @@ export type Operation =
   | DescribedTopic
   | NodeLog;
 
-/** Walked through several times, always alike. */
+/** The checker iterates over a history several times and must get the same operations each time. */
 export type History = Iterable<Operation>;
 
-/** A history that no correct system could have produced. */
+/** A violation of one of the checker's rules. */
 export interface Anomaly {
   readonly rule:
     | 'inconsistent offsets'

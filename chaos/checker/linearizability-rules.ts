@@ -3,7 +3,7 @@ import { type Call, linearize, type Model } from './linearizability.ts';
 import { NOTHING_COMMITTED, type OffsetCall, offsetModel } from './offset-model.ts';
 import { type TopicCall, topicModel } from './topic-model.ts';
 
-/** Topics are made and deleted by name; what one name goes through says nothing of another. */
+/** Checks that topic creations and deletions are linearizable. Each topic name is checked independently. */
 export function topicsNotLinearizable(history: History): Anomaly[] {
   const byTopic = new Map<string, Call<TopicCall>[]>();
   for (const operation of history) {
@@ -24,13 +24,13 @@ function changed({ type, outcome, topicId, refusal }: TopicChange): TopicCall | 
   return outcome === 'ok' && topicId !== undefined ? { did, id: topicId } : { did };
 }
 
-/** Only an answer at the end counts, since a broker tells from its own metadata, which may be old until then. */
+/** Uses only final responses, because a broker's metadata may be stale before then. */
 function described({ isFinal, topicId }: DescribedTopic): TopicCall | undefined {
   if (isFinal !== true) return undefined;
   return topicId === undefined ? { found: 'missing' } : { found: 'id', id: topicId };
 }
 
-/** Each pair of group and partition is a register of its own; without fetches any order of commits will do. */
+/** Checks each group's offset for each partition as a register. Offsets that were never fetched are skipped. */
 export function offsetsNotLinearizable(history: History): Anomaly[] {
   const commits = new Map<string, Commit[]>();
   const fetches = new Map<string, FetchedOffset[]>();
@@ -50,7 +50,7 @@ const keyOf = ({ group, partition }: Commit | FetchedOffset) => `${group} ${part
 
 function registerCalls(commits: readonly Commit[], fetches: readonly FetchedOffset[]): Call<OffsetCall>[] {
   const fetched = new Set(fetches.map(({ offset }) => offset));
-  // An unanswered commit that nobody ever saw makes no difference, whether or not it took effect.
+  // A commit with an unknown outcome is irrelevant if no fetch returned its offset.
   const relevant = commits.filter(({ outcome, offset }) => outcome === 'ok' || fetched.has(offset));
   return [
     ...relevant.map(({ startedAt, endedAt, outcome, offset }) => ({
@@ -82,7 +82,7 @@ function judge<State, Input>(
 
 const CONTEXT_CALLS = 6;
 
-/** Names the calls before this one and those that overlap it, since usually one of them is at fault. */
+/** Describes the calls that precede or overlap `at`, since one of them is usually the cause. */
 function contextOf(calls: readonly Call<unknown>[], at: Call<unknown>): string {
   return calls
     .filter((call) => call !== at && call.startedAt <= at.endedAt)
@@ -93,7 +93,7 @@ function contextOf(calls: readonly Call<unknown>[], at: Call<unknown>): string {
 }
 
 const textOf = ({ input, startedAt, endedAt, isOpen }: Call<unknown>) =>
-  `${JSON.stringify(input)} at ${Math.round(startedAt)} to ${isOpen ? 'no answer' : Math.round(endedAt)}`;
+  `${JSON.stringify(input)} at ${Math.round(startedAt)} to ${isOpen ? 'no response' : Math.round(endedAt)}`;
 
 function push<T>(map: Map<string, T[]>, key: string, value: T): void {
   const values = map.get(key);

@@ -1,26 +1,30 @@
 /**
- * Calls that overlap in time are linearizable if they can be put into one order that a sequential object could have gone
- * through, each call at a moment between its start and its end (Herlihy and Wing 1990). The search is Lowe's just-in-time
- * linearization ("Testing for linearizability", 2017), which improves on Wing and Gong's: it walks through the history
- * once and keeps every state that the object may be in, together with which of the calls still open have taken effect,
- * so its memory grows with what is open at once and not with the length of the history.
+ * Concurrent calls are linearizable if they have a valid sequential order in which each takes effect between
+ * its start and its end (Herlihy and Wing 1990).
+ *
+ * The search is Lowe's just-in-time linearization ("Testing for linearizability", 2017), which improves on
+ * Wing and Gong's. It passes over the history once and tracks every possible state, together with the pending
+ * calls that have taken effect. Memory therefore grows with concurrency, not with the length of the history.
  */
 
-/** A sequential object. States are plain data and never changed. */
+/** The sequential specification of an object. States are immutable plain data. */
 export interface Model<State, Input> {
   readonly initial: State;
-  /** The state after this call, or undefined where the call cannot have been answered as it was in this state. */
+  /** Returns the state after the call, or undefined if the call's result is impossible in this state. */
   step(state: State, input: Input): State | undefined;
-  /** The same text for the same state, and for no other. */
+  /** Returns a string that uniquely identifies the state. */
   keyOf(state: State): string;
 }
 
-/** `input` is plain data: what was asked, and what was answered. */
+/** One call in a history. `input` holds both the request and the response as plain data. */
 export interface Call<Input> {
   readonly startedAt: number;
-  /** When its answer came: it took effect no later. */
+  /** The time of the response. The call took effect no later than this. */
   readonly endedAt: number;
-  /** No answer came: it may take effect at any time from its start on, or never; `endedAt` says nothing. */
+  /**
+   * True if no response arrived. The call may take effect at any later time or never, and `endedAt` is
+   * ignored.
+   */
   readonly isOpen?: boolean;
   readonly input: Input;
 }
@@ -29,22 +33,22 @@ export type Verdict<Input> =
   | { readonly verdict: 'linearizable' }
   /** No order explains the calls that ended up to this one. */
   | { readonly verdict: 'not linearizable'; readonly at: Call<Input> }
-  /** Too many calls were open at once to try all orders within `stepsMax`. */
+  /** There were too many concurrent calls to try all orders within `stepsMax`. */
   | { readonly verdict: 'too wide to decide'; readonly at: Call<Input> };
 
-/** A possibility: the object's state, and which calls of those pending have made it so. */
+/** A possible state of the object, with the pending calls that led to it. */
 interface Configuration<State> {
   readonly state: State;
-  /** Ended or yet to end, in ascending order. */
+  /** Sorted indexes of the applied calls whose response is still to come. */
   readonly done: readonly number[];
-  /** Of those without an answer, which are pending for good, in ascending order. */
+  /** Sorted indexes of the applied calls that never get a response. */
   readonly used: readonly number[];
 }
 
 const STEPS_MAX = 300_000;
 const STEPS_MAX_PER_CALL = 100;
 
-/** @param stepsMax How often the model may be asked: by default 300,000 times, and 100 times more for each call. */
+/** @param stepsMax The limit on calls to `model.step`. Defaults to 300,000 plus 100 per call in the history. */
 export function linearize<State, Input>(
   model: Model<State, Input>,
   calls: readonly Call<Input>[],
@@ -66,7 +70,7 @@ interface Event {
   readonly isReturn: boolean;
 }
 
-/** Starts and ends in the order of time; what happened at the same moment overlaps, so starts come first. */
+/** Sorts start and end events by time. On a tie starts come first, so that the calls overlap. */
 function eventsOf(calls: readonly Call<unknown>[]): Event[] {
   return calls
     .flatMap(({ startedAt, endedAt, isOpen }, index): Event[] => {
@@ -80,7 +84,10 @@ class Search<State, Input> {
   readonly #model: Model<State, Input>;
   readonly #calls: readonly Call<Input>[];
   readonly #pending = new Set<number>();
-  /** Calls without an answer; equal ones are as good as each other, so the first is used first. */
+  /**
+   * Calls without a response, grouped by input. Equal calls are interchangeable, so they are applied in
+   * order.
+   */
   readonly #open = new Map<string, number[]>();
   #configurations: readonly Configuration<State>[];
   stepsLeft: number;
@@ -104,8 +111,8 @@ class Search<State, Input> {
   }
 
   /**
-   * The call has taken effect by now. Where it has not yet, try it after every possible series of other pending calls.
-   * Returns whether any possibility is left, which it pretends when the steps run out.
+   * Handles the return of a call. In configurations that have not applied it yet, tries it after every
+   * sequence of other pending calls. Returns true if any configuration remains or the step limit is reached.
    */
   returned(index: number): boolean {
     const kept = new Frontier(this.#model.keyOf);
@@ -114,7 +121,7 @@ class Search<State, Input> {
       if (configuration.done.includes(index)) kept.add(without(configuration, index));
       else tried.add(configuration);
     }
-    // It grows while it is walked through: breadth first, so that what needs the fewest calls comes first.
+    // Breadth-first search: the array grows during the loop, and shorter sequences are tried first.
     for (const configuration of tried.all) {
       for (const next of this.#after(configuration)) {
         if (next.done.includes(index)) kept.add(without(next, index));
@@ -127,7 +134,7 @@ class Search<State, Input> {
     return kept.all.length > 0;
   }
 
-  /** Returns the possibilities that one more call leaves of this one. */
+  /** Yields the configurations that result from applying one more call. */
   *#after({ state, done, used }: Configuration<State>): Generator<Configuration<State>> {
     for (const index of this.#pending) {
       if (done.includes(index)) continue;
@@ -149,9 +156,9 @@ class Search<State, Input> {
 }
 
 /**
- * Possibilities, without those that another one covers: of two with the same state and the same calls done, the one
- * that needed fewer of the calls without an answer can do all that the other can. Without this, every unanswered call
- * would double their number.
+ * A set of configurations that omits redundant ones. If two have the same state and `done` calls, the one
+ * whose `used` calls are a subset of the other's is enough. Otherwise each lost response would double the
+ * set.
  */
 class Frontier<State> {
   readonly all: Configuration<State>[] = [];

@@ -2,9 +2,9 @@ import type { Anomaly, History, NodeLog } from './history.ts';
 import type { Versions } from './versions.ts';
 
 /**
- * Each node's log below its high watermark holds all that anybody saw there from the start of the partition's log on,
- * and ends no earlier than the last acknowledged record. What is missing is a prefix, a suffix, or in the middle. That
- * a node's own log begins later is no excuse, unless the log's start is known to have moved.
+ * Checks that each replica holds every observed record between the log start offset and its high watermark,
+ * and reaches the last acknowledged record. Losses are classified as prefix, middle or suffix. A replica may
+ * start later only if the history shows that the log start offset advanced.
  */
 export function nodeLosses(history: History, versions: Versions): Anomaly[] {
   const anomalies: Anomaly[] = [];
@@ -55,7 +55,7 @@ function missing(log: NodeLog, { orders, starts }: Versions): Anomaly[] {
   return anomalies;
 }
 
-/** A log begins within itself: never beyond what is committed (KAFKA-9491). */
+/** Checks that the log start offset never exceeds the high watermark (KAFKA-9491). */
 export function startsBeyondTheEnd(history: History): Anomaly[] {
   const anomalies: Anomaly[] = [];
   for (const operation of history) {

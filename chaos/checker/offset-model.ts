@@ -4,7 +4,7 @@ export type OffsetCall = { readonly committed: number } | { readonly fetched: nu
 
 export const NOTHING_COMMITTED = -1;
 
-/** The committed offset of a group in a partition: a register. */
+/** Models a group's committed offset for one partition as a register. */
 export const offsetModel: Model<number, OffsetCall> = {
   initial: NOTHING_COMMITTED,
   step(state, call) {

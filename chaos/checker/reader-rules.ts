@@ -1,7 +1,7 @@
 import type { Anomaly, History } from './history.ts';
 import type { Versions } from './versions.ts';
 
-/** The last record that a reader saw of a partition, or the one before the position that was set. */
+/** The last record that a reader saw in a partition. After a seek, the record before the new position. */
 interface Last {
   readonly offset: number;
   readonly index: number;
@@ -9,9 +9,9 @@ interface Last {
 }
 
 /**
- * Successive records of one reader must be neighbours in the version order (Jepsen's skips and non-monotonic polls,
- * within a poll and from one to the next), unless its position was set in between. Records below the start that the
- * log had by then are skipped rightly. A final reader begins at the start.
+ * Checks that a reader's successive records are adjacent in the version order, unless it was repositioned
+ * (Jepsen's poll skips and non-monotonic polls). A reader may skip records below the log start offset. A
+ * final reader must begin at the start of the log.
  */
 export function readerAnomalies(history: History, { orders, starts }: Versions): Anomaly[] {
   const anomalies: Anomaly[] = [];

@@ -1,7 +1,7 @@
 import type { Anomaly, History } from './history.ts';
 import { forEachSighting, type Versions } from './versions.ts';
 
-/** One offset with two values, and one value at two offsets. */
+/** Finds offsets with two values, and values at two offsets. */
 export function conflictingPlaces(history: History, { orders, sightings }: Versions): Anomaly[] {
   const anomalies: Anomaly[] = [];
   forEachSighting(history, (partition, offset, value) => {
@@ -19,7 +19,7 @@ export function conflictingPlaces(history: History, { orders, sightings }: Versi
   return anomalies;
 }
 
-/** Sends that surely happened must be read, and those that surely did not must not. */
+/** Checks that acknowledged sends are read and that failed sends are not. */
 export function fatesOfSends(history: History, versions: Versions): Anomaly[] {
   const { sightings, polledUpTo, hasFinalReaders, starts } = versions;
   const anomalies: Anomaly[] = [];
@@ -39,13 +39,13 @@ export function fatesOfSends(history: History, versions: Versions): Anomaly[] {
     const message = `${value} at ${partition} offset ${offset}`;
     const isBelowWhatWasRead = offset < (polledUpTo.get(partition) ?? -1);
     if (isBelowWhatWasRead && sighting?.isPolled !== true) anomalies.push({ rule: 'lost write', message });
-    // Acknowledged, but no reader from the start at the end found it: must end empty.
+    // The final readers must find every acknowledged record.
     if (hasFinalReaders && sighting?.isFinal !== true) anomalies.push({ rule: 'unseen', message });
   }
   return anomalies;
 }
 
-/** One process sends to a partition in order; acknowledged offsets must rise in that order. */
+/** Checks that the offsets of one producer's sends to a partition increase in send order. */
 export function nonMonotonicSends(history: History): Anomaly[] {
   const anomalies: Anomaly[] = [];
   const byProcess = new Map<string, { sequence: number; offset: number; value: string }[]>();

@@ -1,4 +1,4 @@
-/** The rules of static members (KIP-345): a name, its partitions, and one process at a time that has both. */
+/** Rules for static members (KIP-345): an instance id keeps its partitions and has one process at a time. */
 import type { Anomaly, Commit, History, Operation, Ownership } from './history.ts';
 
 type OfStatic = Ownership & { readonly instance: string };
@@ -6,19 +6,19 @@ type OfStatic = Ownership & { readonly instance: string };
 const isOfStatic = (operation: Operation): operation is OfStatic =>
   'instance' in operation && operation.instance !== undefined;
 
-/** The process that has a name, its partitions, and since when it has none. */
+/** The process that holds an instance id. `awaySince` is the time at which it released its last partition. */
 interface Holder {
   readonly member: string;
   readonly partitions: Set<string>;
   awaySince: number;
 }
 
-/** The names of one group, and what each of them has. */
+/** Tracks the instance ids of one group and their partitions. */
 class Names {
-  /** Undefined: members may come and go, so that partitions move. */
+  /** Undefined while membership can change, in which case partitions may move. */
   awayMsMax: number | undefined;
   readonly #holders = new Map<string, Holder>();
-  /** The name that had each partition last. */
+  /** The instance id that last owned each partition. */
   readonly #owners = new Map<string, string>();
 
   gaveUp({ instance, member, partitions, at }: OfStatic): void {
@@ -28,7 +28,7 @@ class Names {
     if (holder.partitions.size === 0) holder.awaySince = Math.min(holder.awaySince, at);
   }
 
-  /** Returns the partitions that moved to this name from another, with that other, although nobody was away for long. */
+  /** Records an assignment. Returns the partitions that should not have moved, each with its previous owner. */
   got({ instance, member, partitions, at }: OfStatic): [partition: string, from: string][] {
     const { awayMsMax = 0 } = this;
     if ([...this.#holders.values()].some(({ awaySince }) => at - awaySince >= awayMsMax))
@@ -37,7 +37,7 @@ class Names {
       const before = this.#owners.get(partition) ?? instance;
       this.#owners.set(partition, instance);
       if (before === instance) return [];
-      // A member that still takes it for its own did not restart, but was cut off for too long.
+      // If the previous owner still holds the partition, it did not restart but was unreachable for too long.
       if (this.#holders.get(before)?.partitions.has(partition)) this.awayMsMax = undefined;
       return [[partition, before]];
     });
@@ -50,8 +50,8 @@ class Names {
 }
 
 /**
- * In a group whose members only restart, no partition goes from one name to another. That holds until a member was away
- * for too long: the others may have its partitions then, and give them back when it returns.
+ * Checks that restarts of static members do not move partitions. The check stops once a member has been away
+ * too long, because its partitions may then be reassigned.
  */
 export function movedByRestarts(history: History): Anomaly[] {
   const anomalies: Anomaly[] = [];
@@ -72,7 +72,7 @@ export function movedByRestarts(history: History): Anomaly[] {
   return anomalies;
 }
 
-/** No commit counts that a process began after another one had taken over its name. */
+/** Checks that a process cannot commit after another process has taken over its instance id. */
 export function commitsOfFenced(history: History): Anomaly[] {
   const anomalies: Anomaly[] = [];
   const names = new Map<string, string>();

@@ -1,17 +1,17 @@
 import type { Model } from './linearizability.ts';
 
-/** A change of one topic name, or an answer about it. */
+/** A creation, deletion or lookup of one topic name. */
 export type TopicCall =
-  /** Without an id: no answer came. */
+  /** `id` is missing if the response was lost. */
   | { readonly did: 'create' | 'delete'; readonly id?: string }
   | { readonly found: 'exists' | 'missing' }
   | { readonly found: 'id'; readonly id: string };
 
 const MISSING = 'missing';
-/** It exists, by an attempt that nobody had an answer to. */
+/** The topic exists, but its id is unknown because the response to its creation was lost. */
 const SOME_ID = 'some id';
 
-/** A topic name: nothing, or a topic with an id, in turn. */
+/** Models one topic name. The state is either `MISSING` or the topic's id. */
 export const topicModel: Model<string, TopicCall> = {
   initial: MISSING,
   step(state, call) {
@@ -26,5 +26,5 @@ export const topicModel: Model<string, TopicCall> = {
   keyOf: (state) => state,
 };
 
-/** The id that somebody saw becomes that of a topic whose id nobody knew. */
+/** Returns the observed id if it matches the state. An unknown id matches any id. */
 const bound = (state: string, id: string) => (state === SOME_ID || state === id ? id : undefined);

@@ -1,8 +1,8 @@
 import type { Anomaly, DescribedTopic, History, TopicChange } from './history.ts';
 
 /**
- * A node may lag behind with its metadata, but what it tells of must have been made: by a creation that had begun before
- * the node told of it, or by one without an answer, each of which may explain a single id.
+ * Checks that every topic id that a node reports comes from a creation that had already started. Each
+ * creation with a lost response can account for one unknown id.
  */
 export function topicsFromNowhere(history: History): Anomaly[] {
   const creations: TopicChange[] = [];

@@ -2,8 +2,8 @@ import type { Anomaly, History, Transaction } from './history.ts';
 import type { Versions } from './versions.ts';
 
 /**
- * Readers see all records of a transaction or none. Here are those whose fate was never told; the records of the others are
- * sends that surely happened or surely failed, which has rules of its own.
+ * Checks that readers see all records of a transaction or none. This covers transactions with an unknown
+ * outcome. The rules for sends cover the rest.
  */
 export function tornTransactions(
   history: History,
@@ -14,7 +14,7 @@ export function tornTransactions(
     if (!hasFinalReaders || operation.type !== 'transaction' || operation.outcome !== 'unknown') continue;
     const { process, writes } = operation;
     const seen = writes.find(({ value }) => sightings.get(value)?.isPolled);
-    // Where records were deleted as was asked for, nobody can tell if one was there.
+    // Skip partitions whose log start offset advanced, since the record may have been deleted legitimately.
     const missing = writes.find(
       ({ partition, value }) => !sightings.get(value)?.isFinal && starts.last(partition) === 0,
     );
@@ -26,8 +26,8 @@ export function tornTransactions(
 }
 
 /**
- * Adya's G0 and G1c: committed transactions that follow each other in a circle, by the order of their writes alone, or by what
- * they read of each other as well.
+ * Finds dependency cycles among committed transactions: in write order alone (Adya's G0), or in write order
+ * and reads together (G1c).
  */
 export function cyclesOfTransactions(history: History, versions: Versions): Anomaly[] {
   const writers = writersIn(history, versions);
@@ -41,7 +41,7 @@ export function cyclesOfTransactions(history: History, versions: Versions): Anom
   return cycle.length === 0 ? [] : [{ rule: 'circular information flow', message: textOf(cycle) }];
 }
 
-/** Of each transaction, those that come after it. */
+/** The dependency graph, which maps each transaction to its successors. */
 type Followers = Map<Transaction, Set<Transaction>>;
 
 function follows(followers: Followers, before: Transaction | undefined, after: Transaction): void {
@@ -51,7 +51,7 @@ function follows(followers: Followers, before: Transaction | undefined, after: T
   else followers.set(before, new Set([after]));
 }
 
-/** The committed transactions, by the values that they wrote. */
+/** Maps each value to the committed transaction that wrote it. */
 function writersIn(history: History, { sightings }: Versions): Map<string, Transaction> {
   const writers = new Map<string, Transaction>();
   for (const operation of history) {
@@ -80,12 +80,12 @@ function addWriteOrder(
   }
 }
 
-/** Returns one circle, or nothing if there is none. */
+/** Returns one cycle, or an empty array if there is none. */
 function cycleIn(followers: Followers): Transaction[] {
   const awaited = new Map<Transaction, number>();
   for (const after of followers.values())
     for (const each of after) awaited.set(each, (awaited.get(each) ?? 0) + 1);
-  // Each that waits for nobody is taken away, until only circles are left, and those who wait for one.
+  // Repeatedly remove transactions without predecessors. Only cycles and their successors remain.
   const free = [...followers.keys()].filter((each) => !awaited.has(each));
   for (const each of free)
     for (const after of followers.get(each) ?? []) {

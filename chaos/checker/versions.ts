@@ -1,21 +1,21 @@
 import type { History, LogStart } from './history.ts';
 
-/** One partition's version order: all offsets that anybody saw, and dense indexes over them, since offsets may gap. */
+/** A partition's version order: all observed offsets, with a dense index because offsets can have gaps. */
 class VersionOrder {
   readonly #values = new Map<number, string>();
   #offsets = new Float64Array();
 
-  /** The offset holds this value, unless it was seen with another one before. */
+  /** Records the value observed at an offset. The first observation wins. */
   see(offset: number, value: string): void {
     if (!this.#values.has(offset)) this.#values.set(offset, value);
   }
 
-  /** To be called once everything was seen, and before anything is asked. */
+  /** Builds the index. Call it after the last `see` and before any query. */
   settle(): void {
     this.#offsets = Float64Array.from(this.#values.keys()).sort();
   }
 
-  /** Ascending. */
+  /** The observed offsets in ascending order. */
   get offsets(): Float64Array {
     return this.#offsets;
   }
@@ -24,7 +24,7 @@ class VersionOrder {
     return this.#values.get(offset);
   }
 
-  /** Counts the known offsets that are lower. That is the index of this offset, if it is known itself. */
+  /** Returns the number of observed offsets below `offset`, which is its index if it was observed too. */
   rankOf(offset: number): number {
     // Most partitions have no gaps.
     const guess = offset - (this.#offsets[0] ?? 0);
@@ -45,19 +45,19 @@ class VersionOrder {
   }
 }
 
-/** The first sighting of a value. */
+/** The position at which a value was first observed. */
 interface Sighting {
   readonly partition: string;
   readonly offset: number;
   isPolled: boolean;
-  /** By a final reader. */
+  /** True if a final reader saw the value. */
   isFinal: boolean;
 }
 
 /** Facts that several rules need, computed once. */
 export interface Versions {
   readonly orders: ReadonlyMap<string, VersionOrder>;
-  /** By value. */
+  /** Keyed by record value. */
   readonly sightings: ReadonlyMap<string, Sighting>;
   /** Per partition, the highest offset that any poll showed. */
   readonly polledUpTo: ReadonlyMap<string, number>;
@@ -65,7 +65,7 @@ export interface Versions {
   readonly starts: LogStarts;
 }
 
-/** Calls `visit` for whatever showed that an offset holds a value: polls, acknowledgements, logs of nodes. */
+/** Calls `visit` for every record observed in a poll, an acknowledgement or a node's log. */
 export function forEachSighting(
   history: History,
   visit: (partition: string, offset: number, value: string) => void,
@@ -112,7 +112,7 @@ function markPolled(history: History, sightings: ReadonlyMap<string, Sighting>) 
   return { polledUpTo, hasFinalReaders };
 }
 
-/** The start of each partition's log, as far as it was told. Records below it were deleted rightly. */
+/** The recorded log start offsets of each partition. Records below them were deleted legitimately. */
 class LogStarts {
   readonly #moves = new Map<string, { readonly place: number; readonly offset: number }[]>();
 
@@ -127,16 +127,16 @@ class LogStarts {
   #add({ partition, offset }: LogStart, place: number): void {
     const moves = this.#moves.get(partition) ?? [];
     this.#moves.set(partition, moves);
-    // Of a new leader that is behind with deleting: what was deleted elsewhere may be missing all the same.
+    // Keep the maximum: a new leader may report a lower start although other replicas have deleted more.
     moves.push({ place, offset: Math.max(offset, moves.at(-1)?.offset ?? 0) });
   }
 
-  /** The highest one of all. */
+  /** Returns the partition's highest log start offset. */
   last(partition: string): number {
     return this.#moves.get(partition)?.at(-1)?.offset ?? 0;
   }
 
-  /** The highest that it may have been when the operation at this place in the history ended. */
+  /** Returns an upper bound on the log start offset at the given position in the history. */
   mostAt(partition: string, place: number): number {
     const moves = this.#moves.get(partition);
     if (!moves) return 0;

@@ -10,10 +10,7 @@ import type { SimCluster } from './sim-cluster.ts';
 const READ_BYTES = 1_000_000;
 const POLL_MS = 1000;
 
-/**
- * Fresh clients read every topic that was written to, each partition from where its log starts up to its end, and each
- * node's own log is read beside them.
- */
+/** Reads every written topic from start to end with new clients, then reads each replica's log directly. */
 export async function readFinalState(cluster: SimCluster, workloads: Workloads): Promise<void> {
   const { written } = workloads.recorder;
   const client = workloads.machine('final').client();
@@ -31,7 +28,7 @@ export async function readFinalState(cluster: SimCluster, workloads: Workloads):
   }
 }
 
-/** One reader from the start of each log, until it is behind all that was there when it began. */
+/** Reads all partitions from the start up to their current end offsets. */
 async function readAll(workloads: Workloads, all: readonly TopicPartition[]): Promise<void> {
   const { recorder } = workloads;
   const machine = workloads.machine('final');
@@ -81,14 +78,14 @@ async function readLog(
   recorder.add({ type: 'nodeLog', node, partition, startOffset, highWatermark, records });
 }
 
-/** Names the end of a transaction, if that is what the batch holds. Each may be there once. */
+/** Returns a unique value for a transaction marker, so that the checker detects duplicated markers. */
 function markerIn(batch: Uint8Array, { topic, partition }: TopicPartition): string | undefined {
   const { attributes, producerId, producerEpoch } = readBatchHeader(batch);
   if ((attributes & ATTRIBUTE.control) === 0) return undefined;
   return `end of producer ${producerId} before epoch ${producerEpoch} in ${topic}-${partition}`;
 }
 
-/** Undefined where retention, which goes on meanwhile, has removed what comes next. */
+/** Returns undefined if retention has deleted the offset in the meantime. */
 async function readAt(
   log: PartitionLog,
   offset: number,

@@ -2,12 +2,12 @@ import type { MetadataImage } from '../../src/metadata/image.ts';
 import type { Workloads } from '../workloads/workloads.ts';
 import type { SimCluster } from './sim-cluster.ts';
 
-/** A healed cluster did not come to rest. The message says who waits for what. */
+/** A liveness failure: the cluster did not converge after all faults were healed. */
 export class Stuck extends Error {
   override readonly name = 'Stuck';
 }
 
-/** Lists what a healed cluster still waits for, which is nothing when it is whole again. */
+/** Lists the reasons why the cluster has not converged yet. The list is empty once it has. */
 export function waitingFor(cluster: SimCluster, image: MetadataImage, workloads: Workloads): string[] {
   return [
     ...cluster.nodes.flatMap(({ id, node }) => {
@@ -24,7 +24,7 @@ export function waitingFor(cluster: SimCluster, image: MetadataImage, workloads:
   ];
 }
 
-/** Each voter is there with the disk that it votes with, and knows that it votes. */
+/** Lists voters that are down, run with a different directory id, or do not know that they are voters. */
 function votersMissing(cluster: SimCluster): string[] {
   const leader = cluster.controller;
   if (!leader?.node?.raft.isVoter) return ['the quorum waits for a leader with a vote'];
@@ -38,10 +38,10 @@ function votersMissing(cluster: SimCluster): string[] {
   );
 }
 
-/** All nodes are up by now, so the controller knows what they can read. */
+/** With all nodes running, the feature level must reach the highest version that they all support. */
 function levelBehind(cluster: SimCluster, { catalogueLevel: level }: MetadataImage): string[] {
   const reads = Math.min(...cluster.nodes.map(({ node }) => node?.config.catalogueVersion ?? level));
-  return level < reads ? [`the catalogue level waits at ${level}, though all nodes read ${reads}`] : [];
+  return level < reads ? [`the feature level is ${level}, although all nodes support ${reads}`] : [];
 }
 
 function replicasBehind(cluster: SimCluster, image: MetadataImage): string[] {
@@ -64,7 +64,7 @@ function replicasBehind(cluster: SimCluster, image: MetadataImage): string[] {
       const isEven = logs.every(
         (log) => log && log.highWatermark === log.logEndOffset && log.logEndOffset === logs[0]?.logEndOffset,
       );
-      if (!isEven) reasons.push(`${name} waits for its replicas ${replicas} to be even: ${ends.join(', ')}`);
+      if (!isEven) reasons.push(`${name} waits for its replicas ${replicas} to converge: ${ends.join(', ')}`);
     }
   }
   for (const { id, node } of cluster.nodes) {

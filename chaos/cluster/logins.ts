@@ -1,6 +1,6 @@
 /**
- * Runs in which clients log in. All of them are one user, who may do by the access control list what workloads do, and
- * nodes prove to each other that they are nodes.
+ * Setup for runs with authentication. All clients share one user, whose ACLs allow what the workloads need.
+ * Nodes authenticate to each other with the cluster secret.
  */
 import type { NodeConfigInput } from '../../src/server/config.ts';
 import type { ClientMachine } from '../workloads/client-machine.ts';
@@ -14,11 +14,11 @@ export const SECURITY: NodeConfigInput['security'] = {
   clusterSecret: SECRET,
   loginRequired: true,
   acls: true,
-  // Nobody has this name, so every right comes from the list.
+  // This user does not exist, so all permissions come from ACLs.
   superUsers: ['User:nobody'],
 };
 
-/** Adds the user, with the rights that workloads need. */
+/** Creates the clients' user and its ACLs. */
 export async function addClient(machine: ClientMachine): Promise<void> {
   const client = machine.client(OWNER);
   const admin = client.admin({ timeoutMs: 20_000 });

@@ -24,18 +24,18 @@ import { SimCluster } from './sim-cluster.ts';
 const TOPIC = 'main';
 const READY_TIMEOUT_MS = 10_000;
 const REST_TIMEOUT_MS = 90_000;
-/** Between two looks whether a healed cluster has come to rest, which is costly to tell. */
+/** The interval between convergence checks, which are expensive. */
 const LOOK_MS = 100;
 const WARM_UP_MS = 600;
-/** Few, so that snapshots are taken, sent and started from in every run. */
+/** Kept low so that every run takes, sends and restores snapshots. */
 const SNAPSHOT_ENTRIES = 40;
 const RETENTION_CHECK_MS = 2000;
 const COMPACTION_CHECK_MS = 500;
 const SCRUB_INTERVAL_MS = 10_000;
-/** So low that followers write in both ways. */
+/** Kept low so that followers use both direct and buffered writes. */
 const DIRECT_BYTES_PER_SECOND_MIN = 1000;
 
-/** Clients saw what a correct cluster cannot show. */
+/** The history checker found anomalies. */
 class HistoryAnomaly extends Error {
   override readonly name = 'HistoryAnomaly';
 
@@ -45,7 +45,7 @@ class HistoryAnomaly extends Error {
   }
 }
 
-/** A node ended itself although nothing that happened to it is a reason to. */
+/** A node exited for a reason that no injected fault explains. */
 class NodeCrash extends Error {
   override readonly name = 'NodeCrash';
 }
@@ -55,7 +55,7 @@ export interface RunResult {
   readonly virtualMs: number;
   readonly acknowledged: number;
   readonly entriesCommitted: number;
-  /** Counts of what the run reached. */
+  /** The coverage counters of the run. */
   readonly covered: Counts;
 }
 
@@ -72,7 +72,9 @@ export class RunFailure extends Error {
     this.log = world.log;
   }
 
-  /** `safety`: an invariant or the history is broken; `liveness`: it does not come to rest; `crash`: anything else. */
+  /**
+   * `safety` for an invariant violation or anomaly, `liveness` if the cluster did not converge, else `crash`.
+   */
   get verdict(): 'safety' | 'liveness' | 'crash' {
     const { cause } = this;
     const SAFETY = [InvariantViolation, HistoryAnomaly, LogTruncationError, Intrusion];
@@ -81,17 +83,16 @@ export class RunFailure extends Error {
   }
 }
 
-/** Settings that a run may be given instead of its own. */
 export interface RunOptions {
   readonly traceLinesMax?: number;
   readonly logLinesMax?: number;
-  /** Called when the run is over, however it ended. */
+  /** Called when the run finishes, whether it passed or failed. */
   readonly onEnd?: (world: SimWorld) => void;
 }
 
 /**
- * Runs one plan: a cluster with clients at work, the plan's faults with the invariants checked after every event, then
- * everything healed; it must come to rest, and the history of the whole run must be one of a correct system.
+ * Runs one plan. Starts the cluster and workloads, then injects the faults and checks the invariants after
+ * every event. Finally heals all faults, waits for convergence and checks the history.
  * @throws RunFailure
  */
 export async function runPlan(plan: Plan, options: RunOptions = {}): Promise<RunResult> {
@@ -117,7 +118,7 @@ async function run(world: SimWorld, plan: Plan): Promise<RunResult> {
       scrubIntervalMs: SCRUB_INTERVAL_MS,
       directBytesPerSecondMin: DIRECT_BYTES_PER_SECOND_MIN,
     },
-    // With 1, the last replica in sync may lose its disk while the others are cut off: more than any system repairs.
+    // With 1, the only in-sync replica could lose its disk, and no system can recover from that.
     topicDefaults: { minInsyncReplicas: 2 },
     ...(hasLogins && { security: SECURITY }),
   });
@@ -174,7 +175,7 @@ async function run(world: SimWorld, plan: Plan): Promise<RunResult> {
   };
 }
 
-/** A process that ends itself fails the run, unless a fault asks for it: a sync that fails must end the process. */
+/** Fails the run if a process exits by itself, unless an injected disk error or a full disk caused it. */
 function watchCrashes(world: SimWorld): void {
   world.onAfterEvent.push((happenedTo) => {
     const crash = happenedTo?.node.crashes[0];

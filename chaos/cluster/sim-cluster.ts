@@ -1,6 +1,6 @@
 /**
- * Whole clusters on the simulated platform: the very nodes of `src/server/`, several in one process, in virtual time.
- * `sim-cluster.ts` starts, kills and restarts them; begin here.
+ * Runs a cluster of unmodified `src/server/` nodes in one process, in virtual time. This file starts, kills
+ * and restarts the nodes, and `run.ts` drives a whole run.
  */
 
 import { DiskError } from '../../src/platform/ports.ts';
@@ -17,9 +17,9 @@ const PORT = 7001;
 export interface ClusterNode {
   readonly id: number;
   readonly machine: SimNode;
-  /** The running node; undefined while it is down or still opens its logs. */
+  /** The running node. Undefined while it is down or still opening its logs. */
   node: OdradekNode | undefined;
-  /** The settings in which it differs from the others. They count from the next start on. */
+  /** Config overrides for this node, which apply from its next start. */
   config: Partial<NodeConfigInput>;
 }
 
@@ -28,15 +28,15 @@ export class SimCluster {
   readonly nodes: readonly ClusterNode[];
   /** Called before the next process starts on a machine. */
   readonly onRestart: ((member: ClusterNode) => void)[] = [];
-  /** Called with each node between its recovery and its start: the place to attach observers. */
+  /** Called after a node's recovery and before its start, so that observers can attach. */
   readonly onOpened: ((member: ClusterNode, node: OdradekNode) => void)[] = [];
   /** Called when a node's disk was wiped. */
   readonly onWiped: ((member: ClusterNode) => void)[] = [];
-  /** Called when a node refuses to start from what is on its disk. */
+  /** Called when a node cannot start because its Raft log is corrupt. */
   readonly onRefused: ((member: ClusterNode) => void)[] = [];
   readonly #overrides: Partial<NodeConfigInput>;
 
-  /** @param nodes How many; the first three are the voters. */
+  /** @param nodes The number of nodes. The first three are voters. */
   constructor(world: SimWorld, nodes: number, overrides: Partial<NodeConfigInput> = {}) {
     this.world = world;
     this.#overrides = overrides;
@@ -89,11 +89,11 @@ export class SimCluster {
     open().catch((error: unknown) => {
       const wasStopped = error instanceof RaftError && error.code === 'STOPPED';
       if (!incarnation.alive || wasStopped) return;
-      // A process that cannot read its disk, or may not, ends; whoever runs it starts it again.
+      // A node exits if its data is unreadable or too new for it. It is restarted later.
       const isTooOld = error instanceof RaftError && error.code === 'CATALOGUE_TOO_OLD';
       if (isTooOld) member.machine.crashes.push(error);
       if (error instanceof RaftError && error.code === 'RAFT_LOG_CORRUPT' && member.machine.disk.isRotten) {
-        // An operator would put in a new disk, and with it a new voter.
+        // Replace the disk, as an operator would. The node returns as a new voter.
         for (const observe of this.onRefused) observe(member);
         this.wipe(member);
         this.start(member);
@@ -106,20 +106,20 @@ export class SimCluster {
     for (const member of this.nodes) this.start(member);
   }
 
-  /** Ends the process at once: `power` also loses what was not synced. */
+  /** Kills the process. With `power`, unsynced data can be lost too. */
   kill(member: ClusterNode, how: 'process' | 'power'): void {
     if (how === 'power') member.machine.powerLoss();
     else member.machine.processCrash();
   }
 
-  /** The machine loses its disk, and so its power; it comes back as a new replica of everything. */
+  /** Powers the machine off and erases its disk. */
   wipe(member: ClusterNode): void {
     this.kill(member, 'power');
     member.machine.disk.wipe();
     for (const observe of this.onWiped) observe(member);
   }
 
-  /** Stops the node in order; its process ends when that is through. */
+  /** Shuts the node down gracefully. */
   stop(member: ClusterNode): void {
     const { node, machine } = member;
     const { incarnation } = machine;
@@ -129,7 +129,7 @@ export class SimCluster {
       },
       (error: unknown) => {
         if (!incarnation.alive) return;
-        // A process that cannot write its disk on its way out ends all the same, and not as a clean stop.
+        // A disk error during shutdown makes it an unclean shutdown.
         if (error instanceof DiskError) this.kill(member, 'process');
         else throw error;
       },
@@ -140,7 +140,7 @@ export class SimCluster {
     return this.nodes.every(({ node }) => node !== undefined && node.waitingFor === undefined);
   }
 
-  /** The node that the quorum's newest epoch has as its leader, if it runs. */
+  /** The running Raft leader with the highest epoch, if there is one. */
   get controller(): ClusterNode | undefined {
     const leaders = this.nodes.filter(({ node }) => node?.raft.role === 'leader');
     return leaders.sort((a, b) => (b.node?.raft.epoch ?? 0) - (a.node?.raft.epoch ?? 0))[0];

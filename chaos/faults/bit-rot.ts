@@ -9,20 +9,23 @@ import { isWhole } from './whole.ts';
 interface BitRot {
   readonly target: Target;
   readonly log: string;
-  /** The distance from the file's end. The last bytes are the hardest to tell from a torn write. */
+  /**
+   * The distance from the end of the file. Corruption near the end is hardest to distinguish from a torn
+   * write.
+   */
   readonly fromEnd: number;
   readonly mask: number;
   readonly restart: Restart;
-  /** In a closed segment, where it stays until the node has found it and copied the log anew. */
+  /** Corrupts a closed segment, and leaves it corrupt until the node detects it and re-replicates the log. */
   readonly isOld?: boolean;
 }
 
 const LOOK_MS = 200;
 
 /**
- * Bits flip in one byte of a file: of the log of the quorum, after which the node has to start from it, or of a partition
- * log with its checkpoints. What nobody has found by the end was read well after all. Only where every other replica has
- * everything, and one node at a time.
+ * Flips bits in one byte of the Raft log (and restarts the node), or of a partition log or its checkpoints.
+ * Undetected corruption is reverted when the fault ends. Affects one node at a time, and only while all
+ * replicas are in sync.
  */
 export const bitRot = faultKind({
   kind: 'bitRot',
@@ -48,14 +51,14 @@ export const bitRot = faultKind({
   },
 });
 
-/** True for a segment that another one of its log follows. */
+/** Returns true if the file is a segment other than the last of its log. */
 function isClosed(path: string, _: number, paths: readonly string[]): boolean {
   const folder = path.slice(0, path.lastIndexOf('/') + 1);
   const isLater = (other: string) => other.startsWith(folder) && other.endsWith('.log') && other > path;
   return path.endsWith('.log') && paths.some(isLater);
 }
 
-/** Notes that the damage is over once the node has another file in place of the damaged one. */
+/** Returns a function that polls until the node has replaced the corrupt file, and then ends the fault. */
 function untilGone(
   { machine }: ClusterNode,
   path: string,
@@ -71,7 +74,7 @@ function untilGone(
   return look;
 }
 
-/** A batch's leader epoch is stamped by the leader, and so outside its checksum: rot there is not found, as in Kafka. */
+/** Picks a position outside a batch's leader epoch field. As in Kafka, the CRC does not cover that field. */
 function soundPosition(bytes: Uint8Array, fromEnd: number, path: string): number {
   const position = Math.max(0, bytes.length - fromEnd);
   if (!path.endsWith('.log')) return position;

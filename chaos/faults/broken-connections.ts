@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { faultKind } from './fault.ts';
 
-/** Connections break: chance per message. */
+/** Resets connections, with a given probability per message. */
 export const brokenConnections = faultKind({
   kind: 'brokenConnections',
   weight: 1,

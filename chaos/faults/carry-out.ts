@@ -11,7 +11,7 @@ import { FAULTS, type Fault } from './index.ts';
 import type { Target } from './target.ts';
 
 const KINDS = new Map<string, FaultKind>(FAULTS.map((kind) => [kind.kind, kind as unknown as FaultKind]));
-/** The network is left as it is for so long at least after the last step. */
+/** The minimum time between the last step and healing. */
 const LAST_MS_MIN = 500;
 
 export interface CarryOutOptions {
@@ -23,7 +23,7 @@ export interface CarryOutOptions {
   readonly coverage: Coverage;
 }
 
-/** Carries a plan's steps out, and takes each fault back when its time is over. */
+/** Injects the faults of a plan and undoes each one when its duration has passed. */
 export class CarryOut implements FaultContext {
   readonly world: SimWorld;
   readonly cluster: SimCluster;
@@ -44,7 +44,7 @@ export class CarryOut implements FaultContext {
     cluster.onRestart.push((member) => mendWhatIsTrusted(member, this));
   }
 
-  /** Runs the world through all steps and up to the plan's end, or that of the last fault if it is later. */
+  /** Runs all steps, then continues until both the plan and the last fault have ended. */
   async run({ steps, forMs }: Plan): Promise<void> {
     const { world } = this;
     const startMs = world.nowMs;
@@ -57,7 +57,7 @@ export class CarryOut implements FaultContext {
     await world.run(Math.max(startMs + forMs, world.nowMs + lastMs));
   }
 
-  /** Takes every fault back at once, and starts what is down. */
+  /** Undoes all active faults and restarts stopped nodes. */
   heal(): void {
     for (const takeBack of this.#open) takeBack();
     this.#open.clear();
@@ -67,7 +67,7 @@ export class CarryOut implements FaultContext {
     this.restartAll();
   }
 
-  /** Nobody stops half way: until the last node reads it, what the newer release can tell is not told. */
+  /** Completes a partial rolling upgrade, because new features stay disabled until every node supports them. */
   #finishUpgrade(): void {
     const { nodes } = this.cluster;
     if (nodes.every(({ config }) => config.catalogueVersion !== undefined)) return;

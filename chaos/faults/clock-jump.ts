@@ -2,7 +2,10 @@ import * as fc from 'fast-check';
 import { faultKind } from './fault.ts';
 import { aTarget } from './target.ts';
 
-/** The wall clock of one machine is half an hour behind or ahead from now on: no two are further apart than timestamps may be. */
+/**
+ * Shifts a machine's wall clock by half an hour, which keeps any two clocks within the allowed timestamp
+ * skew.
+ */
 export const clockJump = faultKind({
   kind: 'clockJump',
   weight: 1,

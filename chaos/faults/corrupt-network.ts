@@ -1,10 +1,10 @@
 import * as fc from 'fast-check';
 import { faultKind, HELD_BACK } from './fault.ts';
 
-/** From this catalogue level on all nodes have a checksum in each message. */
+/** From this feature level on, every message between nodes has a checksum. */
 const CHECKED_SINCE = 3;
 
-/** Bytes of messages change on their way, as TCP's sixteen bits of checksum let pass now and then: a chance per message. */
+/** Corrupts messages in transit with a given probability. TCP's 16-bit checksum sometimes misses such errors. */
 export const corruptNetwork = faultKind({
   kind: 'corruptNetwork',
   weight: 1,

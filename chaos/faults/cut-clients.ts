@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { faultKind } from './fault.ts';
 import { aTarget } from './target.ts';
 
-/** The target and the clients do not hear each other. */
+/** Partitions the target node from all clients. */
 export const cutClients = faultKind({
   kind: 'cutClients',
   weight: 1,

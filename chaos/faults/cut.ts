@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { faultKind } from './fault.ts';
 import { pair } from './target.ts';
 
-/** Nothing passes between two nodes. */
+/** Blocks traffic between two nodes, in one direction or both. */
 export const cut = faultKind({
   kind: 'cut',
   weight: 2,

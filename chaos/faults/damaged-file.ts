@@ -2,9 +2,9 @@ import type { ClusterNode } from '../cluster/sim-cluster.ts';
 import { trustsPageCache } from '../invariants/recovery-points.ts';
 import type { FaultContext, TakeBack } from './fault.ts';
 
-/** So long a start may take, and with it to meet the damage. */
+/** The time allowed for a node to start and read the corrupt data. */
 export const MEET_MS = 1000;
-/** So long a machine without power is silent, at least, until it is fenced and has left every ISR. */
+/** The time for a powered-off node to be fenced and removed from every ISR. */
 const FENCED_MS = 2500;
 
 export type Restart = 'none' | 'process' | 'power';
@@ -15,25 +15,27 @@ function filesOf({ machine }: ClusterNode, within: string): string[] {
   );
 }
 
-/** Files of a node that are read again: of the log of the quorum when it starts, of a partition log whenever it is read. */
+/** Returns files that the node will read again: the Raft log at startup, or partition logs on fetches. */
 export function readableFiles(
   member: ClusterNode,
   log: string,
   { image, workloads }: FaultContext,
 ): string[] {
   if (log === 'raft') return filesOf(member, '/raft/').filter((path) => !path.endsWith('.tmp'));
-  // Of the main topic alone: its records are on two disks at least.
+  // Use only the main topic, whose records are on at least two disks.
   const topic = image().topicByName(workloads.topic.name);
   return topic ? filesOf(member, `/log/${topic.id}-`) : [];
 }
 
-/** A machine with such damage stays without power for so much longer that `mendWhatIsTrusted` leaves the damage. */
+/** Extra downtime that lets the node leave the ISR, so that `mendWhatIsTrusted` keeps the corruption. */
 export const untilFencedMs = (log: string): number => (log === 'log' ? FENCED_MS : 0);
 
 /**
- * Damage at the end of a partition log, after a power loss or a failure of the disk, is a torn write to whoever finds it, and
- * is cut off without a word. The other replicas make that good only if no ISR or ELR has this one when it starts: else they
- * may lose their power, too, and leave it to lead. So there everything is read well after all.
+ * Reverts partition log corruption if the restarting node is still in an ISR or ELR.
+ *
+ * After a power loss or disk failure, recovery treats a corrupt tail as a torn write and truncates it
+ * silently. If the replica were still eligible and the others lost power too, it would become leader without
+ * those records.
  */
 export function mendWhatIsTrusted({ id, machine }: ClusterNode, on: FaultContext): void {
   if ((machine.powered && trustsPageCache(machine)) || !machine.disk.isRotten) return;
@@ -44,7 +46,7 @@ export function mendWhatIsTrusted({ id, machine }: ClusterNode, on: FaultContext
   if (partitions.some(({ isr, elr }) => isr.includes(id) || elr.includes(id))) machine.disk.mend('/log/');
 }
 
-/** Has the node come across the damage, which is taken back once it has had the time to. */
+/** Restarts the node if needed so that it reads the corrupt data, and reverts the corruption afterwards. */
 export function meet(
   member: ClusterNode,
   { log, restart }: { readonly log: string; readonly restart: Restart },

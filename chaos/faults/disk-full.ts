@@ -3,8 +3,8 @@ import { faultKind, HELD_BACK } from './fault.ts';
 import { aTarget } from './target.ts';
 
 /**
- * A disk has room for little more, and mostly less than a node wants to keep free. A write that does not fit writes what
- * fits. Later there is room again.
+ * Leaves a disk with little free space, usually less than the node's reserve. A write that does not fit is
+ * stored partially.
  */
 export const diskFull = faultKind({
   kind: 'diskFull',

@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { faultKind } from './fault.ts';
 import { aLog, aTarget } from './target.ts';
 
-/** Reads of one of the two logs fail for a while. */
+/** Fails reads from the Raft log or the partition logs. */
 export const failRead = faultKind({
   kind: 'failRead',
   weight: 1,

@@ -3,8 +3,8 @@ import { faultKind } from './fault.ts';
 import { aTarget } from './target.ts';
 
 /**
- * The next sync of the disk fails: the node must end itself (ATC'20), and starts again after a while. Where a partition's log
- * found no room, it may go on, but not as though the sync had only been late.
+ * Fails the next fsync. The node must exit (ATC'20) and is restarted later. After ENOSPC on a partition log
+ * it may keep running, but must not assume that retrying the fsync makes the data durable.
  */
 export const failSync = faultKind({
   kind: 'failSync',

@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { faultKind } from './fault.ts';
 import { aLog, aTarget } from './target.ts';
 
-/** The next write to one of the two logs fails: the node must end itself. It starts again after a while. */
+/** Fails the next write to the Raft log or a partition log. The node must exit and is restarted later. */
 export const failWrite = faultKind({
   kind: 'failWrite',
   weight: 1,

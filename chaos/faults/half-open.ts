@@ -2,7 +2,10 @@ import * as fc from 'fast-check';
 import { faultKind, HELD_BACK } from './fault.ts';
 import { aTarget } from './target.ts';
 
-/** One side of all connections of a node loses them without a word, as behind a firewall that forgot: the other sends on. */
+/**
+ * Silently drops one end of a node's connections while the other keeps sending, as when a firewall loses
+ * state.
+ */
 export const halfOpen = faultKind({
   kind: 'halfOpen',
   weight: 2,

@@ -1,6 +1,6 @@
 /**
- * The faults that befall a cluster during a run. Each kind is one small file, and one line here. A run draws from its seed
- * how often each strikes (`../plans/plan.ts`). `fault.ts` defines a fault, and `carry-out.ts` carries out those of a plan.
+ * Lists the simulator's faults, one file per kind. A run's seed determines how often each is injected
+ * (`../plans/plan.ts`). `fault.ts` defines the interface, and `injector.ts` executes a plan.
  */
 import { bitRot } from './bit-rot.ts';
 import { blackout } from './blackout.ts';
@@ -89,7 +89,7 @@ export const FAULTS = [
   replaceDisks,
 ] as const;
 
-/** Those that plans of any kind draw. The others strike only in scenarios that name them. */
+/** The faults that random plans use. Faults with weight 0 appear only in specific scenarios. */
 export const DRAWN_FAULTS = FAULTS.filter(({ weight }) => weight > 0);
 
 export type Fault = FaultOf<(typeof FAULTS)[number]>;

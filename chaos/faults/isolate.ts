@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { faultKind } from './fault.ts';
 import { aTarget } from './target.ts';
 
-/** Nothing passes between the target and the other nodes; clients reach it still. */
+/** Partitions the target from the other nodes. Clients can still reach it. */
 export const isolate = faultKind({
   kind: 'isolate',
   weight: 4,

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { faultKind, HELD_BACK } from './fault.ts';
 
-/** A client's process is killed, and another takes its machine. */
+/** Kills a client process and starts a new one on the same machine. */
 export const killClient = faultKind({
   kind: 'killClient',
   weight: 2,

@@ -2,7 +2,10 @@ import * as fc from 'fast-check';
 import { faultKind, HELD_BACK } from './fault.ts';
 import { aTarget } from './target.ts';
 
-/** The active controller dies together with another broker, which the next one has never heard of (KAFKA-18138). */
+/**
+ * Kills the active controller and a broker together, so the next controller gets no heartbeat from it
+ * (KAFKA-18138).
+ */
 export const killTogether = faultKind({
   kind: 'killTogether',
   weight: 1,

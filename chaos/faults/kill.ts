@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { faultKind, HELD_BACK } from './fault.ts';
 import { aTarget } from './target.ts';
 
-/** The process dies (or the power goes, and unsynced data with it) and starts again after a while. */
+/** Kills a process or powers its machine off, and restarts it later. */
 export const kill = faultKind({
   kind: 'kill',
   weight: 8,

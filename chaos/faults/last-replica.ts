@@ -5,8 +5,8 @@ import { PARTITIONS } from './target.ts';
 const LOOK_MS = 50;
 
 /**
- * The followers of a partition take no records any more, so that its ISR shrinks to its leader; that loses its power and
- * starts again, and must not be taken for one that has everything (KIP-966, "last replica standing").
+ * Fails the followers' writes until the ISR shrinks to the leader, then power-cycles the leader. The
+ * controller must not assume that its log is complete (KIP-966, "last replica standing").
  */
 export const lastReplica = faultKind({
   kind: 'lastReplica',

@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { faultKind } from './fault.ts';
 import { aTarget } from './target.ts';
 
-/** As `lateRequests`, of what clients ask a node. */
+/** Like `lateRequests`, but for requests from clients to a node. */
 export const lateClients = faultKind({
   kind: 'lateClients',
   weight: 1,

@@ -3,8 +3,8 @@ import { faultKind } from './fault.ts';
 import { pair } from './target.ts';
 
 /**
- * Requests from one node to another stand still on their way. The node gives the connections up for new ones, and the old
- * requests arrive after all, behind newer ones, since TCP orders the bytes of one connection alone.
+ * Holds back requests between two nodes until the sender has reconnected. The old requests then arrive after
+ * newer ones, which is possible because TCP orders bytes only within one connection.
  */
 export const lateRequests = faultKind({
   kind: 'lateRequests',

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { faultKind } from './fault.ts';
 
-/** Messages vanish although their connection stays: chance per message. */
+/** Drops messages with a given probability, without closing the connection. */
 export const lostMessages = faultKind({
   kind: 'lostMessages',
   weight: 1,

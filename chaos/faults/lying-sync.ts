@@ -5,9 +5,9 @@ import { aLog, aTarget } from './target.ts';
 import { hasQuorumWithout, isWhole } from './whole.ts';
 
 /**
- * Syncs of one disk report success and do nothing, until the power fails there: what it had promised is gone, wholly or in
- * part, and it does not know. No log survives that on a majority, or on the last that has everything; so it comes to light
- * only where all others have what this one had, and is made good otherwise.
+ * Makes fsync report success without persisting anything, then powers the machine off. No system survives
+ * this on a majority or on the last complete replica. The data is therefore lost only if all other replicas
+ * have it, and is persisted otherwise.
  */
 export const lyingSync = faultKind({
   kind: 'lyingSync',
@@ -20,7 +20,7 @@ export const lyingSync = faultKind({
     return () => {
       if (!isWhole(on) || !hasQuorumWithout(member, on)) return lie.end();
       const isOver = lie.expose();
-      on.coverage.note('situation', 'sync that lied came to light');
+      on.coverage.note('situation', 'data lost to a lying fsync');
       const start = on.kill(member, 'power');
       const offMs = downMs + untilFencedMs(log);
       on.world.schedule(offMs, 'power is back', start);

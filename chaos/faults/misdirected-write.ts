@@ -7,8 +7,8 @@ import { hasQuorumWithout, isWhole } from './whole.ts';
 const SECTOR_BYTES = 512;
 
 /**
- * The disk wrote some sectors to another place of the file: they are missing where they belong, and lie over something else.
- * Recoverable for the reasons that bit rot is.
+ * Writes sectors to the wrong position in a file, which leaves a gap and overwrites other data. Like
+ * `bitRot`, it is injected only when other replicas have the data.
  */
 export const misdirectedWrite = faultKind({
   kind: 'misdirectedWrite',
@@ -16,7 +16,7 @@ export const misdirectedWrite = faultKind({
   params: fc.record({
     target: aTarget,
     log: aLog,
-    /** Which sector, and how many, from the file's end on; and by how many it went astray, to the front. */
+    /** `fromEnd` and `sectors` select the range. `astray` is how many sectors too early it is written. */
     fromEnd: fc.integer({ min: 1, max: 20 }),
     sectors: fc.integer({ min: 1, max: 4 }),
     astray: fc.integer({ min: 1, max: 20 }),
@@ -34,7 +34,7 @@ export const misdirectedWrite = faultKind({
     const length = Math.min(sectors * SECTOR_BYTES, (files.get(path) ?? 0) - from * SECTOR_BYTES);
     const to = Math.max(0, from - astray);
     const takeBack = disk.misdirect(path, from * SECTOR_BYTES, to * SECTOR_BYTES, length);
-    // A gap at the end of the quorum's log looks like a write that a power loss interrupted, so there is a power loss.
+    // A gap at the end of the Raft log looks like a torn write, so combine it with a power loss.
     return meet(member, { log, restart: log === 'raft' ? 'power' : restart }, on, takeBack);
   },
 });

@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { faultKind, HELD_BACK } from './fault.ts';
 import { aTarget } from './target.ts';
 
-/** A node's process is frozen while its clocks go on. */
+/** Pauses a node's process while its clocks keep running. */
 export const pause = faultKind({
   kind: 'pause',
   weight: 3,

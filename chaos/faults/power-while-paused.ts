@@ -2,10 +2,7 @@ import * as fc from 'fast-check';
 import { faultKind, HELD_BACK } from './fault.ts';
 import { aTarget } from './target.ts';
 
-/**
- * A node is frozen, all others lose their power and start again, and then the frozen one goes on as though nothing had
- * happened (what split NATS 2.12.1).
- */
+/** Pauses one node, power-cycles all others, then resumes it. This caused a split brain in NATS 2.12.1. */
 export const powerWhilePaused = faultKind({
   kind: 'powerWhilePaused',
   weight: 1,

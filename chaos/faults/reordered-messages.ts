@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { faultKind } from './fault.ts';
 
-/** Messages overtake others of their connection: chance per message. */
+/** Reorders messages within a connection, with a given probability. */
 export const reorderedMessages = faultKind({
   kind: 'reorderedMessages',
   weight: 1,

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { faultKind } from './fault.ts';
 
-/** Messages between nodes arrive twice: chance per message. */
+/** Duplicates messages between nodes, with a given probability. */
 export const repeatedMessages = faultKind({
   kind: 'repeatedMessages',
   weight: 1,

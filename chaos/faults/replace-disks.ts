@@ -7,9 +7,9 @@ import { isWhole } from './whole.ts';
 const PROBE_INTERVAL_MS = 200;
 
 /**
- * A rolling disk replacement as an orchestrator does it: one node after the other gets an empty disk, and only `/insyncz`
- * decides when it is the next one's turn. Its weight is 0, because the probe knows nothing of the damage that other faults
- * do to disks: the scenario `replacedDisks` chooses the faults that go with it.
+ * Replaces the nodes' disks one by one and waits only for `/insyncz` in between, as an orchestrator would.
+ * The weight is 0 because the probe cannot see corruption from other faults. The `replacedDisks` scenario
+ * combines it with compatible faults.
  */
 export const replaceDisks = faultKind({
   kind: 'replaceDisks',

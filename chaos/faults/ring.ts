@@ -2,8 +2,8 @@ import * as fc from 'fast-check';
 import { faultKind } from './fault.ts';
 
 /**
- * Every node hears its neighbours on a ring and no others: of four, each a majority, but another one each. Three sit on a
- * one-way ring: each hears one and is heard by the other.
+ * Lets each node reach only its neighbours in a ring. With four nodes, each sees a different majority. With
+ * three, the ring is one-way.
  */
 export const ring = faultKind({
   kind: 'ring',

@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { faultKind } from './fault.ts';
 import { aLog, aTarget } from './target.ts';
 
-/** The next writes to one of the two logs store a part of their bytes and fail, as on a disk that is full or breaks. */
+/** Makes the next log writes store only some of their bytes and then fail, as on a full or failing disk. */
 export const shortWrite = faultKind({
   kind: 'shortWrite',
   weight: 1,

@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { faultKind } from './fault.ts';
 import { aTarget } from './target.ts';
 
-/** A node's process runs in short strokes, as on a machine with too much to do, while its clocks go on. */
+/** Repeatedly pauses and resumes a node's process, as on an overloaded machine. */
 export const slowCpu = faultKind({
   kind: 'slowCpu',
   weight: 2,

@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { faultKind } from './fault.ts';
 import { aTarget } from './target.ts';
 
-/** Syncs of one disk take long. */
+/** Slows down fsync on one disk. */
 export const slowDisk = faultKind({
   kind: 'slowDisk',
   weight: 2,

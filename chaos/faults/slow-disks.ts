@@ -1,7 +1,10 @@
 import * as fc from 'fast-check';
 import { faultKind } from './fault.ts';
 
-/** Syncs of all disks take long, so that every decision of the controller does: nobody must be fenced for it (KAFKA-15019). */
+/**
+ * Slows down fsync on all disks, and with it the controller. No broker may be fenced as a result
+ * (KAFKA-15019).
+ */
 export const slowDisks = faultKind({
   kind: 'slowDisks',
   weight: 1,

@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { faultKind } from './fault.ts';
 import { pair } from './target.ts';
 
-/** Messages from one node to one other take longer, while those on the way back do not. */
+/** Delays messages between two nodes in one direction. */
 export const slowLink = faultKind({
   kind: 'slowLink',
   weight: 2,

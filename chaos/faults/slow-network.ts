@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { faultKind } from './fault.ts';
 
-/** Every message takes longer. */
+/** Adds latency to every message. */
 export const slowNetwork = faultKind({
   kind: 'slowNetwork',
   weight: 2,

@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { faultKind } from './fault.ts';
 import { aTarget } from './target.ts';
 
-/** Clients, or the other nodes, read nothing of what the target sends them: its buffers fill. */
+/** Stops clients or other nodes from reading from the target, so that its send buffers fill up. */
 export const slowReader = faultKind({
   kind: 'slowReader',
   weight: 1,

@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { faultKind } from './fault.ts';
 import { aTarget } from './target.ts';
 
-/** Every other client reaches the target alone; the rest reaches all nodes but the target. */
+/** Half of the clients can reach only the target. The other half can reach all nodes except the target. */
 export const splitClients = faultKind({
   kind: 'splitClients',
   weight: 1,

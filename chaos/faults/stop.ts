@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { faultKind, HELD_BACK } from './fault.ts';
 import { aTarget } from './target.ts';
 
-/** A graceful stop, cut short by a kill when it takes too long, and a start after a while. */
+/** Shuts a node down gracefully, kills it if that takes too long, and restarts it. */
 export const stop = faultKind({
   kind: 'stop',
   weight: 3,

@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 
-/** The node that a fault strikes, resolved when it does. */
+/** Selects the node that a fault affects. It is resolved at injection time. */
 export type Target =
   | { readonly who: 'leader'; readonly partition: number }
   | { readonly who: 'follower'; readonly partition: number }
@@ -28,8 +28,8 @@ export const aTarget: fc.Arbitrary<Target> = fc.oneof(
 );
 
 type Pair = readonly [number, number];
-/** Two voters, in one direction. */
+/** An ordered pair of voters. */
 export const pair = fc.constantFrom<Pair>([1, 2], [2, 3], [1, 3], [2, 1], [3, 2], [3, 1]);
 
-/** A folder of a node: the log of the quorum, or those of the partitions. */
+/** A data subdirectory: `raft` for the Raft log or `log` for the partition logs. */
 export const aLog = fc.constantFrom('raft', 'log');

@@ -4,7 +4,7 @@ import { aTarget } from './target.ts';
 
 const TORN = { kept: 0, torn: 1 };
 
-/** The power fails amid writes: of all that was not synced, parts are on the platter, later ones without earlier ones. */
+/** A power loss that tears all unsynced writes. Later sectors may survive while earlier ones are lost. */
 export const tornWrites = faultKind({
   kind: 'tornWrites',
   weight: 2,

@@ -2,8 +2,8 @@ import * as fc from 'fast-check';
 import { faultKind, HELD_BACK } from './fault.ts';
 
 /**
- * One more node of the older release stops, in order or not, and comes back as the newest. A run with this fault begins
- * with all nodes held back at the oldest version of the catalogue.
+ * Stops or kills one old node and restarts it with the newest protocol version. In a run with this fault, all
+ * nodes start at the oldest version.
  */
 export const upgrade = faultKind({
   kind: 'upgrade',
@@ -18,7 +18,7 @@ export const upgrade = faultKind({
     if (how === 'stop') on.cluster.stop(member);
     else on.cluster.kill(member, how);
     return () => {
-      // It may take its time to stop, and others may have killed or started it meanwhile.
+      // The node may still be shutting down, or another fault may have killed or restarted it.
       if (member.machine.running && member.machine.incarnation === incarnation)
         on.cluster.kill(member, 'process');
       if (!member.machine.running) on.cluster.start(member);

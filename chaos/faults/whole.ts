@@ -2,21 +2,21 @@ import { FEATURE_LEVEL } from '../../src/protocol/feature-levels.ts';
 import type { ClusterNode } from '../cluster/sim-cluster.ts';
 import type { FaultContext } from './fault.ts';
 
-/** A quorum of fewer could not decide anything any more without the disk that is lost. */
+/** A smaller quorum cannot survive the loss of a disk. */
 const VOTERS_MIN = 3;
 
 /**
- * Is every node up, every ISR full, and every voter there with its disk? One disk after the other may be lost, as long as
- * each is made good before the next one goes.
+ * Returns true if every node is up, every ISR is full and every voter has its disk. Destructive faults
+ * require this, so that one disk is re-replicated before the next is lost.
  */
 export function isWhole({ cluster }: FaultContext): boolean {
   const { node: leader } = cluster.controller ?? {};
   if (!leader?.raft.canPropose) return false;
-  // Amid an upgrade nobody could take the seat of a disk that is lost.
+  // Below this feature level, a voter that lost its disk cannot be replaced.
   if (leader.store.image.catalogueLevel < FEATURE_LEVEL.voterSets) return false;
   const { voters } = leader.raft;
   const decided = leader.controller.speculativeImage();
-  // A disk that was lost stays in the ISR until its node has registered with the new one.
+  // A wiped replica stays in the ISR until its node registers with the new directory id.
   const isKnown = ({ id, node }: ClusterNode) => decided.brokers.get(id)?.directoryId === node?.directoryId;
   const votes = (id: number, directoryId: string) => {
     const { node } = cluster.member(id);
@@ -28,14 +28,14 @@ export function isWhole({ cluster }: FaultContext): boolean {
     cluster.nodes.every(isUp) &&
     cluster.nodes.every(isKnown) &&
     cluster.nodes.every(({ machine }) => !machine.disk.isRotten) &&
-    // With what is decided and not committed yet, which may be committed when the disk is gone.
+    // Include uncommitted ISR changes, which may commit after the disk is lost.
     [...decided.sortedTopics()].every(({ partitions }) =>
       partitions.every(({ isr, replicas }) => isr.length === replicas.length && replicas.length > 1),
     )
   );
 }
 
-/** Does every other voter have all of the quorum's log? Where this one loses its end, nothing committed is lost. */
+/** Returns true if all other voters have the whole Raft log, so this node can safely lose its tail. */
 export function hasQuorumWithout({ id }: ClusterNode, { cluster }: FaultContext): boolean {
   const quorum = cluster.controller?.node?.raft.describe();
   return quorum?.voters.every((voter) => voter.id === id || voter.matchIndex >= quorum.lastIndex) ?? false;

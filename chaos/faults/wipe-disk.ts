@@ -3,7 +3,7 @@ import { faultKind, HELD_BACK } from './fault.ts';
 import { aTarget } from './target.ts';
 import { isWhole } from './whole.ts';
 
-/** A machine loses its disk, and comes back with an empty one: where nothing else lacks a copy of what was on it. */
+/** Restarts a machine with an empty disk, provided that all data is fully replicated. */
 export const wipeDisk = faultKind({
   kind: 'wipeDisk',
   weight: 2,

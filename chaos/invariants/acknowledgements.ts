@@ -9,20 +9,20 @@ const ACKS_ALL = -1;
 export interface Acknowledged {
   readonly topicId: string;
   readonly partition: number;
-  /** Everything below is said to be safe. */
+  /** All records below this offset were acknowledged as durable. */
   readonly endOffset: number;
 }
 
 /**
- * Tells what brokers acknowledge to producers with `acks=all`. The broker is listened to, not the producer, which knows
- * topics by name: its answer may come when the topic was deleted, and another made of that name.
+ * Reports `acks=all` acknowledgements. They are observed on the broker, because a producer knows topics only
+ * by name and its response may arrive after the topic was deleted and re-created.
  */
 export class Acknowledgements implements Invariant {
   readonly #onAcknowledged: (acknowledged: Acknowledged) => void;
-  /** By node: what the present event acknowledged. */
+  /** The acknowledgements of the current event, by node id. */
   readonly #fresh = new Map<number, Acknowledged[]>();
 
-  /** @param onAcknowledged Called after the event, when all that it changed on the node is known. */
+  /** @param onAcknowledged Called after the event, once all of its effects on the node are visible. */
   constructor(onAcknowledged: (acknowledged: Acknowledged) => void) {
     this.#onAcknowledged = onAcknowledged;
   }

@@ -11,36 +11,36 @@ import type { Invariant } from './invariant.ts';
 import type { RunningTime } from './running-time.ts';
 import { InvariantViolation } from './violation.ts';
 
-/** Of the session timeout: nobody is fenced earlier, however clocks drift, nor lives on unheard for longer. */
+/** Lower and upper bounds on the time to fence a silent broker, as multiples of the session timeout. */
 const SHARE_MIN = 0.8;
 const SHARE_MAX = 4;
-/** The controller before this one was silent already when this one stood for its place. */
+/** The previous controller may be fenced this early, because it was already silent before the election. */
 const SUCCEEDED_MS = 200;
 const LOOK_MS = 200;
 
-/** One leadership of the controller on one node; times are in the running time of its process. */
+/** The state of one controller term. Times are measured in the process's running time. */
 interface Leadership {
   readonly incarnation: number;
   readonly epoch: number;
   readonly sinceMs: number;
-  /** By broker and its epoch: when a heartbeat was taken, or answered, last. */
+  /** The time of the last accepted heartbeat, by broker id and epoch. */
   readonly heardMs: Map<string, number>;
-  /** Heartbeats that wait for their answer. */
+  /** The number of heartbeats in flight, by broker id and epoch. */
   readonly waiting: Map<string, number>;
   readonly fenced: Set<string>;
   lookedMs: number;
 }
 
 /**
- * Controllers and the brokers that they hear: whoever is silent is fenced within a bound, also by a controller that never
- * heard of it (KAFKA-18138), and nobody is fenced for a silence that was the controller's own (KAFKA-15019, 19586).
+ * Checks that a silent broker is fenced in bounded time, even by a controller that never had a heartbeat from
+ * it (KAFKA-18138), and that no broker is fenced because the controller stalled (KAFKA-15019, KAFKA-19586).
  */
 export class BrokerSessionsWatch implements Invariant {
   readonly #cluster: SimCluster;
   readonly #time: RunningTime;
   readonly #leaderships = new Map<number, Leadership>();
 
-  /** @param guard Runs a check inside the product's own calls, where a throw would not reach the test. */
+  /** @param guard Runs a check and defers its error, which the node's code might otherwise catch. */
   constructor(cluster: SimCluster, time: RunningTime, guard: (check: () => void) => void) {
     this.#cluster = cluster;
     this.#time = time;
@@ -136,7 +136,7 @@ export class BrokerSessionsWatch implements Invariant {
     const boundMs = wasLeader ? SUCCEEDED_MS : config.limits.brokerSessionTimeoutMs * SHARE_MIN;
     if (silentMs < boundMs || isWaiting)
       throw new InvariantViolation(
-        'living broker fenced',
+        'live broker fenced',
         `broker ${brokerId} by controller ${member.id}, ${Math.round(silentMs)} ms after it was heard`,
       );
   }

@@ -6,9 +6,9 @@ import type { ClusterNode } from '../cluster/sim-cluster.ts';
 import type { Invariant } from './invariant.ts';
 import { InvariantViolation } from './violation.ts';
 
-/** A generation of the classic protocol gets the assignment that its own leader made for it, and no other. */
+/** Checks that each generation of a classic group gets the assignment that its leader computed for it. */
 export class ClassicAssignments implements Invariant {
-  /** By group and generation. */
+  /** The assignments from SyncGroup requests, by group and generation. */
   readonly #made = new Map<string, SyncGroupRequest['assignments'][]>();
 
   attach(_: ClusterNode, node: OdradekNode): void {
@@ -26,7 +26,8 @@ export class ClassicAssignments implements Invariant {
     for (const group of deltaOf(before.groups, after.groups).changed) {
       const { id, assignmentEpoch: generation, members, classic } = group;
       const known = before.groups.get(id);
-      // The coordinator itself assigned to members that it lets assign for themselves again.
+      // A group that is downgraded to the classic protocol keeps the assignment that the coordinator
+      // computed.
       const isHandedOver = known?.classic === null && known.members.size > 0;
       if (!classic || members.size === 0 || isHandedOver || known?.assignmentEpoch === generation) continue;
       const made = this.#made.get(`${id} ${generation}`) ?? [];

@@ -9,18 +9,18 @@ import { InvariantViolation } from './violation.ts';
 
 const OFFSET_DIGITS = 20;
 
-/** The batches of one partition that any replica holds below its high watermark: the truth all others must equal. */
+/** The reference copy of a partition: every batch that any replica has had below its high watermark. */
 export class CommittedLog {
   readonly name: string;
   readonly #batches = new Map<number, { readonly endOffset: number; readonly print: string }>();
   #end = 0;
 
-  /** @param name `<topicId>-<partition>`, as the folders are named. */
+  /** @param name The name of the log directory, `<topicId>-<partition>`. */
   constructor(name: string) {
     this.name = name;
   }
 
-  /** A replica has this batch below its high watermark. */
+  /** Records a replica's committed batch, and throws if it conflicts with that of another replica. */
   add(who: string, baseOffset: number, endOffset: number, print: string): void {
     const known = this.#batches.get(baseOffset);
     if (known === undefined && baseOffset >= this.#end) {
@@ -39,8 +39,8 @@ export class CommittedLog {
 }
 
 /**
- * Reads the batches of one replica from the platter of its disk, behind the process's back, as far as they are
- * committed and synced: what a power loss at this moment would leave.
+ * Reads a replica's committed batches directly from the durable image of its disk, which is the data that
+ * would survive a power loss.
  */
 export class DurableReader {
   readonly #disk: SimDisk;
@@ -58,9 +58,9 @@ export class DurableReader {
     this.#committed = committed;
   }
 
-  /** Compares everything from where it stopped last up to `endOffset`. */
+  /** Compares the batches from the previous position up to `endOffset` with the reference copy. */
   readTo(endOffset: number, logStartOffset: number): void {
-    // Nothing is left to compare: a log that starts over is empty, whatever its old files say until they are gone.
+    // A log that was reset is empty, even if its old files have not been deleted yet.
     if (logStartOffset >= endOffset) {
       this.#offset = Math.max(this.#offset, logStartOffset);
       this.#segment = -1;
@@ -91,7 +91,7 @@ export class DurableReader {
     this.#offset = Math.max(this.#offset, batchEnd);
   }
 
-  /** Begins at the segment that holds `offset`. */
+  /** Seeks to the start of the segment that contains `offset`. */
   #goTo(offset: number): void {
     const segments = this.#disk
       .peekDurableNames(this.#folder)
@@ -111,11 +111,11 @@ export class DurableReader {
   #missing(endOffset: number): never {
     const { name } = this.#committed;
     const where = `offset ${this.#offset} (segment ${this.#segment} at ${this.#position}) of ${endOffset}`;
-    throw new InvariantViolation('synced record not on the platter', `${name}, ${this.#who}: ${where}`);
+    throw new InvariantViolation('synced record not durable', `${name}, ${this.#who}: ${where}`);
   }
 }
 
-/** Undefined where no batch can begin, as in a sector that was never written. */
+/** Returns undefined if the bytes are not a batch header, as in a sector that was never written. */
 function headerIn(bytes: Uint8Array): RecordBatchHeader | undefined {
   try {
     return readBatchHeader(bytes);

@@ -4,22 +4,22 @@ import type { Invariant } from './invariant.ts';
 import type { RunningTime } from './running-time.ts';
 import { InvariantViolation } from './violation.ts';
 
-/** Several times as long as a leader goes on without its majority: answers that were on their way may prolong it. */
+/** Several times the check-quorum timeout, because responses in flight can delay a resignation. */
 const RESIGNED_MS = 4000;
 
 /**
- * A leader of the quorum that is cut off from its majority resigns within a bound (check-quorum, KAFKA-15489): once
- * there is a newer one, a majority answers the old one no more. And its controller knows before it sees what the newer one
- * committed, which it would take for its own.
+ * Checks that a Raft leader resigns in bounded time once a newer leader exists (check-quorum, KAFKA-15489).
+ * Its controller must also become inactive before it applies the new leader's entries, or it would mistake
+ * them for its own.
  */
 export class DeposedControllers implements Invariant {
   readonly #time: RunningTime;
   readonly #guard: (check: () => void) => void;
   #newestEpoch = 0;
-  /** Nodes that lead an old epoch, and since when, in their own running time. */
+  /** Nodes that still lead a stale epoch, with the running time at which this was first seen. */
   readonly #deposed = new Map<number, { readonly incarnation: number; readonly sinceMs: number }>();
 
-  /** @param guard Runs a check inside a callback of the product, and keeps what it throws. */
+  /** @param guard Runs a check and defers its error, which the node's code might otherwise catch. */
   constructor(time: RunningTime, guard: (check: () => void) => void) {
     this.#time = time;
     this.#guard = guard;
@@ -30,7 +30,7 @@ export class DeposedControllers implements Invariant {
       this.#guard(() => {
         if (!controller.active || raft.role === 'leader') return;
         throw new InvariantViolation(
-          "controller takes its successor's entries for its own",
+          "deposed controller applies its successor's entries",
           `node ${member.id}, index ${index}, epoch ${raft.epoch}`,
         );
       }),
@@ -50,7 +50,7 @@ export class DeposedControllers implements Invariant {
     if (known?.incarnation !== incarnation) this.#deposed.set(member.id, { incarnation, sinceMs: runningMs });
     else if (runningMs - known.sinceMs > RESIGNED_MS)
       throw new InvariantViolation(
-        'leader without its majority stays',
+        'leader without a majority does not resign',
         `node ${member.id} leads epoch ${epoch}, ${RESIGNED_MS} ms after epoch ${this.#newestEpoch} began`,
       );
   }

@@ -8,9 +8,8 @@ interface Log {
 }
 
 /**
- * A leader that was replaced acknowledges nothing that it took in after the next leader committed its first record
- * (KAFKA-14296): followers that serve the new epoch cannot have it. What reached them before may still be acknowledged,
- * by fetches that were long on their way.
+ * Checks that a deposed leader acknowledges no record that it appended after its successor's first commit
+ * (KAFKA-14296). Earlier records may still be acknowledged, because delayed follower fetches can arrive.
  */
 export class DeposedLeaders {
   /** The newest epoch of each partition in which something was committed. */
@@ -18,7 +17,7 @@ export class DeposedLeaders {
   /** The end of each leader's log after the last event on its node, until it was deposed. */
   readonly #ends = new WeakMap<PartitionLeader, number>();
 
-  /** After each event on the node of a leader. */
+  /** Called after each event on the leader's node. */
   check(nodeId: number, led: PartitionLeader, log: Log): void {
     const { leaderEpoch, epochStartOffset } = led.core;
     const newest = this.#committedIn.get(log.name) ?? -1;

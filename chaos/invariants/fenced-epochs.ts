@@ -12,7 +12,7 @@ import type { ClusterNode } from '../cluster/sim-cluster.ts';
 import type { Invariant } from './invariant.ts';
 import { InvariantViolation } from './violation.ts';
 
-/** Both name the epochs that they go by. */
+/** These requests carry the epochs that are checked here. */
 const WATCHED: ReadonlySet<number> = new Set([BrokerHeartbeat.key, AlterPartition.key]);
 
 interface OfBroker {
@@ -20,14 +20,11 @@ interface OfBroker {
   readonly brokerEpoch: number;
 }
 
-/**
- * A controller never obeys an epoch that it knows to be over: that of a broker which registered again since, or that
- * of a leader which was replaced.
- */
+/** Checks that the controller rejects requests with a broker epoch or leader epoch that it knows to be stale. */
 export class FencedEpochs implements Invariant {
   readonly #guard: (check: () => void) => void;
 
-  /** @param guard Runs a check inside the product's own calls, where a throw would not reach the test. */
+  /** @param guard Runs a check and defers its error, which the node's code might otherwise catch. */
   constructor(guard: (check: () => void) => void) {
     this.#guard = guard;
   }
@@ -46,7 +43,7 @@ export class FencedEpochs implements Invariant {
   }
 }
 
-/** Compares an answer with the metadata that the node knew when the request came. */
+/** Checks a response against the metadata that the node had when the request arrived. */
 function checkObeyed(
   who: string,
   known: MetadataImage,
@@ -59,7 +56,7 @@ function checkObeyed(
   const { epoch = -1 } = known.brokers.get(brokerId) ?? {};
   if (brokerEpoch < epoch)
     throw new InvariantViolation(
-      'fenced broker epoch obeyed',
+      'stale broker epoch accepted',
       `${who}: broker ${brokerId}, ${brokerEpoch} after ${epoch}`,
     );
   if (apiKey === AlterPartition.key)
@@ -82,15 +79,15 @@ function checkAltered(
       const what = `${who}: ${topicId}-${partitionIndex}`;
       if (leaderEpoch < current.leaderEpoch)
         throw new InvariantViolation(
-          'fenced leader epoch obeyed',
+          'stale leader epoch accepted',
           `${what}, epoch ${leaderEpoch} after ${current.leaderEpoch}`,
         );
-      // The records of a broker's earlier process prove nothing of what the present one has (KIP-903).
+      // A fetch from before a broker's restart does not show that it still has the records (KIP-903).
       for (const { brokerId, brokerEpoch } of newIsrWithEpochs) {
         const { epoch = -1 } = known.brokers.get(brokerId) ?? {};
         if (brokerEpoch === -1 || brokerEpoch >= epoch || current.isr.includes(brokerId)) continue;
         throw new InvariantViolation(
-          'replica trusted by a fetch of its earlier process',
+          'replica added to the ISR with a stale broker epoch',
           `${what}: broker ${brokerId}, ${brokerEpoch} after ${epoch}`,
         );
       }

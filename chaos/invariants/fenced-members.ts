@@ -8,19 +8,19 @@ import type { ClusterNode, SimCluster } from '../cluster/sim-cluster.ts';
 import type { Invariant } from './invariant.ts';
 import { InvariantViolation } from './violation.ts';
 
-/** A member that was heard within this time is alive: it is less than any patience, also of clocks that run fast. */
+/** A member with a heartbeat this recent is alive. It is shorter than any timeout, even on a fast clock. */
 const ALIVE_MS = 1000;
 
 /**
- * A coordinator never obeys a member in an epoch or generation that it knows to be over: it neither takes its offsets nor
- * goes on with it as though nothing had happened (KIP-848). Nor does it give the name of a static member that is alive to
- * another process, but for members of the classic protocol, where the newest process has the name (KIP-345).
+ * Checks that the coordinator rejects commits and heartbeats with a stale member epoch or generation
+ * (KIP-848). It must also not give a live static member's instance id to another process, except in the
+ * classic protocol, where the newest process wins (KIP-345).
  */
 export class FencedMembers implements Invariant {
   readonly #cluster: SimCluster;
   readonly #guard: (check: () => void) => void;
 
-  /** @param guard Runs a check inside the product's own calls, where a throw would not reach the test. */
+  /** @param guard Runs a check and defers its error, which the node's code might otherwise catch. */
   constructor(cluster: SimCluster, guard: (check: () => void) => void) {
     this.#cluster = cluster;
     this.#guard = guard;
@@ -65,14 +65,14 @@ export class FencedMembers implements Invariant {
   }
 }
 
-/** Without members anybody may commit. */
+/** Checks the epoch of an accepted commit. A group without members accepts commits from any client. */
 function checkCommit(who: string, known: MetadataImage, request: OffsetCommitRequest): void {
   const { groupId, memberId, generationIdOrMemberEpoch: epoch } = request;
   const group = known.groups.get(groupId);
   if (memberId === '' && (group?.members.size ?? 0) === 0) return;
   const member = group?.members.get(memberId);
   if (member && epoch >= member.memberEpoch) return;
-  // It may have been sent before the member learned of its epoch, if the member has kept the partitions (KIP-1251).
+  // The previous epoch is valid if the member still owns the partitions (KIP-1251).
   const isOvertaken =
     epoch === member?.previousMemberEpoch &&
     request.topics.every(({ topicId, partitions }) =>
@@ -86,13 +86,13 @@ function checkHeartbeat(who: string, known: MetadataImage, request: ConsumerGrou
   if (memberEpoch <= 0) return;
   const member = known.groups.get(groupId)?.members.get(memberId);
   if (member && memberEpoch >= member.memberEpoch) return;
-  // It may have missed the answer that raised its epoch; then it owns no more than it was given.
+  // The member may have missed the response with its new epoch. It must then claim only assigned partitions.
   const missedTheRaise =
     memberEpoch === member?.previousMemberEpoch && topicPartitions?.every((owned) => isHeld(member, owned));
   if (!missedTheRaise) fail(who, groupId, memberId, memberEpoch, member);
 }
 
-/** A generation that is being negotiated is not stored yet, so nothing is known of its members. */
+/** Skips a generation that is still rebalancing, because its members are not stored yet. */
 function checkClassicHeartbeat(who: string, known: MetadataImage, request: HeartbeatRequest): void {
   const { groupId, memberId, generationId } = request;
   const group = known.groups.get(groupId);
@@ -111,7 +111,7 @@ function checkName(
   const holder = known.groups.get(groupId)?.members.find((member) => member.instanceId === instanceId);
   if (!holder || holder.memberId === memberId || !living.has(`${groupId} ${holder.memberId}`)) return;
   const message = `${who}: ${groupId}, ${instanceId}: ${memberId} took the place of ${holder.memberId}`;
-  throw new InvariantViolation('twin of a living static member let in', message);
+  throw new InvariantViolation('instance id of a live static member taken over', message);
 }
 
 function isHeld(
@@ -131,9 +131,9 @@ function fail(
   epoch: number,
   member: GroupMemberImage | undefined,
 ): never {
-  const now = member ? `it is in ${member.memberEpoch}` : 'it is no member';
+  const now = member ? `it is in ${member.memberEpoch}` : 'it is not a member';
   throw new InvariantViolation(
-    'fenced member epoch obeyed',
+    'stale member epoch accepted',
     `${who}: ${groupId}, ${memberId}: epoch ${epoch}, ${now}`,
   );
 }

@@ -1,7 +1,7 @@
 import type { GroupImage } from '../../src/metadata/image.ts';
 import { InvariantViolation } from './violation.ts';
 
-/** Checks what must hold of the committed state of a group, and of the step that led to it. */
+/** Checks a group's committed state and the transition from its previous state. */
 export function checkGroup(before: GroupImage | undefined, after: GroupImage): void {
   checkOwners(after);
   checkNames(after);
@@ -9,7 +9,7 @@ export function checkGroup(before: GroupImage | undefined, after: GroupImage): v
   if (before !== undefined && before.members.size > 0) checkOffsets(before, after);
 }
 
-/** Each partition belongs to at most one member, those that are about to give it up included (KIP-848). */
+/** Each partition has at most one owner, counting partitions pending revocation (KIP-848). */
 function checkOwners({ id, members }: GroupImage): void {
   const owners = new Map<string, string>();
   for (const member of members.values()) {
@@ -28,14 +28,14 @@ function checkOwners({ id, members }: GroupImage): void {
   }
 }
 
-/** One process at a time has the name of a static member (KIP-345). */
+/** Each instance id belongs to at most one member (KIP-345). */
 function checkNames({ id, members }: GroupImage): void {
   const holders = new Map<string, string>();
   for (const { memberId, instanceId } of members.values()) {
     if (instanceId === null) continue;
     const other = holders.get(instanceId);
     if (other !== undefined)
-      fail('two members of one name', `${instanceId} in group ${id}: ${other} and ${memberId}`);
+      fail('two members with one instance id', `${instanceId} in group ${id}: ${other} and ${memberId}`);
     holders.set(instanceId, memberId);
   }
 }
@@ -45,13 +45,13 @@ function checkEpochs(before: GroupImage, after: GroupImage): void {
     fail('group epoch goes back', after.id);
   for (const { memberId, memberEpoch } of after.members.values()) {
     const { memberEpoch: epoch = -1 } = before.members.get(memberId) ?? {};
-    // A static member that leaves for a while has an epoch below 0 until it is back.
+    // A static member that has left temporarily has a negative epoch.
     if (memberEpoch >= 0 && memberEpoch < epoch)
       fail('member epoch goes back', `${after.id}, ${memberId}: ${epoch} to ${memberEpoch}`);
   }
 }
 
-/** The members of our groups never seek: each goes on from what was committed. */
+/** Committed offsets must not decrease, because group members in the workloads never seek. */
 function checkOffsets(before: GroupImage, after: GroupImage): void {
   for (const [topicId, partitions] of after.offsets) {
     const known = before.offsets.get(topicId);

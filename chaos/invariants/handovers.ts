@@ -6,19 +6,20 @@ import type { SimLogLine } from '../sim/timeline.ts';
 import type { Invariant } from './invariant.ts';
 import { InvariantViolation } from './violation.ts';
 
-/** Faults beside which it is known who hears whom. */
+/** Faults that leave the network and the timing unaffected. */
 const CALM: ReadonlySet<string> = new Set(['kill', 'stop', 'killClient']);
-/** A process that is younger may lack a part of the log. */
+/** A node that started more recently than this may still be catching up. */
 const STEADY_MS = 1500;
 
 /**
- * A controller that stops in good order finds its successor in one round, though the others hear it still (KAFKA-20895):
- * where all voters are well, and nothing but processes was struck.
+ * Checks that a controller that shuts down gracefully transfers leadership on the first attempt, although the
+ * other voters still get its heartbeats (KAFKA-20895). Applies only if all voters are healthy and the plan
+ * has only kills and shutdowns.
  */
 export class Handovers implements Invariant {
   readonly #cluster: SimCluster;
   readonly #isCalm: boolean;
-  /** By node: the voters that were well when it began to hand over. */
+  /** The voters that were healthy when each node began its leadership transfer. */
   readonly #asked = new Map<string, readonly Incarnation[]>();
   readonly #sinceMs = new WeakMap<Incarnation, number>();
   #violation: InvariantViolation | undefined;

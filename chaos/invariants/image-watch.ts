@@ -15,20 +15,20 @@ import { InvariantViolation } from './violation.ts';
 /** Checks the committed metadata after each entry, and each step from one image to the next. */
 export class ImageWatch {
   #image = MetadataImage.EMPTY;
-  /** By index; they share nearly all of their parts. */
+  /** All images by log index. They share most of their structure, so keeping them is cheap. */
   readonly #images: MetadataImage[] = [MetadataImage.EMPTY];
 
-  /** The newest committed state, whoever knows of it. */
+  /** The latest metadata committed anywhere in the cluster. */
   get image(): MetadataImage {
     return this.#image;
   }
 
-  /** The states from an entry on, in order. */
+  /** Returns the images from the given log index on. */
   since(index: number): readonly MetadataImage[] {
     return this.#images.slice(index);
   }
 
-  /** A node takes over a snapshot: it must be the state that the entries up to there make. */
+  /** Checks that a restored snapshot equals the result of applying the log up to its index. */
   onRestored(nodeId: number, index: number, bytes: Uint8Array): void {
     const image = this.#images[index];
     if (index === 0 && bytes.length === 0) return;
@@ -37,7 +37,7 @@ export class ImageWatch {
       fail('snapshot differs from the log', `node ${nodeId}, index ${index}`);
   }
 
-  /** Folds the next committed entry in. */
+  /** Applies and checks the next committed entry. */
   onCommitted({ index, payload }: { readonly index: number; readonly payload: Uint8Array }): void {
     const before = this.#image;
     const after = before.apply(payload.length === 0 ? [] : decodeRecords(payload), index);
@@ -95,7 +95,7 @@ function brokenStep(
   if (after.leader === before.leader) return undefined;
   if (after.leaderEpoch === before.leaderEpoch) return 'new leader without a new epoch';
   const complete = [...before.isr, ...before.elr].filter((id) => !image.isDamaged(id, after));
-  // With flush=os every copy can be gone: then an operator may accept the loss, whoever leads.
+  // With flush=os every replica can lose data. An operator may then accept the loss and elect any replica.
   const trusted = complete.includes(after.leader) || (complete.length === 0 && topic.config.flush === 'os');
   // The last target replica of a reassignment joins the ISR and may lead in one step.
   const hasMoved = before.reassignment !== null && after.reassignment === null;
@@ -104,7 +104,7 @@ function brokenStep(
   return 'leader elected that may miss records';
 }
 
-/** A broker that is back as another process leads what it led in a new epoch, if at all (KAFKA-18106). */
+/** Checks that a broker's restart bumps the leader epoch of every partition that it led (KAFKA-18106). */
 function checkLedAnew(before: MetadataImage, after: MetadataImage, brokerId: number): void {
   for (const topic of before.topics.values()) {
     for (const { leader, leaderEpoch, partition } of topic.partitions) {

@@ -25,8 +25,8 @@ import { UnsyncedCopies } from './unsynced-copies.ts';
 import { VotersWatch } from './voters.ts';
 
 /**
- * Watches a whole cluster: after every event the invariants of the node that it happened to are checked, and a violation
- * ends the run. Checks are incremental: they look at what changed.
+ * After every event, checks the invariants on the affected node. A violation fails the run. The checks are
+ * incremental and inspect only what changed.
  */
 export class ClusterWatch {
   readonly quorum: QuorumWatch;
@@ -34,15 +34,15 @@ export class ClusterWatch {
   readonly copies: UnsyncedCopies;
   readonly #all: readonly Invariant[];
   readonly #time: RunningTime;
-  /** The invariants that look at a node after each event on it, and those that look at its replicas. */
+  /** The invariants that implement `check`, and those that implement `onReplicaChanged`. */
   readonly #ofNodes: readonly Invariant[];
   readonly #ofReplicas: readonly Invariant[];
   readonly #changes = new ReplicaChanges();
   readonly #byName = new Map<string, ClusterNode>();
-  /** A violation found inside a callback of the product, which might swallow it. */
+  /** The first violation that `guarded` caught. */
   #violation: unknown;
 
-  /** @param others Whoever wants to be told the same, beside the invariants. */
+  /** @param others Factories for additional observers, which get the same callbacks as the invariants. */
   constructor(
     cluster: SimCluster,
     others: readonly ((cluster: SimCluster, image: () => MetadataImage) => Invariant)[] = [],
@@ -88,7 +88,7 @@ export class ClusterWatch {
     cluster.world.onAfterEvent.push((happenedTo) => this.#check(happenedTo));
   }
 
-  /** A check from a callback: kept, and thrown after the event. */
+  /** Runs a check and defers its error until after the event, so that the node's code cannot catch it. */
   guarded(check: () => void): void {
     try {
       check();

@@ -5,18 +5,18 @@ import type { OdradekNode } from '../../src/server/odradek-node.ts';
 import type { ClusterNode } from '../cluster/sim-cluster.ts';
 
 /**
- * Something that must hold at every moment; each of these throws an `InvariantViolation` when it does not. To add one: a file
- * like its neighbours, and its line in `index.ts`.
+ * A property that must always hold. Each hook throws `InvariantViolation` if it does not. To add an
+ * invariant, create a file in this directory and list it in `index.ts`.
  */
 export interface Invariant {
-  /** The node opened its logs after a start and did nothing yet. */
+  /** Called after a node has opened its logs and before it starts. */
   attach?(member: ClusterNode, node: OdradekNode): void;
-  /** The node's disk was wiped: what it had promised is gone with it. */
+  /** Called when a node's disk is wiped, which erases its votes and acknowledged data. */
   onWiped?(member: ClusterNode): void;
-  /** After each event on this node, and after its replicas were looked at: look only at what changed. */
+  /** Called after each event on the node, following `onReplicaChanged`. Inspect only what changed. */
   check?(member: ClusterNode, node: OdradekNode): void;
-  /** After each event on this node that changed this replica; after each one at all while its log is damaged. */
+  /** Called after each event that changed the replica, and after every event while its log is corrupt. */
   onReplicaChanged?(member: ClusterNode, node: OdradekNode, partition: Partition, log: PartitionLog): void;
-  /** A metadata entry was committed, for the first time anywhere. */
+  /** Called once per metadata entry, when the first node commits it. */
   onCommitted?(before: MetadataImage, after: MetadataImage): void;
 }

@@ -4,7 +4,7 @@ import type { ClusterNode } from '../cluster/sim-cluster.ts';
 import type { Invariant } from './invariant.ts';
 import { InvariantViolation } from './violation.ts';
 
-/** The catalogue level never goes back, and never beyond what each node that was ever started can read. */
+/** Checks that the feature level never decreases and never exceeds what any node supports. */
 export class LevelWatch implements Invariant {
   readonly #reads = new Map<number, number>();
 
@@ -14,10 +14,10 @@ export class LevelWatch implements Invariant {
 
   onCommitted(before: MetadataImage, { catalogueLevel: level }: MetadataImage): void {
     if (level < before.catalogueLevel)
-      throw new InvariantViolation('catalogue level goes back', `from ${before.catalogueLevel} to ${level}`);
+      throw new InvariantViolation('feature level decreased', `from ${before.catalogueLevel} to ${level}`);
     for (const [id, reads] of this.#reads) {
       if (reads < level)
-        throw new InvariantViolation('catalogue level beyond a node', `${level}, node ${id} reads ${reads}`);
+        throw new InvariantViolation('feature level not supported by a node', `${level}, node ${id} reads ${reads}`);
     }
   }
 }

@@ -7,10 +7,10 @@ import type { ClusterNode } from '../cluster/sim-cluster.ts';
 import type { Invariant } from './invariant.ts';
 import { InvariantViolation } from './violation.ts';
 
-/** Longer than any run, clocks that jump included. */
+/** Longer than any run, even with clock jumps. */
 const FOREVER_MS = 24 * 3_600_000;
 
-/** The start of a partition's log moved on one node, as its topic or an administrator asks. */
+/** Retention or a DeleteRecords request advanced the log start offset of a replica. */
 export interface StartMoved {
   readonly topic: string;
   readonly partition: number;
@@ -18,19 +18,19 @@ export interface StartMoved {
   readonly highWatermark: number;
 }
 
-/** Knows which records an administrator asked to delete, and hears of logs that begin later. */
+/** Tracks DeleteRecords requests and receives changes of log start offsets. */
 interface Deletions {
   deletedBefore(of: Pick<StartMoved, 'topic' | 'partition'>): number;
   logStartMoved(moved: StartMoved): void;
 }
 
-/** Logs lose their oldest records only where the topic says so, or once said so, and where somebody asked for it. */
+/** Checks that a log start offset advances only through retention or a DeleteRecords request. */
 export class LogStarts implements Invariant {
   readonly #image: () => MetadataImage;
   readonly #deletions: Deletions;
-  /** Topics that had a limit at any time: who lags behind with its metadata may still go by it. */
+  /** Topics that ever had a retention limit. A node with stale metadata may still apply it. */
   readonly #limited = new Set<string>();
-  /** Of each log as it was opened. */
+  /** The last seen start offset of each open log. */
   readonly #starts = new WeakMap<object, number>();
 
   constructor(image: () => MetadataImage, deletions: Deletions) {
@@ -46,11 +46,11 @@ export class LogStarts implements Invariant {
   onReplicaChanged({ id: nodeId }: ClusterNode, _node: OdradekNode, _: Partition, log: PartitionLog): void {
     const { topicId, partition, logStartOffset: offset, highWatermark } = log;
     const before = this.#starts.get(log) ?? 0;
-    // The rest of a damaged log may end before the start that was noted, but nobody reads it.
+    // A corrupt log may end before its recorded start offset, but it is never read.
     if (offset === before || log.failed) return;
     this.#starts.set(log, offset);
     const topic = this.#image().topics.get(topicId);
-    // A log that was lost, or had to start over at its leader's start, begins earlier again.
+    // The start offset can decrease when a log is lost or is reset to the leader's start offset.
     if (!topic || offset < before) return;
     const place = { topic: topic.name, partition };
     if (!this.#limited.has(topicId) && offset > this.#deletions.deletedBefore(place))

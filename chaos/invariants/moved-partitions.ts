@@ -4,7 +4,7 @@ import type { Invariant } from './invariant.ts';
 import { InvariantViolation } from './violation.ts';
 
 /**
- * A partition ends at the replicas that a reassignment names, all of them in sync, or at those that it had before
+ * Checks that a reassignment ends with its target replicas all in sync, or with the original replicas
  * (KIP-455).
  */
 export class MovedPartitions implements Invariant {
@@ -23,9 +23,9 @@ export class MovedPartitions implements Invariant {
     const what = `${topic}-${now.partition}: ${JSON.stringify(was)} became ${JSON.stringify(now)}`;
     if (!now.replicas.every((id) => now.isr.includes(id)))
       throw new InvariantViolation('moved to a replica that is not in sync', what);
-    // Another request may have named what was in sync already.
+    // A later request may have changed the target to replicas that were already in sync.
     const isAsked = isSame(now.replicas, target) || now.replicas.every((id) => was.isr.includes(id));
-    if (!isAsked) throw new InvariantViolation('moved to other replicas than asked', what);
+    if (!isAsked) throw new InvariantViolation('moved to replicas that were not requested', what);
   }
 }
 

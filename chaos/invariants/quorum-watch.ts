@@ -14,7 +14,7 @@ interface CommittedEntry {
   readonly payload: Uint8Array;
 }
 
-/** The state in which one process's quorum module was last seen. */
+/** The last observed Raft state of one process. */
 interface Seen {
   readonly incarnation: number;
   epoch: number;
@@ -22,9 +22,11 @@ interface Seen {
 }
 
 /**
- * The invariants of the metadata quorum, watched from outside: one leader per epoch, one vote per voter and epoch,
- * nothing committed by counting but entries of the leader's own epoch, equal committed prefixes, and nothing that goes
- * back within one life of a process.
+ * Checks the safety properties of Raft:
+ * - Each epoch has at most one leader, and each voter votes at most once per epoch.
+ * - A leader commits only entries of its own epoch by counting replicas.
+ * - All nodes commit the same entries.
+ * - The epoch and the commit index of a running process never decrease.
  */
 export class QuorumWatch implements Invariant {
   /** The leader of each epoch, as `node/incarnation`, since a restarted leader must not resume its epoch (KAFKA-10527). */
@@ -36,8 +38,8 @@ export class QuorumWatch implements Invariant {
   readonly #guard: (check: () => void) => void;
 
   /**
-   * @param onEntry Called with every committed entry, once, in order.
-   * @param guard Runs a check inside the product's own calls, where a throw would not reach the test.
+   * @param onEntry Called once for every committed entry, in order.
+   * @param guard Runs a check and defers its error, which the node's code might otherwise catch.
    */
   constructor(onEntry: (entry: CommittedEntry) => void, guard: (check: () => void) => void) {
     this.#onEntry = onEntry;
@@ -69,7 +71,6 @@ export class QuorumWatch implements Invariant {
     };
   }
 
-  /** After an event on this node. */
   check(member: ClusterNode, { raft }: OdradekNode): void {
     const { number } = member.machine.incarnation;
     let seen = this.#seen.get(member.id);
@@ -108,13 +109,13 @@ export class QuorumWatch implements Invariant {
 
   #voted(member: ClusterNode, request: VoteRequest, { voteGranted, epoch }: VoteResponse): void {
     if (request.preVote) return;
-    // A node that asks for votes in an epoch has given itself its own.
+    // A candidate has voted for itself.
     const candidate = `${request.candidateId}:${request.candidateDirectoryId}`;
     this.#gaveVote(candidate, request.candidateEpoch, candidate);
     if (voteGranted) this.#gaveVote(`${member.id}:${request.voterDirectoryId}`, epoch, candidate);
   }
 
-  /** Replicas are named by node and disk: a wiped one is another. */
+  /** Records a vote. A voter is identified by node id and directory id, so a wiped node is a new voter. */
   #gaveVote(voter: string, epoch: number, candidate: string): void {
     const key = `${voter} ${epoch}`;
     const before = this.#votes.get(key);

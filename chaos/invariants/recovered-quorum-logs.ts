@@ -3,18 +3,15 @@ import type { ClusterNode, SimCluster } from '../cluster/sim-cluster.ts';
 import type { Invariant } from './invariant.ts';
 import { InvariantViolation } from './violation.ts';
 
-/** The part of the quorum's log that a process held when it ended. */
+/** The extent of a node's Raft log when its process exited. */
 interface Held {
   readonly lastIndex: number;
   readonly syncedIndex: number;
-  /** Since then: rot in what was written last cannot be told from a torn write. */
+  /** True if power was lost since. Bit rot in the tail is then indistinguishable from a torn write. */
   lostPower: boolean;
 }
 
-/**
- * A restart finds the log of the quorum as memory last had it on the disk: nothing that was synced is gone, and nothing that
- * was cut off is back (etcd-io/etcd 22442).
- */
+/** Checks that a restart loses no synced Raft entries and brings back no truncated ones (etcd-io/etcd 22442). */
 export class RecoveredQuorumLogs implements Invariant {
   readonly #held = new Map<number, Held>();
 

@@ -5,12 +5,15 @@ import type { SimNode } from '../sim/node.ts';
 const NONE: ReadonlyMap<string, number> = new Map();
 
 /**
- * True if the next start believes the page cache, by a mark on the disk. A process whose disk fails takes the mark away.
- * Damage at the end of a log is then a torn write to the next process, as it is after a power loss.
+ * Returns true if the boot marker exists, which lets the next start trust the page cache. A node removes it
+ * on a disk error. Recovery then treats a corrupt tail as a torn write, as it does after a power loss.
  */
 export const trustsPageCache = ({ disk }: SimNode) => disk.peek('data/log/.boot') !== undefined;
 
-/** The state that each node's last crash left, by which the next start judges damage. */
+/**
+ * Remembers each node's recovery points at its last crash. Recovery uses them to distinguish corruption from
+ * torn writes.
+ */
 export class RecoveryPoints {
   readonly #points = new Map<number, ReadonlyMap<string, number>>();
   readonly #distrustful = new Set<number>();
@@ -30,12 +33,12 @@ export class RecoveryPoints {
     }
   }
 
-  /** True if the last start could not believe its page cache, though the power was there, because a disk had failed. */
+  /** Returns true if a disk error prevented the node's last start from trusting the page cache. */
   isDistrustful(nodeId: number): boolean {
     return this.#distrustful.has(nodeId);
   }
 
-  /** Records below this offset were noted as synced, so a log without them is damaged. */
+  /** Returns a log's checkpointed recovery point. A log that ends before it is corrupt. */
   of(nodeId: number, name: string): number {
     return this.#points.get(nodeId)?.get(name) ?? 0;
   }

@@ -5,14 +5,14 @@ import type { ClusterNode } from '../cluster/sim-cluster.ts';
 import type { Invariant } from './invariant.ts';
 import { InvariantViolation } from './violation.ts';
 
-/** A node gives up a log only once the topic was removed, or the partition given to others, and that committed (NATS 7556). */
+/** Checks that a node deletes a log only after a topic deletion or reassignment has committed (NATS 7556). */
 export class RemovedLogs implements Invariant {
   readonly #image: () => MetadataImage;
   readonly #guard: (check: () => void) => void;
-  /** Committed removals that nodes have yet to carry out. The replica may be back in the metadata by then. */
+  /** Committed removals that nodes have not executed yet. The replica may be assigned again in the meantime. */
   readonly #due = new Set<string>();
 
-  /** @param guard Runs a check inside the product's own calls, where a throw would not reach the test. */
+  /** @param guard Runs a check and defers its error, which the node's code might otherwise catch. */
   constructor(image: () => MetadataImage, guard: (check: () => void) => void) {
     this.#image = image;
     this.#guard = guard;
@@ -21,7 +21,7 @@ export class RemovedLogs implements Invariant {
   attach({ id }: ClusterNode, { logs }: OdradekNode): void {
     const remove = logs.remove.bind(logs);
     logs.remove = (topicId, partition) => {
-      // A damaged log goes, too, to be fetched anew.
+      // A corrupt log may also be deleted, in order to re-replicate it.
       const isDamaged = logs.get(topicId, partition)?.failed !== undefined;
       if (!isDamaged) this.#guard(() => this.#require(id, topicId, partition));
       return remove(topicId, partition);

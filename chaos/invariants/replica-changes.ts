@@ -3,7 +3,7 @@ import type { Partition } from '../../src/replication/partition.ts';
 import type { PartitionLeader } from '../../src/replication/partition-leader.ts';
 import type { OdradekNode } from '../../src/server/odradek-node.ts';
 
-/** The state of one replica on a running node by which the invariants judge it. */
+/** The fields of a replica that the invariants depend on. */
 interface Shown {
   log: PartitionLog | undefined;
   startOffset: number;
@@ -19,11 +19,11 @@ interface Watched {
   readonly shown: Shown;
 }
 
-/** Tells which replicas of a node an event changed: nearly every event leaves nearly all of them as they were. */
+/** Detects which replicas an event changed, so that the invariants can skip the rest. */
 export class ReplicaChanges {
   readonly #watched = new WeakMap<OdradekNode, Watched[]>();
 
-  /** The node opened its logs after a start. */
+  /** Starts tracking a node after it has opened its logs. */
   attach(node: OdradekNode): void {
     const { replicas } = node;
     this.#list(node);
@@ -35,7 +35,7 @@ export class ReplicaChanges {
     };
   }
 
-  /** Calls with each replica that looks other than it did last time, or whose log is damaged. */
+  /** Calls `changed` for each replica that has changed since the last call or whose log has failed. */
   forEach(node: OdradekNode, changed: (partition: Partition, log: PartitionLog) => void): void {
     for (const { partition, shown } of this.#watched.get(node) ?? []) {
       const log = partition.log as unknown as PartitionLog | undefined;
@@ -43,7 +43,7 @@ export class ReplicaChanges {
     }
   }
 
-  /** Replicas come and go with assignments alone. */
+  /** Refreshes the node's list of replicas, which changes only when assignments are applied. */
   #list(node: OdradekNode): void {
     const known = new Map(this.#watched.get(node)?.map((each) => [each.partition, each]));
     const watched = Array.from(
@@ -59,7 +59,7 @@ function nothing(): Shown {
   return { log: undefined, ...offsets, led: undefined, maximalIsr: undefined };
 }
 
-/** Compares, and takes over what is there now. */
+/** Updates the saved state and returns true if it differed. */
 function isChanged(shown: Shown, { led }: Partition, log: PartitionLog): boolean {
   const { logStartOffset, logEndOffset, syncedOffset, highWatermark } = log;
   const maximalIsr = led?.core.maximalIsr;

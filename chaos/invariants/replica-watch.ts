@@ -13,19 +13,19 @@ import type { RecoveryPoints } from './recovery-points.ts';
 import type { UnsyncedCopies } from './unsynced-copies.ts';
 import { InvariantViolation } from './violation.ts';
 
-/** One replica of one partition, over all lives of its node. */
+/** The tracked state of one replica, kept across restarts of its node. */
 interface Replica {
   readonly nodeId: number;
   readonly name: string;
-  /** Everything below is durable, also while the node is down: as of the last event on it. */
+  /** The end of the durable records as of the node's last event. It remains valid while the node is down. */
   syncedOffset: number;
-  /** Its disk was wiped while it was in the ISR or joining it, and it has not left that since: nothing is expected of it until then. */
+  /** True if the replica lost its data while in or joining the ISR. It is exempt from checks until it leaves. */
   isLost: boolean;
-  /** The last broker epoch whose process had what was lost since: the disk was wiped, or a start found the log damaged. */
+  /** The last broker epoch before the replica lost data through a wiped disk or a corrupt log. */
   lostEpoch: number;
-  /** The offset at which the log began then. */
+  /** The log start offset as of the node's last event. */
   startOffset: number;
-  /** The log of the present life. */
+  /** The log that the current process has open. */
   log: PartitionLog | undefined;
   highWatermark: number;
   led: PartitionLeader | undefined;
@@ -36,17 +36,20 @@ interface Replica {
 const NO_REPLICAS: ReadonlyMap<string, Replica> = new Map();
 
 /**
- * The invariants of replication: one leader per partition and leader epoch; log start <= high watermark <= log end;
- * the high watermark never goes back and is at most the smallest synced end of the maximal ISR; whatever was committed
- * or acknowledged is on the disk of every member of ISR and ELR; committed prefixes are equal on the platters; a restart
- * finds everything that was synced.
+ * Checks the invariants of replication:
+ * - A partition has one leader per leader epoch.
+ * - Log start offset <= high watermark <= log end offset.
+ * - The high watermark never decreases, and never exceeds the lowest synced offset in the maximal ISR.
+ * - Every ISR and ELR member has all committed or acknowledged records on disk.
+ * - Committed batches are identical on all disks.
+ * - A restart recovers all synced records.
  */
 export class ReplicaWatch implements Invariant {
   readonly #image: () => MetadataImage;
   readonly #copies: UnsyncedCopies;
   readonly #recoveryPoints: RecoveryPoints;
   readonly #replicas = new Map<number, Map<string, Replica>>();
-  /** The number of damages that each node's disk had seen when it started last. */
+  /** Each disk's count of injected corruptions at the node's last start. */
   readonly #rotCounts = new Map<number, number>();
   readonly #deposed = new DeposedLeaders();
   readonly #leaders = new Map<string, string>();
@@ -60,7 +63,7 @@ export class ReplicaWatch implements Invariant {
     this.#recoveryPoints = recoveryPoints;
   }
 
-  /** The node opened its logs after a start. */
+  /** Checks that recovery found all synced records. */
   attach(member: ClusterNode, node: OdradekNode): void {
     for (const replica of this.#replicas.get(member.id)?.values() ?? []) {
       replica.log = undefined;
@@ -69,7 +72,7 @@ export class ReplicaWatch implements Invariant {
     const { rotCount } = member.machine.disk;
     const isRotten = rotCount !== (this.#rotCounts.get(member.id) ?? 0);
     this.#rotCounts.set(member.id, rotCount);
-    // Rot in what was written last, and the page cache gone, cannot be told from a torn write, unless it was noted as synced.
+    // If the page cache was lost, bit rot after the recovery point is indistinguishable from a torn write.
     const cacheLost = this.#copies.lostPower(member.id) || this.#recoveryPoints.isDistrustful(member.id);
     for (const log of node.logs.all()) {
       const replica = this.#replica(member.id, log.name);
@@ -77,10 +80,11 @@ export class ReplicaWatch implements Invariant {
       const isExcused = isRotten && cacheLost && mayBeTorn && log.logEndOffset < replica.syncedOffset;
       if (log.failed) this.#lose(replica);
       if (log.failed || isExcused) replica.lostEpoch = this.#brokerEpoch(member.id);
-      // It is still gone where the process dies again at once. What a damaged log lost has no such excuse.
+      // Record an excused loss now, in case the node crashes again at once. A corrupt log's loss is not
+      // excused.
       if (isExcused) replica.syncedOffset = log.logEndOffset;
       if (log.failed || isExcused) continue;
-      // With flush=os the power took what it took; who may lack what, `copies` knows.
+      // With flush=os a power loss may drop records. `#copies` tracks which replicas are affected.
       if (this.#copies.mayLack(log.name, member.id)) replica.syncedOffset = log.logEndOffset;
       else if (log.logEndOffset < replica.syncedOffset && !isEmpty(replica)) {
         const ends = `it had synced up to ${replica.syncedOffset}, recovery found ${log.logEndOffset}`;
@@ -104,7 +108,7 @@ export class ReplicaWatch implements Invariant {
     }
   }
 
-  /** A broker told a producer that everything up to there is safe. */
+  /** Checks that the acknowledged records are on all ISR and ELR members. */
   onAcknowledged({ topicId, partition, endOffset }: Acknowledged): void {
     const image = this.#image().partition(topicId, partition);
     if (image) this.#safe(image, endOffset, 'acknowledged');
@@ -114,7 +118,7 @@ export class ReplicaWatch implements Invariant {
     for (const topic of deltaOf(before.topics, after.topics).changed) {
       for (const partition of topic.partitions) {
         const { isr = [], replicas = [] } = before.partition(topic.id, partition.partition) ?? {};
-        // It deletes its copy. Should the partition come back to it, it begins anew.
+        // A removed replica deletes its log, and starts empty if it is assigned again.
         for (const id of replicas)
           if (!partition.replicas.includes(id))
             this.#replicas.get(id)?.delete(`${topic.id}-${partition.partition}`);
@@ -124,13 +128,13 @@ export class ReplicaWatch implements Invariant {
     }
   }
 
-  /** A replica joined the ISR for what its process had, which it may have lost while the entry was under way. */
+  /** Handles a replica joining the ISR. It may have lost its data while the ISR change was being committed. */
   #joined(id: number, { topicId, partition }: PartitionImage): void {
     const replica = this.#replica(id, `${topicId}-${partition}`);
     if (replica.lostEpoch >= 0 && replica.lostEpoch === this.#brokerEpoch(id)) replica.isLost = true;
   }
 
-  /** The committed state of a partition changed. */
+  /** Rechecks the ISR and ELR members after a change to a partition. */
   #changed(image: PartitionImage): void {
     const name = `${image.topicId}-${image.partition}`;
     const end = this.#safeEnd.get(name) ?? 0;
@@ -149,10 +153,11 @@ export class ReplicaWatch implements Invariant {
     if (syncedOffset !== replica.syncedOffset) this.#synced(replica, partition, syncedOffset);
     if (highWatermark !== replica.highWatermark) {
       const change = `${replica.highWatermark} to ${highWatermark}`;
-      // Only a leader that lacks what was committed, elected where every copy may be gone, takes a follower back.
+      // The high watermark may decrease only if flush=os data was lost and an incomplete replica became
+      // leader.
       if (highWatermark < replica.highWatermark && !this.#copies.mayLack(log.name, member.id))
         this.#fail('high watermark goes back', replica, change);
-      // The rest of a damaged log may end before the start that was noted, but nobody reads it.
+      // A corrupt log may end before its recorded start offset, but it is never read.
       if (!log.failed && (highWatermark < logStartOffset || highWatermark > logEndOffset))
         this.#fail(
           'high watermark outside the log',
@@ -163,7 +168,7 @@ export class ReplicaWatch implements Invariant {
       const image = this.#image().partition(log.topicId, log.partition);
       if (image) this.#safe(image, highWatermark, 'below the high watermark');
       if (partition.led) this.#checkMaximalIsr(replica, partition.led, highWatermark);
-      // Each replica compacts its log by itself. The workload `compacted` compares what is left.
+      // Replicas compact independently, so the `compacted` workload compares such logs instead.
       const isComparable = !log.config.isCompacted && !member.machine.disk.isRotten;
       if (isComparable && !this.#copies.mayLack(log.name, member.id))
         replica.durable?.readTo(Math.min(highWatermark, durableOffsetOf(log)), logStartOffset);
@@ -178,7 +183,7 @@ export class ReplicaWatch implements Invariant {
   }
 
   #openedLog(member: ClusterNode, node: OdradekNode, replica: Replica, log: PartitionLog): void {
-    // A log that was damaged and started over, or that of a new topic: the members' check below tells whether it may.
+    // The log may be new or reset after corruption. `#requireSynced` checks whether it may lack records.
     replica.log = log;
     replica.highWatermark = 0;
     const folder = `${node.config.dataDir}/log/${log.name}`;
@@ -208,10 +213,10 @@ export class ReplicaWatch implements Invariant {
 
   #checkMaximalIsr(replica: Replica, { core }: PartitionLeader, highWatermark: number): void {
     replica.maximalIsr = core.maximalIsr;
-    // A leader that was replaced and does not know it yet counts an ISR of the past.
+    // Skip a deposed leader, whose ISR is stale.
     const image = this.#leaderImage(replica);
     if (image?.leaderEpoch !== core.leaderEpoch) return;
-    // So does one whose ISR was changed without its knowing, but who is in it still must have everything.
+    // If the leader has missed an ISR change, check only the members of the committed ISR.
     const isBehind = image.partitionEpoch > core.partitionEpoch;
     for (const id of core.maximalIsr) {
       if (!image.isr.includes(id) && (isBehind || this.#isProofLost(id, replica.name, core))) continue;
@@ -220,8 +225,8 @@ export class ReplicaWatch implements Invariant {
   }
 
   /**
-   * True if a replica is proposed because of records that it has lost since: a fetch may arrive long after its process is
-   * gone. The controller refuses that process, which is fenced or has registered anew (KIP-841, KIP-903).
+   * Returns true if the leader proposes a follower because of a delayed fetch, sent before the follower lost
+   * its data. The controller rejects this, since that broker epoch is fenced or stale (KIP-841, KIP-903).
    */
   #isProofLost(id: number, name: string, core: PartitionLeader['core']): boolean {
     const follower = core.describeFollowers().find(({ brokerId }) => brokerId === id);
@@ -243,7 +248,7 @@ export class ReplicaWatch implements Invariant {
     for (const id of [...image.isr, ...image.elr]) this.#requireSynced(id, name, end, why);
   }
 
-  /** It found its log damaged and stands down: nothing is expected of it until it has left ISR and ELR. */
+  /** Marks a replica that went offline with a corrupt log. It is exempt until it has left the ISR and ELR. */
   #lose(replica: Replica): void {
     const [topicId = '', partition] = [replica.name.slice(0, 22), Number(replica.name.slice(23))];
     const { isr = [], elr = [] } = this.#image().partition(topicId, partition) ?? {};
@@ -291,10 +296,10 @@ export class ReplicaWatch implements Invariant {
   }
 }
 
-/** It held nothing that a restart could lose: it had started over where its leader's log begins. */
+/** Returns true if the replica has no records to lose, as after a reset to the leader's log start offset. */
 const isEmpty = ({ startOffset, syncedOffset }: Replica) => startOffset >= syncedOffset;
 
-/** Up to where a log says that its records are on the disk. */
+/** Returns the offset up to which the log claims to be durable. */
 function durableOffsetOf(log: PartitionLog): number {
   if (log.config.flush === 'sync') return log.syncedOffset;
   return log.failed ? 0 : (log.checkpoint()?.recoveryPoint ?? 0);

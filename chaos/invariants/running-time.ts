@@ -1,17 +1,17 @@
 import type { ClusterNode, SimCluster } from '../cluster/sim-cluster.ts';
 
-/** Nothing happens on a node for longer than this only while its process stands still. */
+/** A longer gap between two events on a node means that its process was paused. */
 const PAUSE_MS = 300;
 
 interface Life {
   readonly incarnation: number;
   runningMs: number;
   lastMs: number;
-  /** Since when it runs without a pause. */
+  /** The time of the process's start or of the end of its last pause. */
   steadySinceMs: number;
 }
 
-/** For how long the process on each node has been running, pauses left out: what may be asked of it by now. */
+/** Measures how long each node's process has run, excluding pauses. Invariants use it for their time bounds. */
 export class RunningTime {
   readonly #cluster: SimCluster;
   readonly #lives = new Map<number, Life>();
@@ -20,7 +20,7 @@ export class RunningTime {
     this.#cluster = cluster;
   }
 
-  /** To be called at each event on the node. Of the present life, and monotonic within it. */
+  /** Returns the running time of the node's current process. Call it on every event on the node. */
   of(member: ClusterNode): number {
     return this.#look(member).runningMs;
   }

@@ -13,7 +13,7 @@ import type { ImageWatch } from './image-watch.ts';
 import type { Invariant } from './invariant.ts';
 import { InvariantViolation } from './violation.ts';
 
-/** Answers that say so: done, or nothing to do. */
+/** Error codes that imply that the topic exists, and codes that imply that it does not. */
 const THERE: ReadonlySet<number> = new Set([ERROR_CODE.NONE, ERROR_CODE.TOPIC_ALREADY_EXISTS]);
 const GONE: ReadonlySet<number> = new Set([
   ERROR_CODE.NONE,
@@ -22,14 +22,14 @@ const GONE: ReadonlySet<number> = new Set([
 ]);
 
 /**
- * Topics are linearizable, refusals included: what a controller says of one, that it is there or that it is gone, was
- * committed at some moment between the request and the answer.
+ * Checks that CreateTopics and DeleteTopics are linearizable, errors included. The state that a response
+ * implies must have been the committed state at some point between request and response.
  */
 export class TopicAnswers implements Invariant {
   readonly #images: ImageWatch;
   readonly #guard: (check: () => void) => void;
 
-  /** @param guard Runs a check inside the product's own calls, where a throw would not reach the test. */
+  /** @param guard Runs a check and defers its error, which the node's code might otherwise catch. */
   constructor(images: ImageWatch, guard: (check: () => void) => void) {
     this.#images = images;
     this.#guard = guard;
@@ -73,7 +73,7 @@ function checkDeleted(nodeId: number, images: readonly MetadataImage[], answer: 
 function fail(nodeId: number, what: string, errorCode: number, images: readonly MetadataImage[]): never {
   const entries = `entries ${images[0]?.index} to ${images.at(-1)?.index}`;
   throw new InvariantViolation(
-    'answered what was never committed',
+    'response reflects uncommitted state',
     `node ${nodeId} says by error code ${errorCode} that ${what}, which no image of ${entries} has`,
   );
 }

@@ -4,16 +4,16 @@ import type { SimCluster } from '../cluster/sim-cluster.ts';
 import type { Invariant } from './invariant.ts';
 
 /**
- * The promise of `flush=os`: an acknowledged record is in the page caches of all in-sync replicas, so it outlives any loss
- * of power that leaves one member of ISR or ELR running, or with its copy brought up to date since. This keeps count of
- * who still has everything. Once nobody has, and only then, records may be gone: the partition is forgiven.
+ * Tracks the durability guarantee of `flush=os`. Acknowledged records are in the page cache of all in-sync
+ * replicas, so they survive while one ISR or ELR member keeps its power or has caught up since. A partition
+ * may lose records only once no complete replica remains.
  */
 export class UnsyncedCopies implements Invariant {
   readonly #image: () => MetadataImage;
-  /** By partition: those that hold everything that was acknowledged. */
+  /** For each partition, the nodes that have all acknowledged records. */
   readonly #complete = new Map<string, Set<number>>();
   readonly #forgiven = new Set<string>();
-  /** Lost power, and did not register again since: what they do is still that of the process before. */
+  /** Nodes that lost power and have not registered since. ISR changes still refer to their previous process. */
   readonly #unregistered = new Set<number>();
 
   constructor(cluster: SimCluster, image: () => MetadataImage) {
@@ -54,7 +54,7 @@ export class UnsyncedCopies implements Invariant {
     return this.#unregistered.has(nodeId);
   }
 
-  /** A replica found its copy damaged. */
+  /** Records that a replica has lost data. */
   onLost(name: string, nodeId: number): void {
     const complete = this.#complete.get(name);
     if (complete?.delete(nodeId) && complete.size === 0) this.#forgiven.add(name);

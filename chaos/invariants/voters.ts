@@ -15,24 +15,27 @@ const keyOf = ({ id, directoryId }: Voter): string => `${id}:${directoryId}`;
 const keysOf = (voters: readonly Voter[]): ReadonlySet<string> => new Set(voters.map(keyOf));
 
 /**
- * The invariants of voters that change (thesis 4, KIP-853): two committed sets in a row differ by one voter at most, and
- * so does the newest leader's set from the last committed one; a leader has the votes of a majority of its own set, each given by the disk that the set names; whatever is committed is
- * on the disks of a majority of the set in force; and whoever knows that its vote is gone is not elected any more.
+ * Checks the invariants of voter changes (Raft thesis chapter 4, KIP-853):
+ * - Consecutive committed voter sets differ by at most one voter, as do the leader's set and the last
+ *   committed one.
+ * - A leader has votes from a majority of its voter set, matched by directory id.
+ * - Committed entries are on the disks of a majority of the current voters.
+ * - A node that knows of its own removal is not elected.
  */
 export class VotersWatch implements Invariant {
   readonly #guard: (check: () => void) => void;
-  /** The votes by epoch: from whom, and for whom. */
+  /** For each epoch, maps each voter to the candidate that it voted for. */
   readonly #votes = new Map<number, Map<string, string>>();
   #newestEpoch = 0;
   #leaderSet: readonly Voter[] | undefined;
   #committed: CommittedSet | undefined;
   #lastIndex = 0;
   #lastEpoch = 0;
-  /** They write what is under way, and say so to others, but look at nothing any more. */
+  /** Stopping nodes still complete and acknowledge writes in flight, but no longer update their Raft state. */
   readonly #stopped = new WeakSet<OdradekNode['raft']>();
   readonly #members = new Map<number, ClusterNode>();
 
-  /** @param guard Runs a check inside the product's own calls, where a throw would not reach the test. */
+  /** @param guard Runs a check and defers its error, which the node's code might otherwise catch. */
   constructor(guard: (check: () => void) => void) {
     this.#guard = guard;
   }
@@ -73,19 +76,22 @@ export class VotersWatch implements Invariant {
     if (!isNew) this.#afterItsFirstCommit(node);
   }
 
-  /** Or two leaders, neither of which heard of the other's change, could have majorities without a common voter (Ongaro 2015). */
+  /**
+   * Checks that a leader commits an entry of its own epoch before it changes the voters. Otherwise two
+   * leaders could have disjoint majorities (Ongaro 2015).
+   */
   #afterItsFirstCommit({ raft }: OdradekNode): void {
     if (this.#lastEpoch >= raft.epoch) return;
     const what = `epoch ${raft.epoch}, the newest committed entry is of epoch ${this.#lastEpoch}`;
     throw new InvariantViolation('voters changed before the epoch committed an entry', what);
   }
 
-  /** The newest leader has all that is committed, and one change more at most. */
+  /** Checks that the leader has at most one uncommitted voter change. */
   #oneOpenChange({ raft }: OdradekNode): void {
     const keys = keysOf(raft.voters);
     const { changed, text } = difference(this.#committed?.keys ?? keys, keys);
     if (changed > 1)
-      throw new InvariantViolation('two changes of the voters are open', `epoch ${raft.epoch}: ${text}`);
+      throw new InvariantViolation('two uncommitted voter changes', `epoch ${raft.epoch}: ${text}`);
   }
 
   #voted(member: ClusterNode, request: VoteRequest, { voteGranted, epoch }: VoteResponse): void {
@@ -133,7 +139,7 @@ export class VotersWatch implements Invariant {
       throw new InvariantViolation('more than one voter changed at once', `entry ${index} ${text}`);
   }
 
-  /** A voter that is down, or on its way to, may have it; one that runs says. */
+  /** Checks that a majority has synced the entry. Voters that are down or stopping are assumed to have it. */
   #requireMajority({ raft }: OdradekNode, index: number): void {
     const lacking = raft.voters.filter((voter) => {
       const node = this.#members.get(voter.id)?.node;

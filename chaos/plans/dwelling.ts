@@ -13,7 +13,7 @@ const withPauses =
   (pausesMs: Plan['pausesMs']) =>
   (plan: Plan): Plan => ({ ...plan, pausesMs: { ...plan.pausesMs, ...pausesMs } });
 
-/** Leaders die one after the other, restarted before the rest has settled. */
+/** Kills leaders in quick succession and restarts them before the cluster has recovered. */
 const failovers = fc.array(quickKill(fc.oneof(aLeader, anyNode)), MANY);
 
 const quickPower = quickKill(anyNode).map((step) => ({
@@ -21,7 +21,7 @@ const quickPower = quickKill(anyNode).map((step) => ({
   fault: { ...step.fault, how: 'power' } as const,
 }));
 
-/** Messages come twice, overtake others, and are lost. */
+/** Duplicates, reorders and drops messages. */
 const repeating: fc.Arbitrary<Step[]> = fc
   .tuple(
     fc.record({ kind: kind('repeatedMessages'), duplicateRate: fc.constantFrom(0.05, 0.2) }),
@@ -43,13 +43,13 @@ const stops = aStep(
   fc.record({ kind: kind('stop'), target: fc.oneof(aLeader, anyNode, theController) }),
 );
 
-/** Plans that dwell on one more matter each: what planted bugs need that others do not show. */
+/** Scenarios that each stress one mechanism, to catch planted bugs that random plans miss. */
 export const DWELLING = {
-  /** Controllers are cut off for much longer than an election takes. */
+  /** Isolates the controller for much longer than an election takes. */
   cutOff: aPlan(
     fc.array(aStep([500, 3000], [6000, 9000], fc.constantFrom(cutOff('both'), cutOff('out'))), SEVERAL),
   ).map(withPauses({ topics: 300 })),
-  /** Leaders are cut off for just so long that others lead when they are heard again, and their clients still wait. */
+  /** Isolates leaders just long enough to be replaced, while their clients still wait for responses. */
   deposed: aPlan(
     fc.array(
       aStep(
@@ -64,7 +64,7 @@ export const DWELLING = {
       SEVERAL,
     ),
   ),
-  /** A voter is cut off for long, and is heard again just when the controller dies. */
+  /** Isolates a voter for a long time and reconnects it just as the controller dies. */
   lagging: aPlan(
     rounds(
       fc.tuple(aVoter, fc.integer({ min: -400, max: 1200 })).map(([id, laterMs]): Step[] => [
@@ -82,7 +82,7 @@ export const DWELLING = {
       { minLength: 2, maxLength: 4, size: 'max' },
     ),
   ).map(withPauses({ topics: 200 })),
-  /** Brokers die without a word, some of them together with the controller, and controllers stand still. */
+  /** Powers off brokers together with the controller, and pauses controllers. */
   silence: aPlan(
     fc.array(
       fc.oneof(
@@ -100,7 +100,7 @@ export const DWELLING = {
       SEVERAL,
     ),
   ).map((plan): Plan => ({ ...plan, nodes: VOTERS + 2 })),
-  /** Brokers lose their power and are back at once, while what they sent before is still on its way. */
+  /** Power-cycles brokers so quickly that their earlier messages are still in transit. */
   late: aPlan(
     fc
       .tuple(
@@ -122,9 +122,9 @@ export const DWELLING = {
       )
       .map(([bad, steps]): Step[] => [...bad, ...steps]),
   ),
-  /** Fail-overs while somebody asks where the partitions end. */
+  /** Causes failovers while a client lists the latest offsets. */
   ends: aPlan(failovers).map(withPauses({ latestOffsets: 20, producers: 20 })),
-  /** Records are soon deleted, at once where clocks jump, while replicas lag behind, and leaders die. */
+  /** Combines short retention with clock jumps, lagging replicas and leader kills. */
   retention: aPlan(
     fc.array(
       fc.oneof(
@@ -142,10 +142,7 @@ export const DWELLING = {
       MANY,
     ),
   ).map(withPauses({ retention: 30, producers: 300 })),
-  /**
-   * Logs are compacted all the time, while leaders die, and replicas miss what is deleted, or lose their disks one after the
-   * other.
-   */
+  /** Compacts continuously while leaders die and replicas miss tombstones or lose their disks. */
   compaction: aPlan(
     fc.oneof(
       fc.array(
@@ -166,7 +163,7 @@ export const DWELLING = {
       ),
     ),
   ).map((plan): Plan => ({ ...plan, pausesMs: { compacted: 30, producers: 2000 } })),
-  /** Fail-overs of logs that leaders write to alone, so that each comes back with a branch of its own. */
+  /** Causes failovers while leaders have unreplicated records, so that the logs diverge. */
   branches: aPlan(
     fc.array(
       fc.oneof(
@@ -187,7 +184,7 @@ export const DWELLING = {
       MANY,
     ),
   ).map(withPauses({ weakAcks: 20, group: 0, reader: 0 })),
-  /** Two of three replicas lead in turn while the third is away, and take in what nobody else gets (KIP-279). */
+  /** With one replica down, the other two alternate as leader and accept unreplicated records (KIP-279). */
   alternating: aPlan(
     fc
       .tuple(
@@ -211,7 +208,7 @@ export const DWELLING = {
         ...kills.map((kill, index) => (index === 0 ? { ...kill, afterMs: 3000 } : kill)),
       ]),
   ).map((plan): Plan => ({ ...plan, nodes: VOTERS + 2, pausesMs: { weakAcks: 15, producers: 500 } })),
-  /** The power goes, at one node or at all, while records of `flush=os` are in page caches alone. */
+  /** Powers off one node or all nodes while `flush=os` records are only in the page cache. */
   unsynced: aPlan(
     fc.array(
       fc.oneof(
@@ -222,7 +219,7 @@ export const DWELLING = {
       MANY,
     ),
   ).map(withPauses({ unsynced: 30, producers: 1000, group: 0, reader: 0 })),
-  /** Nodes that stopped in good order a while ago lose their power, and are back before those that have all records yet. */
+  /** A node loses power soon after a graceful restart, and returns before the replicas that have all records. */
   marks: aPlan(
     rounds(
       fc
@@ -243,11 +240,11 @@ export const DWELLING = {
       SEVERAL,
     ),
   ).map(withPauses({ unsynced: 20, producers: 1000, group: 0, reader: 0 })),
-  /** The power goes while large batches are being written. */
+  /** Powers off nodes while they write large batches. */
   torn: aPlan(
     fc.array(quickPower, MANY).map((kills): Step[] => [...slowWriting([1, 2, 3], 40), ...kills]),
   ).map(withPauses({ large: 20, producers: 300 })),
-  /** Disks fill up, writes store a part of what they are given, and then the power goes. */
+  /** Combines full disks, short writes and crashes. */
   fullDisks: aPlan(
     fc.array(
       fc.oneof(
@@ -276,11 +273,11 @@ export const DWELLING = {
       MANY,
     ),
   ),
-  /** Nodes stop in good order and start again, others are killed a moment after such a start. */
+  /** Mixes graceful restarts with kills. */
   stops: aPlan(
     fc.array(fc.oneof({ weight: 3, arbitrary: stops }, { weight: 2, arbitrary: quickKill(anyNode) }), MANY),
   ).map(withPauses({ topics: 300 })),
-  /** Members come and go, die, and lose sight of their coordinator, which dies, too; some of what they say is said twice. */
+  /** Group members join, leave and crash, while the coordinator fails and messages may be duplicated. */
   membership: fc
     .tuple(
       aPlan(
@@ -315,7 +312,7 @@ export const DWELLING = {
         pausesMs: { producers: 100, group: 200, churningGroup: 500 },
       }),
     ),
-  /** Controllers whose disks are slow are cut off while they write, and overwritten. */
+  /** Isolates a controller during a slow write, so that its successor overwrites the entries. */
   slowWriters: aPlan(
     rounds(
       fc
@@ -336,7 +333,7 @@ export const DWELLING = {
       { minLength: 2, maxLength: 4, size: 'max' },
     ),
   ).map(withPauses({ topics: 50 })),
-  /** Controllers are cut off while some ask them, for just as long as an election takes; the power goes when they are overwritten. */
+  /** Isolates a busy controller for one election, then powers off all nodes as its entries are overwritten. */
   overwrites: aPlan(
     rounds(
       fc

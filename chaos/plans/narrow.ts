@@ -21,14 +21,14 @@ const slowWrites = (id: number, syncMs: number) =>
 const slowTo = (from: number, to: number, delayMs: number) =>
   always({ kind: 'slowLink', between: [from, to], delayMs });
 
-/** These workloads run, and no others. */
+/** Restricts a plan to the given workloads. */
 const withOnly =
   (pausesMs: Plan['pausesMs']) =>
   (plan: Plan): Plan => ({ ...plan, pausesMs });
 
-/** Plans for bugs that show only where several things happen in one order, moments apart. */
+/** Scenarios for bugs that need several events in a specific order within a short time. */
 export const NARROW = {
-  /** One of several batches on their way to a slow disk fails, for once, and those behind it do not. */
+  /** The write of one of several pipelined batches fails on a slow disk, while later writes succeed. */
   gaps: aPlan(
     fc
       .array(
@@ -46,7 +46,7 @@ export const NARROW = {
       )
       .map((steps): Step[] => [...IDS.map((id) => slowWrites(id, 40)), ...steps]),
   ).map(withOnly({ producers: 10, reader: 500 })),
-  /** A node loses its power again and again, and is back before the last of what it asked has reached a leader. */
+  /** A node repeatedly loses power and restarts before its last fetch has reached the leader. */
   rejoins: aPlan(
     fc
       .tuple(
@@ -60,7 +60,7 @@ export const NARROW = {
         ...times.map((afterMs): Step => ({ afterMs, forMs: 2, fault: kill(id, 'power') })),
       ]),
   ).map(withOnly({ unsynced: 300, producers: 1000 })),
-  /** A follower with a slow disk rejoins while its partition's settings change, and the leader is told so first. */
+  /** A slow follower rejoins the ISR during a config change, and the leader sees the config change first. */
   overtaken: aPlan(
     fc
       .tuple(
@@ -77,7 +77,7 @@ export const NARROW = {
         ...times.map(([afterMs, forMs]): Step => ({ afterMs, forMs, fault: kill(slow, 'process') })),
       ]),
   ).map(withOnly({ configs: 10, producers: 200 })),
-  /** Bits rot in what was written last, long enough ago to be in the checkpoint, and the power goes. */
+  /** Corrupts the checkpointed tail of a log, then powers the node off. */
   rottenTails: aPlan(
     fc.array(
       aStep(
@@ -94,7 +94,7 @@ export const NARROW = {
       { minLength: 4, maxLength: 8, size: 'max' },
     ),
   ).map(withOnly({ producers: 4000, bursts: 12_000 })),
-  /** Closed segments of a topic with `flush=os` find no room when they are synced. */
+  /** The fsync of a closed `flush=os` segment fails with ENOSPC. */
   fullSyncs: aPlan(
     fc.array(
       aStep(
@@ -105,7 +105,7 @@ export const NARROW = {
       { minLength: 8, maxLength: 16, size: 'max' },
     ),
   ).map(withOnly({ unsynced: 15 })),
-  /** A sync fails while a node recovers from a kill. The next start succeeds, and later the power goes. */
+  /** An fsync fails during crash recovery. The next start succeeds, and later the node loses power. */
   failingStarts: aPlan(
     fc
       .array(
@@ -125,8 +125,8 @@ export const NARROW = {
       .map((rounds): Step[] => [...IDS.map((id) => slowWrites(id, 40)), ...rounds.flat()]),
   ),
   /**
-   * While the others are down, so that nobody can be told, a node loses its power, and then its process dies. When the others
-   * are back, it may have to lead.
+   * A node loses power and then crashes again before it can report the unclean shutdown, because the other
+   * nodes are down. When they return, it may be elected leader.
    */
   untold: aPlan(
     rounds(
@@ -143,8 +143,8 @@ export const NARROW = {
     ),
   ).map(withOnly({ unsynced: 15, producers: 1000 })),
   /**
-   * While a follower is cut off from the controller, its leader asks in vain to have it in the ISR. One of those requests
-   * arrives late, when the follower is back, and by its slow disk a little behind.
+   * A leader's requests to add a follower to the ISR fail while the follower cannot reach the controller. One
+   * request arrives late, when the follower is reconnected but lagging.
    */
   lateExpansions: aPlan(
     fc
@@ -172,7 +172,7 @@ export const NARROW = {
         ]),
       ]),
   ).map(withOnly({ producers: 60 })),
-  /** New leaders are asked to change the voters while the first entry of their epoch is on its way to slow disks. */
+  /** Requests voter changes while a new leader's first entry is still being written to slow disks. */
   openEpochs: aPlan(
     fc
       .array(
@@ -185,7 +185,7 @@ export const NARROW = {
       )
       .map((kills): Step[] => [...[...IDS, 4, 5].map((id) => slowWrites(id, 100)), ...kills]),
   ).map((plan): Plan => ({ ...plan, nodes: 5, pausesMs: { voters: 20, producers: 1000 } })),
-  /** Members ask their coordinator again over new connections, and what they asked before comes late. */
+  /** Group members retry on new connections, and their original requests reach the coordinator late. */
   lateMembers: aPlan(
     fc.array(
       aStep(
@@ -196,7 +196,7 @@ export const NARROW = {
       { minLength: 6, maxLength: 10, size: 'max' },
     ),
   ).map(withOnly({ group: 20, churningGroup: 1000, producers: 30 })),
-  /** Members of both group protocols come and go, while their coordinator dies now and then. */
+  /** Members of both group protocols join and leave, while the coordinator is occasionally killed. */
   mixedMembers: aPlan(
     fc.array(
       aStep(
@@ -211,7 +211,7 @@ export const NARROW = {
       { minLength: 3, maxLength: 8, size: 'max' },
     ),
   ).map(withOnly({ mixedGroup: 2500, producers: 100 })),
-  /** Members of the classic protocol ask again, in the next generation, before what they asked in the last one comes. */
+  /** Requests from classic group members arrive late, after their requests for the next generation. */
   lateGenerations: aPlan(
     fc.array(
       aStep(
@@ -227,8 +227,8 @@ export const NARROW = {
     ),
   ).map(withOnly({ mixedGroup: 700, producers: 300 })),
   /**
-   * Static members restart, and other processes take their names, while they lose sight of their coordinator, or what they
-   * asked comes late.
+   * Static members restart and other processes take their instance ids, while the coordinator is unreachable
+   * or requests arrive late.
    */
   staticMembers: aPlan(
     fc.array(
@@ -248,7 +248,10 @@ export const NARROW = {
       { minLength: 3, maxLength: 8, size: 'max' },
     ),
   ).map(withOnly({ staticGroup: 800, producers: 300 })),
-  /** Records are copied exactly once, while coordinators, leaders and the copying processes die, and requests come late. */
+  /**
+   * An exactly-once copy job runs while coordinators, leaders and its own processes die and requests are
+   * delayed.
+   */
   transactions: aPlan(
     fc
       .tuple(
@@ -296,11 +299,13 @@ export const NARROW = {
         ...steps,
       ]),
   ).map(withOnly({ transactions: 100 })),
-  /** Members of an exactly-once job leave its group while their transactions are open. Nothing else happens to them. */
+  /** Members of an exactly-once job leave the group with open transactions. No faults are injected. */
   openLeavers: aPlan(fc.constant([])).map(
     (plan): Plan => ({ ...plan, forMs: 6000, pausesMs: { transactions: 50 } }),
   ),
-  /** Coordinators are cut off from the other nodes, but not from the producers that ask them, for longer than an election takes. */
+  /**
+   * Isolates the coordinator from the other nodes, but not from producers, for longer than an election takes.
+   */
   lostDecisions: aPlan(
     fc.array(aStep([2300, 3200], [1700, 2100], fc.constant(cutOff('both'))), {
       minLength: 8,
@@ -308,7 +313,10 @@ export const NARROW = {
       size: 'max',
     }),
   ).map(withOnly({ transactions: 50 })),
-  /** Coordinators die while partitions with slow disks write the ends of transactions, so that their successors ask again. */
+  /**
+   * Kills coordinators while slow disks write transaction markers, so that their successors resend the
+   * markers.
+   */
   repeatedMarkers: aPlan(
     fc
       .array(
@@ -321,7 +329,10 @@ export const NARROW = {
       )
       .map((kills): Step[] => [...IDS.map((id) => slowWrites(id, 60)), ...kills]),
   ).map(withOnly({ transactions: 50 })),
-  /** The first batches of transactions are sent again over new connections, and come once more after their end. */
+  /**
+   * A transaction's first batch is retried on a new connection, and the original arrives after the
+   * transaction ends.
+   */
   lateTransactions: aPlan(
     fc.array(
       aStep(
@@ -332,7 +343,10 @@ export const NARROW = {
       { minLength: 5, maxLength: 8, size: 'max' },
     ),
   ).map(withOnly({ transactions: 50 })),
-  /** Clients log in, and somebody who may do nothing tries every trick. Now and then a node starts, and knows nobody yet. */
+  /**
+   * Clients authenticate while an unauthorized client tries to get access. Nodes restart, briefly without
+   * credentials or ACLs.
+   */
   logins: aPlan(fc.array(quickKill(anyNode), { minLength: 2, maxLength: 4, size: 'max' })).map(
     (plan): Plan => ({ ...plan, forMs: 20_000, pausesMs: { producers: 500 }, hasLogins: true }),
   ),
@@ -367,7 +381,7 @@ export const NARROW = {
         ...kills,
       ]),
   ).map((plan): Plan => ({ ...plan, forMs: 40_000, pausesMs: { producers: 500, reader: 2000 } })),
-  /** The controller stands still while all others lose their power, and elect another whose votes it was never asked for. */
+  /** Pauses the controller while all other nodes lose power and then elect a new one without it. */
   frozen: aPlan(
     fc.array(
       aStep(

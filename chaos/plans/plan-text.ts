@@ -1,6 +1,6 @@
 import { PLAN_MS, type Plan } from './plan.ts';
 
-/** A plan for people: seeds, how often each kind of fault is drawn, how busy the clients are, and what happens when. */
+/** Formats a plan for display: seeds, fault frequencies, workload rates and the schedule. */
 export function planText(plan: Plan): string {
   const { seed, diskSeed, networkSeed, workloadSeed, nodes, forMs, ratios, pausesMs, steps, hasLogins } =
     plan;
@@ -11,8 +11,8 @@ export function planText(plan: Plan): string {
     pauseMs === 0 ? `no ${name}` : `${name} every ${pauseMs} ms`,
   );
   return [
-    `seed ${seed}; of the disks ${diskSeed}, the network ${networkSeed}, the workloads ${workloadSeed}`,
-    `${nodes} nodes, at work for ${forMs} ms${hasLogins ? ', with logins' : ''}`,
+    `seed ${seed}; disk seed ${diskSeed}, network seed ${networkSeed}, workload seed ${workloadSeed}`,
+    `${nodes} nodes, running for ${forMs} ms${hasLogins ? ', with authentication' : ''}`,
     `faults drawn: ${weights.map(([kind, weight]) => `${kind} ${share(weight)}`).join(', ') || 'by hand'}`,
     `workloads: ${busy.join(', ')}`,
     ...stepLines(plan.steps),

@@ -1,9 +1,8 @@
 /**
- * Plans of runs: what is done to a cluster, when, and for how long, and how busy its clients are. Plans are plain data, so
- * that fast-check can shrink one that finds a bug, and a run can be repeated from it.
+ * A plan describes a run: the schedule of faults and the rate of each workload. Plans are plain data, so a
+ * run can be replayed and fast-check can shrink a failing plan.
  *
- * `planOf` draws the plan that belongs to a seed. `faults/` has the kinds of faults, `workloads/` what clients do,
- * `scenarios.ts` the plans that dwell on one matter.
+ * `scenarios.ts` has the targeted generators, and `planOf`, which returns the plan for a seed.
  */
 
 import * as fc from 'fast-check';
@@ -12,29 +11,29 @@ import { VOTERS } from '../faults/target.ts';
 import { WORKLOADS } from '../workloads/index.ts';
 
 export interface Step {
-  /** Since the step before. */
+  /** The delay after the previous step. */
   readonly afterMs: number;
-  /** The fault lasts for so long. Faults may overlap. */
+  /** The duration of the fault. Faults may overlap. */
   readonly forMs: number;
   readonly fault: Fault;
 }
 
 export interface Plan {
-  /** Of the processes: ids, election timeouts, and whatever has no seed of its own. */
+  /** Seeds ids, election timeouts and all other randomness that has no separate seed. */
   readonly seed: number;
   readonly diskSeed: number;
   readonly networkSeed: number;
   readonly workloadSeed: number;
   /** The number of nodes. The first three are the voters. */
   readonly nodes: number;
-  /** Clients work and faults strike for at least this time. Then everything is healed. */
+  /** The minimum duration of the run before all faults are healed. */
   readonly forMs: number;
-  /** The weight of each kind of fault in the draw. This is for people, since `steps` has the faults that were drawn. */
+  /** The weight of each kind of fault when `steps` was generated. Used only for display. */
   readonly ratios: Readonly<Record<string, number>>;
-  /** The mean pause between two acts of each workload; 0, or none: it does not run. */
+  /** The mean pause between the operations of each workload. A workload with 0 or no entry does not run. */
   readonly pausesMs: Readonly<Record<string, number>>;
   readonly steps: readonly Step[];
-  /** Clients log in, and have rights by the access control list. Not while nodes are of an older release. */
+  /** Enables authentication and ACLs. Ignored if the plan includes a rolling upgrade. */
   readonly hasLogins?: boolean;
 }
 
@@ -42,17 +41,17 @@ export const PLAN_MS = 60_000;
 const STEPS_MAX = 40;
 const SEED_MAX = 0x7fffffff;
 
-/** A seed whose size tells nothing, so none is simpler than another. */
+/** Generates a seed. Seeds are not shrunk, because a smaller seed is no simpler. */
 export const aSeed = fc.noShrink(fc.integer({ min: 0, max: SEED_MAX }));
 
-/** Each plan leaves out about half of the kinds, so that the others show what they do among themselves (swarm testing). */
+/** Each plan disables about half of the fault kinds, so that the rest interact more often (swarm testing). */
 const ratios: fc.Arbitrary<Record<string, number>> = fc.record(
   Object.fromEntries(
     DRAWN_FAULTS.map(({ kind, weight }) => [kind, fc.constantFrom(0, 0, weight, 3 * weight)]),
   ),
 );
 
-/** The same of the workloads, but for those that never rest. With half of them a plan takes half the time. */
+/** Each plan also disables about half of the optional workloads, which halves its run time. */
 const pausesMs: fc.Arbitrary<Record<string, number>> = fc.record(
   Object.fromEntries(
     WORKLOADS.map(({ name, pausesMs }) => {
@@ -62,7 +61,7 @@ const pausesMs: fc.Arbitrary<Record<string, number>> = fc.record(
   ),
 );
 
-/** Faults of the kinds that have a ratio, as often as it says. */
+/** Generates faults with the given weights. Returns undefined if all weights are 0. */
 function faultOf(ratioOf: Record<string, number>): fc.Arbitrary<Fault> | undefined {
   const drawn = DRAWN_FAULTS.flatMap((kind) => {
     const weight = ratioOf[kind.kind] ?? 0;
@@ -73,7 +72,7 @@ function faultOf(ratioOf: Record<string, number>): fc.Arbitrary<Fault> | undefin
   return drawn.length === 0 ? undefined : fc.oneof(...drawn);
 }
 
-/** Bursts of faults, and pauses long enough for the cluster to come to rest between. */
+/** Mixes bursts of faults with pauses that are long enough for the cluster to recover. */
 const afterMs = fc.oneof(
   fc.integer({ min: 0, max: 60 }),
   fc.integer({ min: 0, max: 700 }),
@@ -86,7 +85,7 @@ const forMs = fc.oneof(
   fc.integer({ min: 1, max: 12_000 }),
 );
 
-/** No step begins after the plan's end. */
+/** Drops the steps that would start after `endMs`. */
 function within(steps: readonly Step[], endMs: number): Step[] {
   let atMs = 0;
   return steps.filter((step) => {
@@ -95,11 +94,11 @@ function within(steps: readonly Step[], endMs: number): Step[] {
   });
 }
 
-/** Any plan. */
+/** Generates a random plan from all faults and workloads. */
 export const planArbitrary: fc.Arbitrary<Plan> = ratios.chain((drawn) => {
   const fault = faultOf(drawn);
   const steps = fault
-    ? // Unbiased: half of all plans would be drawn with next to no faults, and cost nearly as much.
+    ? // With fast-check's bias, half of all plans would have almost no faults but take nearly as long.
       fc.noBias(fc.array(fc.record({ afterMs, forMs, fault }), { maxLength: STEPS_MAX, size: 'max' }))
     : fc.constant([]);
   return fc.record({

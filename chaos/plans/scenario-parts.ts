@@ -1,17 +1,17 @@
-/** The parts of the plans in `scenarios.ts`, `dwelling.ts` and `narrow.ts`. */
+/** Building blocks for the plans in `scenarios.ts`, `focused.ts` and `races.ts`. */
 import * as fc from 'fast-check';
 import type { Fault } from '../faults/index.ts';
 import { anyNode, type Target, VOTERS } from '../faults/target.ts';
 import { aSeed, type Plan, type Step } from './plan.ts';
 
-/** Clients never rest. */
+/** Workload pauses that keep the clients busy. */
 export const BUSY_MS = { producers: 60, reader: 500, group: 300 };
 
 export const kind = <const K extends string | number>(name: K) => fc.constant(name);
 
 type Range = readonly [min: number, max: number];
 
-/** A fault that strikes so long after the step before, and lasts for so long. */
+/** Generates a step whose delay and duration are within the given ranges. */
 export const aStep = (afterMs: Range, forMs: Range, fault: fc.Arbitrary<Fault>): fc.Arbitrary<Step> =>
   fc.record({
     afterMs: fc.integer({ min: afterMs[0], max: afterMs[1] }),
@@ -19,11 +19,11 @@ export const aStep = (afterMs: Range, forMs: Range, fault: fc.Arbitrary<Fault>):
     fault,
   });
 
-/** Several steps that belong together, again and again. */
+/** Generates a sequence of steps several times and concatenates the results. */
 export const rounds = (round: fc.Arbitrary<Step[]>, lengths: fc.ArrayConstraints): fc.Arbitrary<Step[]> =>
   fc.array(round, lengths).map((all) => all.flat());
 
-/** A kill, a restart, and time enough to be at it again before everything has settled. */
+/** A kill and restart, quick enough for the next fault to hit before the cluster has recovered. */
 export const quickKill = (who: fc.Arbitrary<Target>): fc.Arbitrary<Step> =>
   aStep(
     [0, 700],
@@ -41,7 +41,7 @@ export const slowDisks = (syncMs: number): fc.Arbitrary<Fault> =>
     syncMs: fc.constant(syncMs),
   });
 
-/** For a while that is over before the cluster has come to rest. */
+/** A fault that starts within a second and lasts at most `forMsMax`. */
 export const brief = (forMsMax: number, what: fc.Arbitrary<Fault>): fc.Arbitrary<Step> =>
   aStep([0, 1000], [1, forMsMax], what);
 
@@ -51,13 +51,13 @@ export const cutOff = (direction: 'both' | 'in' | 'out'): Fault => ({
   direction,
 });
 
-/** The controller is cut off, and soon after it is back, the power goes. */
+/** Isolates the controller, then powers off all nodes soon after it is reconnected. */
 export const cutThenPower = (afterMs: number, cutMs: number, powerMs: number, forMs: number): Step[] => [
   { afterMs, forMs: cutMs, fault: cutOff('both') },
   { afterMs: cutMs + powerMs, forMs, fault: { kind: 'blackout' } },
 ];
 
-/** A short run among busy clients. */
+/** Generates a short plan with the given steps and busy clients. */
 export const aPlan = (steps: fc.Arbitrary<Step[]>): fc.Arbitrary<Plan> =>
   fc.record({
     seed: aSeed,

@@ -45,16 +45,16 @@ const joining = aPlan(
     .map(([bad, steps]) => [bad, ...steps]),
 );
 
-/** Plans that dwell on one matter, for bugs that plans of any kind reach seldom. */
+/** The plan generators by name. Most target bugs that fully random plans rarely reach. */
 export const SCENARIOS = {
   any: planArbitrary,
-  /** No faults, and a moderate load on three nodes: how fast the simulator itself is. */
+  /** A moderate load on three nodes without faults, for measuring the simulator's speed. */
   steady: aPlan(fc.constant([])).map(
     (plan): Plan => ({ ...plan, forMs: PLAN_MS, pausesMs: { producers: 1000, reader: 2000 } }),
   ),
-  /** A few faults of any kind among busy clients. */
+  /** A few random faults with busy clients. */
   short: shortPlan,
-  /** Elections under way while voters with slow disks die and come back. */
+  /** Kills and restarts voters with slow disks during elections. */
   elections: aPlan(
     fc
       .tuple(
@@ -63,7 +63,7 @@ export const SCENARIOS = {
       )
       .map(([slow, kills]) => [...slow, ...kills]),
   ),
-  /** The power goes while voters with slow disks are electing. */
+  /** Powers off all nodes during an election on slow disks. */
   votes: aPlan(
     fc
       .array(
@@ -86,7 +86,7 @@ export const SCENARIOS = {
         ...pairs.flat(),
       ]),
   ),
-  /** Syncs fail, and then the power does. */
+  /** Mixes fsync failures with crashes and power losses. */
   failedSyncs: aPlan(
     fc.array(
       fc.oneof(
@@ -104,7 +104,7 @@ export const SCENARIOS = {
       { minLength: 4, maxLength: 12, size: 'max' },
     ),
   ),
-  /** KIP-101 and KIP-279: fast double fail-overs while replicas are not even. */
+  /** Rapid double failovers while replicas lag (KIP-101 and KIP-279). */
   failovers: aPlan(
     fc
       .tuple(
@@ -113,11 +113,11 @@ export const SCENARIOS = {
       )
       .map(([slow, kills]) => [...slow, ...kills]),
   ),
-  /** Replicas join and leave the ISR while changes of it and their answers are lost. */
+  /** Replicas join and leave the ISR while AlterPartition requests and responses are lost. */
   joining,
-  /** The same, while the metadata of their topic change as well. */
+  /** Like `joining`, with concurrent changes to the topic's config. */
   racing: joining.map((plan): Plan => ({ ...plan, pausesMs: { ...plan.pausesMs, configs: 30 } })),
-  /** Partitions move all the time, between nodes that die, stand still, or are cut off. */
+  /** Reassigns partitions continuously while nodes are killed, paused or isolated. */
   moves: aPlan(
     fc.array(
       fc.oneof(
@@ -132,7 +132,7 @@ export const SCENARIOS = {
   ).map(
     (plan): Plan => ({ ...plan, nodes: VOTERS + 2, pausesMs: { ...BUSY_MS, moves: 200, compacted: 300 } }),
   ),
-  /** Votes are given and taken all the time, while their leaders die, are cut off, and lose their disks. */
+  /** Adds and removes voters continuously while controllers are killed, isolated or wiped. */
   voters: fc
     .tuple(
       aPlan(
@@ -146,7 +146,7 @@ export const SCENARIOS = {
             { weight: 1, arbitrary: brief(1500, fc.record({ kind: kind('pause'), target: theController })) },
             { weight: 1, arbitrary: brief(200, fc.record({ kind: kind('blackout') })) },
             { weight: 1, arbitrary: brief(3000, slowDisks(60)) },
-            // It waits for a cluster that is whole again.
+            // Wait longer, because `wipeDisk` requires a healthy cluster.
             {
               weight: 2,
               arbitrary: aStep(
@@ -162,7 +162,7 @@ export const SCENARIOS = {
       fc.constantFrom(VOTERS, VOTERS + 1, VOTERS + 2, VOTERS + 2),
     )
     .map(([plan, nodes]): Plan => ({ ...plan, nodes, pausesMs: { voters: 200, producers: 300 } })),
-  /** Bits rot on one node after the other, with time enough between to make each good. */
+  /** Injects bit rot on one node at a time, with time for repair in between. */
   rot: aPlan(
     fc.array(
       aStep(
@@ -173,7 +173,7 @@ export const SCENARIOS = {
       { minLength: 4, maxLength: 8, size: 'max' },
     ),
   ),
-  /** Bits rot where nobody reads any more: the nodes have to look for them. */
+  /** Injects bit rot into old segments that no client reads, so the scrubber must find it. */
   oldRot: aPlan(
     fc.array(
       aStep(
@@ -190,7 +190,7 @@ export const SCENARIOS = {
       { minLength: 1, maxLength: 2 },
     ),
   ),
-  /** Nodes are upgraded one by one, with hardly any time between, while others die. */
+  /** A fast rolling upgrade while other nodes are killed. */
   upgrades: aPlan(
     fc.array(
       fc.oneof(
@@ -204,7 +204,7 @@ export const SCENARIOS = {
       { minLength: 6, maxLength: 16, size: 'max' },
     ),
   ),
-  /** Many contend for the same topics and offsets while controllers die, stand still or are cut off without knowing it. */
+  /** Clients contend for the same topics and offsets while controllers are killed, paused or isolated. */
   contended: aPlan(
     fc.array(
       fc.oneof(
@@ -225,7 +225,7 @@ export const SCENARIOS = {
       { minLength: 3, maxLength: 8, size: 'max' },
     ),
   ).map((plan) => ({ ...plan, pausesMs: { topics: 100, offsets: 100 } })),
-  /** Disks that give back other than was written, one at a time, while nodes come and go. */
+  /** Injects misdirected writes, lying fsyncs and torn writes, on one disk at a time. */
   badDisks: aPlan(
     fc.array(
       aStep(
@@ -246,7 +246,7 @@ export const SCENARIOS = {
 
 export type ScenarioName = keyof typeof SCENARIOS;
 
-/** The plan that belongs to a seed. */
+/** Returns the plan for a seed. */
 export function planOf(seed: number, scenario: ScenarioName = 'any'): Plan {
   const [plan] = fc.sample(SCENARIOS[scenario], { seed, numRuns: 1 });
   if (plan === undefined) throw new Error(`no plan for seed ${seed}`);

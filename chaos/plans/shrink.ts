@@ -3,10 +3,10 @@ import { RunFailure, runPlan } from '../cluster/run.ts';
 import type { Plan } from './plan.ts';
 import { planOf, SCENARIOS, type ScenarioName } from './scenarios.ts';
 
-/** Tells if a plan still fails, and so may be shrunk further. */
+/** Resolves to true if a plan still fails, so that shrinking can continue. */
 export type Fails = (plan: Plan) => Promise<boolean>;
 
-/** Fails in the same way, whatever is said of it: what it was about may have moved. */
+/** Matches failures by verdict only, because the message may change as the plan shrinks. */
 export const failsWith =
   (verdict: RunFailure['verdict']): Fails =>
   async (plan) => {
@@ -20,8 +20,8 @@ export const failsWith =
   };
 
 /**
- * Makes the plan that belongs to a seed smaller for as long as it `fails`, with fast-check, and for `timeMsMax` of real time
- * at most. Returns the smallest that failed.
+ * Shrinks a seed's plan with fast-check for at most `timeMsMax` of real time. Returns the smallest failing
+ * plan.
  */
 export async function shrunkPlan(
   seed: number,
@@ -31,10 +31,10 @@ export async function shrunkPlan(
 ): Promise<Plan> {
   const untilMs = performance.now() + timeMsMax;
   const property = fc.asyncProperty(SCENARIOS[scenario] as fc.Arbitrary<Plan>, async (drawn) => {
-    // Whatever is tried from here on counts as passed, which ends the shrinking.
+    // After the deadline every candidate passes, which stops the shrinking.
     return performance.now() > untilMs || !(await fails({ ...drawn, seed }));
   });
-  // As `planOf` draws it.
+  // These options generate the same plan as `planOf`.
   const { counterexample } = await fc.check(property, { seed, numRuns: 1 });
   return counterexample ? { ...counterexample[0], seed } : planOf(seed, scenario);
 }

@@ -5,7 +5,7 @@ import type { PlantedBug } from './planted-bug.ts';
 
 const ROOT = resolve(import.meta.dirname, '../..');
 
-/** Bundles the simulator with one bug planted; fails when the text that it changes is not there exactly once. */
+/** Bundles the simulator with one bug planted. Fails unless the text to replace occurs exactly once. */
 export async function bundleWith(bug: PlantedBug | undefined, outfile: string): Promise<void> {
   let isPlanted = false;
   await build({

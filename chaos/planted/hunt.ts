@@ -4,16 +4,16 @@ import { runBundle } from '../sim/run-bundle.ts';
 import { bundleWith } from './bundle.ts';
 import type { PlantedBug } from './planted-bug.ts';
 
-// Within node_modules, so that the packages which the bundle leaves outside are found.
+// Bundles are written under node_modules so that their external imports resolve.
 const CACHE = resolve(import.meta.dirname, '../../node_modules/.cache/odradek');
 
 export interface Hunt {
   readonly isCaught: boolean;
-  /** The number of seeds that it took. */
+  /** The number of seeds that were run. */
   readonly seeds: number;
-  /** The check that tripped. */
+  /** The message of the check that failed. */
   readonly message: string;
-  /** Failures that were not the planted bug's: the seed fails without it, too, or by another rule than the bug's. */
+  /** Failures that also occur without the planted bug, or that do not match its `trips`. */
   readonly unrelated: readonly string[];
 }
 
@@ -23,8 +23,8 @@ interface Failure {
 }
 
 /**
- * Runs seeds on a bundle with a bug planted until a check trips because of it, or the bound is reached. A seed that fails
- * without the bug as well shows nothing about it, so the hunt goes on behind it.
+ * Runs seeds with a bug planted until a check catches it or `seedsMax` is reached. Seeds that also fail
+ * without the bug are skipped.
  */
 export async function hunt(bug: PlantedBug, seedsMax = bug.seedsMax): Promise<Hunt> {
   const planted = await bundled(bug);
@@ -43,10 +43,12 @@ export async function hunt(bug: PlantedBug, seedsMax = bug.seedsMax): Promise<Hu
 }
 
 let clean: Promise<string> | undefined;
-/** Of seeds by scenario. The first one catches half of the bugs, so it is asked for often. */
+/**
+ * Caches results without a bug, by scenario and seed. Seed 1 catches half of the bugs, so it is needed often.
+ */
 const held = new Map<string, Promise<boolean>>();
 
-/** Tells if a seed holds when no bug is planted. */
+/** Resolves to true if the seed passes with no bug planted. */
 function holdsWithout(bug: PlantedBug, seed: number): Promise<boolean> {
   const key = `${bug.scenario} ${seed}`;
   const known = held.get(key);

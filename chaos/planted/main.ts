@@ -1,7 +1,7 @@
 /**
- * `make planted`: plants each bug in turn, and tells how many seeds it took until a check caught it. `ONLY=text` takes those
- * whose name has the text; `DOCS=docs/checks.md` writes each row into the table there as soon as it is known. Exit code 1:
- * one got away.
+ * `make planted` plants each bug in turn and reports how many seeds were needed to catch it. `ONLY=text`
+ * selects bugs by name. `DOCS=file` also writes each result to a Markdown table in that file. The exit code
+ * is 1 if a bug was not caught.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
@@ -31,7 +31,7 @@ const huntNext = async (): Promise<void> => {
     hunted += 1;
     const outcome = isCaught ? `caught after ${seeds} seeds` : `NOT CAUGHT in ${seeds}`;
     console.log(`${hunted}/${chosen.length} ${bug.name} (${bug.row}): ${outcome}; ${message}`);
-    for (const failure of unrelated) console.log(`  not because of it: ${failure}`);
+    for (const failure of unrelated) console.log(`  unrelated failure: ${failure}`);
     if (isCaught) document({ bug, seeds, message });
     else escaped.push(bug.name);
   }

@@ -1,21 +1,21 @@
 /**
- * Planted bugs: each brings a known bug back by changing one place of the product's text while it is bundled, so that the
- * production code carries no trace of it. `bundle.ts` applies them, `hunt.ts` looks how many seeds it takes
- * until a check trips. A check that no planted bug has ever tripped is not a check.
+ * Planted bugs prove that the checks can fail. Each reintroduces a known bug by replacing one source snippet
+ * at bundle time, so the production code needs no hooks. `bundle.ts` applies the change, and `hunt.ts` runs
+ * seeds until a check fails.
  */
 import type { ScenarioName } from '../plans/scenarios.ts';
 
 export interface PlantedBug {
   readonly name: string;
-  /** The name that others have for the bug, with its source; or the way in which it was found here. */
+  /** The bug's origin: its usual name and reference, or how it was found in this project. */
   readonly row: string;
   readonly file: string;
-  /** Must occur exactly once. */
+  /** The source text to replace. It must occur exactly once in `file`. */
   readonly replace: string;
   readonly by: string;
   readonly scenario: ScenarioName;
-  /** It must be caught within so many seeds. */
+  /** The number of seeds within which the bug must be caught. */
   readonly seedsMax: number;
-  /** A failure must say this to be the bug's, where others are near. By default any counts that the seed has not without it. */
+  /** Text that the failure message must contain. By default, any failure that the bug causes counts. */
   readonly trips?: string;
 }

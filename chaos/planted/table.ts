@@ -1,4 +1,7 @@
-/** The table of planted bugs in the documentation: rows are replaced one by one, so that it can be completed in several runs. */
+/**
+ * Writes the Markdown table of `make planted`. Rows are updated individually, so several runs can fill one
+ * table.
+ */
 import type { PlantedBug } from './planted-bug.ts';
 
 const TABLE = /<!-- planted -->\n[\s\S]*?<!-- \/planted -->/;
@@ -11,11 +14,14 @@ const RULE_CHARACTERS_MAX = 90;
 export interface Row {
   readonly bug: PlantedBug;
   readonly seeds: number;
-  /** The check that tripped. */
+  /** The message of the check that failed. */
   readonly message: string;
 }
 
-/** The text with these rows in its table, in the order of all bugs; those of bugs that are no more are left out. */
+/**
+ * Merges `rows` into the table in `text`, or appends a table if there is none. Rows follow the order of
+ * `all`, and rows of removed bugs are dropped.
+ */
 export function withRows(text: string, rows: readonly Row[], all: readonly PlantedBug[]): string {
   const [table = ''] = TABLE.exec(text) ?? [];
   const known = table.split('\n');
@@ -32,7 +38,7 @@ function lineOf({ bug, seeds, message }: Row): string {
   return `| ${bug.name} | ${bug.row} | ${bug.scenario} | ${seeds} | ${ruleOf(message)} |`;
 }
 
-/** Returns the rule that tripped, without the state of the moment. Where there are several lines, the second says more. */
+/** Extracts the rule's name from a failure message. If the message is a list, uses its first item. */
 function ruleOf(message: string): string {
   const text = message.replace(/^\w+: seed \d+, at \d+ virtual ms: /, '');
   const [first = '', second = ''] = text.split(/; +/);

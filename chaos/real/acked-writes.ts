@@ -11,9 +11,8 @@ export interface AckedWrite {
 const IN_FLIGHT_PER_PARTITION = 2;
 
 /**
- * Writes unique values to every partition of a topic without a pause and remembers each acknowledgement. Each partition
- * has a producer of its own: a request is answered as a whole, and one that carried a partition that waits for the
- * cluster beside one that does not would hold up the latter.
+ * Continuously writes unique values to every partition of a topic and records the acknowledgements. Each
+ * partition has its own producer, because one stalled partition would delay all others in the same request.
  */
 export class AckedWrites {
   readonly acked: AckedWrite[] = [];

@@ -1,6 +1,6 @@
 /**
- * `make chaos [MINUTES=5] [SEED=1]`: tortures a cluster of real processes while clients use it. Begin reading in
- * `nemesis/run.ts`. Exit codes: 0 all held, 2 usage, 3 a node or the harness crashed, 4 safety, 5 liveness.
+ * `make chaos [MINUTES=5] [SEED=1]` injects faults into a cluster of real processes under load. Start with
+ * `nemesis/run.ts`. Exit codes: 0 passed, 2 usage error, 3 node or harness crash, 4 safety, 5 liveness.
  */
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -18,16 +18,16 @@ const { values } = parseArgs({
   options: {
     minutes: { type: 'string', default: '5' },
     seed: { type: 'string', default: '1' },
-    /** Faults whose names contain this alone. */
+    /** Runs only the faults whose names contain this text. */
     only: { type: 'string' },
-    /** Keeps the folder of a run without a failure too. */
+    /** Keeps the logs and data even if the run passes. */
     keep: { type: 'boolean', default: false },
   },
 });
 
 function number(name: string, text: string): number {
   if (/^\d+(\.\d+)?$/.test(text)) return Number(text);
-  console.error(`${name} is a number, not ${text}`);
+  console.error(`${name} must be a number, got ${text}`);
   process.exit(2);
 }
 
@@ -39,7 +39,7 @@ function commit(): string {
   }
 }
 
-/** Per kind of fault, of the steps in which nothing else happened: how often, and the longest standstills. */
+/** Formats the count and the longest outages for each kind of fault. Steps with several faults share a row. */
 function table(steps: readonly Step[]): string[] {
   const rows = new Map<string, { count: number; produceMs: number; consumeMs: number }>();
   for (const { faults, gaps } of steps) {
@@ -57,23 +57,23 @@ function table(steps: readonly Step[]): string[] {
       .map((cell) => cell.padStart(14))
       .join('')}`;
   return [
-    line(['longest standstill of a partition', 'times', 'produce ms', 'consume ms']),
+    line(['longest partition outage', 'times', 'produce ms', 'consume ms']),
     ...[...rows].map(([name, { count, produceMs, consumeMs }]) =>
       line([name, `${count}`, produceMs.toFixed(0), consumeMs.toFixed(0)]),
     ),
   ];
 }
 
-/** Each kind of fault is a test: passed, or skipped, by name. */
+/** Prints the results, counting each kind of fault as a passed or skipped test. */
 function report({ steps, missing, acknowledged }: ChaosResult): void {
   for (const line of table(steps)) console.log(line);
   const met = new Set(steps.flatMap(({ faults }) => faults));
   for (const [{ name }, why] of missing) console.log(`skipped: ${name}: ${why}`);
   const late = FAULTS.filter((fault) => !met.has(fault) && !missing.has(fault));
   for (const { name } of values.only === undefined ? late : [])
-    console.log(`skipped: ${name}: the time was over`);
+    console.log(`skipped: ${name}: not reached within the time limit`);
   console.log(
-    `${acknowledged} acknowledged records, ${steps.length} steps, nothing lost, doubled or out of order`,
+    `${acknowledged} acknowledged records, ${steps.length} steps, nothing lost, duplicated or out of order`,
   );
   console.log(`Tests  ${met.size} passed | ${FAULTS.length - met.size} skipped`);
 }
@@ -116,7 +116,7 @@ try {
   if (!(error instanceof ChaosFailure)) throw error;
   console.error(`${error.verdict} failure at commit ${commit()}: ${error.message}`);
   if (error.cause) console.error(error.cause);
-  console.error(`logs and data: ${dir}; do the same again with: ${command}`);
+  console.error(`logs and data: ${dir}; rerun with: ${command}`);
   console.log('Tests  1 failed');
   process.exit(EXIT_CODES[error.verdict]);
 }

@@ -4,14 +4,17 @@ import { Odradek } from '../../src/client/node.ts';
 import { nodeName } from './nemesis/links.ts';
 import { RealCluster } from './nemesis/real-cluster.ts';
 
-/** `kill` is SIGKILL, `stop` is SIGSTOP, `cut` takes a node's links to all others and to the client away, silently. */
+/**
+ * `kill` sends SIGKILL, `stop` sends SIGSTOP, and `cut` silently partitions the node from all peers and
+ * clients.
+ */
 export type Strike = 'kill' | 'stop' | 'cut';
 
-/** A running cluster, a client of it, and what is done to its nodes. */
+/** A running cluster with a client, and methods to fail and recover its nodes. */
 export interface Scene {
   readonly client: Odradek;
   strike(id: number): Promise<void>;
-  /** Resolves once the node serves again, or soon will. */
+  /** Undoes the fault. The node may need a moment longer to become ready. */
   recover(id: number): Promise<void>;
   end(): Promise<void>;
 }
@@ -20,7 +23,7 @@ export function openScene(strike: Strike, dir: string, nodes: number): Promise<S
   return strike === 'cut' ? openCuttable(dir, nodes) : openDirect(strike, dir, nodes);
 }
 
-/** Nodes and client talk to each other without anything in between. */
+/** Starts a cluster without proxies. */
 async function openDirect(strike: 'kill' | 'stop', dir: string, nodes: number): Promise<Scene> {
   const cluster = LocalCluster.create(dir, { nodes, basePort: await freeBasePort(nodes) });
   const end = async () => {
@@ -47,7 +50,7 @@ async function openDirect(strike: 'kill' | 'stop', dir: string, nodes: number): 
   };
 }
 
-/** Every link passes a proxy. */
+/** Starts a cluster with a proxy on every link, so that nodes can be isolated. */
 async function openCuttable(dir: string, nodes: number): Promise<Scene> {
   const cluster = await RealCluster.start({ dir, nodes });
   return {

@@ -1,7 +1,7 @@
 /**
- * Failover of real processes: strikes a partition leader, or the active controller, while every partition is written to,
- * and measures how long the partitions go without an acknowledgement: those that the victim led, those that it followed
- * (`acks=all` waits for it until it is out of the ISR), and those that it has nothing to do with.
+ * Measures failover time on real processes. Fails a partition leader or the active controller under load, and
+ * measures the gap in acknowledgements for partitions that the node led, followed or did not host. Followed
+ * partitions stall because `acks=all` waits until the node leaves the ISR.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -16,34 +16,34 @@ export type Victim = 'leader' | 'controller';
 
 /** The longest pause between two acknowledgements of one partition, per kind of partition. */
 export interface Round {
-  /** The partitions that the victim led. */
+  /** The longest pause among partitions that the failed node led. */
   readonly ledMs: number;
-  /** The partitions that it followed. */
+  /** The longest pause among partitions that it followed. */
   readonly followedMs: number;
-  /** The partitions of which it has no replica. */
+  /** The longest pause among partitions that it did not host. */
   readonly elsewhereMs: number;
-  /** These again, over an equally long time without a fault. */
+  /** The baseline for `elsewhereMs`: the same partitions before the fault. */
   readonly calmMs: number;
 }
 
 export interface FailoverResult {
   readonly rounds: readonly Round[];
   readonly acknowledged: number;
-  /** Acknowledged writes that are lost, doubled or moved; must be empty. */
+  /** Acknowledged writes that were lost, duplicated or moved. Must be empty. */
   readonly problems: readonly string[];
 }
 
 const TOPIC = 'failover';
-/** With one node more than replicas, every node has partitions that it is no replica of. */
+/** One more than the replication factor, so that no node hosts every partition. */
 const NODES = 4;
 const REPLICAS = 3;
 const PARTITIONS = 8;
 const SETTLE_TIMEOUT_MS = 60_000;
 const POLL_MS = 20;
 const WARM_UP_MS = 300;
-/** Everything has been acknowledged again for so long: the fault is over. */
+/** The minimum length of a measurement window. */
 const WINDOW_MS_MIN = 1000;
-/** Records that were on their way when the victim was struck may still be acknowledged this much later. */
+/** Records in flight at the time of the fault may still be acknowledged within this time. */
 const LATE_ACK_MS = 100;
 
 const sleep = (delayMs: number) => new Promise<void>((resolve) => setTimeout(resolve, delayMs));
@@ -120,7 +120,7 @@ async function strikeOne(scene: Scene, writes: AckedWrites, victim: Victim): Pro
   return round;
 }
 
-/** Every partition was acknowledged something after `sinceMs`. */
+/** Waits until every partition has acknowledged a write after `sinceMs`. */
 async function untilAcknowledged(writes: AckedWrites, seen: number, sinceMs: number): Promise<void> {
   const missing = new Set(Array.from({ length: PARTITIONS }, (_, partition) => partition));
   for (let next = seen; missing.size > 0; await sleep(POLL_MS)) {

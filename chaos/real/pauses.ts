@@ -1,12 +1,12 @@
-/** One acknowledgement: which partition, and when (monotonic). */
+/** The partition and the monotonic time of an acknowledgement. */
 export interface Ack {
   readonly partition: number;
   readonly atMs: number;
 }
 
 /**
- * The longest time from one acknowledgement of a partition to its next, over the window from `fromMs` to `toMs`. What
- * was under way at an end of the window counts whole, up to the last acknowledgement known. 0 without partitions.
+ * Returns the longest gap between consecutive acknowledgements of any given partition from `fromMs` to
+ * `toMs`. A gap that crosses an end of the window counts in full. Returns 0 for no partitions.
  */
 export function longestPauseMs(
   acks: readonly Ack[],
@@ -27,7 +27,7 @@ export function longestPauseMs(
   return longestMs;
 }
 
-/** The value that so large a share of the values does not exceed (nearest rank); 0 of none. */
+/** Returns the nearest-rank percentile for `share` between 0 and 1, or 0 if there are no values. */
 export function percentile(values: readonly number[], share: number): number {
   const sorted = values.toSorted((a, b) => a - b);
   return sorted[Math.max(0, Math.ceil(share * sorted.length) - 1)] ?? 0;

@@ -1,6 +1,6 @@
 /**
- * `make table [UPDATES=10000000]`: a table of 100,000 keys in a compacted topic gets that many updates, while nodes are killed and
- * partitions move from node to node. What is read back in the end has to be what was written last. Exit codes: 0 it is, 1 not.
+ * `make table [UPDATES=10000000]` updates 100,000 keys in a compacted topic while nodes are killed and
+ * partitions are reassigned. It then reads the topic, and exits with 1 unless every key has its latest value.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -15,7 +15,7 @@ const KEYS = 100_000;
 const NODES = 4;
 const PARTITIONS = 6;
 const BATCH = 1_000;
-/** One update in so many deletes its key. */
+/** Every 50th update is a tombstone. */
 const DELETES = 50;
 const FAULT_MS = 4_000;
 const TOPIC = 'table';
@@ -40,7 +40,7 @@ const client = new Odradek({ bootstrap: cluster.bootstrap });
 const admin = client.admin();
 await admin.createTopic({ name: TOPIC, partitions: PARTITIONS, replicationFactor: 3, configs: CONFIGS });
 
-/** The last update of each key; that of a deleted one is 0. */
+/** The number of each key's last update, or 0 if the key is deleted. */
 const written = new Float64Array(KEYS);
 const counts = { kills: 0, moves: 0 };
 let isWriting = true;
@@ -62,7 +62,7 @@ const wrong = Array.from(written.keys()).filter((key) => (table.get(`${key}`) ??
 for (const key of wrong.slice(0, 10))
   console.log(`key ${key}: written last ${written[key]}, read ${table.get(`${key}`) ?? 'nothing'}`);
 console.log(
-  wrong.length === 0 ? `all ${KEYS} keys are as they were written last` : `${wrong.length} keys are wrong`,
+  wrong.length === 0 ? `all ${KEYS} keys have their latest value` : `${wrong.length} keys are wrong`,
 );
 process.exit(wrong.length === 0 ? 0 : 1);
 
@@ -89,7 +89,7 @@ async function write(): Promise<void> {
   await producer.close();
 }
 
-/** Kills a node and starts it again, and sends some partitions elsewhere, in turn. */
+/** Repeatedly kills a node, reassigns two partitions and restarts the node. */
 async function torment(): Promise<void> {
   for (let round = 0; isWriting; round++) {
     await sleep(FAULT_MS);
@@ -100,14 +100,14 @@ async function torment(): Promise<void> {
     const replicas = [1, 2, 3].map((step) => 1 + ((round + step) % NODES));
     const results = await admin
       .alterPartitionReassignments(moving.map((partition) => ({ topic: TOPIC, partition, replicas })))
-      .catch(() => []); // no controller for a moment
+      .catch(() => []); // There may briefly be no controller.
     counts.moves += results.filter(({ error }) => !error).length;
     await sleep(FAULT_MS / 2);
     await cluster.start(node.id);
   }
 }
 
-/** Reads the topic as whoever restores a table does. */
+/** Rebuilds the table by reading the topic from the start. */
 async function read(): Promise<{ table: Map<string, number>; records: number }> {
   const table = new Map<string, number>();
   const consumer = client.consumer({ key: string, value: string, from: 'earliest' });

@@ -1,16 +1,16 @@
 import { GrowableBytes } from '../../src/platform/disk/growable-bytes.ts';
 import type { Prng } from './prng.ts';
 
-/** The chances of unsynced changes at a power loss. The rest of the probability is `lost`. */
+/** The probabilities that a power loss keeps or tears an unsynced change. Otherwise the change is lost. */
 export interface Survival {
   readonly kept: number;
   readonly torn: number;
 }
 
-/** Disks write whole sectors: a torn write keeps a prefix to the byte, or any subset of its sectors. */
+/** A torn write keeps either an arbitrary prefix or any subset of its sectors. */
 const SECTOR_BYTES = 512;
 
-/** The part of a file that is on the platter. */
+/** The contents of a file on durable storage. */
 export interface DurableFile {
   readonly length: number;
   read(position: number, length: number): Uint8Array;
@@ -20,14 +20,14 @@ type Change =
   | { readonly kind: 'write'; readonly id: number; readonly position: number; readonly bytes: Uint8Array }
   | { readonly kind: 'truncate'; readonly id: number; readonly length: number };
 
-/** The bytes that lay where the disk gives back others now. */
+/** The original bytes of the corrupted ranges, kept so that they can be restored. */
 interface Corruption {
   pieces: readonly { readonly position: number; readonly sound: Uint8Array }[];
 }
 
 /**
- * One file: what processes see (the page cache), what is on the platter, and the changes in between. A sync
- * carries the changes made before it over to the platter; a power loss makes the platter the truth.
+ * A simulated file with a page cache image, a durable image and a list of unsynced changes. A sync applies
+ * earlier changes to the durable image. A power loss resets the cache to the durable image.
  */
 export class SimFile {
   readonly kind = 'file';
@@ -35,7 +35,7 @@ export class SimFile {
   readonly #platter = new GrowableBytes();
   readonly #damages = new Set<Corruption>();
   #unsynced: Change[] = [];
-  /** While syncs of this file lie: what is on the platter in truth, and the changes that are said to be. */
+  /** Set while fsync is lying. Holds the truly durable bytes and the changes falsely reported as synced. */
   #lie: { readonly platter: Uint8Array; readonly claimed: Change[] } | undefined;
   #nextChangeId = 1;
 
@@ -68,7 +68,7 @@ export class SimFile {
     this.#unsynced.push({ kind: 'truncate', id: this.#takeId(), length });
   }
 
-  /** Everything up to `lastChangeId` is durable now. */
+  /** Makes all changes up to `lastChangeId` durable. */
   sync(lastChangeId: number): void {
     this.#settle(lastChangeId, (change) => {
       apply(this.#platter, change);
@@ -76,7 +76,10 @@ export class SimFile {
     });
   }
 
-  /** From now on syncs lie. Nobody can tell, until `expose` or `endLie`, which has everything written after all. */
+  /**
+   * Makes syncs report success without persisting. `expose` then loses the changes, while `endLie` keeps
+   * them.
+   */
   beginLie(): void {
     this.#lie ??= { platter: this.#platter.read(0, this.#platter.length), claimed: [] };
   }
@@ -86,9 +89,9 @@ export class SimFile {
   }
 
   /**
-   * Undoes the syncs since the lie began, but for the length, which file systems note first. So missing bytes are zeros, also
-   * where older ones lay, since no checksum tells old bytes from the right ones. A power loss follows. The returned function
-   * gives the bytes back, as that of `damage` does.
+   * Undoes the syncs since `beginLie`, just before a power loss. The length is kept, because file systems
+   * record it first. Lost bytes become zeros, since no checksum could detect stale but valid data. Returns a
+   * function that restores the bytes.
    */
   expose(random: Prng, survival: Survival): () => void {
     if (!this.#lie) return () => {};
@@ -105,8 +108,8 @@ export class SimFile {
   }
 
   /**
-   * A sync that failed: the kernel marks the pages clean, so no later sync writes them. The cache still shows them;
-   * what reached the platter is anyone's guess.
+   * Simulates a failed fsync. The kernel marks the pages clean, so no later sync writes them. They stay in
+   * the cache, and a random part of them is durable.
    */
   failSync(lastChangeId: number, random: Prng, survival: Survival): void {
     this.#settle(lastChangeId, (change) => this.#applyByChance(change, random, survival));
@@ -120,8 +123,8 @@ export class SimFile {
   }
 
   /**
-   * Puts other bytes in the place of some, behind everybody's back. The function returned puts back what was there, where
-   * nothing was written or cut off since.
+   * Silently overwrites bytes. The returned function restores those that were not rewritten or truncated
+   * since.
    */
   damage(position: number, bytes: Uint8Array): () => void {
     const pieces = [{ position, sound: this.#cache.read(position, bytes.length) }];
@@ -143,7 +146,7 @@ export class SimFile {
       image.write(position, bytes.subarray(0, Math.max(0, image.length - position)));
   }
 
-  /** Forgets the damage from `start` to `end`, since other bytes are there now. */
+  /** Stops tracking corruption between `start` and `end`, because that range was rewritten. */
   #isReplaced(start: number, end: number): void {
     for (const damage of this.#damages) {
       damage.pieces = damage.pieces.flatMap(({ position, sound }) => {
@@ -186,7 +189,7 @@ function apply(image: GrowableBytes, change: Change): void {
   else image.truncate(change.length);
 }
 
-/** The runs of bytes that the second one has otherwise than the first, as far as both reach. */
+/** Returns the ranges of `one` that differ from `other`, up to the shorter length. */
 function differences(one: Uint8Array, other: Uint8Array): Corruption['pieces'] {
   const pieces: { position: number; sound: Uint8Array }[] = [];
   const length = Math.min(one.length, other.length);
@@ -199,7 +202,7 @@ function differences(one: Uint8Array, other: Uint8Array): Corruption['pieces'] {
   return pieces;
 }
 
-/** Returns the rest of a write that the power loss interrupted. */
+/** Returns the pieces of a torn write that survive. */
 function tear(
   position: number,
   bytes: Uint8Array,

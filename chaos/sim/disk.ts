@@ -26,13 +26,13 @@ export interface DiskFault {
   readonly operation: DiskOperation;
   /** errno name, e.g. `EIO`. */
   readonly code: string;
-  /** Only for paths that contain this. */
+  /** Restricts the fault to paths that contain this text. */
   readonly path?: string;
-  /** It strikes this many times; 1 by default. */
+  /** The number of operations to fail. Defaults to 1. */
   readonly times?: number;
-  /** The chance that it strikes a matching operation; 1 by default. */
+  /** The probability that a matching operation fails. Defaults to 1. */
   readonly probability?: number;
-  /** A write stores a part of its bytes, from the start on, before it fails. */
+  /** If true, a write stores a prefix of its bytes before it fails. */
   readonly isShort?: boolean;
 }
 
@@ -45,7 +45,7 @@ export interface DiskLatency {
   perMebibyteMs: number;
 }
 
-/** An operation under way; a crash may leave a part of its effect. */
+/** A write in flight. A crash may leave it partially applied. */
 interface InFlightWrite {
   readonly file: SimFile;
   readonly position: number;
@@ -53,15 +53,16 @@ interface InFlightWrite {
   readonly isDirect: boolean;
 }
 
-/** The size that a disk without a limit tells. */
+/** The capacity that an unlimited disk reports. */
 const UNBOUNDED_SHOWN_BYTES = 2 ** 40;
 
 /**
- * The disk of one node. Every file and folder entry has a durable and an unsynced image (see `disk-file.ts`,
- * `src/platform/disk/file-tree.ts`). Faults are set by the test: `inject`, `capacityBytes`, `lie`, `latency`, `rot`, `wipe`.
+ * The simulated disk of one node. Every file and directory entry has a durable and an unsynced image (see
+ * `disk-file.ts` and `src/platform/disk/file-tree.ts`). Tests add faults with `inject`, `capacityBytes`,
+ * `lie`, `latency`, `rot` and `wipe`.
  */
 export class SimDisk {
-  /** A write that does not fit writes what fits and fails with ENOSPC. */
+  /** A write that exceeds the capacity is stored partially and fails with ENOSPC. */
   capacityBytes = Number.POSITIVE_INFINITY;
   survival: Survival = { kept: 0.4, torn: 0.3 };
   readonly latency: DiskLatency = { readMs: 0.1, writeMs: 0.05, syncMs: 1, perMebibyteMs: 1 };
@@ -71,7 +72,7 @@ export class SimDisk {
   readonly #random: Prng;
   readonly #inFlight = new Set<InFlightWrite>();
   #faults: { fault: DiskFault; timesLeft: number }[] = [];
-  /** The function that takes each damage back, by its place: a path, or a part of several. */
+  /** Maps the undo function of each active corruption to its path or path fragment. */
   readonly #rot = new Map<() => void, string>();
   #rotCount = 0;
   #tree = emptyTree();
@@ -89,7 +90,7 @@ export class SimDisk {
     return usedBytes;
   }
 
-  /** The files as a running process sees them, for checks: path to size. */
+  /** Returns the size of each file by path, as a running process sees it. */
   files(): Map<string, number> {
     return new Map([...this.#tree.files()].map(([path, file]) => [path, file.length]));
   }
@@ -100,24 +101,24 @@ export class SimDisk {
     return entry?.kind === 'file' ? entry.read(0, entry.length) : undefined;
   }
 
-  /** Returns the bytes that a power loss right now would surely leave of a file, for checks; undefined if not even its name. */
+  /** Returns a file's durable contents, or undefined if its directory entry is not durable. */
   peekDurable(path: string): DurableFile | undefined {
     const entry = this.#tree.findDurable(path);
     return entry?.kind === 'file' ? entry.durable : undefined;
   }
 
-  /** The names that a power loss right now would surely leave in a folder, for checks. */
+  /** Returns the durable entries of a directory. */
   peekDurableNames(path: string): string[] {
     const entry = this.#tree.findDurable(path);
     return entry?.kind === 'folder' ? [...entry.durable.keys()].sort() : [];
   }
 
-  /** Changes how long operations take; returns what ends the change. Changes may overlap. */
+  /** Changes the latency until the returned function is called. Changes may overlap. */
   disturb(change: Partial<DiskLatency>): () => void {
     return this.#disturbances.begin(change);
   }
 
-  /** Returns what ends it, if it has not struck by then. */
+  /** Adds a fault and returns a function that removes it. */
   inject(fault: DiskFault): () => void {
     const injected = { fault, timesLeft: fault.times ?? 1 };
     this.#faults.push(injected);
@@ -131,10 +132,7 @@ export class SimDisk {
     this.capacityBytes = Number.POSITIVE_INFINITY;
   }
 
-  /**
-   * Bit rot: flips the bits of `mask` in one byte, in the cache and on the platter. Returns what gives the byte back, if it
-   * is still there.
-   */
+  /** Flips the bits of `mask` in one byte, in both the cache and the durable image. Returns an undo function. */
   rot(path: string, position: number, mask = 1): () => void {
     return this.#damage(path, (file) => {
       const [byte = 0] = file.read(position, 1);
@@ -143,8 +141,8 @@ export class SimDisk {
   }
 
   /**
-   * A write that went astray: the bytes that were written at `position` lie at `astray` instead, and where they belong is
-   * nothing. Can be taken back as `rot` can.
+   * Simulates a misdirected write: moves bytes from `position` to `astray`, leaving zeros. Returns an undo
+   * function.
    */
   misdirect(path: string, position: number, astray: number, length: number): () => void {
     return this.#damage(path, (file) => {
@@ -155,7 +153,7 @@ export class SimDisk {
 
   #damage(path: string, act: (file: SimFile) => (() => void)[]): () => void {
     const file = this.#tree.find(path);
-    if (file?.kind !== 'file') throw new Error(`no file to damage: ${path}`);
+    if (file?.kind !== 'file') throw new Error(`no file to corrupt: ${path}`);
     return this.#damaged(path, act(file).reverse());
   }
 
@@ -169,9 +167,8 @@ export class SimDisk {
   }
 
   /**
-   * Syncs of all files whose path contains this lie from now on. `expose` brings it to light, a moment before the power
-   * fails: what they claimed is treated as never synced. The function returned gives back what is missing amid files, as far as
-   * nothing was written there since. `end` has everything written after all.
+   * Makes fsync lie for all files whose path contains `pathPart`. Call `expose` just before a power loss to
+   * treat the changes as unsynced; it returns an undo function. Call `end` instead to make them durable.
    */
   lie(pathPart: string): { readonly end: () => void; readonly expose: () => () => void } {
     const files = [...this.#tree.files()].flatMap(([path, file]) => (path.includes(pathPart) ? [file] : []));
@@ -189,29 +186,29 @@ export class SimDisk {
     };
   }
 
-  /** Gives back all that was damaged in paths that contain this. */
+  /** Reverts all corruption in paths that contain `pathPart`. */
   mend(pathPart: string): void {
     for (const [takeBack, path] of [...this.#rot]) if (path.includes(pathPart)) takeBack();
   }
 
-  /** The number of times that the disk gave back other bytes than were written, whatever became of them. */
+  /** The number of corruptions ever injected, including reverted ones. */
   get rotCount(): number {
     return this.#rotCount;
   }
 
-  /** True while it gives back other bytes than were written, and nobody has made that good. */
+  /** True while any injected corruption remains. */
   get isRotten(): boolean {
     return this.#rot.size > 0;
   }
 
-  /** A new, empty disk. */
+  /** Erases the disk. */
   wipe(): void {
     this.#tree = emptyTree();
     this.#rot.clear();
     this.#inFlight.clear();
   }
 
-  /** The process is gone: of each write under way, a prefix reached the page cache. */
+  /** Simulates a process crash. A random prefix of each write in flight reaches the page cache. */
   processCrash(): void {
     for (const write of this.#inFlight) {
       const { length } = write.bytes;
@@ -220,7 +217,7 @@ export class SimDisk {
     this.#inFlight.clear();
   }
 
-  /** The page cache is gone: each unsynced change survives, is lost or is torn. */
+  /** Simulates a power loss. Each unsynced change is kept, lost or torn. */
   powerLoss(): void {
     this.#boots += 1;
     const files = this.#tree.powerLoss(() => this.#random.chance(this.survival.kept));
@@ -307,7 +304,7 @@ export class SimDisk {
     };
   }
 
-  /** Removes children before their folder, as a process does it: a crash may leave any part of it. */
+  /** Removes a directory's children first, as a real process would, so a crash can leave a partial removal. */
   #remove(path: string): void {
     const entry = this.#tree.find(path);
     if (entry?.kind === 'folder')
@@ -318,7 +315,7 @@ export class SimDisk {
   #write(write: InFlightWrite, path: string): void {
     const { file, position, bytes } = write;
     const growth = position + bytes.length - file.length;
-    // Adding up all files takes time, so only where it matters.
+    // Summing all file sizes is slow, so do it only if the capacity is limited.
     const isBounded = growth > 0 && this.capacityBytes !== Number.POSITIVE_INFINITY;
     const roomBytes = isBounded ? this.capacityBytes - this.usedBytes : Number.POSITIVE_INFINITY;
     if (growth <= roomBytes || growth <= 0) {
@@ -334,7 +331,7 @@ export class SimDisk {
     );
   }
 
-  /** Covers the changes made before it began, no more. */
+  /** Syncs only the changes that were made before the call. */
   #sync(owner: Incarnation, path: string, file: SimFile, isOpen: () => boolean): Promise<void> {
     const lastChangeId = file.lastChangeId;
     const onFault = () => file.failSync(lastChangeId, this.#random, this.survival);
@@ -349,7 +346,7 @@ export class SimDisk {
     return baseMs + (bytes / 2 ** 20) * this.latency.perMebibyteMs;
   }
 
-  /** Acts after a delay. For a process that is gone by then, nothing ever completes. */
+  /** Runs an operation after a random delay. The promise never settles if the process dies first. */
   #run<T>(
     owner: Incarnation,
     operation: DiskOperation,
@@ -361,8 +358,8 @@ export class SimDisk {
     return new Promise((resolve, reject) => {
       if (!owner.alive) return;
       const delayMs = this.#random.exponential(meanDelayMs);
-      // An injected error tells who asked for the operation; a trace of each would take long.
-      const cause = this.#faults.length > 0 ? new Error(`${operation} was asked for here`) : undefined;
+      // Capture the caller's stack for injected errors. This is slow, so it is skipped if no fault is active.
+      const cause = this.#faults.length > 0 ? new Error(`${operation} was called here`) : undefined;
       const complete = () => {
         try {
           const fault = this.#takeFault(operation, path);
@@ -393,7 +390,7 @@ export class SimDisk {
   }
 }
 
-/** Carries out the beginning of a write. A direct one ends between two blocks, wherever it is interrupted. */
+/** Applies a prefix of a write. For a direct write, the prefix ends on a block boundary. */
 function writePrefix({ file, position, bytes, isDirect }: InFlightWrite, bytesMax: number): void {
   const length = isDirect ? blockStart(position + bytesMax) - position : bytesMax;
   if (length > 0) file.write(position, bytes.slice(0, length));

@@ -1,6 +1,6 @@
 /**
- * Changes of settings that may overlap and end in any order: what holds is what was there before all of them, changed by
- * those that are still on, the newest last.
+ * Applies temporary overrides to a settings object. Overrides may overlap and end in any order, and the
+ * newest active one wins.
  */
 export class Disturbances<T extends object> {
   readonly #settings: T;
@@ -11,7 +11,7 @@ export class Disturbances<T extends object> {
     this.#settings = settings;
   }
 
-  /** Returns what ends the change. */
+  /** Applies an override and returns a function that removes it. */
   begin(change: Partial<T>): () => void {
     this.#before ??= { ...this.#settings };
     const own = { ...change };

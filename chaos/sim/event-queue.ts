@@ -1,9 +1,9 @@
 import type { SimEvent } from './event.ts';
 
 /**
- * A binary heap of events by (deadline, id): events of one moment run in the order they were scheduled. Nearly all
- * timers are cancelled long before they are due, so a cancelled event leaves at once: the heap stays as small as the
- * processor's caches, and what it would have run can be collected.
+ * A binary heap ordered by (deadline, id), so simultaneous events run in the order they were scheduled. Most
+ * timers are cancelled early. They are removed at once, which keeps the heap within the CPU cache and lets
+ * their callbacks be garbage-collected.
  */
 export class EventQueue {
   readonly #heap: SimEvent[] = [];
@@ -27,7 +27,7 @@ export class EventQueue {
     return first;
   }
 
-  /** Takes an event out, if it is still in. */
+  /** Removes an event if it is still queued. */
   remove(event: SimEvent): void {
     const { index } = event;
     if (index < 0) return;
@@ -38,7 +38,7 @@ export class EventQueue {
     else this.#sink(last, index);
   }
 
-  /** Puts an event at `index` or above it. */
+  /** Sifts an event up from position `at`. */
   #rise(event: SimEvent, at: number): void {
     const heap = this.#heap;
     let index = at;
@@ -54,7 +54,7 @@ export class EventQueue {
     event.index = index;
   }
 
-  /** Puts an event at `index` or below it. */
+  /** Sifts an event down from position `at`. */
   #sink(event: SimEvent, at: number): void {
     const heap = this.#heap;
     let index = at;

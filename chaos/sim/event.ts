@@ -1,40 +1,40 @@
-/** One thing that will happen at one virtual moment. */
+/** A callback scheduled at a virtual time. */
 export interface SimEvent {
   readonly id: number;
-  /** The kind of event, in a text that many events share, and its object. */
+  /** `label` names the kind of event, and `detail` its subject, such as a file path. */
   readonly label: string;
   readonly detail: string;
   readonly atMs: number;
-  /** The incarnation of the node that it happens to; nothing happens once that is gone. */
+  /** The process that the event belongs to. The event is dropped if that process has died. */
   readonly owner: Incarnation | undefined;
   readonly run: () => void;
   cancelled: boolean;
-  /** Its place in the queue; -1 if it is in none. */
+  /** The position in the heap, or -1 if the event is not queued. */
   index: number;
 }
 
-/** One life of the process on a node. Everything it set in motion stops with it. */
+/** One run of a node's process, from start to exit. Its timers and I/O stop when it exits. */
 export interface Incarnation {
   readonly node: Machine;
   readonly number: number;
   alive: boolean;
 }
 
-/** The part of a node that time and the network deal with. */
+/** The view of a node that the timeline and the network use. */
 export interface Machine {
   readonly name: string;
   readonly running: boolean;
   readonly paused: boolean;
-  /** False from a power loss until the restart: such a machine does not even refuse connections. */
+  /** False from a power loss until the restart. Connection attempts then time out instead of being refused. */
   readonly powered: boolean;
   readonly incarnation: Incarnation;
-  /** The errors on which its processes crashed, oldest first. */
+  /** The errors that crashed this machine's processes, oldest first. */
   readonly crashes: readonly Error[];
-  /** Keeps an event that came up while the process was paused. */
+  /** Defers an event that became due while the process was paused. */
   hold(event: SimEvent): void;
 }
 
-/** Thrown out of `platform.crash`, so that the dead process runs no further; the world swallows it. */
+/** Thrown by `platform.crash` to unwind the crashed process. The simulator catches it. */
 export class SimCrash extends Error {
   override readonly name = 'SimCrash';
 }

@@ -1,9 +1,9 @@
-/** Hands seeds out to processes, one to each that is free: a run needs one core and nothing of any other run. */
+/** Distributes seeds to worker processes. Runs are independent and use one core each. */
 
 import { type ChildProcess, fork } from 'node:child_process';
 import type { RunResult } from '../cluster/run.ts';
 
-/** The outcome of a seed. It is plain data, since it comes from another process. To know more, repeat the seed. */
+/** The result of one seed, as plain data for IPC. Rerun the seed for details. */
 export type Outcome =
   | { readonly seed: number; readonly result: RunResult; readonly verdict?: undefined }
   | { readonly seed: number; readonly verdict: 'crash' | 'safety' | 'liveness'; readonly message: string };
@@ -12,14 +12,14 @@ export type Outcome =
 export type RunSeed = (seed: number) => Promise<Outcome>;
 
 /**
- * With every core at work, V8's helper threads only take turns with the work: a quarter more CPU time for nothing. Most of what a
- * simulated message is made of is dead within milliseconds, so room for 32 MiB of it saves most copying.
+ * When all cores are busy, V8's helper threads cost a quarter more CPU time and gain nothing. Most objects
+ * are short-lived, so a 32 MiB semi-space avoids most copying in the garbage collector.
  */
 export const EXEC_ARGV = ['--single-threaded', '--min-semi-space-size=32', '--max-semi-space-size=32'];
 
 /**
- * Yields outcomes as they come, of as many processes at once as `jobs` says, each this very program with `args`, which
- * must make it call `serveSeeds`. No seed is taken once the caller stops reading; the processes end then, too.
+ * Runs seeds in `jobs` workers and yields the outcomes as they arrive. Each worker is this program, started
+ * with `args`, which must make it call `serveSeeds`. The workers are killed when the caller stops iterating.
  */
 export async function* runInJobs(
   seeds: Iterator<number>,
@@ -48,7 +48,7 @@ export async function* runInJobs(
         wake();
       });
       worker.on('exit', (code, signal) => {
-        failure ??= new Error(`a process that ran seeds ended with ${signal ?? code}`);
+        failure ??= new Error(`a worker process exited with ${signal ?? code}`);
         wake();
       });
       give(worker);
@@ -69,9 +69,9 @@ export async function* runInJobs(
   }
 }
 
-/** The other side: runs the seeds that the parent sends until that is gone. */
+/** Runs in a worker and executes the parent's seeds until the parent disconnects. */
 export function serveSeeds(run: RunSeed): void {
-  // Clients under faults see errors all the time, and nobody sees their stacks: a failing seed is repeated elsewhere.
+  // Faults cause many client errors. Their stacks are not needed, because a failing seed is rerun separately.
   Error.stackTraceLimit = 0;
   process.on('message', (seed: number) => {
     void run(seed).then((outcome) => process.send?.(outcome));

@@ -1,34 +1,37 @@
 export type Nodes = string | readonly string[];
 
-/** The behaviour of links, which may be changed at any time. Rates are chances per message. */
+/** Network conditions, which can be changed at any time. Rates are probabilities per message. */
 export interface LinkConditions {
   /** Every message takes at least this long. */
   latencyMs: number;
-  /** Mean of an exponential delay on top. */
+  /** The mean of an additional, exponentially distributed delay. */
   jitterMs: number;
   bytesPerMs: number;
-  /** The message vanishes although the connection stays: harsher than any TCP, so 0 by default. */
+  /** Drops a message without closing the connection. TCP never does this, so the default is 0. */
   lossRate: number;
-  /** The message may overtake others of its connection: harsher than any TCP, so 0 by default. */
+  /** Lets a message overtake others on its connection. TCP never does this, so the default is 0. */
   reorderRate: number;
   /**
-   * The message arrives twice, and those of its connection keep their order. Harsher than any TCP, so 0 by default, and
-   * between servers alone: a client that was told what became of the second copy first would take it for its answer.
+   * Delivers a message twice, in order. TCP never does this, so the default is 0. Applies only between
+   * servers, because a client could mistake the response to the duplicate for the real one.
    */
   duplicateRate: number;
   /** One byte of the message is changed, which TCP's checksum may miss. */
   corruptRate: number;
   /** The connection is reset instead of delivering the message. */
   resetRate: number;
-  /** A side of a cut connection notices after this time (its ping timeout). */
+  /** The time after which an endpoint detects a dead connection (its ping timeout). */
   halfOpenTimeoutMs: number;
   /** Bytes that the kernels and the wire hold before `bufferedBytes` of the sender grows. */
   windowBytes: number;
 }
 
-/** The faults of single directions between nodes, beside the conditions that all links share. Each ends by itself. */
+/**
+ * Directional faults between pairs of nodes, in addition to the global conditions. Each is ended
+ * individually.
+ */
 export class Links {
-  /** By direction: what each fault that is on adds. */
+  /** The active delays for each direction. */
   readonly #delays = new Map<string, number[]>();
   readonly #stalls = new Map<string, number>();
 

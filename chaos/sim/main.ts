@@ -1,7 +1,7 @@
 /**
- * Runs fault plans on simulated clusters, one per seed, outside the test runner: `make sim SEEDS=1000` or, to repeat
- * one, `make sim SEED=7`. Exit codes: 0 all held, 2 usage, 3 a node or the harness crashed, 4 safety, 5 liveness,
- * 6 something that plans should bring about never happened.
+ * The simulator's command line. `make sim SEEDS=1000` runs one fault plan per seed, and `make sim SEED=7`
+ * replays one. Exit codes: 0 passed, 2 usage error, 3 node or harness crash, 4 safety, 5 liveness, 6 missing
+ * coverage.
  */
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
@@ -20,7 +20,7 @@ import { type Outcome, type RunSeed, runInJobs, serveSeeds } from './jobs.ts';
 import type { SimLogLine } from './timeline.ts';
 
 const EXIT_CODES = { crash: 3, safety: 4, liveness: 5, coverage: 6 } as const;
-/** So many runs of any plans must have reached everything there is. */
+/** With at least this many random plans, every expected fault, workload and situation must have occurred. */
 const COVERING_RUNS = 200;
 const EXPECTED = [
   ...DRAWN_FAULTS.map(({ kind }) => `fault: ${kind}`),
@@ -37,31 +37,31 @@ const { values } = parseArgs({
     seeds: { type: 'string', default: '100' },
     base: { type: 'string', default: '1' },
     plan: { type: 'string' },
-    /** Which plans to draw from; see SCENARIOS. */
+    /** The plan generator, a key of `SCENARIOS`. */
     scenario: { type: 'string', default: 'any' },
-    /** Goes on after a failure, and tells how often each occurred. */
+    /** Continues after a failure and reports every failing seed. */
     all: { type: 'boolean', default: false },
-    /** Prints one line about a failure, for programs. */
+    /** Reports a failure on one machine-readable line. */
     brief: { type: 'boolean', default: false },
     verbose: { type: 'boolean', default: false },
-    /** Runs each seed a second time: a clock or an id from outside the simulation would make the two differ. */
+    /** Runs each seed twice and compares the traces, to detect use of the real clock or unseeded randomness. */
     twice: { type: 'boolean', default: false },
-    /** Writes all that happened in the one run that was asked for to this file, and what its nodes logged to `<file>.log`. */
+    /** Writes the event trace of a single run to this file, and the nodes' logs to `<file>.log`. */
     trace: { type: 'string' },
-    /** Of the one plan that was asked for, looks for the smallest that still fails. */
+    /** Searches for the smallest version of the failing plan that still fails. */
     shrink: { type: 'boolean', default: false },
-    /** The number of seeds to run at once, each in a process of its own; 1: here. By default one per core. */
+    /** The number of worker processes, one per core by default. With 1, seeds run in this process. */
     jobs: { type: 'string' },
-    /** Runs seeds from the base on for so long, instead of a number of them. */
+    /** Runs for this many minutes instead of a fixed number of seeds. */
     minutes: { type: 'string' },
-    /** This process runs the seeds that another one sends. */
+    /** Runs as a worker that receives seeds from its parent. */
     worker: { type: 'boolean', default: false },
   },
 });
 
 function wholeNumber(name: string, text: string): number {
   if (/^\d+$/.test(text)) return Number(text);
-  console.error(`${name} is a whole number, not ${text}`);
+  console.error(`${name} must be a non-negative integer, got ${text}`);
   process.exit(2);
 }
 
@@ -69,11 +69,11 @@ function scenario(): ScenarioName {
   const names = Object.keys(SCENARIOS) as ScenarioName[];
   const found = names.find((name) => name === values.scenario);
   if (found !== undefined) return found;
-  console.error(`SCENARIO is one of ${names.join(', ')}, not ${values.scenario}`);
+  console.error(`SCENARIO must be one of ${names.join(', ')}; got ${values.scenario}`);
   process.exit(2);
 }
 
-/** The one plan that was asked for, if it was one. */
+/** Returns the plan that `--plan` or `--seed` selects, if either is given. */
 function onePlan(): Plan | undefined {
   if (values.plan !== undefined) return JSON.parse(values.plan) as Plan;
   return values.seed === undefined ? undefined : planOf(wholeNumber('SEED', values.seed), scenario());
@@ -107,16 +107,16 @@ async function* runHere(plan: Plan | undefined): AsyncGenerator<Outcome> {
   else for (const seed of seeds()) yield await runSeed(seed);
 }
 
-/** All that is known of a failure: of another process only the seed, so it is repeated here. */
+/** Returns the details of a failure. If it occurred in a worker, reruns the seed in this process. */
 async function failureOf(outcome: Outcome, jobs: number): Promise<RunFailure> {
   if (jobs > 1) await runSeed(outcome.seed);
   if (lastFailure?.plan.seed === outcome.seed) return lastFailure;
   throw new Error(
-    `seed ${outcome.seed} failed in one process and not in another: a run is not a function of it`,
+    `seed ${outcome.seed} failed in one process but not in another: the run is not deterministic`,
   );
 }
 
-/** Options that keep everything, where a trace is asked for. */
+/** Returns the options that record the full trace and logs, if `--trace` is given. */
 function traced(): RunOptions {
   const { trace } = values;
   if (trace === undefined) return {};
@@ -136,13 +136,13 @@ function logText({ atMs, node, level, message, fields }: SimLogLine): string {
   return `  ${atMs.toFixed(1).padStart(9)} ${node} ${level} ${message} ${shown}`;
 }
 
-/** A failing plan made small, as one command. */
+/** Shrinks a failing plan and prints the command that runs the result. */
 async function reportShrunk({ plan, verdict }: RunFailure): Promise<void> {
   console.error(`looking for a smaller plan that fails, for ${SHRINK_MS_MAX / 1000} s at most`);
   const fails = failsWith(verdict);
   const smallest = await shrunkPlan(plan.seed, scenario(), fails, SHRINK_MS_MAX);
   console.error(planText(smallest));
-  console.error(`a smaller one: make sim PLAN='${JSON.stringify(smallest)}'`);
+  console.error(`shrunk plan: make sim PLAN='${JSON.stringify(smallest)}'`);
 }
 
 function commit(): string {
@@ -164,7 +164,7 @@ function report(failure: RunFailure): void {
   const what = values.plan === undefined ? `SEED=${plan.seed}${from}` : `PLAN='${values.plan}'`;
   const how = `make sim ${what}`;
   console.error(`${verdict} failure at commit ${commit()}; reproduce it with: ${how}`);
-  if (values.plan === undefined) console.error(`and make it smaller with: ${how} SHRINK=1`);
+  if (values.plan === undefined) console.error(`shrink it with: ${how} SHRINK=1`);
 }
 
 let lastFailure: RunFailure | undefined;
@@ -173,7 +173,7 @@ else process.exit(await runAll());
 
 async function runAll(): Promise<number> {
   const plan = onePlan();
-  // A hunt for a bug counts seeds in their order.
+  // `make planted` uses --brief to find the first failing seed, so seeds must run in order.
   const isInOrder = plan !== undefined || values.brief;
   const jobs = isInOrder ? 1 : wholeNumber('--jobs', values.jobs ?? `${availableParallelism()}`);
   let exitCode = 0;
@@ -226,7 +226,7 @@ async function runAll(): Promise<number> {
     console.error(`never happened in ${covered.runs} runs: ${missing.join(', ')}`);
     exitCode = EXIT_CODES.coverage;
   }
-  // Last, where it is looked for.
+  // Print the failure last, where it is easiest to find.
   if (failure) {
     report(failure);
     if (values.shrink && values.plan === undefined) await reportShrunk(failure);

@@ -27,7 +27,7 @@ interface SimListener {
   readonly pipes: Set<SimPipe>;
 }
 
-/** The network between the nodes of a world: connections, and the faults that befall them. */
+/** The simulated network: listeners, connections and network faults. */
 export class SimNetwork implements PipeNetwork {
   readonly conditions: LinkConditions = {
     latencyMs: 0.2,
@@ -49,42 +49,42 @@ export class SimNetwork implements PipeNetwork {
   readonly #hosts = new Map<string, string>();
   readonly #listeners = new Map<string, SimListener>();
   readonly #pipes = new Set<SimPipe>();
-  /** Directions that deliver nothing, as `from>to`. */
+  /** The blocked directions, as `from>to`. */
   readonly #cuts = new Set<string>();
   #nextPort = 40_000;
   #nextPipeId = 1;
 
-  /** Between `nodes`, by name; more may join them. */
+  /** @param nodes The machines by name. More may be added later. */
   constructor(timeline: Timeline, nodes: ReadonlyMap<string, Machine>) {
     this.#timeline = timeline;
     this.nodes = nodes;
     this.#random = timeline.networkRandom;
   }
 
-  /** Changes the conditions of all links; returns what ends the change. Changes may overlap. */
+  /** Changes the conditions of all links until the returned function is called. Changes may overlap. */
   disturb(change: Partial<LinkConditions>): () => void {
     return this.#disturbances.begin(change);
   }
 
-  /** Another host name of a node, beside its own name. */
+  /** Adds a host name alias for a node. */
   registerHost(host: string, nodeName: string): void {
     this.#hosts.set(host, nodeName);
   }
 
-  /** Nothing passes between the two sets, in either direction, until healed. Connections become half-open. */
+  /** Partitions two sets of nodes until `heal` is called. Their connections become half-open. */
   cut(left: Nodes, right: Nodes): void {
     this.cutOneWay(left, right);
     this.cutOneWay(right, left);
   }
 
-  /** Nothing passes from the first set to the second. */
+  /** Blocks traffic from the first set of nodes to the second. */
   cutOneWay(from: Nodes, to: Nodes): void {
     for (const pair of pairsOf(from, to)) this.#cuts.add(pair);
     this.#timeline.trace.add(`cut ${from} > ${to}`);
     for (const pipe of this.#pipes) pipe.cutsChanged();
   }
 
-  /** Ends the cuts between two sets in both directions, or all cuts. Connections that still stand go on. */
+  /** Heals the partition between two sets, or all partitions. Connections that have not timed out resume. */
   heal(left?: Nodes, right?: Nodes): void {
     if (left === undefined || right === undefined) this.#cuts.clear();
     else for (const pair of [...pairsOf(left, right), ...pairsOf(right, left)]) this.#cuts.delete(pair);
@@ -106,8 +106,8 @@ export class SimNetwork implements PipeNetwork {
   }
 
   /**
-   * One side of every connection between two nodes forgets it, and the other is not told: what that sends vanishes, until
-   * it hears nothing for long. Returns how many connections there were.
+   * Silently drops one end of every connection between two nodes. Data from the other end is lost until that
+   * end times out. Returns the number of affected connections.
    */
   forgetOneSide(forgets: string, other: string): number {
     const pipes = [...this.#pipes].filter((pipe) => pipe.connects(forgets, other));
@@ -115,8 +115,8 @@ export class SimNetwork implements PipeNetwork {
   }
 
   /**
-   * Keeps messages under way that one node sends over its present connections to another, until `arrive`. Before that,
-   * `giveUp` has the node close the connections, so that it asks over new ones meanwhile.
+   * Holds back the messages on the caller's current connections until `arrive` is called. `giveUp` closes
+   * those connections on the caller's side, so that it retries on new ones first.
    */
   strand(caller: string, called: string): { giveUp(): void; arrive(): void } {
     const pipes = [...this.#pipes].filter((pipe) => pipe.wasOpenedBy(caller, called));
@@ -134,17 +134,17 @@ export class SimNetwork implements PipeNetwork {
     };
   }
 
-  /** Resets every connection between two nodes, both sides notice soon. */
+  /** Resets every connection between two nodes. */
   resetConnections(left: string, right: string): void {
     for (const pipe of [...this.#pipes]) {
       if (pipe.connects(left, right)) pipe.reset('injected reset');
     }
   }
 
-  /** Sends an HTTP request to a node and returns its answer. No link carries it, so no fault befalls it. */
+  /** Calls a node's HTTP handler directly, bypassing network faults. */
   async http(node: string, port: number, request: SimHttpRequest): Promise<HttpResponse> {
     const onHttp = this.#listeners.get(`${node}:${port}`)?.options.onHttp;
-    if (!onHttp) throw new Error(`nothing answers HTTP at ${node}:${port}`);
+    if (!onHttp) throw new Error(`no HTTP listener at ${node}:${port}`);
     const { method = 'GET', url, headers = {}, body = new Uint8Array(0) } = request;
     return onHttp({
       method,
@@ -167,7 +167,7 @@ export class SimNetwork implements PipeNetwork {
     };
   }
 
-  /** A node's process ended (called by the node). With the power gone, nobody tells its peers. */
+  /** Called when a node's process exits. After a power loss, its peers get no reset. */
   nodeStopped(node: Machine, kind: 'process' | 'power'): void {
     for (const [key, listener] of this.#listeners) {
       if (listener.owner.node === node) this.#listeners.delete(key);
@@ -177,14 +177,14 @@ export class SimNetwork implements PipeNetwork {
     }
   }
 
-  /** The machine is up again: it answers old connections with a reset (called by the node). */
+  /** Called when a machine restarts. Resets its old connections. */
   nodeStarted(node: Machine): void {
     for (const pipe of [...this.#pipes]) {
       if (pipe.touches(node.name)) pipe.sideDied(node.name, 'process');
     }
   }
 
-  /** A node was paused or resumed: its peers hear nothing, or hear from it again (called by the node). */
+  /** Called when a node is paused or resumed. */
   nodePaused(node: Machine): void {
     for (const pipe of this.#pipes) if (pipe.touches(node.name)) pipe.cutsChanged();
   }
@@ -233,7 +233,10 @@ export class SimNetwork implements PipeNetwork {
     return pipe.connection('a');
   }
 
-  /** The handshake reached the target: the accepting side, a refusal, or `undefined` for silence. */
+  /**
+   * Handles a connection attempt. Returns the accepting side, a refusal, or undefined if the target is
+   * powered off.
+   */
   #accept(
     pipe: SimPipe,
     from: string,

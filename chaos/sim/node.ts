@@ -6,16 +6,16 @@ import type { SimNetwork } from './network.ts';
 import type { SimLogLine, Timeline } from './timeline.ts';
 
 /**
- * One machine: a disk that outlives crashes, a clock with an offset, and at most one process at a time.
- * `platform` belongs to the running process; after a crash, `restart()` hands out that of the next one.
+ * A simulated machine with a persistent disk, its own clock and at most one process. `platform` belongs to
+ * the running process. After a crash, `restart()` returns the platform of the next process.
  */
 export class SimNode implements Machine {
   readonly name: string;
   readonly disk: SimDisk;
-  /** The wall clock of this machine runs ahead of the world's by this much; change it to make it jump. */
+  /** The offset of this machine's wall clock. Change it to simulate a clock jump. */
   wallOffsetMs = 0;
   readonly crashes: Error[] = [];
-  /** Called when the process is gone, or the power with it. */
+  /** Called after a process crash or power loss. */
   onCrash: ((kind: 'process' | 'power') => void) | undefined;
   /** The speed of its clocks, set with `drift`. */
   #clockRate = 1;
@@ -59,7 +59,7 @@ export class SimNode implements Machine {
     return this.#platform;
   }
 
-  /** From now on the clocks of this machine run `rate` times as fast as the world's (1: exactly). */
+  /** Makes this machine's clocks run at `rate` times the speed of virtual time. */
   drift(rate: number): void {
     this.#clockMs = this.#monotonicMs();
     this.#clockSetAtMs = this.#timeline.nowMs;
@@ -71,7 +71,7 @@ export class SimNode implements Machine {
     this.#die('process');
   }
 
-  /** Cuts the power: unsynced data is lost (in parts, by seed), and peers hear nothing. */
+  /** Powers the machine off. A random part of the unsynced data is lost, and peers are not notified. */
   powerLoss(): void {
     this.#die('power');
   }
@@ -87,7 +87,7 @@ export class SimNode implements Machine {
     return this.#platform;
   }
 
-  /** Freezes the process (SIGSTOP) while clocks go on; what happens to it waits for `resume`. */
+  /** Pauses the process (SIGSTOP). Its clocks keep running, and its events are deferred until `resume`. */
   pause(): void {
     this.#paused = true;
     this.#network.nodePaused(this);
@@ -145,7 +145,8 @@ export class SimNode implements Machine {
         monotonicMs: () => this.#monotonicMs(),
       },
       timers: {
-        // Node.js waits for a millisecond at least, so a clock that rounds to just before a deadline does no harm.
+        // Wait at least 1 ms, as Node.js does, so that rounding just before a deadline cannot cause a busy
+        // loop.
         set: (delayMs, fn) => schedule(Math.max(1, delayMs) / this.#clockRate, 'timer', fn),
         clear: ({ timer }) => {
           if (timer !== undefined) timeline.cancel(timer as SimEvent);

@@ -3,44 +3,44 @@ import type { Incarnation } from './event.ts';
 
 export type SideName = 'a' | 'b';
 
-/** The parts of one end of a connection. */
+/** The process and handlers at one end of a connection. */
 export interface SimSide {
   readonly owner: Incarnation;
   readonly handlers: ConnectionHandlers | undefined;
   readonly messageBytesMax: number;
-  /** On the accepting side: tells the listener, which answers with its handlers. */
+  /** On the accepting side, notifies the listener and returns its handlers. */
   readonly accept?: () => ConnectionHandlers;
 }
 
-/** Something on its way in one direction; `arrive` runs on the receiving side. */
+/** A message or control packet in transit. `arrive` runs on the receiving side. */
 export interface Frame {
   readonly label: string;
-  /** Of a message; 0 of anything else. */
+  /** The message's checksum, or 0 for a control packet. */
   readonly checksum: number;
   readonly bytes: number;
   readonly dueMs: number;
   readonly arrive: () => void;
 }
 
-/** One end of a pipe and what it sent that has not arrived yet. */
+/** One end of a connection, with its outgoing frames in transit. */
 export class End {
   readonly name: SideName;
   readonly nodeName: string;
   side: SimSide | undefined;
   handlers: ConnectionHandlers | undefined;
-  /** `closing`: closed here, and its `onClose` is on its way. */
+  /** `closing` means that this end was closed locally and `onClose` has not run yet. */
   state: 'connecting' | 'open' | 'closing' | 'closed' = 'connecting';
   reading = true;
-  /** Sent by this end, in order of arrival. */
+  /** Frames in transit from this end, in delivery order. */
   outgoing: Frame[] = [];
   outgoingBytes = 0;
   lastDueMs = 0;
-  /** Messages sent before the connection stood. */
+  /** Messages sent before the connection was established. */
   readonly unsent: (readonly Uint8Array[])[] = [];
-  /** Counts the times that this end began or ceased to hear nothing from its peer. */
+  /** Incremented whenever `silent` changes, to invalidate pending timeouts. */
   silence = 0;
   silent = false;
-  /** Which way its frames travel, for the trace. */
+  /** Identifies the direction and connection in the trace. */
   route = '';
   pump: () => void = () => {};
 
@@ -49,7 +49,7 @@ export class End {
     this.nodeName = nodeName;
   }
 
-  /** Loses all frames under way but the first `kept`. */
+  /** Drops all frames in transit except the first `kept`. */
   drop(kept: number): void {
     for (const frame of this.outgoing.splice(kept)) this.outgoingBytes -= frame.bytes;
   }

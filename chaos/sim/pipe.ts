@@ -12,7 +12,7 @@ export interface PipeNetwork {
   readonly links: Links;
   readonly nodes: ReadonlyMap<string, Machine>;
   isCut(from: string, to: string): boolean;
-  /** Both ends are closed. */
+  /** Called when both ends are closed. */
   forget(pipe: SimPipe): void;
 }
 
@@ -24,23 +24,26 @@ export interface SimPipeOptions {
   readonly caller: SimSide;
   readonly remote: string;
   readonly targetName: string;
-  /** Messages may arrive twice. */
+  /** True if messages on this connection may be duplicated. */
   readonly mayRepeat: boolean;
 }
 
-/** One message in so many is looked at again on arrival, for a sender that changed what it had sent. */
+/** One message in this many is checksummed again on arrival, to detect senders that modify a sent buffer. */
 const SENDS_PER_CHECK = 8;
 
-/** One simulated connection: end `a` dialed, end `b` accepted. Each direction is a queue that cuts can stall. */
+/**
+ * A simulated connection from end `a` (the caller) to end `b`. Each direction is a queue that faults can
+ * stall.
+ */
 export class SimPipe {
   readonly id: number;
-  /** The caller's messages do not get through for now. */
+  /** True while the caller's messages are held back. */
   isStranded = false;
   readonly #options: SimPipeOptions;
   readonly #timeline: Timeline;
   readonly #a: End;
   readonly #b: End;
-  /** A reset is on its way, or one side has forgotten: nothing sent from now on arrives. */
+  /** True after a reset or after one end has dropped the connection. New messages are discarded. */
   #broken = false;
   #sent = 0;
   #hasRepeated = false;
@@ -94,7 +97,7 @@ export class SimPipe {
     };
   }
 
-  /** Dialing: the request travels, is accepted or refused, and the answer travels back. */
+  /** Simulates the round trip that establishes or refuses the connection. */
   handshake(accept: () => { side: SimSide } | { refusal: CloseReason } | undefined): void {
     const [a, b] = [this.#a, this.#b];
     this.#transmit(a, 'syn', 100, () => {
@@ -123,7 +126,7 @@ export class SimPipe {
     this.#timeline.schedule(connectTimeoutMs, 'connect timeout', expire, this.#options.caller.owner);
   }
 
-  /** Closes in order: what was sent before still arrives. */
+  /** Closes the connection gracefully. Messages that were already sent still arrive. */
   close(name: SideName, reason = 'closed'): void {
     const end = this.#end(name);
     if (end.state === 'closing' || end.state === 'closed' || end.side?.owner.alive !== true) return;
@@ -144,7 +147,7 @@ export class SimPipe {
     }
   }
 
-  /** One side loses the connection, and the other is not told. Returns whether it stood. */
+  /** Drops one end without notifying the other. Returns true if the connection was open. */
   forgetSide(nodeName: string): boolean {
     const end = this.#a.nodeName === nodeName ? this.#a : this.#b;
     if (end.state !== 'open' || this.#broken) return false;
@@ -156,12 +159,12 @@ export class SimPipe {
     return true;
   }
 
-  /** A node at one end stopped. Its kernel sends a reset, unless the power went too. */
+  /** Handles the exit of a process at one end. Its kernel sends a reset, unless the machine lost power. */
   sideDied(nodeName: string, kind: 'process' | 'power'): void {
     const end = this.#a.nodeName === nodeName ? this.#a : this.#b;
     const peer = this.#peer(end);
     if (end.side === undefined && peer.nodeName !== nodeName) {
-      // Nobody accepted yet: who is there when the request arrives will answer.
+      // The connection is not accepted yet, so a restarted process may still accept it.
       this.cutsChanged();
       return;
     }
@@ -176,7 +179,7 @@ export class SimPipe {
     this.cutsChanged();
   }
 
-  /** Something between the two nodes was cut, healed, paused or resumed. */
+  /** Resumes delivery and updates timeouts after a partition, heal, pause or resume. */
   cutsChanged(): void {
     this.#watchSilence();
     for (const end of [this.#a, this.#b]) {
@@ -213,7 +216,7 @@ export class SimPipe {
     };
     this.#hasRepeated ||= isRepeated;
     for (let copies = underWay; copies > 0; copies -= 1) {
-      // A copy each, since a receiver may write into what it got.
+      // Deliver a separate copy each time, because a receiver may modify the buffer.
       const bytes = this.#corruptByChance(concatenate(parts));
       this.#transmit(end, 'message', bytes.length, () => arrive(bytes), sum);
     }
@@ -237,7 +240,7 @@ export class SimPipe {
     end.handlers?.onMessage(this.#split(bytes));
   }
 
-  /** Receivers may rely on no part boundary, so some messages arrive cut elsewhere. */
+  /** Splits some messages at random positions, since receivers must not rely on chunk boundaries. */
   #split(bytes: Uint8Array): Uint8Array[] {
     const random = this.#options.random;
     if (!random.chance(0.25)) return [bytes];
@@ -246,7 +249,7 @@ export class SimPipe {
     return [bytes.subarray(0, first), bytes.subarray(first, second), bytes.subarray(second)];
   }
 
-  /** Puts a frame on its way, behind all that this end sent before. */
+  /** Queues a frame for delivery, normally after the earlier frames from this end. */
   #transmit(end: End, label: string, bytes: number, arrive: () => void, checksum = 0): void {
     const { reorderRate } = this.#options.network.conditions;
     const random = this.#options.random;
@@ -258,7 +261,7 @@ export class SimPipe {
       end.outgoing.splice(random.between(0, end.outgoing.length), 0, frame);
     else end.outgoing.push(frame);
     end.outgoingBytes += bytes;
-    // The messages before it have it looked at when they arrive.
+    // Only the head of the queue needs a timer. Its delivery schedules the next frame.
     if (end.outgoing[0] === frame) this.#schedulePump(end, dueMs - this.#timeline.nowMs);
   }
 
@@ -271,7 +274,7 @@ export class SimPipe {
     this.#timeline.schedule(delayMs, 'net', end.pump, owner, end.route);
   }
 
-  /** Delivers the first frame, if it is due and nothing is in its way. */
+  /** Delivers the first frame if it is due and the link is not blocked. */
   #pump(end: End): void {
     const peer = this.#peer(end);
     const frame = end.outgoing[0];
@@ -308,7 +311,7 @@ export class SimPipe {
     return Math.max(0, end.outgoingBytes + unsentBytes - this.#options.network.conditions.windowBytes);
   }
 
-  /** This end gives up; its peer learns of it, if anything still reaches it. */
+  /** Closes this end immediately and sends a reset to the peer. */
   #abort(end: End, reason: CloseReason): void {
     const peer = this.#peer(end);
     const told: CloseReason =
@@ -320,7 +323,7 @@ export class SimPipe {
     this.#transmit(end, 'rst', 0, () => this.#finish(peer, told));
   }
 
-  /** The last thing that an end hears. */
+  /** Marks an end as closed and calls its `onClose` handler. */
   #finish(end: End, reason: CloseReason): void {
     if (end.state === 'closed') return;
     end.state = 'closed';
@@ -329,7 +332,7 @@ export class SimPipe {
     end.handlers?.onClose(reason);
   }
 
-  /** Closed while connecting: the accepting side, if there is one already, sees a reset. */
+  /** Cancels a connection attempt. If it was already accepted, the other side sees a reset. */
   #abandon(): void {
     const b = this.#b;
     this.#transmit(this.#a, 'rst', 0, () => {
@@ -339,7 +342,7 @@ export class SimPipe {
     });
   }
 
-  /** Pings are not simulated; what they bring about is: an end that hears nothing for long gives up. */
+  /** Times out an end whose peer is unreachable. This models ping timeouts without simulating the pings. */
   #watchSilence(): void {
     for (const end of [this.#a, this.#b]) {
       const peer = this.#peer(end);

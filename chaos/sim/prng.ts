@@ -1,6 +1,6 @@
 /**
- * The simulator's only source of chance: sfc32, seeded from text. Each concern (network, one disk, one node's
- * ids, ...) forks its own stream, so that a change in one concern does not shift the numbers of every other.
+ * The simulator's only source of randomness: sfc32, seeded from a string. Each component (the network, a
+ * disk, a node) forks its own stream, so that a change in one does not alter the numbers of the others.
  */
 export class Prng {
   readonly #seed: string;
@@ -15,7 +15,7 @@ export class Prng {
     for (let round = 0; round < 12; round += 1) this.#next();
   }
 
-  /** An independent stream, the same for the same label. */
+  /** Returns an independent stream that is determined by this seed and the label. */
   fork(label: string): Prng {
     return new Prng(`${this.#seed}/${label}`);
   }
@@ -34,7 +34,7 @@ export class Prng {
     return probability > 0 && this.float() < probability;
   }
 
-  /** Exponentially distributed with the given mean: mostly small, now and then large. */
+  /** Returns an exponentially distributed number with the given mean. */
   exponential(mean: number): number {
     return mean === 0 ? 0 : -Math.log(1 - this.float()) * mean;
   }
@@ -68,7 +68,7 @@ export class Prng {
   }
 }
 
-/** Three 32-bit words from a text (FNV-1a with different starts, then mixed as in murmur3). */
+/** Hashes a string into three 32-bit words, using FNV-1a with different offsets and the murmur3 finalizer. */
 function hashText(text: string): [number, number, number] {
   const words = [0x811c9dc5, 0x9e3779b9, 0x85ebca6b].map((start) => {
     let hash = start;

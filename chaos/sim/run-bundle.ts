@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process';
 import { EXEC_ARGV } from './jobs.ts';
 
-/** Runs a bundle of the simulator in a process of its own, with V8 set up for it. */
+/** Runs a simulator bundle in a child process with the simulator's V8 flags. */
 export function runBundle(
   bundle: string,
   args: readonly string[],

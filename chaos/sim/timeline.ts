@@ -6,7 +6,7 @@ import { takeTurns } from './turns.ts';
 
 export interface TimelineOptions {
   readonly seed: number | string;
-  /** Of the disks alone, and of the network alone; drawn from `seed` by default. */
+  /** Separate seeds for the disks and the network. By default they are derived from `seed`. */
   readonly diskSeed?: number;
   readonly networkSeed?: number;
   /** The wall clock at the start; the same for all nodes until their offsets are set. */
@@ -25,10 +25,10 @@ export interface SimLogLine {
   readonly message: string;
 }
 
-/** More events than this at one virtual moment is a busy loop, which in real time would hang a node. */
+/** More events than this at one virtual instant indicate a busy loop, which would hang a real node. */
 const EVENTS_AT_ONE_MOMENT_MAX = 50_000;
 
-/** Time and order: whatever happens in a world is an event here, and one follows the other. */
+/** The simulator's event loop. It owns virtual time and runs events one at a time. */
 export class Timeline {
   readonly seed: string;
   readonly random: Prng;
@@ -37,8 +37,8 @@ export class Timeline {
   readonly startWallMs: number;
   readonly trace: Trace;
   /**
-   * Called after every event and its microtasks with whom it happened to: the place for invariant checks. A throw ends
-   * the run.
+   * Hooks for invariant checks, called with the affected process after each event and its microtasks. An
+   * exception fails the run.
    */
   readonly onAfterEvent: ((happenedTo: Incarnation | undefined) => void)[] = [];
   readonly log: SimLogLine[] = [];
@@ -49,9 +49,9 @@ export class Timeline {
   #nowMs = 0;
   #nextEventId = 1;
   #eventsAtThisMoment = 0;
-  /** An event has begun and may have microtasks left. */
+  /** True from the start of an event until its microtasks have run. */
   #isHappening = false;
-  /** The process that it happens to. */
+  /** The process that owns the current event. */
   #running: Incarnation | undefined;
   #failure: { readonly error: unknown } | undefined;
 
@@ -66,7 +66,7 @@ export class Timeline {
     this.#logLinesMax = options.logLinesMax ?? 2000;
   }
 
-  /** Virtual milliseconds since the start of the world. */
+  /** Virtual milliseconds since the start of the simulation. */
   get nowMs(): number {
     return this.#nowMs;
   }
@@ -75,7 +75,7 @@ export class Timeline {
     return this.trace.hash;
   }
 
-  /** Schedules an event. With an `owner` it only happens while that incarnation lives and is not paused. */
+  /** Schedules an event. It is dropped if `owner` has exited, and deferred while `owner` is paused. */
   schedule(delayMs: number, label: string, run: () => void, owner?: Incarnation, detail = ''): SimEvent {
     if (!(delayMs >= 0)) throw new Error(`delay ${delayMs} of event ${label} is not a duration`);
     const event: SimEvent = {
@@ -93,13 +93,12 @@ export class Timeline {
     return event;
   }
 
-  /** The event will not happen. */
   cancel(event: SimEvent): void {
     event.cancelled = true;
     this.#queue.remove(event);
   }
 
-  /** Runs the next event and drains the microtasks it caused; false when nothing is left to happen. */
+  /** Runs the next event and its microtasks. Returns false if the queue was empty. */
   async step(): Promise<boolean> {
     let stepsLeft = 1;
     let isEmpty = false;
@@ -120,7 +119,7 @@ export class Timeline {
     this.#nowMs = Math.max(this.#nowMs, untilMs);
   }
 
-  /** Runs until `condition` holds after an event; false when `timeoutMs` of virtual time passed first. */
+  /** Runs until `condition` is true. Returns false if `timeoutMs` of virtual time passes first. */
   async runUntil(condition: () => boolean, timeoutMs: number): Promise<boolean> {
     const deadlineMs = this.#nowMs + timeoutMs;
     let isMet = false;
@@ -151,7 +150,7 @@ export class Timeline {
     return settled();
   }
 
-  /** Keeps a line of a node's log; the newest are in `log`. */
+  /** Records a node's log line in the trace and in `log`, which keeps only the most recent lines. */
   addLogLine(line: SimLogLine): void {
     this.trace.add(line.message, this.#nowMs);
     this.trace.add(line.level);
@@ -161,7 +160,7 @@ export class Timeline {
     for (const watch of this.onLogLine) watch(line);
   }
 
-  /** Turns that each begin an event, or end the run by returning false; each sees the one before completed. */
+  /** Calls `turn` until it returns false. Each call may start an event, which completes before the next call. */
   async #takeTurns(turn: () => boolean): Promise<void> {
     const restore = this.#watchRejections();
     try {
@@ -174,7 +173,7 @@ export class Timeline {
     }
   }
 
-  /** Begins the next event that happens to anybody, unless that lies behind the deadline. */
+  /** Starts the next runnable event. Returns false if none is due by the deadline. */
   #beginNext(deadlineMs: number): boolean {
     for (;;) {
       const next = this.#queue.peek();
@@ -184,7 +183,7 @@ export class Timeline {
     }
   }
 
-  /** False when the event does not happen, or not yet. */
+  /** Runs an event. Returns false if it was dropped or deferred. */
   #begin(event: SimEvent): boolean {
     const owner = event.owner;
     if (event.cancelled || (owner !== undefined && !owner.alive)) return false;
@@ -204,7 +203,7 @@ export class Timeline {
     return true;
   }
 
-  /** The microtasks of an event have run: now the world can be looked at. */
+  /** Completes an event after its microtasks have run: rethrows its error or calls the hooks. */
   #end(): void {
     const failure = this.#failure;
     this.#failure = undefined;
@@ -227,7 +226,7 @@ export class Timeline {
     }
   }
 
-  /** An error nobody caught would end a real process: it fails the run, unless its node is dead already. */
+  /** An uncaught error would crash a real process, so it fails the run unless the node is already dead. */
   #fail(error: unknown): void {
     if (error instanceof SimCrash || this.#running?.alive === false) return;
     this.#failure ??= { error };

@@ -1,15 +1,15 @@
 import { crc32 } from 'node:zlib';
 import type { SimEvent } from './event.ts';
 
-/** The bits of a number, as two words. */
+/** Two views of one buffer, for reading the bits of a double as 32-bit words. */
 const float = new Float64Array(1);
 const words = new Uint32Array(float.buffer);
 
 /**
- * A running hash over everything that happened in a world, to prove that a seed replays to the bit; and the last
- * lines of it in clear, to find the first difference when it does not.
+ * A running hash of all events, which verifies that a seed replays exactly. It can also keep the latest lines
+ * as text, to find where two runs diverge.
  *
- * It runs for every event, so it mixes numbers: a text counts by its checksum, which is worked out once.
+ * For speed it hashes only numbers. A string is represented by its cached checksum.
  */
 export class Trace {
   #low = 0;
@@ -29,22 +29,22 @@ export class Trace {
       .join('');
   }
 
-  /** The newest lines, when the world was asked to keep any. */
+  /** The most recent lines. Empty if `linesMax` is 0. */
   get lines(): readonly string[] {
     return this.#lines;
   }
 
-  /** An event begins. */
+  /** Records the start of an event. */
   event({ atMs, id, label, detail, owner }: SimEvent): void {
     this.#mixNumber(atMs);
-    // The few texts of events and their objects have sums all over the 32 bits, so two are as good as one.
+    // There are few distinct strings and their checksums are well spread, so they can share one word.
     const whom = this.#sumOf(detail) ^ Math.imul(this.#sumOf(owner?.node.name ?? ''), 0x9e3779b1);
     this.#mix(id ^ Math.imul(this.#sumOf(label), 0x85ebca77) ^ Math.imul(whom, 0xc2b2ae3d));
     this.#count += 1;
     if (this.#linesMax > 0) this.#line(`${atMs} ${id} ${label} ${detail} ${owner?.node.name ?? ''}`);
   }
 
-  /** Anything else: a text of which a run has few, and what changes about it. */
+  /** Records a custom entry. Pass variable data in `numbers`, because every distinct `text` is cached. */
   add(text: string, ...numbers: number[]): void {
     this.#mixText(text);
     for (const number of numbers) this.#mixNumber(number);
@@ -67,11 +67,11 @@ export class Trace {
 
   #mixNumber(number: number): void {
     float[0] = number;
-    // The low word of a small whole number is 0.
+    // Mix in both words, because the low word of a small integer is 0.
     this.#mix((words[0] ?? 0) ^ Math.imul(words[1] ?? 0, 0x9e3779b1));
   }
 
-  /** Two words of state, each changed by every bit of the other: the finalizer of murmur3, and FNV-1a. */
+  /** Mixes a word into the 64-bit state, using the murmur3 finalizer and FNV-1a. */
   #mix(word: number): void {
     let low = this.#low ^ word;
     low = Math.imul(low ^ (low >>> 16), 0x85ebca6b);
@@ -86,7 +86,7 @@ export class Trace {
   }
 }
 
-/** A checksum of parts as if they were one. */
+/** Returns the CRC-32 of the concatenated parts. */
 export function checksum(parts: readonly Uint8Array[]): number {
   let sum = 0;
   for (const part of parts) sum = crc32(part, sum);

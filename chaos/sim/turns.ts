@@ -1,13 +1,13 @@
-/** The number of turns asked of Node.js at once. It is small at first, since most waits are short. */
+/** Bounds on the number of immediates queued at once. Batches start small because most waits are short. */
 const ROUND_MIN = 4;
 const ROUND_MAX = 256;
 
 /**
- * Calls `turn` again and again until it returns false or throws; in between, all microtasks run and rejections that
- * nobody handles are reported.
+ * Calls `turn` until it returns false or throws. Between calls, all microtasks run and unhandled rejections
+ * are reported.
  *
- * To await one setImmediate per turn is a whole round of the event loop each, system calls included: 1.5 us. Node.js
- * does the same between the immediates of one round, so a round of many turns costs a tenth.
+ * Awaiting one `setImmediate` per call costs a full event loop iteration (1.5 µs). Node.js also drains
+ * microtasks between the immediates of one iteration, so queueing them in batches costs a tenth of that.
  */
 export function takeTurns(turn: () => boolean): Promise<void> {
   return new Promise((resolve, reject) => {

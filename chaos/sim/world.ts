@@ -1,9 +1,9 @@
 /**
- * The simulated platform: one process holds a whole cluster, its disks, its network and its clients, in virtual
- * time. It may import `src/platform/` and nothing else of the product, so that every layer runs on it.
+ * The simulated platform runs a whole cluster with its disks, network and clients in one process, in virtual
+ * time. It imports only `platform/` from `src/`, so every layer can run on it. The same seed always gives the
+ * same `traceHash`.
  *
- * Begin reading in `timeline.ts`, which owns time and order. Then `node.ts` (one machine and the process on it),
- * `disk.ts`, `network.ts`. A world is a function of its seed: same seed, same `traceHash`.
+ * Start with `timeline.ts` (the event loop), then read `node.ts`, `disk.ts` and `network.ts`.
  */
 import { SimNetwork } from './network.ts';
 import { SimNode } from './node.ts';
@@ -17,7 +17,7 @@ export class SimWorld extends Timeline {
     return this.#nodes.values();
   }
 
-  /** The node of that name, made (and switched on) at first use. Its name is its host name. */
+  /** Returns the machine with this host name, creating and starting it on first use. */
   node(name: string): SimNode {
     let node = this.#nodes.get(name);
     if (node === undefined) {

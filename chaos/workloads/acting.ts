@@ -3,8 +3,8 @@ import type { ClientMachine } from './client-machine.ts';
 import type { WorkloadContext } from './workload.ts';
 
 /**
- * Acts again and again on one machine, with pauses between, until stopped. An act may fail as clients of a cluster under
- * faults do; any other error fails the run.
+ * Repeats an action with random pauses until stopped. `KafkaError` and `ClientError` are expected under
+ * faults. Any other error fails the run.
  */
 export class Acting {
   #isStopped = false;
@@ -16,7 +16,7 @@ export class Acting {
     );
   }
 
-  /** An act is under way. */
+  /** True while the action is running. */
   get isActing(): boolean {
     return this.#isActing;
   }

@@ -1,14 +1,13 @@
 import { Producing } from './producing.ts';
 import { together, type WorkloadKind } from './workload.ts';
 
-/** The mean pause between two sends of a burst, and how many it has on average. */
+/** The mean pause between sends in a burst, and the mean number of sends per burst. */
 const SEND_MS = 30;
 const SENDS = 15;
 
 /**
- * A producer of the main topic that rests, and then sends faster than the cluster can acknowledge: what strikes meanwhile finds
- * several batches in flight. The pause is how long it rests. All run long it would find no more, and cost five times as much as
- * all else.
+ * Idles for `pauseMs`, then produces faster than the cluster acknowledges, so that faults hit several batches
+ * in flight. Sustaining that rate would find no more bugs and cost five times as much as the rest of the run.
  */
 export const bursts: WorkloadKind = {
   name: 'bursts',

@@ -4,14 +4,14 @@ import { together, type Workload, type WorkloadContext, type WorkloadKind } from
 
 const MEMBERS_MAX = 4;
 
-/** A second group of the main topic, whose members come and go in order; the pause is that between two of these. */
+/** A second group on the main topic. About every `pauseMs`, a member joins or leaves gracefully. */
 export const churningGroup: WorkloadKind = {
   name: 'churningGroup',
   pausesMs: [0, 0, 0, 6000],
   start: (context) => churn(context, 'movers', ['consumer']),
 };
 
-/** The same with members of the classic protocol, alone or among others: the group changes its kind with them. */
+/** Like `churningGroup`, but some or all members use the classic protocol, so the group's type can change. */
 export const mixedGroup: WorkloadKind = {
   name: 'mixedGroup',
   pausesMs: [0, 0, 6000],

@@ -21,22 +21,22 @@ import { errorIn, kafkaErrorOf, SingleRequests } from './single-requests.ts';
 import type { WorkloadContext } from './workload.ts';
 
 const SESSION_TIMEOUT_MS = 10_000;
-/** The partitions of a static member wait for so long until it is back. */
+/** A static member keeps its partitions for this long while it is away. */
 const STATIC_SESSION_TIMEOUT_MS = 45_000;
 const REBALANCE_TIMEOUT_MS = 15_000;
 const RETRY_MS = 200;
 
-/** With these a member learns that the group has gone on without it. */
+/** Errors that mean that the member was removed from the group. */
 const EXPELLED: ReadonlySet<string> = new Set([
   'UNKNOWN_MEMBER_ID',
   'ILLEGAL_GENERATION',
   'FENCED_INSTANCE_ID',
 ]);
 
-/** The number of partitions that the leader of each group dealt out last, whichever process that was. */
+/** The number of partitions in each group's latest assignment, shared by all its members. */
 const dealtOut = new WeakMap<WorkloadContext, number>();
 
-/** Its place in one generation of the group. */
+/** The member's role and partitions in one generation. */
 interface Place {
   readonly isLeader: boolean;
   readonly generationId: number;
@@ -44,15 +44,15 @@ interface Place {
 }
 
 /**
- * A member that speaks the classic protocol as Kafka's older consumers do: it gives everything up before it joins
- * again, and the one that leads gives each an equal part. It reads by a consumer of ours without a group.
+ * A member that uses the classic group protocol with eager rebalancing, like Kafka's older consumers. The
+ * group leader assigns partitions evenly. Records are read by a consumer without a group.
  */
 export class ClassicMember extends MemberProcess {
   readonly ended: Promise<void>;
   readonly #context: WorkloadContext;
   readonly #requests: SingleRequests;
   readonly #consumer: Consumer<Uint8Array, string>;
-  /** The last request of each API that got no answer, by which the member asks again in the next generation. */
+  /** For each API, the last request that got no response. It is resent in a later generation. */
   readonly #unanswered = new Map<number, { readonly generationId: number; again(): Promise<unknown> }>();
   #memberId = '';
   #coordinator: string;
@@ -111,7 +111,7 @@ export class ClassicMember extends MemberProcess {
     const { generationId, memberId } = joined;
     const assignments = joined.leader === memberId && !joined.skipAssignment ? this.#assign(joined) : [];
     const protocol = { protocolType: null, protocolName: null };
-    // The coordinator names no leader where it assigns by itself. There it takes commits of the epoch before (KIP-1251).
+    // With server-side assignment there is no leader, and commits of the previous epoch are valid (KIP-1251).
     const isAlone = joined.leader !== '';
     if (isAlone) await this.#repeat(SyncGroup, generationId);
     const request = { ...this.#ids, ...protocol, generationId, assignments };
@@ -124,7 +124,7 @@ export class ClassicMember extends MemberProcess {
     return { isLeader: joined.leader === memberId, generationId, partitions };
   }
 
-  /** Deals out all partitions that it knows of, one by one; to static members in the order of their names. */
+  /** Assigns partitions round-robin. Static members are ordered by instance id. */
   #assign({ members }: JoinGroupResponse) {
     const { topic } = this.#context;
     const count = this.#partitionCount();
@@ -145,7 +145,7 @@ export class ClassicMember extends MemberProcess {
     return image().topicByName(topic.name)?.partitions.length ?? 0;
   }
 
-  /** Reads on where the group has committed. */
+  /** Assigns the partitions to the consumer and seeks to the committed offsets. */
   async #begin({ generationId, partitions }: Place): Promise<void> {
     const { image, topic } = this.#context;
     this.history.assigned(partitions, generationId);
@@ -168,7 +168,7 @@ export class ClassicMember extends MemberProcess {
     }
   }
 
-  /** Reads, commits now and then, and says that it lives. Returns false once it has to join again. */
+  /** Polls, sometimes commits, and sends a heartbeat. Returns false if the member must rejoin. */
   async #goOn(place: Place): Promise<boolean> {
     const { pauseMs } = this.#context;
     const { generationId, partitions } = place;
@@ -178,7 +178,7 @@ export class ClassicMember extends MemberProcess {
     const beat = await this.#ask(Heartbeat, { ...this.#ids, generationId }).catch(kafkaErrorOf);
     const error = beat instanceof KafkaError ? beat : errorIn(beat);
     if (error && EXPELLED.has(error.code)) throw error;
-    // As in Kafka's consumers, the leader watches the topics, and joins again when there are more partitions.
+    // As in Kafka's consumers, the leader triggers a rebalance when partitions are added.
     if (place.isLeader && this.#partitionCount() !== dealtOut.get(this.#context)) return false;
     return error?.code !== 'REBALANCE_IN_PROGRESS';
   }
@@ -219,14 +219,14 @@ export class ClassicMember extends MemberProcess {
     }
   }
 
-  /** Some clients send a request again as it was, whatever generation they are in by then. It must be refused. */
+  /** Resends a request from an earlier generation, as some clients do. The coordinator must reject it. */
   async #repeat({ key }: { readonly key: number }, generationId: number): Promise<void> {
     const request = this.#unanswered.get(key);
     this.#unanswered.delete(key);
     if (request && request.generationId !== generationId) await request.again().catch(kafkaErrorOf);
   }
 
-  /** Asks the coordinator; after a failure, the next request goes to any node, which may be the one. */
+  /** Sends a request to the presumed coordinator. After a failure, the next request goes to a random node. */
   async #ask<Request, Response>(api: Api<Request, Response>, request: Request): Promise<Response> {
     const url = this.#coordinator;
     const timeoutMs = api.key === JoinGroup.key ? 2 * REBALANCE_TIMEOUT_MS : undefined;

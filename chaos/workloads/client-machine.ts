@@ -12,7 +12,7 @@ export class ClientMachine {
   readonly #onTruncated: (lost: ClientEvents['truncated']) => void;
   readonly #sasl: SaslOptions | undefined;
 
-  /** `onTruncated` is told whenever a log lost records that one of the clients had read. */
+  /** @param onTruncated Called when a log has lost records that one of the clients had read. */
   constructor(
     world: SimWorld,
     name: string,
@@ -26,26 +26,26 @@ export class ClientMachine {
     this.#onTruncated = onTruncated;
   }
 
-  /** The present process, as it is called in a history: a restarted one is another. */
+  /** The name of the current process in the history. It changes with each restart. */
   get processName(): string {
     return `${this.machine.name}/${this.machine.incarnation.number}`;
   }
 
-  /** Makes a client that logs in as the user of this machine, if there is one, or as another. */
+  /** Creates a client that authenticates with `sasl`, which defaults to this machine's credentials. */
   client(sasl = this.#sasl): OdradekClient {
     const { network, clock, timers, random, logger } = this.machine.platform;
     const options = { bootstrap: this.#bootstrap, clientId: this.machine.name, ...(sasl && { sasl }) };
     const ports = { dialer: network, clock, timers, random, logger, digests: nodeDigests };
     const client = new OdradekClient(options, ports);
     client.on('truncated', this.#onTruncated);
-    // No fault restores or replaces the cluster. A client that believes so may write its records twice.
+    // No fault restores or replaces the cluster, so this event is a false alarm that could cause duplicates.
     client.on('clusterReset', ({ reason }) => {
       this.machine.crashes.push(new Error(`a client takes the cluster for ${reason}`));
     });
     return client;
   }
 
-  /** The same login for single connections. */
+  /** Returns a SASL handshake with this machine's credentials, for raw connections. */
   login(): Login | undefined {
     if (!this.#sasl) return undefined;
     const scram = new ScramClient(this.#sasl, nodeDigests, this.machine.platform.random);

@@ -11,23 +11,23 @@ import { SideTopic } from './side-topic.ts';
 import type { Workload, WorkloadContext, WorkloadKind, WorkTopic } from './workload.ts';
 
 const NAME = 'compacted';
-/** Of each producer, which writes so many records. */
+/** Each producer uses `KEYS` keys and is replaced after `WRITES` records. */
 const KEYS = 8;
 const WRITES = 100;
 const READ_PAUSE_MS = 3000;
 const POLL_MS = 500;
 const READ_BYTES = 1_000_000;
 /**
- * A reader may come by an old value on one leader, and learn nothing of its deletion from the next, where both are
- * gone. Whoever reads again must be right in the end.
+ * A reader can see an old value on one leader and miss its tombstone on the next, where compaction has
+ * removed both. A mismatch therefore counts only if it persists over this many reads.
  */
 const READS_MAX = 3;
-/** It is left out that often, so that keys are deleted all the time. */
+/** The fraction of writes that are tombstones. */
 const DELETIONS = 0.3;
 
 /**
- * A topic with `cleanup.policy=compact`: a model has the newest value of each key, and every reader from the start must
- * end up with it, deletions included. So must each replica's own log, which knows the producer as well.
+ * Writes to a compacted topic and tracks each key's latest value in a model. A reader from the start and
+ * every replica's log must match the model, including deletions. Replicas must also agree on producer state.
  */
 export const compacted: WorkloadKind = {
   name: NAME,
@@ -62,7 +62,7 @@ class Compacted implements Workload {
     let producer = connect();
     this.#writing = new Acting(context, writer, async () => {
       const { random } = context;
-      // The log must go on to know those that write no more.
+      // Replace the producer regularly, to check that compaction keeps the state of idle producers.
       const term = Math.floor(this.#count / WRITES);
       if (this.#count % WRITES === 0) producer = connect();
       const place = term * KEYS + random.between(0, KEYS - 1);
@@ -71,7 +71,7 @@ class Compacted implements Workload {
       const value = random.chance(DELETIONS) ? null : `${key} ${number} ${'x'.repeat(random.between(0, 60))}`;
       this.#model.begin(key, value);
       if (value === null && random.chance(0.5)) this.#model.leave(place);
-      // Nobody waits here: several batches are in flight.
+      // Do not await the send, so that several batches are in flight.
       producer.send({ topic: topic.name, partition: partitionOf(key), key, value }).then(
         () => this.#model.end(key),
         (error: unknown) => {
@@ -89,11 +89,11 @@ class Compacted implements Workload {
   }
 
   waitingFor(): string[] {
-    const pending = this.#model.pending.map((key) => `the writer of ${NAME} waits for the fate of ${key}`);
+    const pending = this.#model.pending.map((key) => `the writer of ${NAME} waits for the result of ${key}`);
     return this.#reading.isActing ? [...pending, `a reader of ${NAME} waits for records`] : pending;
   }
 
-  /** Each replica has compacted its log by itself. Still all must have the newest values, and know the producers. */
+  /** Replicas compact independently. Checks that all have the latest values and the same producer state. */
   async lookAtTheEnd(): Promise<void> {
     const expected = this.#model.settled();
     const sequences = new Map<string, string>();
@@ -104,7 +104,7 @@ class Compacted implements Workload {
       if (logs.length === 0) continue;
       const found = new Map<string, string>();
       for (const { log } of logs) await readLog(log as unknown as PartitionLog, found);
-      // With more than three nodes, one may have a single partition.
+      // With more than three nodes, a node may host only one of the partitions.
       const own = [...expected].filter(([key]) =>
         logs.some(({ partition }) => partition === partitionOf(key)),
       );
@@ -145,7 +145,7 @@ class Compacted implements Workload {
     }
   }
 
-  /** Returns the table that a fresh consumer has once it is behind all that was there when it began. */
+  /** Builds a key-value table by reading the topic up to its current end with a new consumer. */
   async #readAll(machine: ClientMachine): Promise<Map<string, string>> {
     const client = machine.client();
     const all = Array.from({ length: this.#topic.partitions }, (_, partition) => ({

@@ -5,10 +5,10 @@ import { together, type WorkloadKind } from './workload.ts';
 
 const NAMES = ['gzip', 'snappy', 'lz4', 'zstd'] as const;
 
-// Loaded before any run: to load one takes real time, and that of a run is simulated.
+// Load the codecs up front, because loading takes real time and runs use virtual time.
 for (const name of NAMES) setCodec(COMPRESSION[name], await javascriptCodecs(COMPRESSION[name]));
 
-/** A producer of compressed batches beside those of the main topic. */
+/** An additional producer that writes compressed batches to the main topic. */
 export const compressed: WorkloadKind = {
   name: 'compressed',
   pausesMs: [0, 0, 0, 2000],

@@ -3,7 +3,7 @@ import type { Workload, WorkloadContext, WorkloadKind } from './workload.ts';
 
 const RETENTION_BYTES = '20000';
 
-/** The settings of the main topic change: how large segments are, how much of it is kept, and how many replicas it takes to write. */
+/** Changes the main topic's `segment.bytes`, `retention.bytes` and `min.insync.replicas`. */
 export const configs: WorkloadKind = {
   name: 'configs',
   pausesMs: [0, 0, 10_000],
@@ -23,7 +23,7 @@ class Configs implements Workload {
         random.pick([
           { 'segment.bytes': String(random.between(2048, 16_384)) },
           { 'retention.bytes': random.pick([RETENTION_BYTES, null]) },
-          // Not 1: the last replica in sync may lose its disk.
+          // Never 1, because the only in-sync replica could lose its disk.
           { 'min.insync.replicas': random.pick(['2', '3']) },
         ]),
       ),
@@ -35,6 +35,6 @@ class Configs implements Workload {
   }
 
   waitingFor(): string[] {
-    return this.#acting.isActing ? ['who alters configs waits for an answer'] : [];
+    return this.#acting.isActing ? ['a config change waits for a response'] : [];
   }
 }

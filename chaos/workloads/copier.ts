@@ -18,28 +18,28 @@ import type { Recorder } from './recorder.ts';
 import type { WorkloadContext, WorkTopic } from './workload.ts';
 
 const ABORT_CHANCE = 0.15;
-/** After a commit it may begin anew, from the offsets that it has just committed. */
+/** The probability of leaving the group, after which the copier resumes from the committed offsets. */
 const LEAVE_CHANCE = 0.1;
-/** It takes its time within some transactions, so that more can happen to these. */
+/** Some transactions pause midway, so that faults are more likely to hit them. */
 const DWELL_CHANCE = 0.3;
 const DWELL_MS = 400;
-/** One that left the group first ends its transaction after this mean time, and as often aborts it. */
+/** The mean delay between leaving the group and committing or aborting the open transaction. */
 const LEFT_MS = 600;
-/** Between a record and the name of its copy, which is another in each transaction. */
+/** Separates a record's original value from the unique suffix of a copy. */
 const COPIED = '>';
 
 type ClientFailure = KafkaError | ClientError;
 
-/** The value that a record was written with at first, however often it was copied since. */
+/** Returns the original value of a record that may have been copied. */
 export const originOf = (value: string | null): string => value?.split(COPIED, 1)[0] ?? '';
 
 /**
- * An instance of an exactly-once job. It copies the records of each partition to the next one, in transactions that commit
- * its positions as well. Some it aborts on purpose.
+ * One instance of an exactly-once job. It copies each partition's records to the next partition and commits
+ * its offsets in the same transaction. It aborts some transactions on purpose.
  */
 export class Copier extends MemberProcess {
   readonly ended: Promise<void>;
-  /** Another process has its transactional id. It ends once it learns of that. */
+  /** True if another process has taken the transactional id. This process exits once it is fenced. */
   isReplaced = false;
   readonly #recorder: Recorder;
   readonly #image: WorkloadContext['image'];
@@ -65,7 +65,7 @@ export class Copier extends MemberProcess {
       autoOffsetReset: 'earliest',
       autoCommit: false,
       isolationLevel: 'read_committed',
-      // The checks of liveness and hand-overs are written for the shortest session.
+      // The liveness and ownership checks assume the minimum session timeout.
       sessionTimeoutMs: 6_000,
     });
     this.ended = this.#run().catch((error: unknown) => void recorder.unexpected.push(error as Error));
@@ -73,7 +73,8 @@ export class Copier extends MemberProcess {
 
   async #run(): Promise<void> {
     for (let producer = this.#connect(); ; ) {
-      // The first transaction takes the place of the process before. What that left open holds up its records and offsets.
+      // An empty transaction fences the previous process, whose open transaction would block reads and offset
+      // fetches.
       const begun = producer.transaction(() => {});
       const error = (await begun.then(() => undefined, clientErrorOf)) ?? (await this.#copyAll(producer));
       if (error?.code !== 'TRANSACTION_FENCED') continue;
@@ -93,12 +94,12 @@ export class Copier extends MemberProcess {
     });
   }
 
-  /** Copies until something fails. Then its position is past records that do not count as copied, and it gives them up. */
+  /** Copies until a transaction fails, then unsubscribes in order to rewind to the committed offsets. */
   async #copyAll(producer: TransactionalProducer): Promise<ClientFailure | undefined> {
     this.#consumer.subscribe(this.#topic.name, {
       onAssigned: (partitions) =>
         this.history.assigned(partitions, this.#consumer.groupMetadata()?.memberEpoch),
-      // It has nothing left to commit, so it does not learn whether they were still its own.
+      // Record a loss, because without a final commit the member cannot confirm that it still owned them.
       onRevoked: (partitions) => this.history.lost(partitions),
       onLost: (partitions) => this.history.lost(partitions),
     });
@@ -121,7 +122,7 @@ export class Copier extends MemberProcess {
   ): Promise<ClientFailure | undefined> {
     const sends: Unsettled[] = [];
     const record = (outcome: Outcome) => this.#record(records, sends, outcome);
-    // If its process is killed meanwhile, nobody records how the transaction ended.
+    // If the process is killed, the transaction is recorded with an unknown outcome.
     const isOver = this.#recorder.began(() => record('unknown'));
     let isAborted = false;
     const end = async () => {
@@ -131,7 +132,7 @@ export class Copier extends MemberProcess {
       return error;
     };
     const ended = end();
-    // From its first step on, since the offsets may count although others have the partitions by then.
+    // The recorded commit spans the whole transaction, since its offsets may take effect after a rebalance.
     await this.history.commit(async (offsets) => {
       const error = await ended;
       if (error === undefined) this.#checkOffsets(offsets);
@@ -164,7 +165,7 @@ export class Copier extends MemberProcess {
         ({ offset }) => {
           if (offset >= 0) send.offset = offset;
         },
-        // The transaction fails with it.
+        // A failed send fails the transaction, which reports the error.
         () => {},
       );
     }
@@ -176,13 +177,13 @@ export class Copier extends MemberProcess {
     if (isAborted) throw new ClientError('ABORTED', 'aborted on purpose');
   }
 
-  /** Others get its partitions, and have to wait for the offsets that its transaction may commit (KIP-447). */
+  /** Leaves the group in mid-transaction. The new owners must wait for its pending offsets (KIP-447). */
   async #leave(): Promise<void> {
     await this.#consumer.unsubscribe();
     await this.client.sleep(this.random.exponential(LEFT_MS));
   }
 
-  /** A decision that is told is committed, and its offsets with it. */
+  /** Checks that the offsets of an acknowledged transaction are in the committed metadata. */
   #checkOffsets(offsets: readonly PartitionOffset[]): void {
     const image = this.#image();
     const committed = image.groups
@@ -221,7 +222,7 @@ export class Copier extends MemberProcess {
 
 type Unsettled = Pick<Send, 'sequence' | 'partition' | 'value'> & { offset?: number };
 
-/** Asks again as long as nobody knows whether the transaction is committed. */
+/** Retries the commit until its outcome is known. */
 async function commit(producer: TransactionalProducer): Promise<ClientFailure | undefined> {
   for (;;) {
     const error = await producer.commit().then(() => undefined, clientErrorOf);

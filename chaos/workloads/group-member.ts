@@ -6,13 +6,13 @@ import { MemberProcess } from './member-process.ts';
 import { pollAgain } from './poll-again.ts';
 import type { WorkloadContext } from './workload.ts';
 
-/** Between two commits of a member, on average, as a share of the time that its polls wait. */
+/** The mean interval between commits, as a fraction of the poll timeout. */
 const COMMIT_SHARE = 0.5;
 
-/** With these a static member learns that another process has its name. */
+/** Errors that mean that another process holds this member's instance id. */
 const NAME_IS_TAKEN: ReadonlySet<string> = new Set(['FENCED_INSTANCE_ID', 'UNRELEASED_INSTANCE_ID']);
 
-/** One member of the consumer group: reads, commits now and then, and commits what it is about to give up. */
+/** A consumer group member that commits at random intervals and whenever partitions are revoked. */
 export class GroupMember extends MemberProcess {
   readonly ended: Promise<void>;
   readonly #pollMs: number;
@@ -30,7 +30,7 @@ export class GroupMember extends MemberProcess {
       value: string,
       autoOffsetReset: 'earliest',
       autoCommit: false,
-      // The checks of liveness and hand-overs are written for the shortest session.
+      // The liveness and ownership checks assume the minimum session timeout.
       sessionTimeoutMs: 6_000,
       ...(instance === null ? {} : { groupInstanceId: instance }),
     });
@@ -55,7 +55,7 @@ export class GroupMember extends MemberProcess {
       if (!(error instanceof KafkaError && NAME_IS_TAKEN.has(error.code))) throw error;
     }
     await this.#consumer.close().catch(clientErrorOf);
-    // The consumer leaves in time, also while its listener still waits for the answer to a commit.
+    // `close` can finish while the revocation listener still waits for its commit.
     this.history.lost();
   }
 

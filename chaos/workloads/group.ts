@@ -3,7 +3,7 @@ import { ClassicMember } from './classic-member.ts';
 import { GroupMember } from './group-member.ts';
 import type { Workload, WorkloadContext, WorkloadKind } from './workload.ts';
 
-/** A consumer group whose members commit now and then; the pause is how long a poll waits. */
+/** A consumer group on the main topic. `pauseMs` is the poll timeout. */
 export const group: WorkloadKind = {
   name: 'group',
   pausesMs: [0, 300, 2000, 2000],
@@ -12,11 +12,11 @@ export const group: WorkloadKind = {
 
 export interface GroupOptions {
   readonly name: string;
-  /** The number of members that it begins with. */
+  /** The initial number of members. */
   readonly members: number;
-  /** The protocols of its members, in turn; by default the consumer protocol, as our own client speaks it. */
+  /** The group protocols, given to members round-robin. Defaults to the consumer protocol (KIP-848). */
   readonly protocols?: readonly Protocol[];
-  /** Each member has a name that survives its restarts (KIP-345). */
+  /** Gives each member a `group.instance.id` (KIP-345). */
   readonly isStatic?: boolean;
 }
 
@@ -52,16 +52,16 @@ export class Group implements Workload {
     return this.#members.length;
   }
 
-  /** Members go on until the end: the group must settle. */
+  /** Does nothing: the members keep running so that the group can stabilize. */
   stop(): void {}
 
-  /** Another member, on a machine of its own. */
+  /** Adds a member on a new machine. */
   join(): void {
     this.#members.push(this.#member(`${this.#name}-${this.#joined}`));
     this.#joined += 1;
   }
 
-  /** A member commits, gives up what it has, and leaves. */
+  /** Makes a member commit and leave the group. */
   leave(index: number): void {
     const [member] = this.#members.splice(index, 1);
     if (!member) return;
@@ -69,12 +69,12 @@ export class Group implements Workload {
     member.leave();
   }
 
-  /** A static member stops in good order, and is back at once. */
+  /** Restarts a static member gracefully. */
   restart(index: number): void {
     this.#members[index]?.leave();
   }
 
-  /** Another process takes the name of a static member. One of the two must be fenced. */
+  /** Starts a second process with a static member's instance id. One of the two must be fenced. */
   twin(index: number): void {
     const name = this.#members[index]?.machineName;
     if (name === undefined) return;
@@ -83,7 +83,7 @@ export class Group implements Workload {
       this.#members.push(this.#member(other));
   }
 
-  /** Every partition has one owner that knows it, and nobody else is in the group. */
+  /** Lists the reasons why the group is not stable yet, such as a partition without exactly one owner. */
   waitingFor(): string[] {
     const { topic } = this.#context;
     const image = this.#context.image();
@@ -128,7 +128,7 @@ export class Group implements Workload {
     this.#replace(index, member);
   }
 
-  /** A process has ended by itself. The name of a static member is taken over by another, or by its successor. */
+  /** Handles a member's exit, and restarts it unless it left the group permanently. */
   #onEnded(member: Member): void {
     this.#leaving.delete(member);
     const index = this.#members.indexOf(member);
@@ -137,7 +137,7 @@ export class Group implements Workload {
     this.#replace(index, member);
   }
 
-  /** Another process takes a member's machine, unless one on another machine has its name by now. */
+  /** Restarts a member, unless a process on another machine now has its instance id. */
   #replace(index: number, { machineName, instance }: Member): void {
     this.#context.machine(machineName).machine.restart();
     const isTaken = this.#members.some((other, at) => at !== index && other.instance === instance);

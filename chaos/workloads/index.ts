@@ -1,6 +1,6 @@
 /**
- * The work that clients do on a cluster during a run. Each workload is one small file, and one line here. A run draws from
- * its seed how busy each one is. `workload.ts` defines a workload, and `acting.ts` helps those that act now and then.
+ * Lists the client workloads. A run's seed determines which are active and at what rate. `workload.ts`
+ * defines the interface, and `action-loop.ts` is a helper for periodic actions.
  */
 import { bursts } from './bursts.ts';
 import { churningGroup, mixedGroup } from './churning-group.ts';

@@ -10,14 +10,14 @@ import type { Workload, WorkloadContext, WorkloadKind } from './workload.ts';
 
 const TIMEOUT_MS = 2000;
 
-/** Somebody was served who may do nothing. */
+/** A node served a request from an unauthenticated client. */
 export class Intrusion extends Error {
   override readonly name = 'Intrusion';
 }
 
 const TRICKS = ['wrong password', 'unknown user', 'no login', 'name of a node'] as const;
 
-/** Somebody without a login that holds asks all the same, and has to be refused whatever happens to the cluster. */
+/** Sends requests without valid credentials. They must be rejected under every fault. */
 export const intruder: WorkloadKind = {
   name: 'intruder',
   pausesMs: [1500],
@@ -56,7 +56,7 @@ class Intruder implements Workload {
     if (isServed) recorder.unexpected.push(new Intrusion(`somebody was served by this trick: ${trick}`));
   }
 
-  /** Goes on as though the login had succeeded. */
+  /** Authenticates with bad credentials and ignores the failure. */
   #failedLogin(trick: 'wrong password' | 'unknown user'): Login {
     const username = trick === 'unknown user' ? 'somebody' : CLIENT.username;
     const scram = new ScramClient(

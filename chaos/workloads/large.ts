@@ -4,10 +4,10 @@ import { SideTopic } from './side-topic.ts';
 import type { WorkloadKind } from './workload.ts';
 
 const MESSAGE_BYTES_MAX = 20_000;
-/** The bytes that a batch, a record and its name in the history take beside the padding. */
+/** The size of a one-record batch without the value's padding. */
 const OVERHEAD_BYTES = 120;
 
-/** Records about as large as the topic takes, some larger, so that batches are split (KIP-126) or refused. */
+/** Produces records near and above `max.message.bytes`, so that batches are split (KIP-126) or rejected. */
 export const large: WorkloadKind = {
   name: 'large',
   pausesMs: [0, 0, 0, 0, 5000],

@@ -2,7 +2,7 @@ import { InvariantViolation } from '../invariants/violation.ts';
 import { Acting } from './acting.ts';
 import type { Workload, WorkloadContext, WorkloadKind } from './workload.ts';
 
-/** Asks where the partitions of the main topic end: for one client that never goes back, whoever leads (KIP-207). */
+/** Checks that the latest offsets that one client sees never decrease, even across leader changes (KIP-207). */
 export const latestOffsets: WorkloadKind = {
   name: 'latestOffsets',
   pausesMs: [0, 0, 300, 2000],
@@ -29,7 +29,7 @@ class LatestOffsets implements Workload {
   }
 
   waitingFor(): string[] {
-    return this.#acting.isActing ? ['who asks for the latest offsets waits for an answer'] : [];
+    return this.#acting.isActing ? ['a ListOffsets request waits for a response'] : [];
   }
 
   #check(partition: number, offset: number): void {

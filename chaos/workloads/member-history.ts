@@ -10,14 +10,14 @@ import type { Recorder, TextRecord } from './recorder.ts';
 interface MemberName {
   readonly group: string;
   readonly member: string;
-  /** The name of a static member (KIP-345). */
+  /** The instance id of a static member (KIP-345). */
   readonly instance?: string | null;
 }
 
-/** The end of a member's commit; undefined: unknown, or there was nothing to commit. */
+/** The result of a commit. Undefined if it is unknown or there was nothing to commit. */
 export type CommitOutcome = 'committed' | 'expelled' | undefined;
 
-/** With these a commit is refused because the group has gone on without the member. */
+/** Commit errors that mean that the member was removed from the group. */
 const EXPELLED: ReadonlySet<string> = new Set([
   'COMMIT_FAILED',
   'UNKNOWN_MEMBER_ID',
@@ -25,14 +25,14 @@ const EXPELLED: ReadonlySet<string> = new Set([
   'FENCED_INSTANCE_ID',
 ]);
 
-/** Tells the history of one member of a group, and keeps what the member owns and how far it has read. */
+/** Records one group member's operations, and tracks its partitions and positions. */
 export class MemberHistory {
   readonly #recorder: Recorder;
   readonly #who: Pick<Ownership, 'group' | 'member'>;
   readonly #instance: Pick<Ownership, 'instance'>;
   readonly #nowMs: () => number;
   readonly #owned = new Map<string, TopicPartition>();
-  /** The offset behind the last record that was handed out, of each partition that it owns. */
+  /** The next offset to read in each owned partition. */
   readonly #positions = new Map<string, number>();
 
   constructor(recorder: Recorder, { group, member, instance }: MemberName, nowMs: () => number) {
@@ -68,7 +68,7 @@ export class MemberHistory {
     for (const record of records) this.#positions.set(nameOf(record), record.offset + 1);
   }
 
-  /** Commits what was read of these partitions. `send` resolves with the error if that fails. */
+  /** Commits the positions of these partitions. `send` must resolve with the error if it fails. */
   async commit(
     send: (offsets: readonly PartitionOffset[]) => Promise<KafkaError | ClientError | undefined>,
     partitions: readonly TopicPartition[] = [...this.#owned.values()],
@@ -84,7 +84,7 @@ export class MemberHistory {
       for (const each of offsets)
         this.#recorder.add({ ...common, partition: nameOf(each), offset: each.offset });
     };
-    // If its process is killed meanwhile, nobody records how the commit ended.
+    // If the process is killed, the commit is recorded with an unknown outcome.
     const isOver = this.#recorder.began(() => record('unknown'));
     const error = await send(offsets);
     isOver();
@@ -94,16 +94,15 @@ export class MemberHistory {
   }
 
   /**
-   * The member gave these partitions up, after its last commit of them. A member that leaves after it was cut off
-   * learns by this commit, if at all, that it owns nothing any more. The same goes for one that took so long to give
-   * them up that the group went on without it.
+   * Records that the member released partitions after its final commit. They count as lost if the commit
+   * showed that the member had been removed, or if a leaving member could not confirm its ownership.
    */
   gaveUp(commit: CommitOutcome, isLeaving: boolean, partitions?: readonly TopicPartition[]): void {
     const isRevoked = commit === 'committed' || (commit === undefined && !isLeaving);
     this.#end(isRevoked ? 'revoked' : 'lost', partitions);
   }
 
-  /** These partitions may be others' by now. */
+  /** Records that these partitions may already have another owner. */
   lost(partitions?: readonly TopicPartition[]): void {
     this.#end('lost', partitions);
   }
@@ -121,7 +120,7 @@ export class MemberHistory {
 
 const nameOf = ({ topic, partition }: TopicPartition): string => `${topic}-${partition}`;
 
-/** The error, if it is one of those that clients are told of; any other is thrown. */
+/** Returns a `KafkaError` or `ClientError`, and rethrows anything else. */
 export function clientErrorOf(error: unknown): KafkaError | ClientError {
   if (error instanceof KafkaError || error instanceof ClientError) return error;
   throw error;

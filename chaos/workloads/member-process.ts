@@ -6,9 +6,9 @@ import type { WorkloadContext } from './workload.ts';
 /** A process that is a member of a consumer group, on a machine of its own. */
 export abstract class MemberProcess {
   readonly name: string;
-  /** The name of a static member, which survives its restarts (KIP-345). */
+  /** The instance id of a static member (KIP-345). */
   readonly instance: string | null;
-  /** Resolves once it has left, or has learned that another process has its name. */
+  /** Resolves once the member has left or was fenced by another process with its instance id. */
   abstract readonly ended: Promise<void>;
   protected readonly client: ClientMachine;
   protected readonly group: string;
@@ -38,12 +38,11 @@ export abstract class MemberProcess {
     return this.client.machine.name;
   }
 
-  /** It commits, gives up what it has, and leaves. The partitions of a static member wait for it. */
+  /** Makes the member commit and shut down. A static member keeps its assignment. */
   leave(): void {
     this.isLeaving = true;
   }
 
-  /** It is killed. */
   crash(): void {
     this.history.lost();
     this.client.machine.processCrash();

@@ -2,10 +2,10 @@ import { Acting } from './acting.ts';
 import type { Workload, WorkloadContext, WorkloadKind } from './workload.ts';
 
 const REPLICAS = 3;
-/** With fewer, the last copy in sync may be on a disk that is lost. */
+/** With fewer replicas, a disk loss could destroy the only copy. */
 const REPLICAS_MIN = 2;
 
-/** An administrator moves partitions of any topic to other nodes, and changes its mind now and then. */
+/** Reassigns random partitions and sometimes cancels a reassignment. */
 export const moves: WorkloadKind = {
   name: 'moves',
   pausesMs: [0, 0, 1000, 5000],
@@ -21,7 +21,7 @@ class Moves implements Workload {
     const admin = machine.client().admin({ timeoutMs: 10_000 });
     const ids = cluster.nodes.map(({ id }) => id);
     this.#acting = new Acting(context, machine, async () => {
-      // With flush=os, fewer replicas may mean that a loss of power takes them all.
+      // Skip flush=os topics, where one power loss could hit all remaining replicas.
       const topics = image().sortedTopics();
       const { name: topic, partitions } = random.pick(topics.filter(({ config }) => config.flush === 'sync'));
       const partition = random.between(0, partitions.length - 1);
@@ -41,6 +41,6 @@ class Moves implements Workload {
   }
 
   waitingFor(): string[] {
-    return this.#acting.isActing ? ['who moves partitions waits for an answer'] : [];
+    return this.#acting.isActing ? ['a reassignment waits for a response'] : [];
   }
 }

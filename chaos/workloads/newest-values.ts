@@ -1,16 +1,16 @@
-/** The newest value of a key; null: it is deleted. */
+/** The latest value of a key, or null if it is deleted. */
 export interface Expected {
   readonly value: string | null;
   /** Counts the writes of the key. */
   readonly version: number;
 }
 
-/** Knows the newest value of each key that is written by one client. */
+/** Tracks the latest value of each key for a single writer. The writer picks keys from numbered slots. */
 export class NewestValues {
   readonly #newest = new Map<string, Expected>();
-  /** The number of writes whose fate is not known yet. */
+  /** The number of writes in flight, by key. */
   readonly #pending = new Map<string, number>();
-  /** Of each place, how often its key was given up. */
+  /** The number of keys that each slot has retired. */
   readonly #names = new Map<number, number>();
   readonly #givenUp = new Set<string>();
 
@@ -18,12 +18,12 @@ export class NewestValues {
     return [...this.#pending.keys()];
   }
 
-  /** Another key is written in this place from now on, so that the newest value of the present one stays. */
+  /** Retires the slot's current key, so that its latest value is never overwritten. */
   leave(place: number): void {
     this.#names.set(place, (this.#names.get(place) ?? 0) + 1);
   }
 
-  /** The key to write in one of several places. */
+  /** Returns the slot's current key. */
   keyOf(place: number): string {
     const name = `${place}.${this.#names.get(place) ?? 0}`;
     if (!this.#givenUp.has(name)) return name;
@@ -42,18 +42,18 @@ export class NewestValues {
     else this.#pending.delete(key);
   }
 
-  /** Nobody knows what became of a write, or when it will have an effect: another key takes its place. */
+  /** Retires a key after a write with an unknown outcome, which could still take effect. */
   giveUp(key: string): void {
     this.end(key);
     this.#givenUp.add(key);
   }
 
-  /** The newest values of all keys that nobody is writing. */
+  /** Returns the latest values of all keys without a pending or uncertain write. */
   settled(): ReadonlyMap<string, Expected> {
     return new Map([...this.#newest].filter(([key]) => !this.#pending.has(key) && !this.#givenUp.has(key)));
   }
 
-  /** Returns whether a key was not written since. */
+  /** Returns true if the key has not been written since `version`. */
   isStill(key: string, version: number): boolean {
     return this.#newest.get(key)?.version === version;
   }

@@ -14,12 +14,12 @@ const PARTITIONS = 2;
 const CLIENTS = ['offsets-1', 'offsets-2', 'offsets-3'];
 const ACTS_MAX = 3;
 const PAUSE_MS_MAX = 20;
-/** The chance that a client asks any node, not the last coordinator, which may be deposed and not know it. */
+/** The probability of trying a random node instead of the last coordinator, which may have been deposed. */
 const STRAY_CHANCE = 0.2;
 
 /**
- * Clients without membership set and fetch the committed offsets of the same partitions at the same time, by requests
- * that are not repeated. Each offset must behave like one register.
+ * Non-members concurrently commit and fetch offsets of the same partitions, without retries. Each offset must
+ * behave as a linearizable register.
  */
 export const offsets: WorkloadKind = {
   name: 'offsets',
@@ -47,7 +47,7 @@ class Offsets implements Workload {
   }
 
   waitingFor(): string[] {
-    return this.#acting.isActing ? ['who sets offsets waits for an answer'] : [];
+    return this.#acting.isActing ? ['an offset commit or fetch waits for a response'] : [];
   }
 }
 
@@ -56,7 +56,7 @@ class OffsetClient {
   readonly #client: ClientMachine;
   readonly #random: Prng;
   readonly #requests: SingleRequests;
-  /** A number that nobody committed before. */
+  /** Returns an offset that has not been committed before. */
   readonly #next: () => number;
   #coordinator: string | undefined;
 
@@ -103,7 +103,7 @@ class OffsetClient {
     const error = await this.#requests
       .send(url, OffsetCommit, request)
       .then(({ topics }) => errorIn(topics[0]?.partitions[0]), kafkaErrorOf);
-    // A coordinator that lost its place says so of commits, too, that it had appended.
+    // A deposed coordinator can return an error for a commit that it appended, so the outcome is unknown.
     const outcome: Outcome =
       error === undefined ? 'ok' : error.code === 'BROKER_NOT_AVAILABLE' ? 'failed' : 'unknown';
     this.#context.recorder.add({

@@ -3,7 +3,7 @@ import type { Workload, WorkloadContext, WorkloadKind } from './workload.ts';
 
 const PARTITIONS_MAX = 5;
 
-/** The main topic gets more partitions. */
+/** Adds partitions to the main topic. */
 export const partitions: WorkloadKind = {
   name: 'partitions',
   pausesMs: [0, 0, 15_000],
@@ -29,6 +29,6 @@ class Partitions implements Workload {
   }
 
   waitingFor(): string[] {
-    return this.#acting.isActing ? ['who adds partitions waits for an answer'] : [];
+    return this.#acting.isActing ? ['a CreatePartitions request waits for a response'] : [];
   }
 }

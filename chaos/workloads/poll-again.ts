@@ -1,6 +1,6 @@
 import { type Consumer, type ConsumerRecord, KafkaError } from '../../src/client/index.ts';
 
-/** Records that a link damaged are fetched again; their reader is told, and asks again. */
+/** Polls, and returns no records if a batch was corrupted in transit. The next poll fetches it again. */
 export async function pollAgain(
   consumer: Consumer<Uint8Array, string>,
   waitMs: number,

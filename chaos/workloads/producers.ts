@@ -1,7 +1,7 @@
 import { Producing } from './producing.ts';
 import { together, type WorkloadKind } from './workload.ts';
 
-/** One producer gives up while faults last, the other outlives them. */
+/** One producer times out during faults. The other keeps retrying until the fault ends. */
 const DELIVERY_TIMEOUTS_MS = [8_000, 120_000];
 
 /** Idempotent producers of the main topic, with several batches in flight. */

@@ -10,29 +10,29 @@ const BATCH_BYTES = 600;
 const LINGER_MS = 2;
 
 export interface ProducingOptions {
-  /** Of its machine. */
+  /** The name of the producer's machine. */
   readonly name: string;
   /** The main topic by default. */
   readonly topic?: WorkTopic;
-  /** Idempotent, with acks=all, unless told otherwise. */
+  /** Producer options. The default is an idempotent producer with acks=all. */
   readonly producer?: ProducerOptions;
-  /** The topic may be missing for a while, so that sends are refused. */
+  /** Tolerates send errors because the topic may temporarily not exist. */
   readonly mayBeMissing?: boolean;
-  /** The pause until it sends again; by default about as long as that of its workload. */
+  /** Returns the pause between bursts. By default it is random, with the workload's `pauseMs` as its mean. */
   readonly pause?: () => number;
-  /** It sends at most this many records at once. */
+  /** The maximum number of records per burst. */
   readonly burstMax?: number;
-  /** The number of bytes that a value has beyond its name. */
+  /** Returns the number of padding bytes to add to a value. */
   readonly paddingBytes?: (random: Prng) => number;
   /** Returns the name of a partition in the history at this moment; `topic-0` by default. */
   readonly partitionName?: (partition: number) => string;
   /** Called with each record as it is sent. */
   readonly onSend?: (send: Omit<Send, 'outcome'>) => void;
-  /** Tells the history of a record whose fate is known; by default of each. */
+  /** Called when a send completes. By default the send is added to the history. */
   readonly record?: (send: Send) => void;
 }
 
-/** A producer that sends bursts, so that several batches are in flight, and never waits. */
+/** A producer that sends bursts without awaiting them, so that several batches are in flight. */
 export class Producing {
   readonly #context: WorkloadContext;
   readonly #options: ProducingOptions;
@@ -59,16 +59,16 @@ export class Producing {
     this.#isStopped = true;
   }
 
-  /** Records whose fate is not known yet. */
+  /** Describes up to ten sends that have not completed. */
   waitingFor(): string[] {
     return [...this.#pending.values()]
       .slice(0, 10)
       .map(
-        ({ process, sequence, partition }) => `${process} waits for the fate of ${sequence} on ${partition}`,
+        ({ process, sequence, partition }) => `${process} waits for the result of send ${sequence} on ${partition}`,
       );
   }
 
-  /** Its process is killed, and another takes its machine: nobody learns what became of what was under way. */
+  /** Kills and restarts the producer. Its pending sends are recorded with an unknown outcome. */
   crash(): void {
     this.#client.machine.processCrash();
     for (const send of this.#pending.values()) this.#record({ ...send, outcome: 'unknown' });
@@ -109,7 +109,7 @@ export class Producing {
     };
     this.#producer.send({ topic, partition, value }).then(
       ({ offset }) => {
-        // -1: the broker had forgotten where, as it may of a batch that was repeated much later.
+        // The offset is -1 if the batch was a late duplicate whose offset the broker no longer knows.
         settle('ok', offset < 0 ? undefined : offset);
       },
       (error: unknown) => {

@@ -1,7 +1,7 @@
 import { Reading } from './reading.ts';
 import { together, type WorkloadKind } from './workload.ts';
 
-/** Follows the main topic from the start on; the pause is how long a poll waits. */
+/** Reads the main topic from the beginning. `pauseMs` is the poll timeout. */
 export const reader: WorkloadKind = {
   name: 'reader',
   pausesMs: [0, 500, 2000, 2000],

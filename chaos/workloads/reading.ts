@@ -8,31 +8,34 @@ import type { WorkloadContext, WorkTopic } from './workload.ts';
 export type TextConsumer = Consumer<Uint8Array, string>;
 
 export interface ReadingOptions {
-  /** Of its machine. */
+  /** The name of the consumer's machine. */
   readonly name: string;
   /** The main topic by default. */
   readonly topic?: WorkTopic;
-  /** It begins this long after the start of the run. */
+  /** The delay before the first poll. */
   readonly afterMs?: number;
   /** One poll returns at most this many records. */
   readonly pollRecordsMax?: number;
-  /** It reads from the replica in this rack, if there is one in sync. */
+  /** Fetches from an in-sync replica in this rack, if there is one. */
   readonly rackId?: string;
-  /** It is shown the records of committed transactions alone. */
+  /** Defaults to `read_uncommitted`. */
   readonly isolationLevel?: 'read_committed';
-  /** Between two polls, beside the waiting of the poll itself: to look away, or to move. */
+  /** Called between polls, for example to sleep or seek. */
   readonly between?: (consumer: TextConsumer, client: ClientMachine) => Promise<void>;
-  /** Handles an error of an assignment or a poll. It throws the error again if that is to fail the run. */
+  /** Handles an error from `assign` or `poll`. Rethrow it to fail the run. */
   readonly onError?: (error: unknown, consumer: TextConsumer, client: ClientMachine) => void | Promise<void>;
-  /** A log lost records that it had read, and the consumer goes on from where the logs part. */
+  /** Called when consumed records were truncated. The consumer resumes at the point of divergence. */
   readonly onTruncated?: (lost: ClientEvents['truncated'], client: ClientMachine) => void;
-  /** The history is told of the records that it read; true by default. */
+  /** Whether polls are added to the history. Defaults to true. */
   readonly isRecorded?: boolean;
-  /** Called with the records that it read, also where the history is not told. */
+  /** Called with the records of each poll, regardless of `isRecorded`. */
   readonly onRecords?: (records: readonly TextRecord[], client: ClientMachine) => void;
 }
 
-/** A consumer without a group that follows all partitions of a topic, also those added later, from the start on. */
+/**
+ * A consumer without a group that reads all partitions of a topic from the beginning, including new
+ * partitions.
+ */
 export class Reading {
   readonly #context: WorkloadContext;
   readonly #options: ReadingOptions;
@@ -58,7 +61,7 @@ export class Reading {
     return [];
   }
 
-  /** Its process is killed, and another takes its machine and reads everything anew. */
+  /** Kills and restarts the consumer, which then reads from the beginning again. */
   crash(): void {
     this.#client.machine.processCrash();
     this.#client.machine.restart();
@@ -106,7 +109,7 @@ export class Reading {
     recorder.add({ type: 'poll', reader: this.#client.processName, records });
   }
 
-  /** The nodes that it reaches may not know of added partitions for as long as faults last: it asks again with its next turn. */
+  /** Assigns all partitions. If stale metadata lacks the new ones, the next iteration tries again. */
   async #assign(topic: string, count: number): Promise<void> {
     const all = Array.from({ length: count }, (_, partition) => ({ topic, partition }));
     try {

@@ -2,7 +2,7 @@ import { CompactHistory } from '../checker/compact-history.ts';
 import type { History, Operation, SeenRecord } from '../checker/history.ts';
 import type { StartMoved } from '../invariants/log-starts.ts';
 
-/** A record as a consumer or a node's own log has it. */
+/** A record from a consumer or from a replica's log. */
 export interface TextRecord {
   readonly topic: string;
   readonly partition: number;
@@ -12,10 +12,10 @@ export interface TextRecord {
 
 type Place = Pick<TextRecord, 'topic' | 'partition'>;
 
-/** Gives a record the names that the history uses. */
+/** Maps a record to its partition name and value in the history. */
 export type Naming = (record: TextRecord) => SeenRecord;
 
-/** For topics whose records each have one place and one content for ever. */
+/** The default mapping, for topics in which every value has exactly one permanent offset. */
 const plainly: Naming = ({ topic, partition, offset, value }) => ({
   partition: `${topic}-${partition}`,
   offset,
@@ -28,16 +28,16 @@ export class Recorder {
   #acknowledged = 0;
   readonly #open = new Set<() => void>();
   readonly #ends = new Map<string, number>();
-  /** The largest offset before which somebody asked to delete the records, by topic and partition. */
+  /** The highest offset in any DeleteRecords request, by partition. */
   readonly #deletions = new Map<string, number>();
   readonly #written = new Map<string, Naming>();
   readonly #stored = new Map<string, Naming>();
-  /** Partitions, as the history calls them, of which nothing is to be judged in the end. */
+  /** Predicates that exclude partitions from the final history check. */
   readonly leftOut: ((partition: string) => boolean)[] = [];
-  /** Errors that no client should ever see, however the cluster fares. */
+  /** Errors that no fault can justify. Any entry fails the run. */
   readonly unexpected: Error[] = [];
 
-  /** So far. */
+  /** The operations recorded so far. */
   get history(): History {
     return this.#operations;
   }
@@ -47,52 +47,52 @@ export class Recorder {
     return this.#acknowledged;
   }
 
-  /** Topics that are read whole at the end, and what their records are called in the history. */
+  /** The topics to read in full at the end of the run, each with its mapping. */
   get written(): ReadonlyMap<string, Naming> {
     return this.#written;
   }
 
-  /** Somebody writes to this topic. */
+  /** Registers a topic that a workload writes to. */
   isWritten(topic: string, naming?: Naming): void {
     this.#written.set(topic, naming ?? this.#written.get(topic) ?? plainly);
   }
 
   /**
-   * The logs of this topic hold records that no reader is shown, those of aborted transactions. So the contents of the
-   * logs are partitions of their own in the history.
+   * Sets a separate mapping for records read from replica logs. A transactional topic needs this, because its
+   * logs contain aborted records that consumers never see.
    */
   isStored(topic: string, naming: Naming): void {
     this.#stored.set(topic, naming);
   }
 
-  /** Behind the last record of a partition that anybody is known to have seen, as the history calls it. */
+  /** Returns the offset after the last acknowledged record of a partition. */
   endOf(partition: string): number {
     return this.#ends.get(partition) ?? 0;
   }
 
-  /** Returns the record as the history names it. */
+  /** Maps a consumed record to its form in the history. */
   seen(record: TextRecord): SeenRecord {
     return (this.#written.get(record.topic) ?? plainly)(record);
   }
 
-  /** Returns a record that was found in a node's log as the history names it. */
+  /** Maps a record from a replica's log to its form in the history. */
   stored(record: TextRecord): SeenRecord {
     return this.#stored.get(record.topic)?.(record) ?? this.seen(record);
   }
 
-  /** A log begins later now, as its topic asks. */
+  /** Records that a log start offset advanced legitimately. */
   logStartMoved({ topic, partition, offset, highWatermark }: StartMoved): void {
     const { partition: name } = this.seen({ topic, partition, offset, value: null });
     this.add({ type: 'logStart', partition: name, offset, highWatermark });
   }
 
-  /** Somebody asks to delete the records of a partition before this offset. */
+  /** Records a DeleteRecords request. */
   deletesBefore({ topic, partition }: Place, offset: number): void {
     const key = `${topic}-${partition}`;
     this.#deletions.set(key, Math.max(offset, this.#deletions.get(key) ?? 0));
   }
 
-  /** The offset up to which records may be gone because somebody asked for it. */
+  /** Returns the offset below which DeleteRecords may have removed records. */
   deletedBefore({ topic, partition }: Place): number {
     return this.#deletions.get(`${topic}-${partition}`) ?? 0;
   }
@@ -107,13 +107,16 @@ export class Recorder {
     this.#ends.set(partition, Math.max(offset + 1, this.endOf(partition)));
   }
 
-  /** An operation began; unless the returned function is called, `abandoned` records it when the history ends. */
+  /**
+   * Registers a pending operation. `abandoned` runs at the end of the run unless the returned function is
+   * called.
+   */
   began(abandoned: () => void): () => void {
     this.#open.add(abandoned);
     return () => this.#open.delete(abandoned);
   }
 
-  /** Nothing will end any more. */
+  /** Records all pending operations as abandoned and returns the final history. */
   end(): History {
     for (const abandoned of this.#open) abandoned();
     this.#open.clear();

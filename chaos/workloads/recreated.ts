@@ -8,14 +8,14 @@ import { together, type Workload, type WorkloadContext, type WorkloadKind } from
 const NAME = 'again';
 const PARTITIONS = 2;
 const SEND_MS = 1000;
-/** The mean time for which there is no such topic. It is short, since its clients only ask for the topic meanwhile. */
+/** The mean time between deletion and re-creation. It is short because clients only poll metadata meanwhile. */
 const MISSING_MS = 700;
-/** The pause before a client that was thrown back looks again. */
+/** The consumer's backoff after an error. */
 const LOOK_AGAIN_MS = 1000;
 
 /**
- * A topic is deleted and created anew, under the same name, while clients use it. Each life of it is a topic of its own
- * in the history: what was acknowledged in one is there to its end, and never in the next.
+ * Deletes and re-creates a topic while clients use it. The history treats each topic id as a separate topic.
+ * An acknowledged record must remain until the deletion, and must never appear in the next topic.
  */
 export const recreated: WorkloadKind = {
   name: 'recreated',
@@ -53,7 +53,7 @@ export const recreated: WorkloadKind = {
   },
 };
 
-/** Whatever a consumer of a topic that is gone is told, it goes on once told where. */
+/** Recovers a consumer from an error caused by the deletion, by seeking to the beginning. */
 function startOver(consumer: TextConsumer): void {
   if (consumer.assignment().length > 0) consumer.seekToBeginning();
 }
@@ -61,7 +61,10 @@ function startOver(consumer: TextConsumer): void {
 class Lives implements Workload {
   readonly #context: WorkloadContext;
   readonly #acting: Acting;
-  /** The ids of those that are known to have begun. Each ends once its deletion is committed, whatever its client was told. */
+  /**
+   * The topic ids of all acknowledged creations. A topic exists until its deletion commits, acknowledged or
+   * not.
+   */
   readonly #begun: string[] = [];
 
   constructor(context: WorkloadContext) {
@@ -85,12 +88,12 @@ class Lives implements Workload {
     });
   }
 
-  /** As the history calls it for a send that begins now. */
+  /** Returns the partition's name in the history, for a send that starts now. */
   partitionName(partition: number): string {
     return nameOf(this.#begun.at(-1), partition);
   }
 
-  /** Only what surely happened within one life tells anything: it had begun before the send, and is not over. */
+  /** Records a send only if the topic had the same id from its start to its completion. */
   record(send: Send): void {
     const present = this.#present;
     if (present === undefined || !send.partition.startsWith(lifeOf(present))) return;
@@ -102,15 +105,15 @@ class Lives implements Workload {
   }
 
   waitingFor(): string[] {
-    return this.#acting.isActing ? [`who creates and deletes ${NAME} waits for an answer`] : [];
+    return this.#acting.isActing ? [`the creation or deletion of ${NAME} waits for a response`] : [];
   }
 
-  /** The id of the topic that has the name now. */
+  /** The topic's current id, or undefined while it is deleted. */
   get #present(): string | undefined {
     return this.#context.image().topicByName(NAME)?.id;
   }
 
-  /** Nothing of a life that is over has to be there any more. */
+  /** Marks all records of deleted topics as legitimately removed. */
   #forgetThePast(): void {
     for (const topicId of this.#begun.filter((each) => each !== this.#present))
       for (let index = 0; index < PARTITIONS; index += 1) {

@@ -4,16 +4,16 @@ import { Reading } from './reading.ts';
 import { SideTopic } from './side-topic.ts';
 import type { Part, WorkloadContext, WorkloadKind, WorkTopic } from './workload.ts';
 
-/** Without a limit, only the deletions that are asked for move the start of a log. */
+/** The retention configs to choose from. With the last, only DeleteRecords advances the log start offset. */
 const LIMITS = [
   { 'retention.bytes': '3000' },
   { 'retention.ms': '5000', 'segment.ms': '2000' },
   { 'retention.ms': '-1' },
 ] as const;
-/** The mean number of the workload's pauses between two deletions. */
+/** The mean interval between DeleteRecords requests, as a multiple of `pauseMs`. */
 const DELETION_PAUSES = 20;
 
-/** A topic whose records are deleted soon, by size, by age or on request, while clients write and read it. */
+/** Produces to and consumes from a topic while retention and DeleteRecords remove its records. */
 export const retention: WorkloadKind = {
   name: 'retention',
   pausesMs: [0, 0, 0, 1500],
@@ -32,7 +32,7 @@ export const retention: WorkloadKind = {
   },
 };
 
-/** An administrator deletes the oldest records of a partition, now and then all of them. */
+/** Periodically calls DeleteRecords with a random offset between the log's start and end. */
 function deleting(
   { pauseMs, recorder, ...context }: WorkloadContext,
   { name: topic, partitions }: WorkTopic,
@@ -51,6 +51,6 @@ function deleting(
   });
   return {
     stop: () => acting.stop(),
-    waitingFor: () => (acting.isActing ? ['who deletes records waits for an answer'] : []),
+    waitingFor: () => (acting.isActing ? ['a DeleteRecords request waits for a response'] : []),
   };
 }

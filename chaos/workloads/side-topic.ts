@@ -3,11 +3,7 @@ import { type Part, together, type Workload, type WorkloadContext, type WorkTopi
 
 const TIMEOUT_MS = 20_000;
 
-/**
- * Clients with a topic of their own: it is created first, however long that takes, then they begin.
- *
- * @param parts Makes the clients of the topic.
- */
+/** A workload with its own topic. Creates the topic, then starts the clients that `parts` returns. */
 export class SideTopic implements Workload {
   readonly #name: string;
   #all: Workload | undefined;
@@ -46,7 +42,7 @@ export class SideTopic implements Workload {
   }
 }
 
-/** Tries until it is there. */
+/** Retries until the topic exists. */
 async function createTopic(context: WorkloadContext, topic: NewTopic): Promise<void> {
   const admin = context.machine(`${topic.name}-admin`).client().admin({ timeoutMs: TIMEOUT_MS });
   for (;;) {

@@ -9,8 +9,8 @@ const REQUEST_TIMEOUT_MS = 3000;
 const RESPONSE_BYTES_MAX = 1_000_000;
 
 /**
- * Sends requests one by one to single nodes, and never a second time: what is checked for linearizability must not be
- * done twice. The product's own clients try again.
+ * Sends requests to specific nodes without retries. The regular client retries, which could apply an
+ * operation twice and invalidate the linearizability check.
  */
 export class SingleRequests {
   readonly #client: ClientMachine;
@@ -49,13 +49,13 @@ export class SingleRequests {
   }
 }
 
-/** The error that an answer carries, if any. */
+/** Returns the error in a response, if there is one. */
 export function errorIn(answer: { readonly errorCode: number } | undefined): KafkaError | undefined {
-  if (!answer) return new KafkaError('UNKNOWN_SERVER_ERROR', 'the answer lacks what was asked for');
+  if (!answer) return new KafkaError('UNKNOWN_SERVER_ERROR', 'the response lacks the requested entry');
   return answer.errorCode === ERROR_CODE.NONE ? undefined : errorFor(answer.errorCode);
 }
 
-/** Returns a failure as the error that the product's clients would see, and throws anything else. */
+/** Returns a `KafkaError`, and rethrows anything else. */
 export function kafkaErrorOf(error: unknown): KafkaError {
   if (error instanceof KafkaError) return error;
   throw error;

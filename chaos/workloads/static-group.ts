@@ -14,8 +14,8 @@ const MIXTURES: readonly (readonly Protocol[])[] = [
 ];
 
 /**
- * A group of static members (KIP-345). They stop or crash and are back at once, and now and then a second process
- * takes the name of a member. The pause is that between two of these.
+ * A group of static members (KIP-345). About every `pauseMs`, a member restarts or crashes, or a second
+ * process claims its instance id.
  */
 export const staticGroup: WorkloadKind = {
   name: 'staticGroup',

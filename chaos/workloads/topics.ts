@@ -10,7 +10,7 @@ import type { ClientMachine } from './client-machine.ts';
 import { errorIn, kafkaErrorOf, SingleRequests } from './single-requests.ts';
 import type { Workload, WorkloadContext, WorkloadKind } from './workload.ts';
 
-/** Few, so that two administrators meet. */
+/** There are few names so that operations conflict. */
 const NAMES = ['side-1', 'side-2', 'side-3'];
 const ADMINISTRATORS = ['topics-1', 'topics-2'];
 const ACTS_MAX = 2;
@@ -18,8 +18,8 @@ const PAUSE_MS_MAX = 40;
 const TIMEOUT_MS = 2000;
 
 /**
- * Two administrators at a time create, delete and describe the same topic beside the main one, by requests that are not
- * repeated. What they see must fit one order of all that they did.
+ * Two admin clients concurrently create, delete and describe the same topics, without retries. The results
+ * must be linearizable.
  */
 export const topics: WorkloadKind = {
   name: 'topics',
@@ -47,10 +47,10 @@ class Topics implements Workload {
   }
 
   waitingFor(): string[] {
-    return this.#acting.isActing ? ['the administrators of topics wait for an answer'] : [];
+    return this.#acting.isActing ? ['a topic request waits for a response'] : [];
   }
 
-  /** All brokers know the newest metadata now. */
+  /** Describes every topic on every broker, now that all have current metadata. */
   async lookAtTheEnd(): Promise<void> {
     const [administrator] = this.#administrators;
     for (const url of this.#context.cluster.bootstrap)

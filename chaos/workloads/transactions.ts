@@ -12,14 +12,14 @@ const PARTITIONS = 3;
 const COPIERS = 2;
 const STRIKE_MS = 5000;
 const PAUSE_MS_MAX = 12_000;
-/** A process that was killed is back after this time at most. */
+/** The maximum delay before a killed copier restarts. */
 const AWAY_MS_MAX = 6000;
 const TWIN = 'twin-of-';
 
 /**
- * An exactly-once job: what is written to the first partition is copied to the second, and from there to the third. Its
- * instances are killed and restarted, stand still, and lose their transactional ids to others; still each partition must
- * show what the first one does. The pause is that between two writes.
+ * An exactly-once job copies partition 0 to partition 1, and that to partition 2. Its instances are killed,
+ * paused and fenced, and all partitions must still end up with the same records. `pauseMs` is the pause
+ * between writes.
  */
 export const transactions: WorkloadKind = {
   name: 'transactions',
@@ -44,12 +44,12 @@ export const transactions: WorkloadKind = {
   },
 };
 
-/** Reads all the while what is committed, and compares the partitions. */
+/** Continuously reads committed records and compares the partitions. */
 class Copies implements Workload {
   readonly #context: WorkloadContext;
   readonly #reading: Reading;
   #reader = '';
-  /** The values that each partition has shown, as they were written at first. */
+  /** The original values of the records read from each partition. */
   #origins: string[][] = [];
 
   constructor(context: WorkloadContext, topic: WorkTopic) {
@@ -62,7 +62,7 @@ class Copies implements Workload {
     });
   }
 
-  /** It reads on until the last record is copied. */
+  /** Does nothing: the reader continues until the last record is copied. */
   stop(): void {}
 
   crash(): void {
@@ -83,7 +83,10 @@ class Copies implements Workload {
       throw new InvariantViolation('not copied exactly once', `${this.#written()} records, shown ${counts}`);
   }
 
-  /** The number of records in the first partition, which has no others, and no markers. */
+  /**
+   * Returns the number of source records. Partition 0 has no aborted records or markers, so this is its high
+   * watermark.
+   */
   #written(): number {
     const { cluster, image } = this.#context;
     const { topicId = '', leader = -1 } = image().topicByName(NAME)?.partitions[0] ?? {};
@@ -92,7 +95,7 @@ class Copies implements Workload {
   }
 
   #onRecords(records: readonly TextRecord[], reader: string): void {
-    // Another process begins anew.
+    // A restarted reader starts from the beginning.
     if (reader !== this.#reader) this.#origins = Array.from({ length: PARTITIONS }, () => []);
     this.#reader = reader;
     for (const { partition, offset, value } of records) {
@@ -115,7 +118,7 @@ class Copiers implements Workload {
   readonly #topic: WorkTopic;
   readonly #copiers: Copier[];
   readonly #acting: Acting;
-  /** By machine, the last process on it. */
+  /** The latest process on each machine. */
   readonly #processes = new Map<string, Copier>();
 
   constructor(context: WorkloadContext, topic: WorkTopic) {
@@ -133,12 +136,12 @@ class Copiers implements Workload {
     return this.#copiers.map((copier, id) => ({ crash: () => this.#kill(copier, id) }));
   }
 
-  /** The instances go on until all is copied. */
+  /** Stops pausing the copiers. They keep running until everything is copied. */
   stop(): void {
     this.#acting.stop();
   }
 
-  /** Every partition has one owner, and one that stood still has learned that it is none any more. No transaction is open. */
+  /** Lists partitions without exactly one owner, and open transactions. */
   waitingFor(): string[] {
     const owned = [...this.#processes.values()].flatMap((copier) => copier.owned);
     const unowned = Array.from({ length: PARTITIONS }, (_, partition) => `${NAME}-${partition}`).flatMap(
@@ -163,7 +166,7 @@ class Copiers implements Workload {
     });
   }
 
-  /** Whatever runs on the machine is killed, and the next process begins. */
+  /** Starts a copier on a machine, killing the previous one. */
   #start(name: string, id: number): Copier {
     const client = this.#context.machine(name);
     this.#processes.get(name)?.crash();
@@ -173,7 +176,10 @@ class Copiers implements Workload {
     return copier;
   }
 
-  /** An instance stands still for a while. Whoever runs it may take it for dead, and start another in its place. */
+  /**
+   * Pauses a copier. With `isReplaced`, starts a replacement, as a supervisor would, so the copier becomes a
+   * zombie.
+   */
   #standStill(id: number, isReplaced: boolean): void {
     const { world, random } = this.#context;
     const copier = this.#copiers[id] as Copier;

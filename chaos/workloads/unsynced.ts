@@ -12,12 +12,12 @@ const PARTITION_NAMES = [`${NAME}-0`, `${NAME}-1`];
 
 const OPERATOR_LOOKS_MS = 3000;
 const ELECTION_TIMEOUT_MS = 5000;
-/** An election that was not answered may still come: a broker tries for as long as it may, and faults hold it back. */
+/** An election request that timed out may still take effect for this long, because the broker retries it. */
 const LATE_ELECTION_MS_MAX = 20_000;
 
 /**
- * A topic with `flush=os`. Where a loss of power took the last complete copy, its records may be gone; a reader of those
- * must be told so (KIP-320), and never go on as though nothing had happened.
+ * Uses a topic with `flush=os`. If a power loss destroys the last complete replica, records may be lost. A
+ * consumer that had read them must detect the truncation (KIP-320).
  */
 export const unsynced: WorkloadKind = {
   name: 'unsynced',
@@ -46,8 +46,8 @@ export const unsynced: WorkloadKind = {
 };
 
 /**
- * Rather unavailable than wrong: a partition whose every complete copy is gone has no leader until an operator accepts the
- * loss. He does, also after the run's end.
+ * Acts as an operator who triggers unclean elections, since a partition with no complete replica otherwise
+ * stays offline. It keeps running after the other workloads stop.
  */
 function operator(context: WorkloadContext): Part {
   const machine = context.machine(`${NAME}-operator`);
@@ -66,7 +66,7 @@ function operator(context: WorkloadContext): Part {
   return { stop: () => {}, waitingFor: () => [] };
 }
 
-/** True if every complete copy is gone for good, so that there is nobody to wait for. */
+/** Returns true if the partition has no leader and no complete replica can return. */
 function isLost({ image, mayHaveLost }: WorkloadContext, index: number): boolean {
   const partition = image().topicByName(NAME)?.partitions[index];
   if (partition === undefined || partition.leader >= 0 || !mayHaveLost(NAME, index)) return false;
@@ -74,12 +74,12 @@ function isLost({ image, mayHaveLost }: WorkloadContext, index: number): boolean
 }
 
 /**
- * Compares what each process of the reader saw, but for what it was told is lost, with what the log has in the end.
- * One that was restarted begins anew, and owes nothing to what the one before it read.
+ * Compares the records that each consumer process read with the final log, ignoring records that were
+ * reported as truncated. A restarted process is checked independently.
  */
 class ToldOfTruncation {
   readonly #recorder: Recorder;
-  /** By process and partition. */
+  /** The consumed records, by process and partition. */
   readonly #read = new Map<string, TextRecord[]>();
 
   constructor(recorder: Recorder) {
@@ -114,7 +114,7 @@ class ToldOfTruncation {
     for (const records of this.#read.values()) this.#compareOne(records, finals);
   }
 
-  /** A reader that saw records which are gone, and then others that are there, went past a truncation. */
+  /** A consumer that read lost records and then surviving ones has missed a truncation. */
   #compareOne(records: readonly TextRecord[], finals: ReadonlyMap<string, string>): void {
     let gone: TextRecord | undefined;
     for (const record of records) {

@@ -1,14 +1,14 @@
 import { Acting } from './acting.ts';
 import { together, type Workload, type WorkloadContext, type WorkloadKind } from './workload.ts';
 
-/** With fewer, one node that is down would stop the quorum. */
+/** A smaller quorum cannot tolerate a node failure. */
 const VOTERS_MIN = 3;
 
-/** An administrator gives nodes a vote in the metadata quorum, and takes it from them, its leader included. */
+/** Adds and removes voters of the metadata quorum, including its leader. */
 export const voters: WorkloadKind = {
   name: 'voters',
   pausesMs: [0, 0, 2000, 8000],
-  // Two of them get into each other's way. Only one takes votes: together they could leave too few.
+  // Two clients race with each other. Only one removes voters, or too few could remain.
   start: (context) =>
     together([
       new Voters(context, 'voters-0', { takes: true }),
@@ -41,6 +41,6 @@ class Voters implements Workload {
   }
 
   waitingFor(): string[] {
-    return this.#acting.isActing ? ['the administrator of voters waits for an answer'] : [];
+    return this.#acting.isActing ? ['a voter change waits for a response'] : [];
   }
 }

@@ -4,13 +4,10 @@ import { together, type WorkloadContext, type WorkloadKind } from './workload.ts
 const LATE_MS_MAX = 30_000;
 const POLL_RECORDS_MAX = 20;
 const MOVE_CHANCE = 0.15;
-/** The first nodes of each cluster have a rack each. */
+/** Every cluster has at least this many racks, one per node. */
 const RACKS = 3;
 
-/**
- * Begins late, reads little at a time and slowly, from the replicas in its rack, and goes to another place of a partition
- * now and then.
- */
+/** A slow consumer that starts late, fetches from replicas in its rack and occasionally seeks. */
 export const wanderer: WorkloadKind = {
   name: 'wanderer',
   pausesMs: [0, 0, 500, 3000],

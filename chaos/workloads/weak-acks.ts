@@ -7,7 +7,10 @@ import type { WorkloadContext, WorkloadKind } from './workload.ts';
 
 const NAME = 'weak';
 
-/** These producers are not idempotent, so a value may be written twice: each place counts as a value of its own. */
+/**
+ * These producers are not idempotent and may write duplicates, so the offset is appended to keep values
+ * unique.
+ */
 const atItsPlace: Naming = ({ topic, partition, offset, value }) => ({
   partition: `${topic}-${partition}`,
   offset,
@@ -15,8 +18,8 @@ const atItsPlace: Naming = ({ topic, partition, offset, value }) => ({
 });
 
 /**
- * Producers that wait for the leader only, or for nobody. What they sent may be lost in a fail-over, and by acks=0 on the
- * way; what a leader acknowledged must be there if it leads in the same epoch still.
+ * Producers with acks=1 and acks=0. Their records may be lost in a failover, or in transit with acks=0. An
+ * acknowledged record must survive as long as the leader epoch does not change.
  */
 export const weakAcks: WorkloadKind = {
   name: 'weakAcks',
@@ -38,10 +41,10 @@ export const weakAcks: WorkloadKind = {
   },
 };
 
-/** Records that a leader acknowledged while no other node took itself for the leader must be there if it leads to the end. */
+/** Adds an acks=1 send to the history only if its leader was the sole leader then and still is at the end. */
 class KeptByLeader {
   readonly #context: WorkloadContext;
-  /** By sender and sequence. */
+  /** The leader epoch at send time, by process and sequence. */
   readonly #sentIn = new Map<string, number>();
 
   constructor(context: WorkloadContext) {
@@ -60,14 +63,14 @@ class KeptByLeader {
     this.#sentIn.delete(name);
     if (outcome !== 'ok' || offset === undefined || epoch === undefined) return;
     const { recorder } = this.#context;
-    // Retries of several batches in flight may swap them: each send is a process of its own.
+    // Retries can reorder batches, so each send gets its own process name to exempt it from the order check.
     recorder.began(() => {
       if (this.#onlyEpoch(partitionOf(send)) === epoch)
         recorder.add({ ...send, process: name, value: `${value} at ${offset}` });
     });
   }
 
-  /** The committed leader epoch, while nobody leads in an older one that does not know yet. */
+  /** Returns the committed leader epoch if exactly one node acts as leader and it has that epoch. */
   #onlyEpoch(partition: number): number | undefined {
     const { cluster, image } = this.#context;
     const { topicId = '', leaderEpoch } = image().topicByName(NAME)?.partitions[partition] ?? {};

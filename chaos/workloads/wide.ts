@@ -3,7 +3,7 @@ import { Reading } from './reading.ts';
 import { SideTopic } from './side-topic.ts';
 import type { WorkloadKind } from './workload.ts';
 
-/** A topic of many partitions. */
+/** Produces to and consumes from a topic with 20 partitions. */
 export const wide: WorkloadKind = {
   name: 'wide',
   pausesMs: [0, 0, 0, 0, 3000],

@@ -12,49 +12,52 @@ export interface WorkTopic {
   partitions: number;
 }
 
-/** Everything that a workload works with. */
+/** The environment that a workload runs in. */
 export interface WorkloadContext {
   readonly world: SimWorld;
   readonly cluster: SimCluster;
-  /** This workload's own stream of chance. */
+  /** This workload's own random stream. */
   readonly random: Prng;
   readonly recorder: Recorder;
   /** The topic that most clients work on. */
   readonly topic: WorkTopic;
-  /** The mean pause between two acts. */
+  /** The mean pause between operations. */
   readonly pauseMs: number;
-  /** The newest committed metadata, whoever knows of it. */
+  /** The latest metadata committed anywhere in the cluster. */
   image(): MetadataImage;
-  /** A machine for clients, the same for the same name. */
+  /** Returns the client machine with this name, creating it on first use. */
   machine(name: string): ClientMachine;
-  /** True if acknowledged records of a partition may be gone: with `flush=os`, after the power took every copy. */
+  /**
+   * Returns true if a `flush=os` partition may have lost acknowledged records because every replica lost
+   * power.
+   */
   mayHaveLost(topic: string, partition: number): boolean;
 }
 
-/** Clients at work during a run; everything they do and see is recorded. */
+/** A running set of clients whose operations are recorded. */
 export interface Workload {
-  /** No new act begins from now on; what is under way goes on. */
+  /** Stops starting new operations. Those in flight continue. */
   stop(): void;
-  /** Lists what it still waits for, which is nothing once a healed cluster has served it. */
+  /** Describes the unfinished work. The list must become empty after the cluster is healed. */
   waitingFor(): string[];
-  /** A last look, once the healed cluster is at rest. */
+  /** Runs final checks once the cluster has converged. */
   lookAtTheEnd?(): Promise<void>;
-  /** Processes that a fault may kill; each comes back by itself. */
+  /** Client processes that a fault may kill. They restart automatically. */
   readonly killable?: readonly { crash(): void }[];
 }
 
-/** One kind of work. To add one: a file like its neighbours, and its line in `index.ts`. */
+/** A kind of workload. To add one, create a file in this directory and list it in `index.ts`. */
 export interface WorkloadKind {
   readonly name: string;
-  /** The mean pauses between two acts that a run draws from; 0: it does not run. */
+  /** The values of `pauseMs` that a plan chooses from. 0 disables the workload. */
   readonly pausesMs: readonly number[];
   start(context: WorkloadContext): Workload;
 }
 
-/** A part of a workload, whose process may be killed if it says how. */
+/** A component of a workload. Faults can kill it if it implements `crash`. */
 export type Part = Workload & { crash?(): void };
 
-/** Several clients as one workload. */
+/** Combines several components into one workload. */
 export function together(parts: readonly Part[]): Workload {
   return {
     stop: () => {

@@ -18,18 +18,18 @@ export interface WorkloadsOptions {
   readonly topic: WorkTopic;
   readonly image: () => MetadataImage;
   readonly mayHaveLost: WorkloadContext['mayHaveLost'];
-  /** The user as whom all clients log in, if they have to. */
+  /** The credentials of all clients, if authentication is enabled. */
   readonly sasl?: SaslOptions | undefined;
 }
 
-/** The part of a plan that is about the workloads. */
+/** The workload settings of a plan. */
 interface Busyness {
   readonly workloadSeed: number;
-  /** The mean pause between two acts of each workload; 0, or none: it does not run. */
+  /** The mean pause between the operations of each workload. A workload with 0 or no entry does not run. */
   readonly pausesMs: Readonly<Record<string, number>>;
 }
 
-/** The workloads of one run, as busy as its plan says. */
+/** Starts and tracks the workloads of one run. */
 export class Workloads {
   readonly recorder: Recorder;
   readonly topic: WorkTopic;
@@ -49,7 +49,7 @@ export class Workloads {
     return [...this.#machines.keys()];
   }
 
-  /** The names of those at work. */
+  /** The names of the active workloads. */
   get running(): string[] {
     return [...this.#running.keys()];
   }

@@ -1,7 +1,7 @@
-// Needs Node.js alone: node docs/examples/activity-feeds.mjs
+// Requires only Node.js: node docs/examples/activity-feeds.mjs
 //
-// Whoever opens the app finds a feed that is ready, since each post goes into the feeds of all followers when it is
-// written. Feeds are a table: a topic that keeps the newest record of each key, and that any server can load.
+// Fan-out on write: each post is added to the feeds of all followers, so a feed is ready when a user opens
+// the app. Feeds are stored in a compacted topic, which any server can load as a table.
 import assert from 'node:assert/strict';
 import { json, string } from 'odradek';
 import { startCluster } from 'odradek/testing';
@@ -27,7 +27,7 @@ async function load(table) {
   return rows;
 }
 
-/** Keeps the first three posts of everybody's feed, in this order. After a restart it goes on where it was. */
+/** Maintains each user's top three posts, sorted by `order`. Resumes from its committed offsets. */
 async function fanOut(table, order) {
   const [follows, feeds] = await Promise.all([load('follows'), load(table)]);
   const consumer = client.consumer({ group: table, key: string, value: json(), autoOffsetReset: 'earliest' });
@@ -42,7 +42,7 @@ async function fanOut(table, order) {
       }
       count += 1;
     }
-    // The next poll says that these posts are done with, so their feeds have to be written by then.
+    // The next poll marks these posts as processed, so write their feeds first.
     await producer.sendMany(
       [...changed].map((reader) => ({ topic: table, key: reader, value: feeds[reader] })),
     );
@@ -50,7 +50,7 @@ async function fanOut(table, order) {
 }
 
 const random = (below) => Math.floor(Math.random() * below);
-// Everybody chooses three times whom to follow. The last choice counts.
+// Each user's follow list is written three times. The last record for a key wins.
 const follows = [...PEOPLE, ...PEOPLE, ...PEOPLE].map((name) => {
   return { topic: 'follows', key: name, value: PEOPLE.filter((other) => other !== name && random(2)) };
 });
@@ -61,7 +61,7 @@ const orders = { newest: (a, b) => b.id - a.id, best: (a, b) => b.likes - a.like
 
 await producer.sendMany(follows);
 await Promise.all([fanOut('newest', orders.newest), producer.sendMany(posts)]);
-// A year later somebody wants to show the best posts. A new group begins with the first one, for they are all there.
+// Add a "best posts" feed later. A new consumer group builds it by replaying the whole topic.
 await fanOut('best', orders.best);
 
 for (const [table, order] of Object.entries(orders)) {

@@ -1,7 +1,7 @@
-// Needs Node.js alone: node docs/examples/iot-sensors.mjs
+// Requires only Node.js: node docs/examples/iot-sensors.mjs
 //
-// A hundred thermometers measure every second, and a report has the average of each minute. A minute is over when
-// the measurements are past it, not the clock. Some arrive long after it: then its average is corrected.
+// Computes per-minute averages for 100 thermometers that each report once a second. Windows close by event
+// time, not by the wall clock. A measurement that arrives late corrects the average of its window.
 import assert from 'node:assert/strict';
 import { json, string } from 'odradek';
 import { startCluster } from 'odradek/testing';
@@ -19,16 +19,16 @@ const producer = cluster.client().producer({ key: string, value: json() });
 const measurements = Array.from({ length: SENSORS * (MINUTES * 60 + 1) }, (_, i) => {
   const second = Math.floor(i / SENSORS);
   const value = Math.round(200 + 50 * Math.sin(second / 100) + 20 * Math.random());
-  // Each record has the time of its measurement, whenever it is sent.
+  // The record's timestamp is the time of the measurement, not the time of the send.
   return { topic: 'measurements', key: `sensor ${i % SENSORS}`, value, timestamp: startMs + second * 1000 };
 });
 const minuteOf = ({ timestamp }) => Math.floor((timestamp - startMs) / MINUTE_MS);
-// One sensor was in a tunnel for two minutes, and sends at the end what it has measured there.
+// One sensor is offline for two minutes and sends those measurements at the end.
 const isLate = (each) => each.key === 'sensor 7' && [3, 4].includes(minuteOf(each));
 const late = measurements.filter(isLate);
 await producer.sendMany(measurements.filter((each) => !isLate(each)));
 
-// The sums are in memory alone: after a restart, it reads the measurements again.
+// The sums are kept only in memory. After a restart, the consumer rebuilds them from the topic.
 const consumer = cluster.client().consumer({ from: 'earliest', value: json() });
 await consumer.assign('measurements');
 const minutes = Array.from({ length: MINUTES + 1 }, () => ({ sum: 0, count: 0 }));
@@ -44,11 +44,11 @@ for (let read = 0; read < measurements.length; ) {
     read += 1;
   }
   if (read + late.length === measurements.length) void producer.sendMany(late.splice(0));
-  // Partitions are read at different speeds: only what is over in all of them is over.
+  // Partitions advance at different speeds, so a window closes only when all of them have passed it.
   const over = minuteOf({ timestamp: Math.min(...newestMs) });
   for (const minute of [...changed].filter((each) => each < over)) {
     const { sum, count } = minutes[minute];
-    console.log(`minute ${minute}: ${(sum / count / 10).toFixed(2)} °C, by ${count} measurements`);
+    console.log(`minute ${minute}: ${(sum / count / 10).toFixed(2)} °C, from ${count} measurements`);
     void producer.send({ topic: 'averages', key: `${minute}`, value: sum / count });
     changed.delete(minute);
   }

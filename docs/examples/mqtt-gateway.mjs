@@ -1,4 +1,4 @@
-// Needs `npm install aedes`, and a cluster on ws://127.0.0.1:7001. Devices find MQTT on port 1883, until Ctrl-C.
+// Requires `npm install aedes` and a cluster at ws://127.0.0.1:7001. Serves MQTT on port 1883 until Ctrl-C.
 import { createServer } from 'node:net';
 import { Aedes } from 'aedes';
 import { Odradek } from 'odradek';
@@ -10,10 +10,10 @@ await client.admin().createTopic({ name: 'devices', partitions: 6, ifNotExists: 
 const producer = client.producer();
 
 const broker = await Aedes.createBroker({
-  // With QoS 1, a device keeps its message until it is acknowledged, which happens only after `done()`. So whatever
-  // dies in between (this program, a node, the network), the device sends it again.
+  // With QoS 1, a device keeps its message until `done()` acknowledges it. If this program, a node or the
+  // network fails before that, the device sends the message again.
   authorizePublish(_device, { topic, payload }, done) {
-    // The MQTT topic is the key: what one sensor measures stays in its order.
+    // The MQTT topic is the record key, which keeps each sensor's messages in order.
     producer.send({ topic: 'devices', key: topic, value: payload }).then(() => done(), done);
   },
 });

@@ -1,6 +1,6 @@
-// Needs Node.js alone: node docs/examples/payments.mjs
+// Requires only Node.js: node docs/examples/payments.mjs
 //
-// Transfers are booked exactly once, although the process that books them is killed again and again.
+// Books each transfer exactly once, although the booking process is killed repeatedly.
 import assert from 'node:assert/strict';
 import { fork } from 'node:child_process';
 import { json, Odradek, string } from 'odradek';
@@ -14,19 +14,19 @@ const [, program, bootstrap] = process.argv;
 if (bootstrap) await keepBooks(new Odradek({ bootstrap }));
 else await main();
 
-/** The process that gets killed: it turns each transfer into an entry for either account. */
+/** Turns each transfer into a debit and a credit entry. Runs in the child process that gets killed. */
 async function keepBooks(client) {
   process.once('disconnect', () => process.exit());
   const reading = { group: 'bookkeeping', autoOffsetReset: 'earliest', autoCommit: false };
   const consumer = client.consumer({ ...reading, value: json() });
   consumer.subscribe('transfers');
-  // The next process takes the same id, and its first transaction aborts what this one leaves open.
+  // A restarted process uses the same id, which aborts any transaction that this process left open.
   const producer = client.producer({ transactionalId: 'bookkeeper-1', value: json() });
   for (;;) {
     await producer.transaction(async (tx) => {
       const transfers = await consumer.poll();
       await tx.sendMany(transfers.flatMap(({ value }) => entriesOf(value)));
-      // The entries and the position behind their transfers count together, or not at all.
+      // The ledger entries and the consumer's offsets are committed atomically.
       await tx.sendOffsets(consumer);
     });
   }

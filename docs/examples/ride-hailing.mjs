@@ -1,7 +1,7 @@
-// Needs Node.js alone: node docs/examples/ride-hailing.mjs
+// Requires only Node.js: node docs/examples/ride-hailing.mjs
 //
-// Drivers report where they are, riders ask for a ride, and the members of a group share the districts of a city.
-// What has the same key is in one partition, in order: whoever reads a request has read every earlier position.
+// A consumer group matches ride requests to drivers. Events are keyed by district, so each district is
+// ordered within one partition, and a consumer sees all earlier driver positions before a request.
 import assert from 'node:assert/strict';
 import { json, string } from 'odradek';
 import { startCluster } from 'odradek/testing';
@@ -13,7 +13,7 @@ const cluster = await startCluster({ topics: [{ name: 'city', partitions: 6 }, '
 const client = cluster.client();
 const producer = client.producer({ value: json() });
 
-/** Notes a position, or finds the nearest driver for a ride, who is busy until the next report. */
+/** Stores a driver's position, or gives a ride to the nearest driver, who is busy until the next report. */
 function dispatch(drivers, { driver, ride, x, y }) {
   if (driver) return void drivers.set(driver, { x, y });
   const metres = (name) => Math.hypot(drivers.get(name).x - x, drivers.get(name).y - y);
@@ -22,11 +22,11 @@ function dispatch(drivers, { driver, ride, x, y }) {
   return { ride, driver: nearest };
 }
 
-/** Adds a member to the group. It knows the drivers of its own districts, and needs no store but the log. */
+/** Adds a member to the group. It tracks the drivers of its districts in memory, with no database. */
 function employ(dispatcher) {
   const consumer = client.consumer({ group: 'dispatchers', key: string, value: json(), autoCommit: false });
   let city = {};
-  // With another share of the city, it reads all of that from the beginning, and comes to the same drivers.
+  // After a rebalance, rebuild the state by replaying the assigned partitions.
   const onAssigned = () => {
     city = {};
     consumer.seekToBeginning();
@@ -59,7 +59,7 @@ for await (const { value: trip } of consumer) {
   trips.set(trip.ride, trip);
   if (trips.size === RIDES) break;
   if (trips.size !== RIDES / 2) continue;
-  await dispatchers[0].close(); // Ada goes home, and the others take over her districts.
+  await dispatchers[0].close(); // Ada has left the group, and the other members take over her districts.
   await producer.sendMany(events.slice(events.length / 2));
 }
 for (const dispatcher of dispatchers) await dispatcher.close();

@@ -1,8 +1,8 @@
-// Needs `npm install pg @opensearch-project/opensearch @aws-sdk/client-s3`, a cluster, and at the addresses below
-// PostgreSQL, Kafka Connect with Debezium, OpenSearch and a bucket `archive` of S3, whose login is in the environment
-// (AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY). In a clone, `make shop` starts all of that and runs it.
+// Requires `npm install pg @opensearch-project/opensearch @aws-sdk/client-s3`, a cluster, PostgreSQL, Kafka
+// Connect with Debezium, OpenSearch and an S3 bucket `archive` (set AWS_ACCESS_KEY_ID and
+// AWS_SECRET_ACCESS_KEY). In a clone, `make shop` starts all of them and runs this example.
 //
-// A shop writes to its database, and to nothing else. Totals, a search and an archive follow every change.
+// A shop writes only to its database. Change data capture updates totals, a search index and an archive.
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
@@ -18,7 +18,7 @@ await database.connect();
 const sql = async (text) => (await database.query(text)).rows;
 await sql('create table if not exists orders (id serial primary key, customer text, cents int)');
 
-// Debezium writes a record for each change: the row as it is now, or none where it was deleted.
+// Debezium writes one record per change: the new row, or a tombstone if the row was deleted.
 const { host, port, user, password } = database;
 const connector = {
   'connector.class': 'io.debezium.connector.postgresql.PostgresConnector',
@@ -51,7 +51,7 @@ await sql('insert into orders (customer, cents) select chr(65 + n % 5), n from g
 await sql('update orders set cents = cents + 100 where id % 3 = 0');
 await sql('delete from orders where id % 7 = 0');
 
-/** Waits until a copy is what the database says, but for two minutes at most. */
+/** Waits up to two minutes for a derived copy to match the database. */
 async function compare(name, query, read) {
   const expected = await sql(query);
   for (let i = 0; i < 240 && !isDeepStrictEqual(await read(), expected); i += 1) await sleep(500);

@@ -1,4 +1,4 @@
-/** The clients that work on a cluster of real processes during a run, all of it recorded. Begin with `real-producer.ts`. */
+/** The clients of a run on real processes. All their operations are recorded. Start with `real-producer.ts`. */
 import { join } from 'node:path';
 import { destination } from 'pino';
 import { LogTruncationError, type Odradek } from '../../../src/client/node.ts';
@@ -9,7 +9,7 @@ import { RealMember } from './real-member.ts';
 import { RealProducer } from './real-producer.ts';
 import { RealReader } from './real-reader.ts';
 
-/** One producer gives up while faults last, the others outlive them. */
+/** One producer times out during faults. The other two keep retrying until the fault ends. */
 const DELIVERY_TIMEOUTS_MS = [5_000, 300_000, 300_000];
 const READERS = 2;
 const MEMBERS = 3;
@@ -26,7 +26,7 @@ export class Clients {
     this.context = context;
   }
 
-  /** Each client is a machine of its own, with links of its own. */
+  /** Starts the clients. Each has its own proxied links, as if it ran on a separate machine. */
   async start(cluster: RealCluster): Promise<void> {
     for (const [index, timeoutMs] of DELIVERY_TIMEOUTS_MS.entries()) {
       const name = `p${index}`;
@@ -43,7 +43,7 @@ export class Clients {
     }
   }
 
-  /** Sends whose fate is open. */
+  /** Sends that have neither succeeded nor failed yet. */
   get pendingSends(): string[] {
     return this.#producers.flatMap(({ pending }) => pending);
   }
@@ -56,7 +56,7 @@ export class Clients {
     await Promise.all([...this.#readers, ...this.members].map((each) => each.stop()));
   }
 
-  /** Ends all connections, whatever is still going on. */
+  /** Closes all clients, even if they have requests in flight. */
   async close(): Promise<void> {
     await Promise.all(this.#opened.map((client) => client.close()));
   }

@@ -2,7 +2,7 @@ import type { Prng } from '../../sim/prng.ts';
 import type { Recorder } from '../../workloads/recorder.ts';
 import type { Availability } from '../nemesis/availability.ts';
 
-/** The clients of a run share this. */
+/** State shared by the clients of a run. */
 export interface ClientContext {
   readonly topic: string;
   readonly partitions: number;

@@ -15,7 +15,7 @@ const POLL_MS = 500;
 const COMMIT_CHANCE = 0.2;
 export const GROUP = 'readers';
 
-/** One member of the consumer group: reads, commits now and then, and commits what it is about to give up. */
+/** A consumer group member that commits at random intervals and whenever partitions are revoked. */
 export class RealMember {
   readonly #name: string;
   readonly #context: ClientContext;
@@ -39,7 +39,7 @@ export class RealMember {
       value: string,
       autoOffsetReset: 'earliest',
       autoCommit: false,
-      // The checks of liveness and hand-overs are written for the shortest session.
+      // The liveness and ownership checks assume the minimum session timeout.
       sessionTimeoutMs: 6_000,
     });
     this.#loop = this.#run().catch((error: unknown) => {
@@ -47,7 +47,7 @@ export class RealMember {
     });
   }
 
-  /** Tells people what it owns, what it is doing, and since when. */
+  /** Describes the member's partitions and current activity, for failure messages. */
   get state(): string {
     const forMs = (performance.now() - this.#sinceMs).toFixed(0);
     return `member ${this.#name} owns ${this.owned.join(', ') || 'nothing'}, and is ${this.#doing} for ${forMs} ms`;

@@ -7,7 +7,7 @@ import type { ClientContext } from './context.ts';
 const PAUSE_MS_MEAN = 25;
 const BURST_MAX = 5;
 const VALUE_PADDING_MAX = 200;
-/** Beyond it a producer waits, like one whose buffer is full. */
+/** The producer stops sending at this many pending records, as if its buffer were full. */
 const PENDING_MAX = 2000;
 
 /** An idempotent acks=all producer that sends bursts to random partitions, several batches in flight. */
@@ -29,7 +29,7 @@ export class RealProducer {
     this.#loop = this.#run();
   }
 
-  /** Records whose fate is not known yet, as text. */
+  /** Descriptions of the sends that have not completed yet. */
   get pending(): string[] {
     return [...this.#pending.values()];
   }
@@ -67,7 +67,7 @@ export class RealProducer {
     this.#pending.set(sequence, `${send.partition} ${this.#name}-${sequence}`);
     this.#producer.send({ topic, partition, value }).then(
       ({ offset }) => {
-        // -1: the broker had forgotten where, as it may of a batch that was repeated much later.
+        // The offset is -1 if the batch was a late duplicate whose offset the broker no longer knows.
         settle('ok', offset < 0 ? undefined : offset);
         availability.produced(partition);
       },

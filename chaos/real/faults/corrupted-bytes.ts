@@ -1,6 +1,6 @@
 import type { Fault } from './fault.ts';
 
-/** Bits flip on the way, which the checksums of TCP missed. */
+/** Flips bits in transit, like errors that the TCP checksum misses. */
 export const corruptedBytes: Fault = {
   name: 'corrupted bytes',
   kind: 'network',

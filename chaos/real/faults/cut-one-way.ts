@@ -1,7 +1,7 @@
 import { nodeName } from '../nemesis/links.ts';
 import type { Fault } from './fault.ts';
 
-/** Messages from one node do not reach another, while those on the way back do. */
+/** Blocks traffic between two nodes in one direction. */
 export const cutOneWay: Fault = {
   name: 'one-way cut',
   kind: 'network',

@@ -1,6 +1,6 @@
 import type { Fault } from './fault.ts';
 
-/** Connections are reset all over the place, again and again. */
+/** Resets connections at random on all links. */
 export const droppedConnections: Fault = {
   name: 'dropped connections',
   kind: 'network',

@@ -7,32 +7,32 @@ import type { RealNode } from '../nemesis/real-node.ts';
 export interface FaultContext {
   readonly cluster: RealCluster;
   readonly random: Prng;
-  /** The machines of the clients. */
+  /** The names of the clients, which identify their links. */
   readonly clients: readonly string[];
-  /** The leader of a partition drawn by chance; any node where that is not known. */
+  /** Returns the leader of a random partition, or a random node if the lookup fails. */
   leader(): Promise<RealNode>;
-  /** The active controller; any node where that is not known. */
+  /** Returns the active controller, or a random node if the lookup fails. */
   controller(): Promise<RealNode>;
 }
 
-/** A fault that lasts. */
+/** A fault that is currently active. */
 export interface Ongoing {
-  /** For people: to whom it happens. */
+  /** Describes the fault's target for the progress output. */
   readonly what: string;
   end(): Promise<void>;
 }
 
-/** One way in which the world fails. */
+/** A kind of fault for clusters of real processes. */
 export interface Fault {
   readonly name: string;
   readonly kind: 'process' | 'disk' | 'network';
-  /** The shortest and the longest time that it lasts. */
+  /** The minimum and maximum duration. */
   readonly lastsMs: readonly [number, number];
-  /** Ends processes, whether gracefully or not. */
+  /** True if the fault can make a node exit. */
   readonly endsNodes?: boolean;
-  /** Takes away what one node has stored. Until it was repaired nobody else may end: others may have the last copies. */
+  /** True if the fault destroys a node's data. No other node may exit until that data is re-replicated. */
   readonly destroys?: boolean;
-  /** Why it cannot happen on this machine, if so. */
+  /** Returns the reason why this machine cannot run the fault, or undefined if it can. */
   missing?(context: FaultContext): string | undefined;
   begin(context: FaultContext): Promise<Ongoing>;
 }
@@ -41,11 +41,11 @@ export const anyNode = ({ cluster, random }: FaultContext): RealNode => random.p
 
 export const nothing = async (): Promise<void> => {};
 
-/** For a fault of packets: why there can be none. */
+/** Returns the reason why network namespaces are unavailable, if they are. */
 export const missingNamespaces = ({ cluster: { namespaces } }: FaultContext): string | undefined =>
   typeof namespaces === 'string' ? namespaces : undefined;
 
-/** @throws Error where there are none */
+/** @throws Error if network namespaces are unavailable. */
 export function namespacesOf({ cluster: { namespaces } }: FaultContext): Namespaces {
   if (typeof namespaces === 'string') throw new Error(namespaces);
   return namespaces;

@@ -6,7 +6,7 @@ export const fullDisk: Fault = {
   kind: 'disk',
   lastsMs: [2000, 5000],
   missing: ({ cluster }) =>
-    cluster.nodes.some(({ volume }) => volume) ? undefined : 'it needs root, to mount a tmpfs',
+    cluster.nodes.some(({ volume }) => volume) ? undefined : 'requires root to mount a tmpfs',
   begin: async ({ cluster }) => {
     const node = cluster.nodes.find(({ volume }) => volume);
     if (!node?.volume) return { what: 'no node', end: nothing };

@@ -1,7 +1,7 @@
 import { nodeName } from '../nemesis/links.ts';
 import { anyNode, type Fault, nothing } from './fault.ts';
 
-/** Every connection of a node swallows what it is given, for ever; new ones work. */
+/** Makes a node's existing connections silently discard all data. New connections work. */
 export const halfOpen: Fault = {
   name: 'half-open connections',
   kind: 'network',

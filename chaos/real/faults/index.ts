@@ -1,4 +1,4 @@
-/** Every way in which real processes are made to fail: one small file each, and one line here. `fault.ts` says what one is. */
+/** Lists the faults for real processes. `fault.ts` defines the interface. */
 import { bitFlips } from './bit-flips.ts';
 import { corruptedBytes } from './corrupted-bytes.ts';
 import { cutOneWay } from './cut-one-way.ts';

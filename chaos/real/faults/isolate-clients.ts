@@ -1,6 +1,6 @@
 import type { Fault } from './fault.ts';
 
-/** Nobody hears that the leader is gone: clients are cut off while it is killed, and find another when they are back. */
+/** Isolates the clients while a leader is killed, so that they reconnect with stale metadata. */
 export const isolateClients: Fault = {
   name: 'isolate clients, then kill a leader',
   kind: 'network',

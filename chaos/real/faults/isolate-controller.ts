@@ -1,7 +1,7 @@
 import { nodeName } from '../nemesis/links.ts';
 import type { Fault } from './fault.ts';
 
-/** The other nodes no longer hear the controller, nor does it hear them; clients reach it all the while. */
+/** Partitions the controller from the other nodes. Clients can still reach it. */
 export const isolateController: Fault = {
   name: 'isolate the controller',
   kind: 'network',

@@ -1,7 +1,7 @@
 import { nodeName } from '../nemesis/links.ts';
 import type { Fault } from './fault.ts';
 
-/** A machine that nobody reaches, clients included. */
+/** Partitions a leader from all nodes and clients. */
 export const isolateLeader: Fault = {
   name: 'isolate a leader',
   kind: 'network',

@@ -1,6 +1,6 @@
 import { anyNode, type Fault } from './fault.ts';
 
-/** Back at once: others may not even have noticed. */
+/** Kills a node and restarts it at once, possibly before the others notice. */
 export const killAny: Fault = {
   name: 'kill any node, back at once',
   kind: 'process',

@@ -1,6 +1,6 @@
 import { anyNode, type Fault } from './fault.ts';
 
-/** Some writes find no room, in any order: other than on a full volume, the next one may. */
+/** Fails random writes with ENOSPC. Unlike on a full disk, the next write may succeed. */
 export const noSpace: Fault = {
   name: 'no space for some writes',
   kind: 'disk',

@@ -1,6 +1,6 @@
 import { type Fault, missingNamespaces, namespacesOf } from './fault.ts';
 
-/** Packets from one node to another are lost on the way, acknowledgements of TCP included. */
+/** Drops all packets from one node to another, including TCP acknowledgements. */
 export const packetsOneWay: Fault = {
   name: 'one-way loss of packets',
   kind: 'network',

@@ -1,7 +1,7 @@
 import { type Fault, missingNamespaces, namespacesOf } from './fault.ts';
 import { strangersInRing } from './ring.ts';
 
-/** As the majority ring, but packets are lost: kernels back off, and go on long after it was healed, or not at all. */
+/** Like `majorityRing`, but drops packets. TCP backs off, so connections recover late or never. */
 export const packetsRing: Fault = {
   name: 'majority ring of packets',
   kind: 'network',

@@ -1,6 +1,6 @@
 import type { Fault } from './fault.ts';
 
-/** SIGSTOP, then SIGCONT: it goes on as though it still led the quorum. */
+/** Sends SIGSTOP, then SIGCONT. The controller resumes believing that it still leads the quorum. */
 export const pauseController: Fault = {
   name: 'pause the controller',
   kind: 'process',

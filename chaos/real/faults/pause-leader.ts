@@ -1,6 +1,6 @@
 import type { Fault } from './fault.ts';
 
-/** SIGSTOP, then SIGCONT: it goes on as though no time had passed. */
+/** Sends SIGSTOP, then SIGCONT. The leader resumes with stale state. */
 export const pauseLeader: Fault = {
   name: 'pause a leader',
   kind: 'process',

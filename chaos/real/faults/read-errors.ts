@@ -1,6 +1,6 @@
 import { anyNode, type Fault } from './fault.ts';
 
-/** A read fails: the node may end, or refuse that one request; it must not invent anything. */
+/** Fails random reads. The node may exit or fail the request, but must not return wrong data. */
 export const readErrors: Fault = {
   name: 'read errors',
   kind: 'disk',

@@ -5,8 +5,8 @@ import type { RealNode } from '../nemesis/real-node.ts';
 import { anyNode, type Fault, type FaultContext } from './fault.ts';
 
 /**
- * The one that is damaged already, until it was wiped: nobody reads old segments before he must, and what slumbers there on
- * one node must not meet damage on the others.
+ * Picks the node to corrupt, preferring one that is already corrupt. Corruption in old segments can stay
+ * undetected, so spreading it over several nodes could destroy every copy of a record.
  */
 export const nodeToDamage = (context: FaultContext): RealNode =>
   context.cluster.nodes.find(({ isDamaged }) => isDamaged) ?? anyNode(context);
@@ -14,13 +14,13 @@ export const nodeToDamage = (context: FaultContext): RealNode =>
 interface Corruption {
   readonly name: string;
   readonly timesMax: number;
-  /** Files that are never damaged. */
+  /** Returns true for files that must stay intact. */
   readonly isSpared?: (file: string) => boolean;
-  /** Damages a file, and says where. */
+  /** Corrupts a file and returns a description of the position. */
   readonly damage: (file: string, random: Prng) => string;
 }
 
-/** A fault that damages files of a killed node before it comes back. */
+/** Creates a fault that kills a node, corrupts its files and restarts it. */
 export const damaging = ({ name, timesMax, isSpared = () => false, damage }: Corruption): Fault => ({
   name,
   kind: 'disk',
@@ -42,7 +42,7 @@ export const damaging = ({ name, timesMax, isSpared = () => false, damage }: Cor
   },
 });
 
-/** The files of a node's data folder with something in them, logs of partitions and of the quorum. */
+/** Lists the non-empty files of a node's partition logs and Raft log. */
 function storedFiles(dataDir: string): string[] {
   return readdirSync(dataDir, { recursive: true, encoding: 'utf8' })
     .filter((name) => name.includes('/'))

@@ -1,6 +1,6 @@
 import { anyNode, type Fault } from './fault.ts';
 
-/** A sync fails: the node must end, and come back as after an unclean stop. */
+/** Fails random fsyncs. The node must exit and then recover from an unclean shutdown. */
 export const syncErrors: Fault = {
   name: 'sync errors',
   kind: 'disk',

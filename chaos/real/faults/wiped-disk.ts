@@ -1,7 +1,7 @@
 import type { Fault } from './fault.ts';
 import { nodeToDamage } from './stored-files.ts';
 
-/** A node comes back with an empty disk: as another voter, where it voted, and with no replica to its name. */
+/** Restarts a node with an empty disk. It loses all its replicas and its identity as a voter. */
 export const wipedDisk: Fault = {
   name: 'wiped disk',
   kind: 'disk',

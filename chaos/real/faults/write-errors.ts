@@ -1,6 +1,6 @@
 import { anyNode, type Fault } from './fault.ts';
 
-/** A write fails: the node must end, and come back as after an unclean stop. */
+/** Fails random writes. The node must exit and then recover from an unclean shutdown. */
 export const writeErrors: Fault = {
   name: 'write errors',
   kind: 'disk',

@@ -1,7 +1,7 @@
 /**
- * Model-based tests of real processes: fast-check draws commands (kill a leader, stop the controller, cut, mend, produce,
- * consume, commit), carries them out on a cluster started from bin/, and compares with `model.ts` what clients are told.
- * A sequence that fails is shrunk, and each try runs on a cluster of its own.
+ * Model-based tests on real processes. fast-check generates commands (kill, pause, isolate, recover, produce,
+ * consume, commit) and runs them on a cluster, and `model.ts` checks the results. A failing sequence is
+ * shrunk, with a new cluster after each failure.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -16,18 +16,18 @@ export interface ModelOptions {
   readonly seed: number;
   readonly runs: number;
   readonly commandsMax: number;
-  /** No further run, and no further try at shrinking, begins after this time. */
+  /** No new run or shrink attempt starts after this time. */
   readonly timeLimitMs: number;
-  /** Both from a failure that is to be repeated. */
+  /** `path` and `replayPath` come from a failure report and replay that failure. */
   readonly path?: string | undefined;
   readonly replayPath?: string | undefined;
 }
 
 export interface ModelResult {
   readonly runs: number;
-  /** Counts of each kind of thing that was done. */
+  /** The number of executed commands of each kind. */
   readonly done: ReadonlyMap<string, number>;
-  /** The failure, shrunk, with the command that repeats it; undefined when all held. */
+  /** The shrunk failure and the command that reproduces it. Undefined if all runs passed. */
   readonly failure: string | undefined;
 }
 
@@ -77,22 +77,22 @@ function describe(details: Failed, dir: string | undefined): string {
   ].join('\n');
 }
 
-/** One cluster at a time. A run that held leaves it, healed, to the next one; one that failed does not. */
+/** Provides the cluster for each run. It is reused after a passing run and replaced after a failure. */
 class Pool {
   #cluster: RealCluster | undefined;
   #running: Promise<void> = Promise.resolve();
   #topics = 0;
-  /** Of the latest cluster. */
+  /** The directory of the latest cluster. */
   dir: string | undefined;
 
   async use(run: (cluster: RealCluster, topic: string) => Promise<void>): Promise<void> {
     const used = this.#use(run);
-    // A run that the time limit interrupts goes on unwatched.
+    // A run that the time limit interrupts continues in the background.
     this.#running = used.catch(() => {});
     await used;
   }
 
-  /** Waits for a run that was interrupted: it may be starting nodes even now. */
+  /** Stops the cluster, after waiting for an interrupted run that may still be starting nodes. */
   async end(keepsFiles: boolean): Promise<void> {
     await this.#running;
     await this.#cluster?.end();

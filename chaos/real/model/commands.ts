@@ -1,11 +1,11 @@
-/** The commands of fast-check. Each says when it makes sense, and acts on the model and the cluster alike. */
+/** The fast-check commands. Each has a precondition and acts on both the model and the cluster. */
 import fc from 'fast-check';
 import { type Model, PARTITIONS, type Whereabouts } from './model.ts';
 import type { Role, Session } from './session.ts';
 
 type Command = fc.AsyncCommand<Model, Session>;
 
-/** All of them: what was acknowledged outlives that, too. */
+/** All three nodes may be down at once, and acknowledged records must survive that. */
 const IMPAIRED_MAX = 3;
 const RECORDS_MAX = 20;
 
@@ -38,7 +38,7 @@ class Strike implements Command {
   }
 }
 
-/** Starts, continues or reconnects one of those that are down. */
+/** Restarts, resumes or reconnects one impaired node. */
 class Mend implements Command {
   readonly #which: number;
 
@@ -152,7 +152,7 @@ const partition = fc.nat(PARTITIONS - 1);
 const role = fc.constantFrom<Role>('leader', 'controller', 'follower');
 const how = fc.constantFrom<Whereabouts>('killed', 'stopped', 'cut');
 
-/** Runs of commands, at most so long; `replayPath` repeats one that failed. */
+/** Generates sequences of at most `maxCommands` commands. `replayPath` replays a failed sequence. */
 export const commandsOf = (maxCommands: number, replayPath: string | undefined) =>
   fc.commands(
     [
@@ -160,7 +160,7 @@ export const commandsOf = (maxCommands: number, replayPath: string | undefined) 
         .tuple(partition, fc.integer({ min: 1, max: RECORDS_MAX }))
         .map(([at, count]) => new Produce(at, count)),
       fc.tuple(how, role, partition).map(([what, whom, at]) => new Strike(what, whom, at)),
-      // Twice: what is sent between two of them is what tells.
+      // Listed twice, because writes between two faults are the most likely to reveal bugs.
       fc.tuple(how, role, partition).map(([what, whom, at]) => new Strike(what, whom, at)),
       fc.constant(new Consume()),
       fc.nat(1).map((which) => new Mend(which)),

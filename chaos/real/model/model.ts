@@ -1,21 +1,21 @@
 /**
- * The model of the model-based tests says what a cluster owes its clients. It is pure: it is told of sends, acknowledgements,
- * reads and commits, and throws a `BrokenPromise` when these cannot be.
+ * A pure model of the cluster's guarantees. It receives sends, acknowledgements, reads and commits, and
+ * throws `ModelViolation` if they are inconsistent.
  */
 
 export const PARTITIONS = 2;
 
 export type Whereabouts = 'killed' | 'stopped' | 'cut';
 
-/** One record on its way. `unknown`: given up, and written or not. */
+/** A sent record. The outcome is `unknown` if the producer gave up and the record may have been written. */
 interface Sent {
   readonly value: string;
-  /** Its place among those sent to its partition. */
+  /** The record's position in its partition's send order. */
   readonly place: number;
   outcome: 'pending' | 'acknowledged' | 'refused' | 'unknown';
 }
 
-/** The cluster did what it must not. */
+/** The cluster violated one of its guarantees. */
 export class BrokenPromise extends Error {
   override readonly name = 'BrokenPromise';
 }
@@ -50,29 +50,29 @@ class PartitionModel {
     return end;
   }
 
-  /** -1: the broker had forgotten where, as it may of a batch that was repeated much later. */
+  /** Records an acknowledgement. `offset` is -1 for a late duplicate whose offset the broker no longer knows. */
   acknowledge(sent: Sent, offset: number): void {
     sent.outcome = 'acknowledged';
     if (offset >= 0) this.#place(sent, offset, 'acknowledged');
   }
 
-  /** A producer was told that it is not written. */
+  /** Records that a send definitely failed. */
   refuse(sent: Sent): void {
     sent.outcome = 'refused';
     const offset = this.#offsetOf.get(sent.value);
-    if (offset !== undefined) this.#broken(`${sent.value} was refused for certain, and stands at ${offset}`);
+    if (offset !== undefined) this.#broken(`${sent.value} was rejected, but is at offset ${offset}`);
   }
 
-  /** A reader got this; `expected` is the offset after its last one. */
+  /** Checks a consumed record. `expected` is the reader's position. */
   read(offset: number, value: string, expected: number): void {
     if (offset !== expected) this.#broken(`a reader at ${expected} was given offset ${offset}`);
     const sent = this.sent.get(value);
     if (!sent) throw this.#broken(`offset ${offset} holds ${value}, which nobody sent`);
-    if (sent.outcome === 'refused') this.#broken(`${value} was refused for certain, and stands at ${offset}`);
+    if (sent.outcome === 'refused') this.#broken(`${value} was rejected, but is at offset ${offset}`);
     this.#place(sent, offset, 'read');
   }
 
-  /** The whole log was read up to `end`: all that was acknowledged must lie there. */
+  /** Checks that all acknowledged records are below `end`, after the whole log has been read. */
   end(end: number): void {
     for (const { value, outcome } of this.sent.values()) {
       const offset = this.#offsetOf.get(value);
@@ -87,10 +87,10 @@ class PartitionModel {
     this.committed = offset;
   }
 
-  /** Checks the offset that the group committed, as the cluster tells it. */
+  /** Checks the committed offset that the cluster returned. */
   checkCommitted(found: number | undefined): void {
     if (found !== this.committed)
-      this.#broken(`the group committed ${this.committed ?? 'nothing'}, and is told ${found ?? 'nothing'}`);
+      this.#broken(`the group committed ${this.committed ?? 'nothing'}, but the cluster returns ${found ?? 'nothing'}`);
   }
 
   #place(sent: Sent, offset: number, how: string): void {
@@ -119,13 +119,13 @@ class PartitionModel {
 
 export class Model {
   readonly partitions = Array.from({ length: PARTITIONS }, (_, index) => new PartitionModel(index));
-  /** Nodes that are not well, in the order in which that happened to them. */
+  /** The killed, paused or isolated nodes, in the order in which they failed. */
   readonly impaired = new Map<number, Whereabouts>();
-  /** Counts of what was really done. */
+  /** The number of executed commands of each kind. */
   readonly #tally: Map<string, number>;
   #values = 0;
 
-  /** @param tally goes on counting where it stands */
+  /** @param tally Command counts, shared across runs. */
   constructor(tally: Map<string, number>) {
     this.#tally = tally;
   }
@@ -134,7 +134,7 @@ export class Model {
     this.#tally.set(what, (this.#tally.get(what) ?? 0) + 1);
   }
 
-  /** One node at most is down: the cluster must serve. */
+  /** True if at most one node is down, so the cluster must be available. */
   get mustServe(): boolean {
     return this.impaired.size <= 1;
   }

@@ -11,18 +11,18 @@ import { nodeName } from '../nemesis/links.ts';
 import type { RealCluster } from '../nemesis/real-cluster.ts';
 import { BrokenPromise, type Model, PARTITIONS, type Whereabouts } from './model.ts';
 
-/** The node that a fault hits, as seen when it happens. */
+/** Selects a fault's target by the node's current role. */
 export type Role = 'leader' | 'follower' | 'controller';
 
-/** With one node down at most, whatever a client asks for is done within this time, on a busy machine too. */
+/** The deadline for a client operation while at most one node is down. It allows for a busy machine. */
 const SERVED_WITHIN_MS = 20_000;
-/** And after everything was mended, what was left undone meanwhile. */
+/** The deadline for pending operations after all nodes have recovered. */
 const SETTLED_WITHIN_MS = 60_000;
 const ASK_TIMEOUT_MS = 5000;
 const LOOK_AGAIN_MS = 50;
 const POLL_MS = 200;
 
-/** One run's topic, its clients, and what is done to the cluster below them. The commands are thin wrappers of this. */
+/** Holds the topic and clients of one run, and implements the commands. */
 export class Session {
   readonly model: Model;
   readonly #cluster: RealCluster;
@@ -52,9 +52,9 @@ export class Session {
     this.#reader = client.consumer({ group: topic, value: string, from: 'earliest', autoCommit: false });
   }
 
-  /** A topic of three replicas on a healthy cluster, and clients of it. */
+  /** Creates a topic with three replicas and its clients. The cluster must be healthy. */
   static async open(cluster: RealCluster, model: Model, topic: string): Promise<Session> {
-    // Sees the nodes directly, whatever happens to links.
+    // This client bypasses the proxies, so link faults do not affect it.
     const adminClient = new Odradek({ bootstrap: cluster.nodes.map(({ url }) => url), clientId: 'admin' });
     await adminClient.admin().createTopic({
       name: topic,
@@ -71,7 +71,7 @@ export class Session {
     return Array.from({ length: PARTITIONS }, (_, partition) => ({ topic: this.#topic, partition }));
   }
 
-  /** The node in this role; while a fail-over is under way it may be one that is down already. */
+  /** Returns the node with the given role. During a failover this may be a node that is already down. */
   async find(role: Role, partition: number): Promise<number> {
     const deadlineMs = performance.now() + ASK_TIMEOUT_MS;
     for (;;) {
@@ -107,7 +107,7 @@ export class Session {
         if (of === 'cut') this.#cluster.links.isolate(nodeName(other));
     }
     if (how === 'killed') await this.#cluster.node(id).spawn();
-    // Without a majority it cannot serve yet.
+    // A node cannot become ready without a majority.
     if (how === 'killed' && this.model.mustServe) await this.#untilReady();
   }
 
@@ -121,7 +121,7 @@ export class Session {
     await this.#cluster.node(id).start();
   }
 
-  /** Sends so many records; waits for them where the cluster owes an acknowledgement. */
+  /** Sends `count` records, and waits for the acknowledgements if the cluster must be available. */
   async produce(partition: number, count: number): Promise<void> {
     const { mustServe } = this.model;
     const sends = Array.from({ length: count }, () => this.#send(partition));
@@ -129,7 +129,7 @@ export class Session {
     this.#check();
   }
 
-  /** Reads on; up to all that was acknowledged, where the cluster owes that. */
+  /** Polls once or, if the cluster must be available, until all acknowledged records are read. */
   async consume(): Promise<void> {
     const deadlineMs = performance.now() + SERVED_WITHIN_MS;
     const ends = this.model.partitions.map((partition) => partition.acknowledgedEnd);
@@ -146,7 +146,7 @@ export class Session {
     this.#check();
   }
 
-  /** Commits where the reader is. What was committed before must still be known then. */
+  /** Commits the reader's position, and checks the committed offsets before and after. */
   async commit(partition: number): Promise<void> {
     const model = this.model.partition(partition);
     await this.#checkCommitted(this.#reader);
@@ -157,7 +157,7 @@ export class Session {
     await this.#checkCommitted(this.#reader);
   }
 
-  /** Mends everything and settles what is open; then clients that know nothing find all that the model knows. */
+  /** Recovers all nodes, waits for pending sends, and verifies the whole topic with a new client. */
   async finish(): Promise<void> {
     for (const id of [...this.model.impaired.keys()]) await this.mend(id);
     await this.#untilReady();
@@ -222,7 +222,7 @@ export class Session {
     return watched.finally(() => this.#pending.delete(watched));
   }
 
-  /** A promise that an acknowledgement broke is reported at the next command. */
+  /** Throws a violation that an asynchronous acknowledgement revealed earlier. */
   #check(): void {
     if (this.#broken) throw this.#broken;
   }

@@ -1,10 +1,10 @@
-/** The longest time that any partition stood still, in ms. */
+/** The longest time without progress on any partition. */
 export interface Gaps {
   readonly produceMs: number;
   readonly consumeMs: number;
 }
 
-/** When each partition took a record, and when a reader got one: how long none did, of all partitions the longest. */
+/** Tracks the longest gap between produced records, and between consumed records, on any partition. */
 export class Availability {
   readonly #produced: number[];
   readonly #consumed: number[];
@@ -28,12 +28,12 @@ export class Availability {
     this.#consumed[partition] = now;
   }
 
-  /** Forgets all measurements so far. A partition that stands still now counts from the start of its standstill. */
+  /** Starts a new measurement. An outage that is already in progress counts in full. */
   begin(): void {
     this.#longest = { produceMs: 0, consumeMs: 0 };
   }
 
-  /** Since `begin`, up to now. */
+  /** Returns the longest gaps since `begin`. */
   end(): Gaps {
     const now = performance.now();
     return {

@@ -6,7 +6,7 @@ export class LinkDialer implements Dialer {
   readonly #dialer = new WsDialer();
   readonly #addresses: Readonly<Record<string, string>>;
 
-  /** @param addresses what to dial for which `host:port` */
+  /** @param addresses Maps each node's `host:port` to that of its proxy. */
   constructor(addresses: Readonly<Record<string, string>>) {
     this.#addresses = addresses;
   }

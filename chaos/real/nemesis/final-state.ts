@@ -9,19 +9,21 @@ import { replicasBehind, Stuck, untilAtRest, type World } from './rest.ts';
 const root = resolve(import.meta.dirname, '../../..');
 const READ_TIMEOUT_MS = 120_000;
 
-/** Fresh clients read every partition from offset 0; then the nodes stop, and the log of each is read from its disk. */
+/**
+ * Reads every partition from offset 0 with a new client, then stops the nodes and reads their logs from disk.
+ */
 export async function readFinalState(world: World): Promise<void> {
   const ends = await readAll(world);
   const { cluster, clients } = world;
-  // To read everything may bring damage to light that slept in an old segment: that replica starts over.
+  // The full read may have exposed corruption in an old segment, so wait for re-replication.
   await untilAtRest(world, READ_TIMEOUT_MS, replicasBehind);
   await clients.close();
   await Promise.all(cluster.nodes.map((node) => node.stop()));
   for (const node of cluster.nodes) {
     for (const { damage, ...log } of await dumpOf(node.dataDir, world.topic)) {
       if (damage !== undefined) {
-        if (!node.isDamaged) throw new Error(`node ${node.id} has damage that nobody did to it: ${damage}`);
-        // In a segment that nobody has read since.
+        if (!node.isDamaged) throw new Error(`node ${node.id} has corruption that was not injected: ${damage}`);
+        // The injected corruption is in a segment that the node has not read since.
         continue;
       }
       const highWatermark = ends.get(log.partition) ?? 0;
@@ -30,7 +32,7 @@ export async function readFinalState(world: World): Promise<void> {
   }
 }
 
-/** Returns where each partition ends. */
+/** Reads all partitions and returns their end offsets. */
 async function readAll({ cluster, clients, admin, topic }: World): Promise<Map<string, number>> {
   const { partitions, recorder } = clients.context;
   const name = 'final';
@@ -98,7 +100,7 @@ async function dumpOf(dataDir: string, topic: string): Promise<DumpedLog[]> {
     }
   }
   const [code] = await exited;
-  // 1 tells of damage.
+  // Exit code 1 means that corruption was found.
   if (code !== 0 && code !== 1) throw new Error(`odradek log dump --data-dir ${dataDir} exits with ${code}`);
   return logs;
 }

@@ -2,7 +2,7 @@ import { createServer } from 'node:net';
 import { Presence } from './presence.ts';
 import { type Direction, LinkProxy } from './proxy.ts';
 
-/** Below the range from which systems draw ports for outgoing connections: a proxy gives its port up and takes it again. */
+/** Proxy ports are below the ephemeral range, because a proxy releases its port and binds it again later. */
 const LOWEST = 10_000;
 const HIGHEST = 30_000;
 const ATTEMPTS_MAX = 1000;
@@ -13,16 +13,16 @@ export interface Target {
   readonly port: number;
 }
 
-/** The place of a link's proxy. It listens there, and may have to dial from there. */
+/** A proxy's listen address and, optionally, the source address of its outgoing connections. */
 interface ProxyPlace {
   readonly host: string;
   readonly dialsFrom?: string | undefined;
 }
 
-/** The name of a node as an end of a link. */
+/** Returns the name that identifies a node in links. */
 export const nodeName = (id: number): string => `node-${id}`;
 
-/** Every link to every node, each through a proxy of its own. */
+/** All links to the nodes, with one proxy per link. */
 export class Links {
   readonly #targets: readonly Target[];
   readonly #presences: ReadonlyMap<number, Presence>;
@@ -59,7 +59,10 @@ export class Links {
     }
   }
 
-  /** The link that `from` dials to a node. @throws Error when it was not opened */
+  /**
+   * Returns the link from a node or client to a node.
+   * @throws Error if the link was not opened.
+   */
   between(from: string, to: string): LinkProxy {
     const link = this.#links.get(`${from}->${to}`);
     if (!link) throw new Error(`there is no link ${from}->${to}`);
@@ -74,7 +77,7 @@ export class Links {
     return this.all.filter((link) => link.to === name);
   }
 
-  /** Which of the two dialed does not matter: what `from` says no longer reaches `to`. */
+  /** Blocks data from `from` to `to`, regardless of which side opened the connection. */
   cutOneWay(from: string, to: string): void {
     this.#each(from, to, (link, direction) => link.cut(direction));
   }
@@ -84,7 +87,7 @@ export class Links {
     this.cutOneWay(other, one);
   }
 
-  /** A machine that nobody reaches and that reaches nobody. */
+  /** Blocks all traffic to and from a node or client. */
   isolate(name: string): void {
     for (const link of [...this.from(name), ...this.to(name)]) link.cut();
   }
@@ -93,7 +96,7 @@ export class Links {
     for (const link of this.all) link.heal();
   }
 
-  /** The addresses that an end has to dial instead of the nodes' own: from `host:port` to `host:port`. */
+  /** Maps each node's `host:port` to the proxy address that `from` must connect to. */
   addressesFor(from: string): Record<string, string> {
     const entries = this.#targets.flatMap(({ id, host, port }) => {
       const link = this.#links.get(`${from}->${nodeName(id)}`);

@@ -3,9 +3,11 @@ import { existsSync, readdirSync } from 'node:fs';
 import { nodeName } from './links.ts';
 
 const NAMESPACES_DIR = '/run/netns';
-/** Names begin so; the id of the process that made them follows. Those of interfaces have at most 15 characters. */
+/**
+ * The prefix of namespace and interface names, followed by the pid. Interface names allow only 15 characters.
+ */
 const PREFIX = 'odk';
-/** Nobody has it: what is sent there is lost without a word. */
+/** An unused MAC address. Packets sent to it are silently dropped. */
 const DEAD_MAC = '02:de:ad:00:00:01';
 const INTERFACE = 'eth0';
 
@@ -13,20 +15,22 @@ function ip(...args: string[]): void {
   execFileSync('ip', args, { stdio: ['ignore', 'ignore', 'pipe'] });
 }
 
-/** Goes on with the cleaning up, even if part of it was never made. */
+/** Runs `ip` and ignores errors, so that cleanup continues after a partial setup. */
 function tryIp(...args: string[]): void {
   try {
     ip(...args);
   } catch {
-    // It is gone already.
+    // There is nothing to remove.
   }
 }
 
 /**
- * A network namespace for each node, all on one bridge with the proxies, so that packets themselves can be lost: kernels
- * then repeat them, back off and give up, as between machines. Every proxy has an address of its own on the bridge, and
- * so a node can lose what it sends to one peer alone: it is given a wrong hardware address for that proxy. (No firewall
- * and no traffic control, which kernels may lack.) Addresses are of the range for benchmarks, RFC 2544.
+ * Puts each node in its own network namespace, bridged with the proxies, so that packet loss triggers real
+ * TCP retransmission, backoff and timeouts.
+ *
+ * Each proxy has its own IP address. To drop a node's packets to one peer, the node gets a wrong MAC address
+ * for that proxy. This works on kernels without a firewall or traffic control. The addresses are in the
+ * benchmarking range of RFC 2544.
  */
 export class Namespaces {
   readonly #pid = process.pid;
@@ -38,9 +42,9 @@ export class Namespaces {
     this.#network = `198.${18 + (Math.floor(this.#pid / 256) % 2)}.${this.#pid % 256}`;
   }
 
-  /** Why they can't be had, or themselves. */
+  /** Creates the namespaces, or returns the reason why they are unavailable. */
   static create(ids: readonly number[]): Namespaces | string {
-    if (process.getuid?.() !== 0) return 'it needs root, for network namespaces';
+    if (process.getuid?.() !== 0) return 'requires root for network namespaces';
     const namespaces = new Namespaces(ids);
     try {
       removeLeftovers();
@@ -63,12 +67,12 @@ export class Namespaces {
     return ['nsenter', `--net=${NAMESPACES_DIR}/${this.#nameOf(id)}`, '--'];
   }
 
-  /** The place where the proxy between two nodes listens, and from which it dials. */
+  /** Returns the IP address of the proxy between two nodes. */
   proxyHost(from: number, to: number): string {
     return `${this.#network}.${100 + 10 * from + to}`;
   }
 
-  /** Loses all packets from one node to another. */
+  /** Drops all packets from one node to another. */
   cutOneWay(from: number, to: number): void {
     for (const address of [this.proxyHost(from, to), this.proxyHost(to, from)]) {
       const how = ['lladdr', DEAD_MAC, 'dev', INTERFACE, 'nud', 'permanent'];
@@ -81,7 +85,7 @@ export class Namespaces {
     this.cutOneWay(other, one);
   }
 
-  /** The cable is pulled: nobody reaches it, nor does it reach anybody. */
+  /** Takes the node's network interface down. */
   unplug(id: number): void {
     ip('link', 'set', this.#interfaceOf(id), 'down');
   }
@@ -138,7 +142,7 @@ function removeOf(pid: string, ids: readonly number[]): void {
   tryIp('link', 'del', bridgeOf(pid));
 }
 
-/** Of runs that were killed. */
+/** Removes the namespaces that killed runs left behind. */
 function removeLeftovers(): void {
   for (const name of existsSync(NAMESPACES_DIR) ? readdirSync(NAMESPACES_DIR) : []) {
     const [, pid, id] = new RegExp(`^${PREFIX}(\\d+)-node-(\\d+)$`).exec(name) ?? [];

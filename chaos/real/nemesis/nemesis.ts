@@ -6,7 +6,7 @@ import type { Gaps } from './availability.ts';
 import type { RealNode } from './real-node.ts';
 import { untilAtRest, type World } from './rest.ts';
 
-/** From one fault until the cluster is whole again. */
+/** One step of a run, from fault injection until the cluster has recovered. */
 export interface Step {
   readonly faults: readonly Fault[];
   readonly gaps: Gaps;
@@ -18,7 +18,7 @@ const ASK_TIMEOUT_MS = 2000;
 const SINGLE_CHANCE = 0.3;
 const FAULTS_AT_ONCE_MAX = 3;
 
-/** Does harm, one step after the other: each kind of fault alone at first, then several at once. */
+/** Injects faults step by step: first each kind alone, then random combinations. */
 export class Nemesis {
   readonly steps: Step[] = [];
   readonly #world: World;
@@ -28,7 +28,7 @@ export class Nemesis {
   readonly #context: FaultContext;
   #firstRound: Fault[];
 
-  /** @param faults those that can happen here */
+  /** @param faults The faults that this machine supports. */
   constructor(world: World, random: Prng, faults: readonly Fault[], say: (line: string) => void) {
     this.#world = world;
     this.#random = random.fork('nemesis');
@@ -72,14 +72,13 @@ export class Nemesis {
     const gaps = availability.end();
     const restMs = performance.now() - healedMs;
     this.#say(
-      `  whole again ${restMs.toFixed(0)} ms after its end; a partition stood still for ` +
-        `${gaps.produceMs.toFixed(0)} ms (produce), ${gaps.consumeMs.toFixed(0)} ms (consume)`,
+      `  recovered ${restMs.toFixed(0)} ms after the fault ended; longest partition outage: ` + `${gaps.produceMs.toFixed(0)} ms (produce), ${gaps.consumeMs.toFixed(0)} ms (consume)`,
     );
     this.steps.push({ faults, gaps });
   }
 }
 
-/** Two that change links would heal each other; who lost data must not lose the others too. */
+/** Two network faults would heal each other's links, and data loss must not coincide with a node exiting. */
 function areCompatible(one: Fault, other: Fault): boolean {
   if (one.kind === 'network' && other.kind === 'network') return false;
   if (one.destroys && other.endsNodes) return false;

@@ -3,12 +3,12 @@ import { connect } from 'node:net';
 const LOOK_AGAIN_MS = 15;
 const LOOK_TIMEOUT_MS = 1000;
 
-/** A kernel's answers to a connection attempt. Silence says neither. */
+/** The result of a connection attempt. `silent` is inconclusive. */
 type Answer = 'listens' | 'refuses' | 'silent';
 
 /**
- * Finds out if a node's process listens. The proxies in front of it listen only while it does. A caller of a dead process
- * must be refused through a proxy as by the kernel, since the product draws conclusions from that.
+ * Tracks whether a node is listening, so that its proxies listen only while it does. Connections to a dead
+ * node must be refused even through a proxy, because fast failure detection depends on that.
  */
 export class Presence {
   readonly host: string;
@@ -28,7 +28,7 @@ export class Presence {
     this.#onChange.add(listener);
   }
 
-  /** Somebody has lost a connection, or made none: looks whether it is still there. */
+  /** Probes the node's port. Called when a connection closes or fails. */
   look(): Promise<void> {
     this.#looking ??= this.#look().finally(() => {
       this.#looking = undefined;

@@ -2,7 +2,7 @@ import { connect, createServer, type Server, type Socket } from 'node:net';
 import type { Presence } from './presence.ts';
 import { CLEAR, type Conditions, Stream } from './stream.ts';
 
-/** `forward`: from whoever dials to the node; `backward`: its answers. */
+/** `forward` is from the connecting side to the node, and `backward` is the reverse. */
 export type Direction = 'forward' | 'backward';
 
 interface Carried {
@@ -12,7 +12,7 @@ interface Carried {
   readonly backward: Stream;
 }
 
-/** Connections of one link: those that `from` (a node, a client) dials to one node. All of them pass here. */
+/** A TCP proxy for all connections from one node or client to one node. */
 export class LinkProxy {
   readonly from: string;
   readonly to: string;
@@ -24,7 +24,7 @@ export class LinkProxy {
   readonly #random: () => number;
   #conditions: Record<Direction, Conditions> = { forward: CLEAR, backward: CLEAR };
   readonly #carried = new Set<Carried>();
-  /** Accepted while cut: as good as a connection attempt that hears nothing. */
+  /** Connections accepted while the link is blocked. They behave like unanswered connection attempts. */
   readonly #waiting = new Set<Socket>();
   #server: Server | undefined;
 
@@ -33,7 +33,7 @@ export class LinkProxy {
     readonly to: string;
     readonly host: string;
     readonly port: number;
-    /** Any of this machine by default. */
+    /** The source address of outgoing connections. By default the kernel chooses it. */
     readonly dialsFrom?: string | undefined;
     readonly presence: Presence;
     readonly random: () => number;
@@ -52,7 +52,7 @@ export class LinkProxy {
     return `${this.from}->${this.to}`;
   }
 
-  /** Resolves once it listens, or knows that it must not. */
+  /** Probes the node, and starts listening if it is up. */
   async open(): Promise<void> {
     await this.#presence.look();
     await this.#listenOrNot();
@@ -68,7 +68,7 @@ export class LinkProxy {
     }
   }
 
-  /** Sets what holds for a direction from now on; what is not named stays. */
+  /** Updates the given conditions for a direction and keeps the others. */
   set(direction: Direction | 'both', conditions: Partial<Conditions>): void {
     for (const each of directionsOf(direction)) {
       this.#conditions = { ...this.#conditions, [each]: { ...this.#conditions[each], ...conditions } };
@@ -85,12 +85,12 @@ export class LinkProxy {
     this.set(direction, { cut: true });
   }
 
-  /** Everything passes again, at once. Half-open connections stay so. */
+  /** Restores normal conditions. Half-open connections stay half-open. */
   heal(): void {
     this.set('both', CLEAR);
   }
 
-  /** Resets every connection that there is. */
+  /** Resets all open connections. */
   drop(): void {
     for (const { dialer, target } of this.#carried) {
       dialer.resetAndDestroy();
@@ -99,8 +99,8 @@ export class LinkProxy {
   }
 
   /**
-   * The connections that there are become half-open: nothing passes any more, nobody is told; new ones are not concerned. As
-   * after a reboot of a machine, or of a firewall, between the two.
+   * Makes existing connections silently discard data, as after the reboot of a firewall between the two ends.
+   * New connections are not affected.
    */
   halfOpen(): void {
     for (const { forward, backward } of this.#carried) {
@@ -109,7 +109,7 @@ export class LinkProxy {
     }
   }
 
-  /** Half-open connections whose dialer has not given them up yet. */
+  /** The number of half-open connections that the connecting side has not closed yet. */
   get halfOpenConnections(): number {
     const isTrusted = ({ dialer }: Carried) => !dialer.readableEnded && !dialer.destroyed;
     return [...this.#carried].filter((carried) => carried.forward.swallows && isTrusted(carried)).length;
@@ -119,7 +119,10 @@ export class LinkProxy {
     return this.#conditions.forward.cut || this.#conditions.backward.cut;
   }
 
-  /** A cut link is silent, even if the process behind it is dead. */
+  /**
+   * Listens while the node is up. A blocked link also listens, because it must not reveal that the node is
+   * dead.
+   */
   async #listenOrNot(): Promise<void> {
     const shall = this.#isCut || this.#presence.isUp;
     if (!shall) {

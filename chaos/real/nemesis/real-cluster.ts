@@ -1,7 +1,7 @@
 /**
- * A cluster of real processes, started as `bin/cluster` starts them, in which every link between two nodes and between a
- * client and a node passes a proxy of ours, and every disk can be made to fail. Begin here; then `links.ts`, `proxy.ts`
- * and `stream.ts` (the network), `real-node.ts` and `shim.mjs` (the processes and their disks).
+ * A cluster of real processes, started as by `bin/cluster`, with a proxy on every link and injectable disk
+ * faults. See `links.ts`, `proxy.ts` and `stream.ts` for the network, and `real-node.ts` and `shim.mjs` for
+ * processes and disks.
  */
 import { mkdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -16,25 +16,25 @@ import { RealNode } from './real-node.ts';
 import { Volume } from './volume.ts';
 
 const root = resolve(import.meta.dirname, '../../..');
-/** The bundle of `make chaos` lies in dist/chaos/real/, as deep as this folder. */
+/** `root` is also correct for the bundle in dist/chaos/real/, which is at the same depth as this directory. */
 const SHIM = join(root, 'chaos/real/nemesis/shim.mjs');
 const LOCALHOST = '127.0.0.1';
 const VOTERS_MAX = 3;
 
 export interface RealClusterOptions {
-  /** Of all that it writes. */
+  /** The directory for all data and logs. */
   readonly dir: string;
-  /** Default 3; the first three vote. */
+  /** The number of nodes, 3 by default. The first three are voters. */
   readonly nodes?: number;
-  /** `key=value`, for every node. */
+  /** Config overrides for every node, as `key=value`. */
   readonly settings?: readonly string[];
-  /** The node whose data get a small volume of their own, where one can be mounted. */
+  /** Puts one node's data on a small tmpfs, if one can be mounted. */
   readonly volume?: { readonly nodeId: number; readonly sizeMiB: number };
-  /** Each node in a network namespace of its own, where these can be had. */
+  /** Runs each node in its own network namespace, if namespaces are available. */
   readonly inNamespaces?: boolean;
-  /** Before any process is started, so that whoever interrupts the start can end what there is. */
+  /** Called before any process starts, so that the caller can clean up if startup is interrupted. */
   readonly onCreated?: (cluster: RealCluster) => void;
-  /** The proxies' source of chance; Math.random by default. */
+  /** The proxies' random number generator. Defaults to `Math.random`. */
   readonly random?: () => number;
 }
 
@@ -42,7 +42,7 @@ export class RealCluster {
   readonly dir: string;
   readonly nodes: readonly RealNode[];
   readonly links: Links;
-  /** Or why there are none. */
+  /** The network namespaces, or the reason why they are unavailable. */
   readonly namespaces: Namespaces | string;
 
   private constructor(
@@ -57,12 +57,12 @@ export class RealCluster {
     this.namespaces = namespaces;
   }
 
-  /** Starts the nodes and resolves once all of them serve. */
+  /** Starts the nodes and resolves once all are ready. */
   static async start(o: RealClusterOptions): Promise<RealCluster> {
     const count = o.nodes ?? 3;
     const basePort = await freeBasePort(count);
     const ids = Array.from({ length: count }, (_, index) => index + 1);
-    const namespaces = o.inNamespaces === true ? Namespaces.create(ids) : 'they were not asked for';
+    const namespaces = o.inNamespaces === true ? Namespaces.create(ids) : 'network namespaces were not requested';
     const inside = typeof namespaces === 'string' ? undefined : namespaces;
     const targets = ids.map((id) => ({ id, host: inside?.hostOf(id) ?? LOCALHOST, port: basePort + id }));
     const voters = targets.slice(0, VOTERS_MAX).map(({ id, host, port }) => `${id}@${host}:${port}`);
@@ -109,14 +109,14 @@ export class RealCluster {
     return cluster;
   }
 
-  /** @throws Error when there is none */
+  /** @throws Error if no node has this id. */
   node(id: number): RealNode {
     const node = this.nodes.find((each) => each.id === id);
     if (!node) throw new Error(`there is no node ${id}`);
     return node;
   }
 
-  /** A client of its own machine: `name` is its end of its links. */
+  /** Creates a client with its own proxied links, identified by `name`. */
   async client(name: string, options: Partial<OdradekOptions> = {}): Promise<Odradek> {
     await this.links.open(name);
     const bootstrap = this.nodes.map(({ url }) => url);
@@ -124,7 +124,7 @@ export class RealCluster {
     return new Odradek({ bootstrap, clientId: name, ...options }, { dialer });
   }
 
-  /** No fault lasts: links carry, disks work, every process goes on or is started again. Resolves once all serve. */
+  /** Clears all network and disk faults, resumes or restarts every node, and waits until all are ready. */
   async heal(): Promise<void> {
     this.links.heal();
     if (typeof this.namespaces !== 'string') this.namespaces.heal();
@@ -135,7 +135,7 @@ export class RealCluster {
     await Promise.all(this.nodes.map((node) => node.start()));
   }
 
-  /** Kills every node and closes every proxy. The folder stays. */
+  /** Kills every node and closes every proxy. The directory is kept. */
   async end(): Promise<void> {
     await Promise.all(this.nodes.map((node) => node.kill()));
     this.links.close();

@@ -4,25 +4,25 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { NodeProcess } from '../../../src/cli/cluster/node-process.ts';
 import type { Volume } from './volume.ts';
 
-/** The behaviour of a node's disk, which `shim.mjs` brings about. */
+/** A disk fault for `shim.mjs` to inject. */
 export interface DiskFault {
   readonly operation: 'write' | 'sync' | 'read';
   /** A regular expression over paths. */
   readonly path: string;
-  /** Of each operation. */
+  /** The probability per matching operation. */
   readonly chance: number;
-  /** None: it only takes long. */
+  /** If omitted, the operation is only delayed. */
   readonly error?: 'EIO' | 'ENOSPC';
   readonly delayMs?: number;
 }
 
 const START_TIMEOUT_MS = 60_000;
-/** By then a process that refuses to start with its files has ended. */
+/** A node that rejects its data directory exits within this time. */
 const REFUSAL_TIMEOUT_MS = 10_000;
-/** Until the process has noticed that its disk works, or has ended of what failed last. */
+/** The time for the process to reload the control file, or to exit because of the last injected error. */
 const MEND_MS = 300;
 
-/** One node of a cluster under test, and what can be done to it. */
+/** Controls the process and disk of one node under test. */
 export class RealNode {
   readonly id: number;
   readonly #process: NodeProcess;
@@ -32,7 +32,7 @@ export class RealNode {
   #isPaused = false;
   #isDamaged = false;
 
-  /** The volume of its data, if they have one of their own. */
+  /** The node's dedicated data volume, if it has one. */
   readonly volume: Volume | undefined;
 
   constructor(process: NodeProcess, controlFile: string, volume?: Volume) {
@@ -62,7 +62,7 @@ export class RealNode {
     return this.#isPaused;
   }
 
-  /** Its files were damaged. What it has not come across yet is still so. */
+  /** True if the node's files were corrupted since the last wipe. Some corruption may still be undetected. */
   get isDamaged(): boolean {
     return this.#isDamaged;
   }
@@ -71,41 +71,44 @@ export class RealNode {
     this.#isDamaged = true;
   }
 
-  /** The addresses that it dials instead of its peers' own. */
+  /** Makes the node connect to the given proxy addresses instead of its peers. */
   redirect(addresses: Readonly<Record<string, string>>): void {
     this.#connect = addresses;
     this.#writeControl();
   }
 
-  /** The faults of its disk from now on, within 20 ms. */
+  /** Replaces the active disk faults. Takes effect within 20 ms. */
   setDisk(faults: readonly DiskFault[]): void {
     this.#disk = faults;
     this.#writeControl();
   }
 
-  /** Its disk works again; a process that could not live with its faults is started anew. */
+  /** Clears the disk faults, and restarts the node if they made it exit. */
   async mendDisk(): Promise<void> {
     this.setDisk([]);
     await sleep(MEND_MS);
     await this.spawn();
   }
 
-  /** Starts the process, without waiting until it serves. */
+  /** Starts the process without waiting for it to become ready. */
   async spawn(): Promise<void> {
     this.#isPaused = false;
     await this.#process.spawn();
   }
 
-  /** Starts the process if none runs, and resolves once it serves. @throws Error that says what it waits for */
+  /**
+   * Starts the process if necessary and waits until it is ready.
+   * @throws Error on timeout, with the reason why the node is not ready.
+   */
   async start(): Promise<void> {
     await this.spawn();
     await this.untilReady();
   }
 
   /**
-   * Starts a process whose files may be damaged. One that refuses to start with them gets an empty disk, as its log
-   * advises: it has told, and others have all that it had. One that runs and waits for others is not waited for: they may
-   * be struck as well, and are only healed after this.
+   * Starts a node whose files may be corrupt. If it exits, wipes its disk and starts it again, as its log
+   * advises. A node that runs but is not ready is left alone, because it may depend on nodes that are healed
+   * later.
    */
   async startOrReplace(): Promise<void> {
     await this.spawn();
@@ -122,34 +125,32 @@ export class RealNode {
     await this.#process.untilReady(Date.now() + timeoutMs);
   }
 
-  /** SIGKILL. */
+  /** Sends SIGKILL. */
   async kill(): Promise<void> {
     await this.#process.end('kill');
     this.#isPaused = false;
   }
 
-  /** SIGTERM; a node that does not end within 15 s is killed. */
+  /** Sends SIGTERM, and kills the node if it has not exited after 15 s. */
   async stop(): Promise<void> {
     this.resume();
     await this.#process.end('stop');
   }
 
-  /** SIGSTOP. */
   pause(): void {
     this.#isPaused = this.#process.signal('SIGSTOP');
   }
 
-  /** SIGCONT. */
   resume(): void {
     this.#process.signal('SIGCONT');
     this.#isPaused = false;
   }
 
-  /** Deletes all that the node remembers; it must not run. */
+  /** Deletes all of the node's data. The node must be stopped. */
   wipe(): void {
-    if (this.isRunning) throw new Error(`node ${this.id} runs`);
+    if (this.isRunning) throw new Error(`cannot wipe node ${this.id} while it is running`);
     this.#isDamaged = false;
-    // Not the folder itself, which may be where a volume is mounted.
+    // Keep the directory itself, which may be a mount point.
     for (const name of existsSync(this.dataDir) ? readdirSync(this.dataDir) : [])
       rmSync(join(this.dataDir, name), { recursive: true, force: true });
   }

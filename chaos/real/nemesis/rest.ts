@@ -5,41 +5,41 @@ import { nameOf } from '../clients/context.ts';
 import { GROUP } from '../clients/real-member.ts';
 import type { RealCluster } from './real-cluster.ts';
 
-/** A healed cluster did not come to rest. The message says who waits for what. */
+/** A liveness failure: the cluster did not converge after all faults were healed. */
 export class Stuck extends Error {
   override readonly name = 'Stuck';
 }
 
-/** A node ended that nothing was done to. */
+/** A node exited without an injected fault. */
 export class NodeEnded extends Error {
   override readonly name = 'NodeEnded';
 }
 
-/** A client saw an error that no client should ever see, however the cluster fares. */
+/** A client received an error that no fault can justify. */
 export class Unexpected extends Error {
   override readonly name = 'Unexpected';
 
   constructor(cause: Error) {
-    super(`a client saw what it never should: ${cause.message}`, { cause });
+    super(`a client received an unexpected error: ${cause.message}`, { cause });
   }
 }
 
 const VOTERS = 3;
 const POLL_MS = 100;
 const ASK_TIMEOUT_MS = 5000;
-/** Behind the leader of the quorum so much at most: commits of the group go on all the time. */
+/** The number of entries by which a voter may lag. Some lag is normal, because the group keeps committing. */
 const METADATA_LAG_MAX = 500;
 
 export interface World {
   readonly cluster: RealCluster;
   readonly clients: Clients;
-  /** Sees the nodes directly, whatever happens to links. */
+  /** This client bypasses the proxies, so link faults do not affect it. */
   readonly admin: Admin;
   readonly topic: string;
 }
 
 /**
- * Resolves once the healed cluster is whole again, or as much of it as `waitingFor` looks at.
+ * Waits until the cluster has converged, that is, until `waitingFor` returns an empty list.
  * @throws Stuck, NodeEnded
  */
 export async function untilAtRest(world: World, timeoutMs: number, waitingFor = anything): Promise<void> {
@@ -48,17 +48,17 @@ export async function untilAtRest(world: World, timeoutMs: number, waitingFor = 
     const [unexpected] = world.clients.context.recorder.unexpected;
     if (unexpected) throw new Unexpected(unexpected);
     const reasons = await waitingFor(world).catch((error: unknown) => [
-      `an administrator waits for an answer: ${String(error)}`,
+      `an admin request failed: ${String(error)}`,
     ]);
     if (reasons.length === 0) return;
     const ended = world.cluster.nodes.find((node) => !node.isRunning);
-    if (ended) throw new NodeEnded(`node ${ended.id} ended by itself; its log ends so:\n${ended.logTail(8)}`);
+    if (ended) throw new NodeEnded(`node ${ended.id} exited unexpectedly; last log lines:\n${ended.logTail(8)}`);
     if (performance.now() > deadlineMs) throw new Stuck(reasons.join('\n'));
     await sleep(POLL_MS);
   }
 }
 
-/** Lists what a healed cluster still waits for, which is nothing when it is whole. */
+/** Lists the reasons why the cluster has not converged yet. */
 async function anything(world: World): Promise<string[]> {
   const { cluster } = world;
   const statuses = await Promise.all(cluster.nodes.map((node) => node.status()));
@@ -99,7 +99,7 @@ export async function replicasBehind(world: World): Promise<string[]> {
   );
 }
 
-/** Every partition has one owner that knows it, and nobody else is in the group. */
+/** Reports a group that has the wrong number of members, or a partition without exactly one owner. */
 async function groupUnsettled(world: World): Promise<string[]> {
   const { members, context } = world.clients;
   const [group] = await ask(world).describeGroups([GROUP]);
@@ -116,7 +116,7 @@ async function groupUnsettled(world: World): Promise<string[]> {
     const [has, shall] = [assignment, targetAssignment].map(
       (each) => each.map(nameOf).join(', ') || 'nothing',
     );
-    return `the coordinator has ${clientId} in epoch ${memberEpoch} with ${has}; it shall have ${shall}`;
+    return `the coordinator has ${clientId} in epoch ${memberEpoch} with ${has}; its target is ${shall}`;
   });
   return [...reasons, ...members.map(({ state }) => state), ...known];
 }

@@ -17,21 +17,21 @@ export interface ChaosOptions {
   readonly dir: string;
   readonly seed: number;
   readonly forMs: number;
-  /** Only faults whose names contain this; with a `!` before it, only those whose names do not. */
+  /** Selects the faults whose names contain this text. A leading `!` inverts the selection. */
   readonly only?: string | undefined;
   readonly say: (line: string) => void;
-  /** Hands out what ends the cluster, for whoever interrupts. */
+  /** Receives a function that stops the cluster, for cleanup after an interrupt. */
   readonly onStarted: (end: () => Promise<void>) => void;
 }
 
 export interface ChaosResult {
   readonly steps: readonly Step[];
-  /** Kinds of faults that can't happen here, and why. */
+  /** The faults that this machine does not support, with the reasons. */
   readonly missing: ReadonlyMap<Fault, string>;
   readonly acknowledged: number;
 }
 
-/** A run that ended with a verdict. */
+/** A failed run, with its category. */
 export class ChaosFailure extends Error {
   override readonly name = 'ChaosFailure';
   readonly verdict: 'crash' | 'safety' | 'liveness';
@@ -46,13 +46,16 @@ const TOPIC = 'main';
 const NODES = 4;
 const PARTITIONS = 8;
 const VOLUME_NODE = 2;
-/** Room for all that clients write, of which nothing is deleted: about 2.5 MiB a minute. Only a fault may fill it. */
+/**
+ * Clients write about 2.5 MiB a minute and nothing is deleted. The volume is sized so that only a fault fills
+ * it.
+ */
 const VOLUME_MIB = 64;
 const VOLUME_MIB_PER_MINUTE = 6;
 const REST_TIMEOUT_MS = 120_000;
 const SEND_TIMEOUT_MS = 120_000;
 const TOPIC_CONFIGS = { 'min.insync.replicas': '2', 'segment.bytes': '262144' };
-/** A wiped voter gets its seat back soon, so that a run sees many, and followers write directly at this pace too. */
+/** Replace wiped voters quickly so that a run covers many, and enable direct writes at this low throughput. */
 const SETTINGS = [
   'limits.wipedVoterTimeoutMs=3000',
   'limits.directBytesPerSecondMin=1000',
@@ -60,7 +63,10 @@ const SETTINGS = [
 ];
 const ANOMALIES_SHOWN = 20;
 
-/** Tortures a cluster of real processes while clients use it, and judges what they saw. @throws ChaosFailure */
+/**
+ * Injects faults into a cluster of real processes under load, then checks the history.
+ * @throws ChaosFailure
+ */
 export async function runChaos(o: ChaosOptions): Promise<ChaosResult> {
   const random = new Prng(`chaos ${o.seed}`);
   const chance = random.fork('links');
@@ -129,7 +135,7 @@ async function torture(
       throw new Stuck(
         clients.pendingSends
           .slice(0, 10)
-          .map((send) => `a producer waits for the fate of ${send}`)
+          .map((send) => `a producer is still waiting for the result of ${send}`)
           .join('\n'),
       );
     await sleep(50);

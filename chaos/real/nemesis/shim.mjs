@@ -1,11 +1,12 @@
 /**
- * Loaded into the process of a node under test before anything else (`node --import`), and nowhere else: it has the node dial
- * proxies in place of its peers, and has its disk fail as a control file says. The product knows nothing of it.
+ * Preloaded into nodes under test with `node --import`. Redirects their connections to proxies and injects
+ * disk faults, without any support from the server's code.
  *
- * The file is named by CHAOS_CONTROL and read again whenever it changes:
+ * CHAOS_CONTROL names a control file, which is reloaded when it changes. Without "error", a fault only
+ * delays.
  *   { "connect": { "127.0.0.1:7002": "127.0.0.1:23456" },
  *     "disk": [{ "operation": "write" | "sync" | "read", "path": "regular expression", "chance": 0.5,
- *                "error": "EIO" | "ENOSPC" (none: it only takes long), "delayMs": 100 }] }
+ *                "error": "EIO" | "ENOSPC", "delayMs": 100 }] }
  */
 import { constants as fileFlags, readFileSync, readlinkSync, statSync } from 'node:fs';
 import fsPromises from 'node:fs/promises';
@@ -28,14 +29,14 @@ function look() {
     control = { connect, disk: disk.map((fault) => ({ ...fault, path: new RegExp(fault.path) })) };
     version = mtimeMs;
   } catch {
-    // It is being replaced; the next look finds it.
+    // The file is being replaced. The next poll will read it.
   }
 }
 
 function patchSockets() {
   const original = Socket.prototype.connect;
   Socket.prototype.connect = function connect(...args) {
-    // `net.connect` hands over its arguments as a list, normalized already.
+    // `net.connect` passes its normalized arguments as an array.
     const [options] = Array.isArray(args[0]) ? args[0] : args;
     const instead = options?.port === undefined ? undefined : control.connect[`${options.host}:${options.port}`];
     if (instead !== undefined) {
@@ -47,7 +48,7 @@ function patchSockets() {
   };
 }
 
-/** Does what has to happen first: it fails, or it waits. */
+/** Applies the matching faults before an operation, by delaying or throwing. */
 async function suffer(operation, file) {
   for (const { operation: of, path, chance, error, delayMs } of control.disk) {
     if (of !== operation || !path.test(file) || Math.random() >= chance) continue;
@@ -62,7 +63,7 @@ function patchFiles() {
   const { open } = fsPromises;
   fsPromises.open = async (opened, flags, ...args) => {
     const handle = await open(opened, flags, ...args);
-    // A file that is opened again by its descriptor has the faults of its own name.
+    // For a file reopened through /proc, match faults against its real path.
     const file = String(opened).startsWith('/proc/self/fd/') ? readlinkSync(opened) : opened;
     const syncs = (flags & fileFlags.O_DSYNC) !== 0;
     for (const [method, operation] of Object.entries(OPERATIONS)) {

@@ -1,13 +1,13 @@
 import type { Socket } from 'node:net';
 
-/** The treatment that a link gives the bytes of one direction. */
+/** The network conditions of one direction of a link. */
 export interface Conditions {
-  /** Nothing passes; it waits, as it does in a kernel that gets no acknowledgements, and passes once healed. */
+  /** Holds all data until the link is healed, as TCP does when it gets no acknowledgements. */
   readonly cut: boolean;
   readonly delayMs: number;
-  /** The same again, at most, by chance. */
+  /** The maximum random delay added to `delayMs`. */
   readonly jitterMs: number;
-  /** 0: no limit. */
+  /** The bandwidth limit, or 0 for none. */
   readonly bytesPerSecond: number;
   /** For each chunk that is read from a socket: the chance that a bit of it flips. */
   readonly corruptChance: number;
@@ -47,7 +47,7 @@ export class Stream {
     readonly to: Socket;
     readonly conditions: () => Conditions;
     readonly random: () => number;
-    /** Before its end is passed on: the other end may have died, which others should see first. */
+    /** Awaited before a close is forwarded, so that the proxies stop listening first if the node has died. */
     readonly beforeEnd: () => Promise<void>;
     readonly onReset: () => void;
   }) {
@@ -76,7 +76,7 @@ export class Stream {
     return this.#swallows;
   }
 
-  /** From now on nothing comes out, whatever goes in, and nobody is told. */
+  /** Silently discards all data from now on. */
   swallow(): void {
     this.#swallows = true;
     this.#queue.length = 0;
@@ -84,7 +84,7 @@ export class Stream {
     this.#from.resume();
   }
 
-  /** The conditions have changed, or there is room again. */
+  /** Forwards due data and applies backpressure. Called when conditions change or the destination drains. */
   update(): void {
     this.#pump();
     const stands = this.#conditions().cut || this.#heldBytes > HELD_BYTES_MAX;
@@ -108,7 +108,7 @@ export class Stream {
     if (this.#heldBytes > HELD_BYTES_MAX) this.update();
   }
 
-  /** In order, whatever the jitter. */
+  /** Returns the delivery time of a chunk. Jitter never reorders chunks. */
   #dueMs(bytes = 0): number {
     const { delayMs, jitterMs, bytesPerSecond } = this.#conditions();
     const transferMs = bytesPerSecond > 0 ? (bytes / bytesPerSecond) * 1000 : 0;

@@ -12,7 +12,7 @@ export class Volume {
     this.#dir = dir;
   }
 
-  /** Undefined where it cannot be had. */
+  /** Mounts a tmpfs. Returns undefined if that is not possible. */
   static mount(dir: string, sizeMiB: number): Volume | undefined {
     if (process.getuid?.() !== 0) return undefined;
     mkdirSync(dir, { recursive: true });
@@ -26,7 +26,7 @@ export class Volume {
     return new Volume(dir);
   }
 
-  /** Takes the room that there is, but for some; returns how much that was, in MiB. */
+  /** Fills the volume except for `spareMiB`, and returns the number of MiB written. */
   fill(spareMiB = 0): number {
     const file = openSync(this.#filler, 'a');
     let bytes = 0;
@@ -46,7 +46,7 @@ export class Volume {
     rmSync(this.#filler, { force: true });
   }
 
-  /** Lazily: it goes once nobody uses it. */
+  /** Unmounts lazily, so that open files do not make it fail. */
   unmount(): void {
     execFileSync('umount', ['--lazy', this.#dir], { stdio: 'ignore' });
   }

@@ -21,9 +21,9 @@ const COMMIT_INTERVAL_MS = 200;
 const POLL_MS = 200;
 
 /**
- * One member of the group. It commits an offset together with the result of all records before it, which
- * travels in the commit's metadata. The member that takes over a partition starts from both, so every record
- * counts exactly once, whenever a member dies.
+ * A group member that stores its running totals in the metadata of each offset commit. The next owner of a
+ * partition resumes from that offset and those totals, so every record is counted exactly once even after a
+ * crash.
  */
 export class AirportConsumer {
   readonly #consumer: FlightConsumer;
@@ -113,7 +113,7 @@ export class AirportConsumer {
     this.#consumed++;
   }
 
-  /** One commit is under way at a time; the next poll does not wait for it. */
+  /** Starts a commit without blocking the next poll. At most one commit is in flight. */
   #commitInBackground(): void {
     if (this.#commit) return;
     this.#committedMs = performance.now();
@@ -129,7 +129,7 @@ export class AirportConsumer {
       });
   }
 
-  /** Offset and result of each partition that has moved since its last commit. */
+  /** Returns the offset and totals of each partition that has advanced since its last commit. */
   #offsets(partitions: readonly number[]): PartitionOffset[] {
     return partitions.flatMap((partition) => {
       const progress = this.#partitions.get(partition);

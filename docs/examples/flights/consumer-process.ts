@@ -31,7 +31,7 @@ export class ConsumerProcess {
     this.#child.on('error', onFailure);
     this.#child.on('exit', (code, signal) => {
       if (!this.#isToEnd)
-        onFailure(new Error(`${this.name} ended by itself (${signal ?? `exit status ${code}`})`));
+        onFailure(new Error(`${this.name} exited unexpectedly (${signal ?? `exit status ${code}`})`));
     });
   }
 
@@ -52,7 +52,7 @@ export class ConsumerProcess {
     this.#child.kill('SIGKILL');
   }
 
-  /** Lets it commit and leave its group; resolves when it has ended. */
+  /** Makes the consumer commit and leave its group, and waits for the process to exit. */
   async stop(): Promise<void> {
     if (this.#isToEnd) return;
     this.#isToEnd = true;

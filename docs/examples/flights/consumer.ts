@@ -1,7 +1,6 @@
 /**
- * One consumer process of the demo's group, of which `run-demo.ts` starts three. It gets its arguments
- * as one JSON text, reports its progress to the parent over IPC, and ends with the parent, so that none is
- * left behind.
+ * One of the three consumer processes that `run-demo.ts` starts. It takes its arguments as JSON, reports
+ * progress over IPC and exits when its parent does.
  */
 
 import { json, Odradek, string } from '../../../src/client/node.ts';
@@ -16,12 +15,12 @@ const { bootstrap, group, topic, name } = JSON.parse(process.argv[2] ?? '{}') as
 const stop = new AbortController();
 process.on('disconnect', () => process.exit(0));
 process.on('message', () => stop.abort());
-// Ctrl-C signals every process of the terminal. Only the parent reacts to it, and ends this one.
+// Ctrl-C signals the whole process group. Ignore it here, because the parent stops this process.
 process.on('SIGINT', () => {});
 
 const client = new Odradek({ bootstrap, clientId: name });
 const consumer = client.consumer({
-  // The demo kills a consumer while the coordinator fails over, which only the session timeout reveals.
+  // If a consumer is killed during a coordinator failover, only the session timeout detects it.
   sessionTimeoutMs: 6_000,
 
   group,

@@ -9,9 +9,8 @@ export interface AirportDepartures {
 }
 
 /**
- * Departures by airport. The text form travels as the metadata of a committed offset, so that an offset and
- * the result of all records before it become durable in one step. The member that takes over a partition
- * continues exactly there.
+ * Departure totals by airport. They are serialized into the metadata of an offset commit, so that the offset
+ * and the totals up to it are stored atomically.
  */
 export class Departures {
   readonly airports = new Map<string, AirportDepartures>();
@@ -50,7 +49,7 @@ export class Departures {
     return [...this.airports].sort(([, a], [, b]) => b.departures - a.departures).slice(0, count);
   }
 
-  /** Each airport in which the two differ, as a line for a person. */
+  /** Returns one line for each airport whose totals differ. */
   differences(other: Departures): string[] {
     const origins = new Set([...this.airports.keys(), ...other.airports.keys()]);
     return [...origins].sort().flatMap((origin) => {

@@ -9,9 +9,9 @@ export interface Flight {
   readonly origin: string;
   readonly destination: string;
   readonly dateMs: number;
-  /** Minutes; negative is early. */
+  /** The delay in minutes, negative if the flight was early. */
   readonly delay: number;
-  /** Miles. */
+  /** The distance in miles. */
   readonly distance: number;
 }
 

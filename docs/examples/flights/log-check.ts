@@ -49,7 +49,7 @@ export class LogCheck {
     this.#lastOfKey.set(key, { n, partition });
   }
 
-  /** The problems that were found, one per line; none when all is well. */
+  /** Returns one line per problem, or an empty array if the log is correct. */
   problems(): string[] {
     const problems = [...this.#problems];
     if (this.#problemCount > problems.length)

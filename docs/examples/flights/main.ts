@@ -1,6 +1,6 @@
 /**
- * `make demo` sends real flight departures through a cluster of its own while a node and a consumer are
- * killed, and checks the results against the file. Begin reading in `run-demo.ts`.
+ * `make demo` starts a cluster and streams real flight data through it, while it kills a node and a consumer.
+ * It then checks the results against the source file. Start with `run-demo.ts`.
  */
 import yargs from 'yargs';
 import { hideBin } from 'yargs/helpers';
@@ -17,23 +17,23 @@ const EXIT_INTERRUPTED = 130;
 await run('demo', async () => {
   const { flights } = await usage(yargs(hideBin(process.argv)), 'demo')
     .usage(
-      'demo: replays real flight departures through three nodes while they are killed, and checks the results',
+      'demo: replays real flight data through three nodes, kills a node and a consumer, and checks the results',
     )
     .option('flights', {
       type: 'string',
       coerce: integer('--flights', 1000, FLIGHTS_MAX),
       default: process.env.FLIGHTS || String(FLIGHTS_DEFAULT),
-      describe: 'How many departures to replay (also the environment variable FLIGHTS)',
+      describe: 'Number of departures to replay (or set the environment variable FLIGHTS)',
     })
     .parseAsync();
-  // yargs has printed the help text, which was all that the user asked for.
+  // yargs has already printed the help text.
   if (flights === undefined || process.argv.includes('--help') || process.argv.includes('-h')) return;
   await perform(Number(flights));
 });
 
 async function perform(flights: number): Promise<void> {
   const stage = await Stage.set();
-  // Removes the nodes, the consumers and the folder however the process ends.
+  // Stop the nodes and consumers and remove the data directory on exit.
   process.on('exit', () => stage.clear());
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
     process.on(signal, () => {

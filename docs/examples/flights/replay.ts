@@ -14,7 +14,7 @@ interface FlightRecord {
   readonly value: string;
 }
 
-/** The number of flights sent at once: large enough to be cheap, small enough to be smooth. */
+/** The number of flights per burst. Larger bursts are cheaper, but make progress less smooth. */
 const BURST_RECORDS = 3000;
 
 /** Sends flights to a topic, keyed by origin, and keeps count of what is acknowledged. */
@@ -44,18 +44,18 @@ export class Replay {
     return this.#startedMs;
   }
 
-  /** From the first send to the last acknowledgement. */
+  /** The time from the first send to the last acknowledgement. */
   get seconds(): number {
     return (this.#lastAckMs - this.#startedMs) / 1000;
   }
 
-  /** Resolves once so many records are acknowledged. */
+  /** Resolves once the given number of records is acknowledged. */
   reached(records: number): Promise<void> {
     if (this.#acknowledged >= records) return Promise.resolve();
     return new Promise((resolve) => this.#milestones.push({ records, resolve }));
   }
 
-  /** Sends all flights and resolves when they are acknowledged. `facts` notes each for the later check. */
+  /** Sends all flights and waits for their acknowledgements. Adds each to `facts` for the final check. */
   async run(flights: AsyncIterable<Flight[]>, facts: FlightFacts): Promise<void> {
     for await (const chunk of flights) {
       if (this.#startedMs === 0) this.#startedMs = performance.now();
@@ -102,7 +102,9 @@ export class Replay {
       if (this.#acknowledged >= milestone.records) milestone.resolve();
   }
 
-  /** Airports take the partitions in turn as they first appear. Each keeps its own, so its flights stay in order. */
+  /**
+   * Assigns airports to partitions round-robin. An airport keeps its partition, so its flights stay in order.
+   */
   #partitionOf(origin: string): number {
     let partition = this.#partitions.get(origin);
     if (partition === undefined) {

@@ -49,7 +49,7 @@ class Demo {
   readonly #admin: Admin;
   readonly #facts = new FlightFacts();
   readonly #replay: Replay;
-  /** Rejects when a consumer ends by itself. */
+  /** Rejects if a consumer exits unexpectedly. */
   readonly #consumerFailed: Promise<never>;
   #onConsumerFailure: (error: Error) => void = () => {};
   #committed = 0;
@@ -66,7 +66,7 @@ class Demo {
     this.#consumerFailed = new Promise((_, reject) => {
       this.#onConsumerFailure = reject;
     });
-    // This prevents an unhandled rejection, since the promise is awaited only while consumers matter.
+    // Prevent an unhandled rejection while nothing awaits the promise.
     this.#consumerFailed.catch(() => {});
   }
 
@@ -114,7 +114,7 @@ class Demo {
 
   /** Compares the log and the group's results with the file. */
   async check(): Promise<void> {
-    this.#screen.event('checking: the whole log is read again and compared with the file');
+    this.#screen.event('reading the whole log again to compare it with the source file');
     const log = await this.#readLog();
     const wrong = [
       ...log.problems(),
@@ -127,7 +127,7 @@ class Demo {
       );
     }
     this.#screen.event(
-      `checked: ${log.records} records in the log, every row of the file exactly once, each airport's in order`,
+      `checked: ${log.records} records in the log, every row of the file exactly once, in order per airport`,
     );
     this.#screen.event("checked: the group's results equal the totals of the file");
     this.#report();
@@ -235,11 +235,11 @@ class Demo {
   #status(): string {
     const consumed = this.#stage.consumers.reduce((sum, { progress }) => sum + progress.consumed, 0);
     const waitingMs = this.#replay.unavailability.waitingMs(performance.now());
-    const waiting = waitingMs > 200 ? `, some partition waits for ${(waitingMs / 1000).toFixed(1)} s` : '';
+    const waiting = waitingMs > 200 ? `, a partition has been unavailable for ${(waitingMs / 1000).toFixed(1)} s` : '';
     return `${this.#replay.acknowledged} of ${this.#flights} acknowledged, ${consumed} consumed${waiting}`;
   }
 
-  /** Polls a condition, and gives up when neither it nor anything else makes progress. */
+  /** Polls until the condition is true. Throws if the demo makes no progress for `STUCK_MS`. */
   async #until(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
     let last = '';
     let progressMs = performance.now();
@@ -279,10 +279,10 @@ class Demo {
     const figures: [string, string][] = [
       ['end to end', `${perSecond(this.#endToEndSeconds)} records/s (${this.#endToEndSeconds.toFixed(1)} s)`],
       [
-        'produce alone',
+        'produce only',
         `${perSecond(this.#replay.seconds)} records/s (${this.#replay.seconds.toFixed(1)} s)`,
       ],
-      ['longest unavailability of produce', `${Math.round(this.#replay.unavailability.longestMs)} ms`],
+      ['longest produce outage', `${Math.round(this.#replay.unavailability.longestMs)} ms`],
     ];
     this.#screen.print(`\nThe ${BUSIEST} busiest airports of ${count} departures (delays in minutes):\n`);
     this.#screen.print(table(['airport', 'departures', 'mean delay', 'worst delay'], rows));

@@ -9,7 +9,7 @@ const NODES = 3;
 const LOG_LINES_MAX = 5;
 const WARN_LEVEL = 40;
 
-/** Everything that the demo has to clean up: its cluster, consumers and folder. `clear` removes it all. */
+/** Owns the demo's cluster, consumer processes and data directory. `clear` removes them all. */
 export class Stage {
   readonly cluster: LocalCluster;
   readonly consumers: ConsumerProcess[] = [];
@@ -21,7 +21,7 @@ export class Stage {
   }
 
   /**
-   * Prepares a cluster in a temporary folder and on free ports, without starting it. Web pages of
+   * Prepares a cluster in a temporary directory on free ports, without starting it. Web pages from
    * `allowedOrigins` may connect to it.
    */
   static async set({ allowedOrigins = [] as readonly string[] } = {}): Promise<Stage> {
@@ -34,7 +34,7 @@ export class Stage {
     this.consumers.push(new ConsumerProcess(options, onFailure));
   }
 
-  /** The last warnings and errors of each node, for when things go wrong. */
+  /** Returns each node's latest warnings and errors, for failure reports. */
   complaints(): string[] {
     return this.cluster.nodes.flatMap(({ id, logFile }) => {
       if (!existsSync(logFile)) return [];
@@ -43,7 +43,7 @@ export class Stage {
     });
   }
 
-  /** Synchronous, so that it can run while the process ends, however it ends. */
+  /** Kills all processes and removes the data. It is synchronous so that it can run in an exit handler. */
   clear(): void {
     for (const consumer of this.consumers) if (!consumer.isToEnd) consumer.kill();
     for (const node of this.cluster.nodes) node.signal('SIGKILL');

@@ -1,7 +1,6 @@
 /**
- * Measures how long produce was unavailable: the longest time in which a partition had records to acknowledge
- * and acknowledged none. Each partition is measured by itself, since those on healthy nodes would hide the
- * ones that wait for a new leader.
+ * Measures the longest time for which a partition had pending records but acknowledged none. Partitions are
+ * measured separately, since healthy ones would hide those that wait for a new leader.
  */
 export class Unavailability {
   readonly #partitions = new Map<number, { waiting: number; sinceMs: number }>();

@@ -3,7 +3,7 @@ import type { Producer } from '../../../src/client/node.ts';
 import { type Flight, readFlights } from '../flights/flights.ts';
 
 const TICK_MS = 50;
-/** The replay begins at five in the morning, since hardly anybody departs earlier. */
+/** The replay starts at 5 a.m., because few flights depart earlier. */
 const FIRST_HOUR_MS = 5 * 3_600_000;
 const FLIGHTS_MAX = 3_000_000;
 

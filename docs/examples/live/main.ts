@@ -1,6 +1,6 @@
 /**
- * `make live` replays flight departures through a cluster of its own, and a page in the browser consumes them
- * as they happen. The page is in `docs/examples/live/page/`; begin reading in its `main.js`.
+ * `make live` starts a cluster and replays flight departures through it, while a web page consumes them live.
+ * The page's code starts in `docs/examples/live/page/main.js`.
  */
 import yargs from 'yargs';
 import { hideBin } from 'yargs/helpers';
@@ -27,16 +27,16 @@ await run('live', async () => {
       type: 'string',
       coerce: integer('--port', 0, 65_535),
       default: String(PORT_DEFAULT),
-      describe: 'Where the page is served; 0 takes a free port',
+      describe: 'Port on which to serve the page; 0 picks a free port',
     })
     .option('speed', {
       type: 'string',
       coerce: integer('--speed', 1, SPEED_MAX),
       default: String(SPEED_DEFAULT),
-      describe: 'How many times faster than life the flights depart',
+      describe: 'Replay speed as a multiple of real time',
     })
     .parseAsync();
-  // yargs has printed the help text, which was all that the user asked for.
+  // yargs has already printed the help text.
   if (port === undefined || process.argv.includes('--help') || process.argv.includes('-h')) return;
   await perform(Number(port), Number(speed));
 });
@@ -54,9 +54,9 @@ async function perform(port: number, speed: number): Promise<void> {
   const configs = { 'min.insync.replicas': '2' };
   await client.admin().createTopic({ name: TOPIC, partitions: PARTITIONS, replicationFactor: 3, configs });
   pages.serve({ bootstrap: cluster.bootstrap, speed });
-  screen.event(`open ${pages.url} and watch; Ctrl-C ends it`);
+  screen.event(`open ${pages.url} in a browser; press Ctrl-C to stop`);
   const nodes = cluster.nodes.map(({ id, pid }) => `${pid} (node ${id})`).join(', ');
-  screen.event(`to see other nodes take over: kill -9 one of ${nodes}`);
+  screen.event(`to see a failover, kill -9 one of ${nodes}`);
   await replayDepartures({
     producer: client.producer({ lingerMs: 20, compression: 'none' }),
     topic: TOPIC,
@@ -71,7 +71,7 @@ async function perform(port: number, speed: number): Promise<void> {
   process.exit(0);
 }
 
-/** Falls back to a free port if the default one is taken. Any other was asked for, so its error stands. */
+/** Falls back to a free port if the default port is in use. Fails if a custom port is in use. */
 async function listen(port: number): Promise<PageServer> {
   try {
     return await PageServer.listen(port);

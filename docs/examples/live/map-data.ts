@@ -29,7 +29,7 @@ export function places(): Record<string, Place> {
   );
 }
 
-/** A row of CSV; a cell with commas stands in quotes. */
+/** Splits a CSV row. Cells that contain commas are quoted. */
 function cellsOf(row: string): string[] {
   return [...row.matchAll(/(?:^|,)(?:"([^"]*)"|([^,]*))/g)].map(([, quoted, plain]) => quoted ?? plain ?? '');
 }

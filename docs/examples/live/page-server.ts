@@ -21,7 +21,7 @@ export interface PageConfig {
   readonly speed: number;
 }
 
-/** Serves `docs/examples/live/page`, the client's bundle for browsers and the map's data, on this machine alone. */
+/** Serves `docs/examples/live/page`, the browser client bundle and the map data on the loopback interface. */
 export class PageServer {
   readonly #server: Server;
   #config: PageConfig | undefined;
@@ -32,7 +32,10 @@ export class PageServer {
     );
   }
 
-  /** Listens on `port`; 0 takes a free one. @throws Error when the port is taken */
+  /**
+   * Listens on `port`, or on a free port if it is 0.
+   * @throws Error if the port is in use.
+   */
   static async listen(port: number): Promise<PageServer> {
     const pages = new PageServer();
     await new Promise<void>((done, fail) => {
@@ -68,7 +71,7 @@ export class PageServer {
   }
 }
 
-/** The page itself, or a part of the client's bundle. */
+/** Maps a URL path to a file of the page or of the client bundle. */
 function fileOf(path: string): string | undefined {
   const [, folder, name] = /^(\/odradek)?\/((?:chunks\/)?[\w-][\w.-]*)?$/.exec(path) ?? [];
   if (folder !== undefined) return name && join(root, 'dist/browser', name);

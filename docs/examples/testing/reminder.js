@@ -1,4 +1,4 @@
-// What is tested with fake timers in the examples beside this file: it stands for your application.
+// Stands in for your application in the fake timer examples.
 const HOUR_MS = 3_600_000;
 
 /** Writes to `reminders` in an hour. */

@@ -1,4 +1,4 @@
-// What is tested in the examples beside this file: it stands for your application.
+// Stands in for your application in the example tests.
 import { json, string } from 'odradek';
 
 /** Reads `count` orders and adds up what each customer has spent. */

@@ -1,4 +1,4 @@
-// The flights, straight from the cluster: this page is a consumer like any other, with no gateway in between.
+// This page is an ordinary consumer. It reads the flights directly from the cluster, without a gateway.
 import { json, Odradek, string } from 'odradek';
 import { FlightMap } from './map.js';
 
@@ -25,7 +25,7 @@ async function consume() {
   }
 }
 
-/** Once a second: the numbers, and who leads which partition by now. Kill a node, and watch. */
+/** Updates the statistics and the partition leaders once a second. Kill a node to see the leaders change. */
 async function report(before = departed) {
   show('#airborne', map.airborne.toLocaleString('en'));
   show('#departed', departed.toLocaleString('en'));
@@ -39,7 +39,7 @@ async function report(before = departed) {
   const [{ partitions }] = await admin.describeTopics([TOPIC]);
   const farthest = Math.max(1, ...reached.values());
   list('#partitions', partitions, ({ partition, leader }) => [
-    `${partition}: ${leader === undefined ? 'nobody' : `node ${leader}`}`, (reached.get(partition) ?? 0).toLocaleString('en'),
+    `${partition}: ${leader === undefined ? 'no leader' : `node ${leader}`}`, (reached.get(partition) ?? 0).toLocaleString('en'),
     (reached.get(partition) ?? 0) / farthest, ['#63b3ed', '#b794f4', '#68d391'][(leader ?? 0) % 3],
   ]);
 }

@@ -1,11 +1,11 @@
-// The map: states and airports by an Albers projection, and each flight as a spark on its arc.
+// Draws the states and airports in an Albers projection, and each flight as a dot that moves along an arc.
 
 const MILES_PER_MINUTE = 7.5;
 const TAXI_MINUTES = 20;
 const COLORS = [[-10, 79, 209, 197], [12, 159, 211, 144], [30, 246, 173, 85], [60, 252, 92, 101]];
 const RADIANS = Math.PI / 180;
 
-/** Albers' equal-area projection; Alaska and Hawaii have one of their own, and a place below the others. */
+/** Creates an Albers equal-area projection. Alaska and Hawaii each have their own, drawn below the mainland. */
 const albers = (south, north, longitude, latitude, scale, x, y) => {
   const [sinSouth, sinNorth] = [Math.sin(south * RADIANS), Math.sin(north * RADIANS)];
   const n = (sinSouth + sinNorth) / 2;
@@ -131,7 +131,7 @@ export class FlightMap {
     const point = (at) => this.#at([0, 1].map((i) => (1 - at) ** 2 * from[i] + 2 * at * (1 - at) * middle[i] + at ** 2 * to[i]));
     context.strokeStyle = color;
     context.lineWidth = 1.1 * devicePixelRatio;
-    // A tail that fades: where the flight was a moment ago, in ever fainter pieces.
+    // Draw a trail of increasingly transparent segments behind the flight.
     for (let piece = 0; piece < 6; piece += 1) {
       const [near, far] = [Math.max(0, t - piece * 0.03), Math.max(0, t - (piece + 1) * 0.03)];
       if (near === 0) break;
@@ -158,7 +158,7 @@ export class FlightMap {
   }
 }
 
-/** The rings of all states, projected. TopoJSON keeps each border once, as steps on a grid. */
+/** Returns the projected outlines of all states. TopoJSON stores each border once, as deltas on a grid. */
 function statesOf({ transform: { scale, translate }, arcs, objects }) {
   const lines = arcs.map((arc) => {
     let [x, y] = [0, 0];

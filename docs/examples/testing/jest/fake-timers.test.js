@@ -2,7 +2,7 @@ import { text } from 'odradek';
 import { startCluster } from 'odradek/testing';
 import { remind } from '../reminder.js';
 
-// What other tests have as a global.
+// In ES modules, `jest` is not a global.
 const { jest } = import.meta;
 let cluster;
 

@@ -1,5 +1,5 @@
 export default {
-  // Your sources are ES modules as they are: nothing is to be transformed.
+  // The sources are native ES modules and need no transform.
   transform: {},
   testEnvironment: 'node',
 };
