@@ -8,7 +8,7 @@ import type { Invariant } from './invariants/invariant.ts';
 import type { SimLogLine } from './sim/timeline.ts';
 
 /** Maps log messages to the situations that they indicate. */
-const TOLD: Readonly<Record<string, string>> = {
+const SITUATION_BY_MESSAGE: Readonly<Record<string, string>> = {
   'Elected leader of the metadata quorum': 'election of the quorum',
   'Truncating a branch that was never committed': 'truncation of the quorum log',
   'Cut a torn tail off the quorum log': 'torn tail of the quorum log',
@@ -35,7 +35,7 @@ const TOLD: Readonly<Record<string, string>> = {
 
 /** The situations that random plans must reach for the coverage check to pass. */
 export const SITUATIONS: readonly string[] = [
-  ...Object.values(TOLD),
+  ...Object.values(SITUATION_BY_MESSAGE),
   'two faults at once',
   'last replica lost its power (KIP-966)',
   'corrupt quorum log rejected',
@@ -68,7 +68,7 @@ const FAILOVER_MS = 1000;
 const INSTALL_MS = 5000;
 const LONG_MS = 1000;
 /** The interval between leadership checks. Checking on every event would be needlessly slow. */
-const LOOK_MS = 100;
+const CHECK_INTERVAL_MS = 100;
 
 /** Derives coverage counts from the nodes' log lines and the committed metadata. */
 export class Situations implements Invariant {
@@ -88,7 +88,7 @@ export class Situations implements Invariant {
     this.#image = image;
     this.#coverage = coverage;
     cluster.world.onLogLine.push((line) => this.#onLine(line));
-    cluster.onRefused.push(() => this.#note('corrupt quorum log rejected'));
+    cluster.onCorruptRaftLog.push(() => this.#note('corrupt quorum log rejected'));
   }
 
   attach(_: ClusterNode, node: OdradekNode): void {
@@ -97,7 +97,7 @@ export class Situations implements Invariant {
 
   check(_: ClusterNode, node: OdradekNode): void {
     const { nowMs } = this.#cluster.world;
-    if (nowMs - this.#lookedMs < LOOK_MS) return;
+    if (nowMs - this.#lookedMs < CHECK_INTERVAL_MS) return;
     this.#lookedMs = nowMs;
     this.#leaderless('no living leader of the quorum', this.#cluster.controller !== undefined);
     for (const topic of this.#image().topics.values())
@@ -171,8 +171,8 @@ export class Situations implements Invariant {
   }
 
   #onLine({ node, message, fields }: SimLogLine): void {
-    const told = TOLD[message];
-    if (told !== undefined) this.#note(told);
+    const situation = SITUATION_BY_MESSAGE[message];
+    if (situation !== undefined) this.#note(situation);
     const details = fields as Readonly<Record<string, unknown>>;
     switch (message) {
       case 'Sending a snapshot':
@@ -212,11 +212,11 @@ export class Situations implements Invariant {
   /** Records whether an election happened during a snapshot transfer to a running node. */
   #duringInstall(): void {
     const { nowMs } = this.#cluster.world;
-    const isUnderWay = ({ machine }: ClusterNode) =>
+    const isInFlight = ({ machine }: ClusterNode) =>
       machine.running &&
       nowMs - (this.#installing.get(machine.name) ?? Number.NEGATIVE_INFINITY) < INSTALL_MS;
     // Too rare to be required: `make sim SCENARIO=installs` reaches it in two of five runs.
-    if (this.#cluster.nodes.some(isUnderWay)) this.#note('election during a snapshot install');
+    if (this.#cluster.nodes.some(isInFlight)) this.#note('election during a snapshot install');
     this.#installing.clear();
   }
 

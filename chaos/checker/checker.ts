@@ -12,7 +12,7 @@ import type { Anomaly, History } from './history.ts';
 import { offsetsNotLinearizable, topicsNotLinearizable } from './linearizability-rules.ts';
 import { nodeLosses, startsBeyondTheEnd } from './node-rules.ts';
 import { readerAnomalies } from './reader-rules.ts';
-import { conflictingPlaces, fatesOfSends, nonMonotonicSends } from './record-rules.ts';
+import { conflictingOffsets, nonMonotonicSends, sendAnomalies } from './record-rules.ts';
 import { commitsOfFenced, movedByRestarts } from './static-rules.ts';
 import { topicsFromNowhere } from './topic-rules.ts';
 import { cyclesOfTransactions, tornTransactions } from './transaction-rules.ts';
@@ -22,8 +22,8 @@ import { versionsOf } from './versions.ts';
 export function checkHistory(history: History): Anomaly[] {
   const versions = versionsOf(history);
   return [
-    ...conflictingPlaces(history, versions),
-    ...fatesOfSends(history, versions),
+    ...conflictingOffsets(history, versions),
+    ...sendAnomalies(history, versions),
     ...readerAnomalies(history, versions),
     ...nonMonotonicSends(history),
     ...tornTransactions(history, versions),

@@ -5,7 +5,7 @@ import type { NodeLog, Operation, Outcome, Poll, SeenRecord, Send } from './hist
  * stored in numeric columns. Iteration rebuilds the operations in insertion order.
  */
 export class CompactHistory implements Iterable<Operation> {
-  readonly #texts = new Texts();
+  readonly #texts = new StringTable();
   /** For each operation, its kind and its index within that kind, packed into one number. */
   readonly #order = new Column((size) => new Float64Array(size));
   readonly #sends = new Sends(this.#texts);
@@ -30,8 +30,8 @@ export class CompactHistory implements Iterable<Operation> {
   }
 
   *[Symbol.iterator](): Iterator<Operation> {
-    for (let place = 0; place < this.#order.length; place += 1) {
-      const packed = this.#order.at(place);
+    for (let position = 0; position < this.#order.length; position += 1) {
+      const packed = this.#order.at(position);
       const kind = packed % KINDS;
       const number = (packed - kind) / KINDS;
       if (kind === SEND) yield this.#sends.at(number);
@@ -80,7 +80,7 @@ const wholes = () => new Column((size) => new Uint32Array(size));
 const floats = () => new Column((size) => new Float64Array(size));
 
 /** Interns strings and identifies them by number. */
-class Texts {
+class StringTable {
   readonly #numbers = new Map<string, number>();
   readonly #texts: string[] = [];
 
@@ -97,7 +97,7 @@ class Texts {
 }
 
 class Sends {
-  readonly #texts: Texts;
+  readonly #texts: StringTable;
   readonly #processes = wholes();
   readonly #sequences = wholes();
   readonly #partitions = wholes();
@@ -105,7 +105,7 @@ class Sends {
   readonly #outcomes = wholes();
   readonly #offsets = floats();
 
-  constructor(texts: Texts) {
+  constructor(texts: StringTable) {
     this.#texts = texts;
   }
 
@@ -135,13 +135,13 @@ class Sends {
 
 /** Stores lists of observed records, one list per poll or node log. */
 class Runs {
-  readonly #texts: Texts;
+  readonly #texts: StringTable;
   readonly #ends = floats();
   readonly #partitions = wholes();
   readonly #offsets = floats();
   readonly #values = wholes();
 
-  constructor(texts: Texts) {
+  constructor(texts: StringTable) {
     this.#texts = texts;
   }
 
@@ -168,12 +168,12 @@ class Runs {
 }
 
 class Polls {
-  readonly #texts: Texts;
+  readonly #texts: StringTable;
   readonly #readers = wholes();
   readonly #finals = wholes();
   readonly #runs: Runs;
 
-  constructor(texts: Texts) {
+  constructor(texts: StringTable) {
     this.#texts = texts;
     this.#runs = new Runs(texts);
   }
@@ -196,7 +196,7 @@ class NodeLogs {
   readonly #runs: Runs;
   readonly #logs: Omit<NodeLog, 'records'>[] = [];
 
-  constructor(texts: Texts) {
+  constructor(texts: StringTable) {
     this.#runs = new Runs(texts);
   }
 

@@ -31,9 +31,9 @@ export function ownersStartingElsewhere(history: History, { orders, starts }: Ve
     [...commitsByPartition(history, () => true)].map(([key, each]) => [key, new CommitTimes(each)]),
   );
   const fresh = new Map<string, Ownership>();
-  let place = -1;
+  let position = -1;
   for (const operation of history) {
-    place += 1;
+    position += 1;
     if (operation.type === 'assigned') {
       for (const partition of operation.partitions) fresh.set(`${operation.member} ${partition}`, operation);
     }
@@ -48,7 +48,7 @@ export function ownersStartingElsewhere(history: History, { orders, starts }: Ve
       // If unread records were deleted, the new owner starts at the log start offset.
       const before = order?.offsets[order.rankOf(offset) - 1] ?? -1;
       const isAllowed = (each: number) =>
-        order?.atOrAfter(each) === offset || (offset > each && before < starts.mostAt(partition, place));
+        order?.atOrAfter(each) === offset || (offset > each && before < starts.mostAt(partition, position));
       if (allowed.some(isAllowed)) continue;
       const message = `${owner} began at ${offset}, committed was ${allowed.join(' or ')}`;
       anomalies.push({ rule: 'owner starts elsewhere', message });

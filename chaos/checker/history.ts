@@ -117,7 +117,7 @@ export interface TopicChange extends Timed {
   /** The id of the created or deleted topic, if the outcome is `ok`. */
   readonly topicId?: string;
   /** Set if the request failed because the topic already exists or does not exist. */
-  readonly refusal?: 'exists' | 'missing';
+  readonly rejection?: 'exists' | 'missing';
 }
 
 /** One node's metadata response for a topic. */

@@ -1,7 +1,6 @@
 import type { Anomaly, Commit, DescribedTopic, FetchedOffset, History, TopicChange } from './history.ts';
 import { type Call, linearize, type Model } from './linearizability.ts';
-import { NOTHING_COMMITTED, type OffsetCall, offsetModel } from './offset-model.ts';
-import { type TopicCall, topicModel } from './topic-model.ts';
+import { NOTHING_COMMITTED, type OffsetCall, offsetModel, type TopicCall, topicModel } from './models.ts';
 
 /** Checks that topic creations and deletions are linearizable. Each topic name is checked independently. */
 export function topicsNotLinearizable(history: History): Anomaly[] {
@@ -18,8 +17,8 @@ export function topicsNotLinearizable(history: History): Anomaly[] {
   return judge('topics not linearizable', topicModel, byTopic);
 }
 
-function changed({ type, outcome, topicId, refusal }: TopicChange): TopicCall | undefined {
-  if (outcome === 'failed') return refusal && { found: refusal };
+function changed({ type, outcome, topicId, rejection }: TopicChange): TopicCall | undefined {
+  if (outcome === 'failed') return rejection && { found: rejection };
   const did = type === 'createTopic' ? 'create' : 'delete';
   return outcome === 'ok' && topicId !== undefined ? { did, id: topicId } : { did };
 }

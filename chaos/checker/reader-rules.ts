@@ -5,7 +5,7 @@ import type { Versions } from './versions.ts';
 interface Last {
   readonly offset: number;
   readonly index: number;
-  readonly place: number;
+  readonly position: number;
 }
 
 /**
@@ -16,16 +16,16 @@ interface Last {
 export function readerAnomalies(history: History, { orders, starts }: Versions): Anomaly[] {
   const anomalies: Anomaly[] = [];
   const last = new Map<string, Last>();
-  let place = -1;
+  let position = -1;
   for (const operation of history) {
-    place += 1;
+    position += 1;
     if (operation.type === 'reposition') {
       const { reader, partitions, offset } = operation;
       for (const partition of partitions) {
         const key = `${reader} ${partition}`;
         const index = (orders.get(partition)?.rankOf(offset ?? 0) ?? 0) - 1;
         if (offset === undefined) last.delete(key);
-        else last.set(key, { offset: offset - 1, index, place });
+        else last.set(key, { offset: offset - 1, index, position });
       }
     }
     if (operation.type !== 'poll') continue;
@@ -34,12 +34,12 @@ export function readerAnomalies(history: History, { orders, starts }: Versions):
       const key = `${reader} ${partition}`;
       const order = orders.get(partition);
       const index = order?.rankOf(offset) ?? 0;
-      const before = last.get(key) ?? (isFinal ? { offset: -1, index: -1, place } : undefined);
-      last.set(key, { offset, index, place });
+      const before = last.get(key) ?? (isFinal ? { offset: -1, index: -1, position } : undefined);
+      last.set(key, { offset, index, position });
       if (before === undefined || index === before.index + 1) continue;
       const isSkip = index > before.index;
-      if (isSkip && (order?.offsets[index - 1] ?? 0) < starts.mostAt(partition, place)) continue;
-      const where = before.place === place ? 'within one poll' : 'from one poll to the next';
+      if (isSkip && (order?.offsets[index - 1] ?? 0) < starts.mostAt(partition, position)) continue;
+      const where = before.position === position ? 'within one poll' : 'from one poll to the next';
       const message = `${reader}, ${partition}: ${before.offset} then ${offset} (${value}), ${where}`;
       anomalies.push({ rule: isSkip ? 'poll skip' : 'non-monotonic poll', message });
     }

@@ -2,7 +2,7 @@ import type { Anomaly, History } from './history.ts';
 import { forEachSighting, type Versions } from './versions.ts';
 
 /** Finds offsets with two values, and values at two offsets. */
-export function conflictingPlaces(history: History, { orders, sightings }: Versions): Anomaly[] {
+export function conflictingOffsets(history: History, { orders, sightings }: Versions): Anomaly[] {
   const anomalies: Anomaly[] = [];
   forEachSighting(history, (partition, offset, value) => {
     const first = orders.get(partition)?.valueAt(offset);
@@ -10,9 +10,9 @@ export function conflictingPlaces(history: History, { orders, sightings }: Versi
       const message = `${partition} offset ${offset}: ${first} and ${value}`;
       anomalies.push({ rule: 'inconsistent offsets', message });
     }
-    const place = sightings.get(value);
-    if (place && (place.offset !== offset || place.partition !== partition)) {
-      const message = `${value} at ${place.partition} offset ${place.offset} and at ${partition} offset ${offset}`;
+    const position = sightings.get(value);
+    if (position && (position.offset !== offset || position.partition !== partition)) {
+      const message = `${value} at ${position.partition} offset ${position.offset} and at ${partition} offset ${offset}`;
       anomalies.push({ rule: 'duplicate', message });
     }
   });
@@ -20,7 +20,7 @@ export function conflictingPlaces(history: History, { orders, sightings }: Versi
 }
 
 /** Checks that acknowledged sends are read and that failed sends are not. */
-export function fatesOfSends(history: History, versions: Versions): Anomaly[] {
+export function sendAnomalies(history: History, versions: Versions): Anomaly[] {
   const { sightings, polledUpTo, hasFinalReaders, starts } = versions;
   const anomalies: Anomaly[] = [];
   for (const operation of history) {

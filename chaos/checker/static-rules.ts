@@ -14,7 +14,7 @@ interface Holder {
 }
 
 /** Tracks the instance ids of one group and their partitions. */
-class Names {
+class Instances {
   /** Undefined while membership can change, in which case partitions may move. */
   awayMsMax: number | undefined;
   readonly #holders = new Map<string, Holder>();
@@ -55,11 +55,11 @@ class Names {
  */
 export function movedByRestarts(history: History): Anomaly[] {
   const anomalies: Anomaly[] = [];
-  const groups = new Map<string, Names>();
+  const groups = new Map<string, Instances>();
   for (const operation of history) {
     if (operation.type !== 'settled' && !isOfStatic(operation)) continue;
     const { group } = operation;
-    const names = groups.get(group) ?? new Names();
+    const names = groups.get(group) ?? new Instances();
     groups.set(group, names);
     if (operation.type === 'settled') names.awayMsMax = operation.awayMsMax;
     else if (operation.type !== 'assigned') names.gaveUp(operation);

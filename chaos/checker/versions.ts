@@ -114,21 +114,21 @@ function markPolled(history: History, sightings: ReadonlyMap<string, Sighting>) 
 
 /** The recorded log start offsets of each partition. Records below them were deleted legitimately. */
 class LogStarts {
-  readonly #moves = new Map<string, { readonly place: number; readonly offset: number }[]>();
+  readonly #moves = new Map<string, { readonly position: number; readonly offset: number }[]>();
 
   constructor(history: History) {
-    let place = 0;
+    let position = 0;
     for (const operation of history) {
-      if (operation.type === 'logStart') this.#add(operation, place);
-      place += 1;
+      if (operation.type === 'logStart') this.#add(operation, position);
+      position += 1;
     }
   }
 
-  #add({ partition, offset }: LogStart, place: number): void {
+  #add({ partition, offset }: LogStart, position: number): void {
     const moves = this.#moves.get(partition) ?? [];
     this.#moves.set(partition, moves);
     // Keep the maximum: a new leader may report a lower start although other replicas have deleted more.
-    moves.push({ place, offset: Math.max(offset, moves.at(-1)?.offset ?? 0) });
+    moves.push({ position, offset: Math.max(offset, moves.at(-1)?.offset ?? 0) });
   }
 
   /** Returns the partition's highest log start offset. */
@@ -137,9 +137,9 @@ class LogStarts {
   }
 
   /** Returns an upper bound on the log start offset at the given position in the history. */
-  mostAt(partition: string, place: number): number {
+  mostAt(partition: string, position: number): number {
     const moves = this.#moves.get(partition);
     if (!moves) return 0;
-    return (moves.find((move) => move.place >= place) ?? moves.at(-1))?.offset ?? 0;
+    return (moves.find((move) => move.position >= position) ?? moves.at(-1))?.offset ?? 0;
   }
 }

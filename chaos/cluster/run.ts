@@ -3,7 +3,7 @@ import { OLDEST_PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts'
 import { checkHistory } from '../checker/checker.ts';
 import type { Anomaly } from '../checker/history.ts';
 import { type Counts, Coverage } from '../coverage.ts';
-import { CarryOut } from '../faults/carry-out.ts';
+import { FaultInjector } from '../faults/injector.ts';
 import { PARTITIONS } from '../faults/target.ts';
 import { Handovers } from '../invariants/handovers.ts';
 import { ClusterWatch } from '../invariants/index.ts';
@@ -23,9 +23,9 @@ import { SimCluster } from './sim-cluster.ts';
 
 const TOPIC = 'main';
 const READY_TIMEOUT_MS = 10_000;
-const REST_TIMEOUT_MS = 90_000;
+const CONVERGENCE_TIMEOUT_MS = 90_000;
 /** The interval between convergence checks, which are expensive. */
-const LOOK_MS = 100;
+const CHECK_INTERVAL_MS = 100;
 const WARM_UP_MS = 600;
 /** Kept low so that every run takes, sends and restores snapshots. */
 const SNAPSHOT_ENTRIES = 40;
@@ -137,7 +137,7 @@ async function run(world: SimWorld, plan: Plan): Promise<RunResult> {
     image,
     recorder,
     topic: { name: TOPIC, partitions: PARTITIONS },
-    mayHaveLost: (topic, partition) => watch.copies.isForgiven(topic, partition),
+    mayHaveLost: (topic, partition) => watch.copies.mayHaveLost(topic, partition),
     sasl: hasLogins ? CLIENT : undefined,
   });
   if (isUpgraded)
@@ -152,13 +152,13 @@ async function run(world: SimWorld, plan: Plan): Promise<RunResult> {
 
   const random = world.random.fork('faults');
   for (const name of workloads.running) coverage.note('workload', name);
-  const faults = new CarryOut({ world, cluster, workloads, image, random, coverage });
+  const faults = new FaultInjector({ world, cluster, workloads, image, random, coverage });
   await faults.run(plan);
   workloads.stop();
   faults.heal();
 
-  await untilRest(world, () => waitingFor(cluster, image(), workloads));
-  await world.settle(workloads.lookAtTheEnd());
+  await untilConverged(world, () => waitingFor(cluster, image(), workloads));
+  await world.settle(workloads.finalCheck());
   await world.settle(readFinalState(cluster, workloads));
 
   const history = recorder.end();
@@ -184,15 +184,15 @@ function watchCrashes(world: SimWorld): void {
   });
 }
 
-async function untilRest(world: SimWorld, reasons: () => string[]): Promise<void> {
-  const deadlineMs = world.nowMs + REST_TIMEOUT_MS;
+async function untilConverged(world: SimWorld, reasons: () => string[]): Promise<void> {
+  const deadlineMs = world.nowMs + CONVERGENCE_TIMEOUT_MS;
   for (;;) {
     const waiting = reasons();
     if (waiting.length === 0) return;
     if (world.nowMs >= deadlineMs) {
       const list = waiting.map((reason) => `\n  ${reason}`);
-      throw new Stuck(`${REST_TIMEOUT_MS} ms after all faults were over:${list.join('')}`);
+      throw new Stuck(`${CONVERGENCE_TIMEOUT_MS} ms after all faults were over:${list.join('')}`);
     }
-    await world.run(world.nowMs + LOOK_MS);
+    await world.run(world.nowMs + CHECK_INTERVAL_MS);
   }
 }

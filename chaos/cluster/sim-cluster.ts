@@ -33,7 +33,7 @@ export class SimCluster {
   /** Called when a node's disk was wiped. */
   readonly onWiped: ((member: ClusterNode) => void)[] = [];
   /** Called when a node cannot start because its Raft log is corrupt. */
-  readonly onRefused: ((member: ClusterNode) => void)[] = [];
+  readonly onCorruptRaftLog: ((member: ClusterNode) => void)[] = [];
   readonly #overrides: Partial<NodeConfigInput>;
 
   /** @param nodes The number of nodes. The first three are voters. */
@@ -94,7 +94,7 @@ export class SimCluster {
       if (isTooOld) member.machine.crashes.push(error);
       if (error instanceof RaftError && error.code === 'RAFT_LOG_CORRUPT' && member.machine.disk.isRotten) {
         // Replace the disk, as an operator would. The node returns as a new voter.
-        for (const observe of this.onRefused) observe(member);
+        for (const observe of this.onCorruptRaftLog) observe(member);
         this.wipe(member);
         this.start(member);
       } else if (isTooOld || error instanceof DiskError) this.kill(member, 'process');

@@ -25,22 +25,21 @@ export interface FaultContext {
 }
 
 /** Undoes a fault. It is safe to call after the fault has ended. */
-export type TakeBack = () => void;
+export type Undo = () => void;
 
 /** Returned when a fault is skipped because it has no target or replication could not recover from it. */
-export const HELD_BACK = Symbol('held back');
+export const SKIPPED = Symbol('held back');
 
 /**
  * A kind of fault: a generator for its parameters and a function that injects it. Every fault is temporary
- * and recoverable, so a failed run always indicates a bug. To add a kind, create a file in this directory and
- * list it in `index.ts`.
+ * and recoverable, so a failed run always indicates a bug. A new kind must be listed in `index.ts`.
  */
 export interface FaultKind<K extends string = string, P extends object = object> {
   readonly kind: K;
   /** The relative frequency of this kind in plans that enable it. */
   readonly weight: number;
   readonly params: fc.Arbitrary<P>;
-  strike(params: P, on: FaultContext): TakeBack | undefined | typeof HELD_BACK;
+  inject(params: P, on: FaultContext): Undo | undefined | typeof SKIPPED;
 }
 
 /** Defines a kind of fault with inferred types. */

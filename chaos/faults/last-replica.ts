@@ -1,8 +1,8 @@
 import * as fc from 'fast-check';
-import { faultKind, HELD_BACK } from './fault.ts';
+import { faultKind, SKIPPED } from './fault.ts';
 import { PARTITIONS } from './target.ts';
 
-const LOOK_MS = 50;
+const CHECK_INTERVAL_MS = 50;
 
 /**
  * Fails the followers' writes until the ISR shrinks to the leader, then power-cycles the leader. The
@@ -15,18 +15,18 @@ export const lastReplica = faultKind({
     partition: fc.integer({ min: 0, max: PARTITIONS - 1 }),
     downMs: fc.integer({ min: 1, max: 3000 }),
   }),
-  strike: ({ partition, downMs }, on) => {
+  inject: ({ partition, downMs }, on) => {
     const current = () => on.image().topicByName(on.workloads.topic.name)?.partitions[partition];
     const before = current();
-    if (!before || before.leader < 0) return HELD_BACK;
+    if (!before || before.leader < 0) return SKIPPED;
     const followers = before.replicas.filter((id) => id !== before.leader).map((id) => on.cluster.member(id));
-    const refusal = {
+    const writeError = {
       operation: 'write',
       code: 'ENOSPC',
       path: '/log/',
       times: Number.POSITIVE_INFINITY,
     } as const;
-    const ends = followers.map(({ machine }) => machine.disk.inject(refusal));
+    const ends = followers.map(({ machine }) => machine.disk.inject(writeError));
     let isOver = false;
     let restart = () => {};
     const look = () => {
@@ -34,7 +34,7 @@ export const lastReplica = faultKind({
       const now = current();
       if (now?.leader !== before.leader) return;
       if (now.isr.length > 1) {
-        on.world.schedule(LOOK_MS, 'last replica?', look);
+        on.world.schedule(CHECK_INTERVAL_MS, 'last replica?', look);
         return;
       }
       on.coverage.note('situation', 'last replica lost its power (KIP-966)');

@@ -1,8 +1,8 @@
 import * as fc from 'fast-check';
 import type { ClusterNode } from '../cluster/sim-cluster.ts';
 import { InvariantViolation } from '../invariants/violation.ts';
-import { type FaultContext, faultKind, HELD_BACK } from './fault.ts';
-import { isWhole } from './whole.ts';
+import { type FaultContext, faultKind, SKIPPED } from './fault.ts';
+import { isHealthy } from './health.ts';
 
 const PROBE_INTERVAL_MS = 200;
 
@@ -15,9 +15,9 @@ export const replaceDisks = faultKind({
   kind: 'replaceDisks',
   weight: 0,
   params: fc.record({ firstIndex: fc.nat({ max: 2 }) }),
-  strike: ({ firstIndex }, on) => {
+  inject: ({ firstIndex }, on) => {
     const { world, cluster } = on;
-    if (!isWhole(on)) return HELD_BACK;
+    if (!isHealthy(on)) return SKIPPED;
     let isOver = false;
     const roll = async (): Promise<void> => {
       for (let turn = firstIndex; !isOver; turn++) {

@@ -16,7 +16,7 @@ const SHARE_MIN = 0.8;
 const SHARE_MAX = 4;
 /** The previous controller may be fenced this early, because it was already silent before the election. */
 const SUCCEEDED_MS = 200;
-const LOOK_MS = 200;
+const CHECK_INTERVAL_MS = 200;
 
 /** The state of one controller term. Times are measured in the process's running time. */
 interface Leadership {
@@ -63,10 +63,10 @@ export class BrokerSessionsWatch implements Invariant {
       const count = (by: number) => leadership?.waiting.set(key, (leadership.waiting.get(key) ?? 0) + by);
       count(1);
       try {
-        const answer = await handle(api, request, ...rest);
-        const isTaken = (answer as { errorCode: number }).errorCode === ERROR_CODE.NONE;
+        const response = await handle(api, request, ...rest);
+        const isTaken = (response as { errorCode: number }).errorCode === ERROR_CODE.NONE;
         if (isTaken && this.#leaderships.get(member.id) === leadership) this.#hears(member, key);
-        return answer;
+        return response;
       } finally {
         count(-1);
       }
@@ -77,7 +77,7 @@ export class BrokerSessionsWatch implements Invariant {
     if (raft.role !== 'leader' || !raft.canPropose) return;
     const leadership = this.#leadershipOf(member, raft.epoch);
     const nowMs = this.#time.of(member);
-    if (nowMs < leadership.lookedMs + LOOK_MS) return;
+    if (nowMs < leadership.lookedMs + CHECK_INTERVAL_MS) return;
     leadership.lookedMs = nowMs;
     const boundMs = config.limits.brokerSessionTimeoutMs * SHARE_MAX;
     for (const { id, epoch, fenced } of store.image.brokers.values()) {

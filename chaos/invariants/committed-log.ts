@@ -12,7 +12,7 @@ const OFFSET_DIGITS = 20;
 /** The reference copy of a partition: every batch that any replica has had below its high watermark. */
 export class CommittedLog {
   readonly name: string;
-  readonly #batches = new Map<number, { readonly endOffset: number; readonly print: string }>();
+  readonly #batches = new Map<number, { readonly endOffset: number; readonly fingerprint: string }>();
   #end = 0;
 
   /** @param name The name of the log directory, `<topicId>-<partition>`. */
@@ -21,16 +21,18 @@ export class CommittedLog {
   }
 
   /** Records a replica's committed batch, and throws if it conflicts with that of another replica. */
-  add(who: string, baseOffset: number, endOffset: number, print: string): void {
+  add(who: string, baseOffset: number, endOffset: number, fingerprint: string): void {
     const known = this.#batches.get(baseOffset);
     if (known === undefined && baseOffset >= this.#end) {
-      this.#batches.set(baseOffset, { endOffset, print });
+      this.#batches.set(baseOffset, { endOffset, fingerprint });
       this.#end = endOffset;
       return;
     }
-    if (known?.endOffset === endOffset && known.print === print) return;
-    const theirs = known ? `${baseOffset}..${known.endOffset} ${known.print}` : 'no batch that begins there';
-    const ours = `${baseOffset}..${endOffset} ${print}`;
+    if (known?.endOffset === endOffset && known.fingerprint === fingerprint) return;
+    const theirs = known
+      ? `${baseOffset}..${known.endOffset} ${known.fingerprint}`
+      : 'no batch that begins there';
+    const ours = `${baseOffset}..${endOffset} ${fingerprint}`;
     throw new InvariantViolation(
       'committed logs differ',
       `${this.name}: ${who} has ${ours}, others ${theirs}`,
@@ -44,16 +46,16 @@ export class CommittedLog {
  */
 export class DurableReader {
   readonly #disk: SimDisk;
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #who: string;
   readonly #committed: CommittedLog;
   #offset = 0;
   #segment = -1;
   #position = 0;
 
-  constructor(disk: SimDisk, folder: string, who: string, committed: CommittedLog) {
+  constructor(disk: SimDisk, directory: string, who: string, committed: CommittedLog) {
     this.#disk = disk;
-    this.#folder = folder;
+    this.#directory = directory;
     this.#who = who;
     this.#committed = committed;
   }
@@ -94,7 +96,7 @@ export class DurableReader {
   /** Seeks to the start of the segment that contains `offset`. */
   #goTo(offset: number): void {
     const segments = this.#disk
-      .peekDurableNames(this.#folder)
+      .peekDurableNames(this.#directory)
       .filter((name) => name.endsWith('.log'))
       .map((name) => Number.parseInt(name, 10));
     const segment = segments.filter((base) => base <= offset).at(-1);
@@ -105,7 +107,7 @@ export class DurableReader {
   }
 
   #path(segment: number): string {
-    return `${this.#folder}/${String(segment).padStart(OFFSET_DIGITS, '0')}.log`;
+    return `${this.#directory}/${String(segment).padStart(OFFSET_DIGITS, '0')}.log`;
   }
 
   #missing(endOffset: number): never {

@@ -33,25 +33,25 @@ export class FencedEpochs implements Invariant {
     const handle = controller.handle.bind(controller);
     controller.handle = <Request, Response>(api: Api<Request, Response>, request: Request, ...rest: []) => {
       const known = store.image;
-      const answered = handle(api, request, ...rest);
-      if (!WATCHED.has(api.key)) return answered;
-      return answered.then((answer) => {
-        this.#guard(() => checkObeyed(`node ${id}`, known, api.key, request, answer));
-        return answer;
+      const result = handle(api, request, ...rest);
+      if (!WATCHED.has(api.key)) return result;
+      return result.then((response) => {
+        this.#guard(() => checkAccepted(`node ${id}`, known, api.key, request, response));
+        return response;
       });
     };
   }
 }
 
 /** Checks a response against the metadata that the node had when the request arrived. */
-function checkObeyed(
+function checkAccepted(
   who: string,
   known: MetadataImage,
   apiKey: number,
   request: unknown,
-  answer: unknown,
+  response: unknown,
 ): void {
-  if ((answer as { errorCode: number }).errorCode !== ERROR_CODE.NONE) return;
+  if ((response as { errorCode: number }).errorCode !== ERROR_CODE.NONE) return;
   const { brokerId, brokerEpoch } = request as OfBroker;
   const { epoch = -1 } = known.brokers.get(brokerId) ?? {};
   if (brokerEpoch < epoch)
@@ -60,22 +60,22 @@ function checkObeyed(
       `${who}: broker ${brokerId}, ${brokerEpoch} after ${epoch}`,
     );
   if (apiKey === AlterPartition.key)
-    checkAltered(who, known, request as AlterPartitionRequest, answer as AlterPartitionResponse);
+    checkAltered(who, known, request as AlterPartitionRequest, response as AlterPartitionResponse);
 }
 
 function checkAltered(
   who: string,
   known: MetadataImage,
   { topics }: AlterPartitionRequest,
-  answer: AlterPartitionResponse,
+  response: AlterPartitionResponse,
 ): void {
   for (const { topicId, partitions } of topics) {
-    const answers = answer.topics.find((topic) => topic.topicId === topicId)?.partitions ?? [];
+    const responses = response.topics.find((topic) => topic.topicId === topicId)?.partitions ?? [];
     for (const wanted of partitions) {
       const { partitionIndex, leaderEpoch, newIsrWithEpochs } = wanted;
       const current = known.partition(topicId, partitionIndex);
-      const answered = answers.find((each) => each.partitionIndex === partitionIndex);
-      if (!current || answered?.errorCode !== ERROR_CODE.NONE) continue;
+      const result = responses.find((each) => each.partitionIndex === partitionIndex);
+      if (!current || result?.errorCode !== ERROR_CODE.NONE) continue;
       const what = `${who}: ${topicId}-${partitionIndex}`;
       if (leaderEpoch < current.leaderEpoch)
         throw new InvariantViolation(

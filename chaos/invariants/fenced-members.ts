@@ -31,12 +31,12 @@ export class FencedMembers implements Invariant {
     const commit = coordinator.commitOffsets.bind(coordinator);
     coordinator.commitOffsets = async (request, connectionId) => {
       const known = store.image;
-      const answer = await commit(request, connectionId);
-      const isTaken = answer.topics.some(({ partitions }) =>
+      const response = await commit(request, connectionId);
+      const isTaken = response.topics.some(({ partitions }) =>
         partitions.some(({ errorCode }) => errorCode === ERROR_CODE.NONE),
       );
       if (isTaken) this.#guard(() => checkCommit(who, known, request));
-      return answer;
+      return response;
     };
     const heardAtMs = new Map<string, number>();
     const heartbeat = coordinator.heartbeat.bind(coordinator);
@@ -46,21 +46,22 @@ export class FencedMembers implements Invariant {
       const living = new Set([...heardAtMs].flatMap(([key, atMs]) => (nowMs - atMs < ALIVE_MS ? key : [])));
       const member = `${request.groupId} ${request.memberId}`;
       if (request.memberEpoch < 0) heardAtMs.delete(member);
-      const answer = await heartbeat(request, client);
-      if (answer.errorCode !== ERROR_CODE.NONE) return answer;
+      const response = await heartbeat(request, client);
+      if (response.errorCode !== ERROR_CODE.NONE) return response;
       if (request.memberEpoch >= 0) heardAtMs.set(member, nowMs);
       this.#guard(() => {
         checkHeartbeat(who, known, request);
         checkName(who, known, request, living);
       });
-      return answer;
+      return response;
     };
     const classicHeartbeat = coordinator.classicHeartbeat.bind(coordinator);
     coordinator.classicHeartbeat = async (request, client) => {
       const known = store.image;
-      const answer = await classicHeartbeat(request, client);
-      if (answer.errorCode === ERROR_CODE.NONE) this.#guard(() => checkClassicHeartbeat(who, known, request));
-      return answer;
+      const response = await classicHeartbeat(request, client);
+      if (response.errorCode === ERROR_CODE.NONE)
+        this.#guard(() => checkClassicHeartbeat(who, known, request));
+      return response;
     };
   }
 }

@@ -47,7 +47,7 @@ export class ImageWatch {
       const { id, epoch } = broker;
       const known = before.brokers.get(id);
       if (known && epoch < known.epoch) fail('broker epoch goes back', `broker ${id}`);
-      if (known && broker.incarnationId !== known.incarnationId) checkLedAnew(before, after, id);
+      if (known && broker.incarnationId !== known.incarnationId) checkLeaderEpochBumped(before, after, id);
     }
     if (after.nextProducerId < before.nextProducerId) fail('producer ids go back', `${after.nextProducerId}`);
     const brokersChanged = before.brokers !== after.brokers;
@@ -105,7 +105,7 @@ function brokenStep(
 }
 
 /** Checks that a broker's restart bumps the leader epoch of every partition that it led (KAFKA-18106). */
-function checkLedAnew(before: MetadataImage, after: MetadataImage, brokerId: number): void {
+function checkLeaderEpochBumped(before: MetadataImage, after: MetadataImage, brokerId: number): void {
   for (const topic of before.topics.values()) {
     for (const { leader, leaderEpoch, partition } of topic.partitions) {
       if (leader !== brokerId) continue;

@@ -20,7 +20,7 @@ import { RemovedLogs } from './removed-logs.ts';
 import { ReplicaChanges } from './replica-changes.ts';
 import { ReplicaWatch } from './replica-watch.ts';
 import { RunningTime } from './running-time.ts';
-import { TopicAnswers } from './topic-answers.ts';
+import { TopicResponses } from './topic-responses.ts';
 import { UnsyncedCopies } from './unsynced-copies.ts';
 import { VotersWatch } from './voters.ts';
 
@@ -64,7 +64,7 @@ export class ClusterWatch {
       new LevelWatch(),
       new FencedEpochs((check) => this.guarded(check)),
       new RecoveredQuorumLogs(cluster),
-      new TopicAnswers(this.images, (check) => this.guarded(check)),
+      new TopicResponses(this.images, (check) => this.guarded(check)),
       new FencedMembers(cluster, (check) => this.guarded(check)),
       new ClassicAssignments(),
       new DeposedControllers(this.#time, (check) => this.guarded(check)),

@@ -17,7 +17,10 @@ export class LevelWatch implements Invariant {
       throw new InvariantViolation('feature level decreased', `from ${before.catalogueLevel} to ${level}`);
     for (const [id, reads] of this.#reads) {
       if (reads < level)
-        throw new InvariantViolation('feature level not supported by a node', `${level}, node ${id} reads ${reads}`);
+        throw new InvariantViolation(
+          'feature level not supported by a node',
+          `${level}, node ${id} reads ${reads}`,
+        );
     }
   }
 }

@@ -1,8 +1,7 @@
 import { crc32 } from 'node:zlib';
 import type { RequestOf } from '../../src/protocol/api.ts';
 import { AppendEntries } from '../../src/protocol/messages/append-entries.ts';
-import type { VoteRequest, VoteResponse } from '../../src/protocol/messages/vote.ts';
-import { Vote } from '../../src/protocol/messages/vote.ts';
+import { Vote, type VoteRequest, type VoteResponse } from '../../src/protocol/messages/vote.ts';
 import type { OdradekNode } from '../../src/server/odradek-node.ts';
 import type { ClusterNode } from '../cluster/sim-cluster.ts';
 import type { Invariant } from './invariant.ts';
@@ -59,9 +58,9 @@ export class QuorumWatch implements Invariant {
     };
     const handle = raft.handle.bind(raft);
     const vote = async (request: VoteRequest) => {
-      const answer = (await handle(Vote, request)) as VoteResponse;
-      this.#guard(() => this.#voted(member, request, answer));
-      return answer;
+      const response = (await handle(Vote, request)) as VoteResponse;
+      this.#guard(() => this.#voted(member, request, response));
+      return response;
     };
     raft.handle = (api, body) => {
       if (api.key === Vote.key) return vote(body as VoteRequest);

@@ -22,8 +22,8 @@ export class RemovedLogs implements Invariant {
     const remove = logs.remove.bind(logs);
     logs.remove = (topicId, partition) => {
       // A corrupt log may also be deleted, in order to re-replicate it.
-      const isDamaged = logs.get(topicId, partition)?.failed !== undefined;
-      if (!isDamaged) this.#guard(() => this.#require(id, topicId, partition));
+      const isCorrupt = logs.get(topicId, partition)?.failed !== undefined;
+      if (!isCorrupt) this.#guard(() => this.#require(id, topicId, partition));
       return remove(topicId, partition);
     };
   }

@@ -4,7 +4,7 @@ import type { PartitionLeader } from '../../src/replication/partition-leader.ts'
 import type { OdradekNode } from '../../src/server/odradek-node.ts';
 
 /** The fields of a replica that the invariants depend on. */
-interface Shown {
+interface ReplicaState {
   log: PartitionLog | undefined;
   startOffset: number;
   endOffset: number;
@@ -16,7 +16,7 @@ interface Shown {
 
 interface Watched {
   readonly partition: Partition;
-  readonly shown: Shown;
+  readonly state: ReplicaState;
 }
 
 /** Detects which replicas an event changed, so that the invariants can skip the rest. */
@@ -37,9 +37,9 @@ export class ReplicaChanges {
 
   /** Calls `changed` for each replica that has changed since the last call or whose log has failed. */
   forEach(node: OdradekNode, changed: (partition: Partition, log: PartitionLog) => void): void {
-    for (const { partition, shown } of this.#watched.get(node) ?? []) {
+    for (const { partition, state } of this.#watched.get(node) ?? []) {
       const log = partition.log as unknown as PartitionLog | undefined;
-      if (log && (isChanged(shown, partition, log) || log.failed)) changed(partition, log);
+      if (log && (isChanged(state, partition, log) || log.failed)) changed(partition, log);
     }
   }
 
@@ -48,37 +48,37 @@ export class ReplicaChanges {
     const known = new Map(this.#watched.get(node)?.map((each) => [each.partition, each]));
     const watched = Array.from(
       node.replicas.partitions(),
-      (partition) => known.get(partition) ?? { partition, shown: nothing() },
+      (partition) => known.get(partition) ?? { partition, state: nothing() },
     );
     this.#watched.set(node, watched);
   }
 }
 
-function nothing(): Shown {
+function nothing(): ReplicaState {
   const offsets = { startOffset: 0, endOffset: 0, syncedOffset: 0, highWatermark: 0 };
   return { log: undefined, ...offsets, led: undefined, maximalIsr: undefined };
 }
 
 /** Updates the saved state and returns true if it differed. */
-function isChanged(shown: Shown, { led }: Partition, log: PartitionLog): boolean {
+function isChanged(state: ReplicaState, { led }: Partition, log: PartitionLog): boolean {
   const { logStartOffset, logEndOffset, syncedOffset, highWatermark } = log;
   const maximalIsr = led?.core.maximalIsr;
   if (
-    shown.endOffset === logEndOffset &&
-    shown.syncedOffset === syncedOffset &&
-    shown.highWatermark === highWatermark &&
-    shown.startOffset === logStartOffset &&
-    shown.maximalIsr === maximalIsr &&
-    shown.led === led &&
-    shown.log === log
+    state.endOffset === logEndOffset &&
+    state.syncedOffset === syncedOffset &&
+    state.highWatermark === highWatermark &&
+    state.startOffset === logStartOffset &&
+    state.maximalIsr === maximalIsr &&
+    state.led === led &&
+    state.log === log
   )
     return false;
-  shown.log = log;
-  shown.startOffset = logStartOffset;
-  shown.endOffset = logEndOffset;
-  shown.syncedOffset = syncedOffset;
-  shown.highWatermark = highWatermark;
-  shown.led = led;
-  shown.maximalIsr = maximalIsr;
+  state.log = log;
+  state.startOffset = logStartOffset;
+  state.endOffset = logEndOffset;
+  state.syncedOffset = syncedOffset;
+  state.highWatermark = highWatermark;
+  state.led = led;
+  state.maximalIsr = maximalIsr;
   return true;
 }

@@ -186,9 +186,9 @@ export class ReplicaWatch implements Invariant {
     // The log may be new or reset after corruption. `#requireSynced` checks whether it may lack records.
     replica.log = log;
     replica.highWatermark = 0;
-    const folder = `${node.config.dataDir}/log/${log.name}`;
+    const directory = `${node.config.dataDir}/log/${log.name}`;
     const who = `node ${member.id}`;
-    replica.durable = new DurableReader(member.machine.disk, folder, who, this.#committedLog(log.name));
+    replica.durable = new DurableReader(member.machine.disk, directory, who, this.#committedLog(log.name));
   }
 
   #synced(replica: Replica, partition: Partition, syncedOffset: number): void {

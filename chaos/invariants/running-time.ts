@@ -3,7 +3,7 @@ import type { ClusterNode, SimCluster } from '../cluster/sim-cluster.ts';
 /** A longer gap between two events on a node means that its process was paused. */
 const PAUSE_MS = 300;
 
-interface Life {
+interface ProcessTimes {
   readonly incarnation: number;
   runningMs: number;
   lastMs: number;
@@ -14,7 +14,7 @@ interface Life {
 /** Measures how long each node's process has run, excluding pauses. Invariants use it for their time bounds. */
 export class RunningTime {
   readonly #cluster: SimCluster;
-  readonly #lives = new Map<number, Life>();
+  readonly #times = new Map<number, ProcessTimes>();
 
   constructor(cluster: SimCluster) {
     this.#cluster = cluster;
@@ -30,18 +30,18 @@ export class RunningTime {
     return this.#cluster.world.nowMs - this.#look(member).steadySinceMs;
   }
 
-  #look({ id, machine }: ClusterNode): Life {
+  #look({ id, machine }: ClusterNode): ProcessTimes {
     const { nowMs } = this.#cluster.world;
     const { number } = machine.incarnation;
-    let life = this.#lives.get(id);
-    if (life?.incarnation !== number) {
-      life = { incarnation: number, runningMs: 0, lastMs: nowMs, steadySinceMs: nowMs };
-      this.#lives.set(id, life);
+    let times = this.#times.get(id);
+    if (times?.incarnation !== number) {
+      times = { incarnation: number, runningMs: 0, lastMs: nowMs, steadySinceMs: nowMs };
+      this.#times.set(id, times);
     }
-    const elapsedMs = nowMs - life.lastMs;
-    life.lastMs = nowMs;
-    life.runningMs += Math.min(elapsedMs, PAUSE_MS);
-    if (elapsedMs > PAUSE_MS) life.steadySinceMs = nowMs;
-    return life;
+    const elapsedMs = nowMs - times.lastMs;
+    times.lastMs = nowMs;
+    times.runningMs += Math.min(elapsedMs, PAUSE_MS);
+    if (elapsedMs > PAUSE_MS) times.steadySinceMs = nowMs;
+    return times;
   }
 }

@@ -12,7 +12,7 @@ export class UnsyncedCopies implements Invariant {
   readonly #image: () => MetadataImage;
   /** For each partition, the nodes that have all acknowledged records. */
   readonly #complete = new Map<string, Set<number>>();
-  readonly #forgiven = new Set<string>();
+  readonly #lossy = new Set<string>();
   /** Nodes that lost power and have not registered since. ISR changes still refer to their previous process. */
   readonly #unregistered = new Set<number>();
 
@@ -38,15 +38,15 @@ export class UnsyncedCopies implements Invariant {
   }
 
   /** True if acknowledged records of the partition may be gone. */
-  isForgiven(topic: string, partition: number): boolean {
+  mayHaveLost(topic: string, partition: number): boolean {
     const image = this.#image().topicByName(topic)?.partitions[partition];
-    return image !== undefined && this.#forgiven.has(nameOf(image));
+    return image !== undefined && this.#lossy.has(nameOf(image));
   }
 
   /** True if this replica may lack acknowledged records. */
   mayLack(name: string, nodeId: number): boolean {
     const complete = this.#complete.get(name);
-    return complete !== undefined && (this.#forgiven.has(name) || !complete.has(nodeId));
+    return complete !== undefined && (this.#lossy.has(name) || !complete.has(nodeId));
   }
 
   /** True if the node lost its power, and did not register again since. */
@@ -57,7 +57,7 @@ export class UnsyncedCopies implements Invariant {
   /** Records that a replica has lost data. */
   onLost(name: string, nodeId: number): void {
     const complete = this.#complete.get(name);
-    if (complete?.delete(nodeId) && complete.size === 0) this.#forgiven.add(name);
+    if (complete?.delete(nodeId) && complete.size === 0) this.#lossy.add(name);
   }
 
   #changed(before: PartitionImage | undefined, after: PartitionImage): void {
@@ -68,7 +68,7 @@ export class UnsyncedCopies implements Invariant {
     const is = new Set([...after.isr, ...after.elr]);
     for (const id of complete) if (!is.has(id)) complete.delete(id);
     for (const id of is) if (!was.has(id) && !this.#unregistered.has(id)) complete.add(id);
-    if (complete.size === 0) this.#forgiven.add(name);
+    if (complete.size === 0) this.#lossy.add(name);
   }
 
   #lostPower(nodeId: number): void {

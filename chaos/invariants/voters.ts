@@ -1,5 +1,4 @@
-import type { VoteRequest, VoteResponse } from '../../src/protocol/messages/vote.ts';
-import { Vote } from '../../src/protocol/messages/vote.ts';
+import { Vote, type VoteRequest, type VoteResponse } from '../../src/protocol/messages/vote.ts';
 import type { Entry, Voter } from '../../src/raft/types.ts';
 import type { OdradekNode } from '../../src/server/odradek-node.ts';
 import type { ClusterNode } from '../cluster/sim-cluster.ts';
@@ -55,9 +54,9 @@ export class VotersWatch implements Invariant {
     };
     const handle = raft.handle.bind(raft);
     const vote = async (request: VoteRequest) => {
-      const answer = (await handle(Vote, request)) as VoteResponse;
-      this.#voted(member, request, answer);
-      return answer;
+      const response = (await handle(Vote, request)) as VoteResponse;
+      this.#voted(member, request, response);
+      return response;
     };
     raft.handle = (api, body) => (api.key === Vote.key ? vote(body as VoteRequest) : handle(api, body));
   }

@@ -1,12 +1,10 @@
 import * as fc from 'fast-check';
-import { bitRot } from '../faults/bit-rot.ts';
-import { lyingSync } from '../faults/lying-sync.ts';
-import { misdirectedWrite } from '../faults/misdirected-write.ts';
+import { bitRot, lyingSync, misdirectedWrite } from '../faults/corruption.ts';
+import { tornWrites } from '../faults/disk.ts';
 import { aFollower, aLeader, anyNode, theController, VOTERS } from '../faults/target.ts';
-import { tornWrites } from '../faults/torn-writes.ts';
-import { DWELLING } from './dwelling.ts';
-import { NARROW } from './narrow.ts';
+import { FOCUSED } from './focused.ts';
 import { PLAN_MS, type Plan, planArbitrary } from './plan.ts';
+import { RACES } from './races.ts';
 import {
   aPlan,
   aStep,
@@ -240,8 +238,8 @@ export const SCENARIOS = {
       { minLength: 4, maxLength: 10, size: 'max' },
     ),
   ),
-  ...DWELLING,
-  ...NARROW,
+  ...FOCUSED,
+  ...RACES,
 } as const satisfies Record<string, fc.Arbitrary<Plan>>;
 
 export type ScenarioName = keyof typeof SCENARIOS;

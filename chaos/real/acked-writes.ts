@@ -16,7 +16,7 @@ const IN_FLIGHT_PER_PARTITION = 2;
  */
 export class AckedWrites {
   readonly acked: AckedWrite[] = [];
-  readonly refused: unknown[] = [];
+  readonly rejected: unknown[] = [];
   readonly #producers: readonly Producer<string, string>[];
   readonly #topic: string;
   #nextValue = 0;
@@ -46,7 +46,7 @@ export class AckedWrites {
         const { offset } = await producer.send({ topic: this.#topic, partition, value });
         this.acked.push({ value, partition, offset, atMs: performance.now() });
       } catch (error) {
-        this.refused.push(error);
+        this.rejected.push(error);
       }
     }
   }

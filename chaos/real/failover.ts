@@ -77,7 +77,7 @@ export async function runFailover(
     return {
       rounds: measured,
       acknowledged: writes.acked.length,
-      problems: [...problems, ...writes.refused.map((error) => `refused: ${String(error)}`)],
+      problems: [...problems, ...writes.rejected.map((error) => `refused: ${String(error)}`)],
     };
   } finally {
     await scene.end();

@@ -45,10 +45,10 @@ const written = new Float64Array(KEYS);
 const counts = { kills: 0, moves: 0 };
 let isWriting = true;
 const startedMs = performance.now();
-const tormenting = torment();
+const faults = injectFaults();
 await write();
 isWriting = false;
-await tormenting;
+await faults;
 const seconds = (performance.now() - startedMs) / 1000;
 console.log(
   `${UPDATES} updates in ${seconds.toFixed(0)} s, ${counts.kills} nodes killed, ${counts.moves} partitions sent to other nodes`,
@@ -90,7 +90,7 @@ async function write(): Promise<void> {
 }
 
 /** Repeatedly kills a node, reassigns two partitions and restarts the node. */
-async function torment(): Promise<void> {
+async function injectFaults(): Promise<void> {
   for (let round = 0; isWriting; round++) {
     await sleep(FAULT_MS);
     const node = cluster.node(1 + (round % NODES));
@@ -131,8 +131,8 @@ async function read(): Promise<{ table: Map<string, number>; records: number }> 
 
 async function bytesOfTopic(): Promise<number> {
   const partitions = Array.from({ length: PARTITIONS }, (_, partition) => ({ topic: TOPIC, partition }));
-  const folders = await Promise.all(cluster.nodes.map(({ id }) => admin.describeLogDirs(id, partitions)));
-  return folders
+  const logDirs = await Promise.all(cluster.nodes.map(({ id }) => admin.describeLogDirs(id, partitions)));
+  return logDirs
     .flat()
     .flatMap(({ replicas }) => replicas)
     .reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);

@@ -22,7 +22,7 @@ type Change =
 
 /** The original bytes of the corrupted ranges, kept so that they can be restored. */
 interface Corruption {
-  pieces: readonly { readonly position: number; readonly sound: Uint8Array }[];
+  pieces: readonly { readonly position: number; readonly original: Uint8Array }[];
 }
 
 /**
@@ -32,11 +32,11 @@ interface Corruption {
 export class SimFile {
   readonly kind = 'file';
   readonly #cache = new GrowableBytes();
-  readonly #platter = new GrowableBytes();
-  readonly #damages = new Set<Corruption>();
+  readonly #durable = new GrowableBytes();
+  readonly #corruptions = new Set<Corruption>();
   #unsynced: Change[] = [];
   /** Set while fsync is lying. Holds the truly durable bytes and the changes falsely reported as synced. */
-  #lie: { readonly platter: Uint8Array; readonly claimed: Change[] } | undefined;
+  #lie: { readonly durableBytes: Uint8Array; readonly claimed: Change[] } | undefined;
   #nextChangeId = 1;
 
   get length(): number {
@@ -44,7 +44,7 @@ export class SimFile {
   }
 
   get durable(): DurableFile {
-    return this.#platter;
+    return this.#durable;
   }
 
   /** Identifies the newest change, so that a sync covers what came before it and no more. */
@@ -71,7 +71,7 @@ export class SimFile {
   /** Makes all changes up to `lastChangeId` durable. */
   sync(lastChangeId: number): void {
     this.#settle(lastChangeId, (change) => {
-      apply(this.#platter, change);
+      apply(this.#durable, change);
       this.#lie?.claimed.push(change);
     });
   }
@@ -81,7 +81,7 @@ export class SimFile {
    * them.
    */
   beginLie(): void {
-    this.#lie ??= { platter: this.#platter.read(0, this.#platter.length), claimed: [] };
+    this.#lie ??= { durableBytes: this.#durable.read(0, this.#durable.length), claimed: [] };
   }
 
   endLie(): void {
@@ -95,16 +95,16 @@ export class SimFile {
    */
   expose(random: Prng, survival: Survival): () => void {
     if (!this.#lie) return () => {};
-    const { platter, claimed } = this.#lie;
+    const { durableBytes, claimed } = this.#lie;
     this.#lie = undefined;
-    const promised = this.#platter.read(0, this.#platter.length);
-    this.#platter.truncate(0);
-    this.#platter.write(0, platter);
+    const promised = this.#durable.read(0, this.#durable.length);
+    this.#durable.truncate(0);
+    this.#durable.write(0, durableBytes);
     for (const change of claimed)
-      if (change.kind === 'write') this.#platter.write(change.position, new Uint8Array(change.bytes.length));
+      if (change.kind === 'write') this.#durable.write(change.position, new Uint8Array(change.bytes.length));
     for (const change of claimed) this.#applyByChance(change, random, survival);
-    this.#platter.truncate(promised.length);
-    return this.#damaged(differences(promised, this.#platter.read(0, this.#platter.length)));
+    this.#durable.truncate(promised.length);
+    return this.#trackCorruption(differences(promised, this.#durable.read(0, this.#durable.length)));
   }
 
   /**
@@ -118,44 +118,44 @@ export class SimFile {
   powerLoss(random: Prng, survival: Survival): void {
     this.#settle(Number.POSITIVE_INFINITY, (change) => this.#applyByChance(change, random, survival));
     this.#cache.truncate(0);
-    this.#cache.write(0, this.#platter.read(0, this.#platter.length));
-    this.#cache.truncate(this.#platter.length);
+    this.#cache.write(0, this.#durable.read(0, this.#durable.length));
+    this.#cache.truncate(this.#durable.length);
   }
 
   /**
    * Silently overwrites bytes. The returned function restores those that were not rewritten or truncated
    * since.
    */
-  damage(position: number, bytes: Uint8Array): () => void {
-    const pieces = [{ position, sound: this.#cache.read(position, bytes.length) }];
+  corrupt(position: number, bytes: Uint8Array): () => void {
+    const pieces = [{ position, original: this.#cache.read(position, bytes.length) }];
     this.#overwrite(position, bytes);
-    return this.#damaged(pieces);
+    return this.#trackCorruption(pieces);
   }
 
-  #damaged(pieces: Corruption['pieces']): () => void {
-    const damage: Corruption = { pieces };
-    this.#damages.add(damage);
+  #trackCorruption(pieces: Corruption['pieces']): () => void {
+    const corruption: Corruption = { pieces };
+    this.#corruptions.add(corruption);
     return () => {
-      if (!this.#damages.delete(damage)) return;
-      for (const { position: at, sound } of damage.pieces) this.#overwrite(at, sound);
+      if (!this.#corruptions.delete(corruption)) return;
+      for (const { position: at, original } of corruption.pieces) this.#overwrite(at, original);
     };
   }
 
   #overwrite(position: number, bytes: Uint8Array): void {
-    for (const image of [this.#cache, this.#platter])
+    for (const image of [this.#cache, this.#durable])
       image.write(position, bytes.subarray(0, Math.max(0, image.length - position)));
   }
 
   /** Stops tracking corruption between `start` and `end`, because that range was rewritten. */
   #isReplaced(start: number, end: number): void {
-    for (const damage of this.#damages) {
-      damage.pieces = damage.pieces.flatMap(({ position, sound }) => {
-        const before = sound.subarray(0, Math.max(0, start - position));
-        const behind = sound.subarray(Math.max(0, Math.min(sound.length, end - position)));
+    for (const corruption of this.#corruptions) {
+      corruption.pieces = corruption.pieces.flatMap(({ position, original }) => {
+        const before = original.subarray(0, Math.max(0, start - position));
+        const behind = original.subarray(Math.max(0, Math.min(original.length, end - position)));
         return [
-          { position, sound: before },
-          { position: position + sound.length - behind.length, sound: behind },
-        ].filter((piece) => piece.sound.length > 0);
+          { position, original: before },
+          { position: position + original.length - behind.length, original: behind },
+        ].filter((piece) => piece.original.length > 0);
       });
     }
   }
@@ -176,10 +176,10 @@ export class SimFile {
   #applyByChance(change: Change, random: Prng, survival: Survival): void {
     const fate = random.float();
     if (fate < survival.kept) {
-      apply(this.#platter, change);
+      apply(this.#durable, change);
     } else if (fate < survival.kept + survival.torn && change.kind === 'write') {
       for (const piece of tear(change.position, change.bytes, random))
-        apply(this.#platter, { ...change, ...piece });
+        apply(this.#durable, { ...change, ...piece });
     }
   }
 }
@@ -191,12 +191,12 @@ function apply(image: GrowableBytes, change: Change): void {
 
 /** Returns the ranges of `one` that differ from `other`, up to the shorter length. */
 function differences(one: Uint8Array, other: Uint8Array): Corruption['pieces'] {
-  const pieces: { position: number; sound: Uint8Array }[] = [];
+  const pieces: { position: number; original: Uint8Array }[] = [];
   const length = Math.min(one.length, other.length);
   for (let start = 0; start < length; start += 1) {
     let end = start;
     while (end < length && one[end] !== other[end]) end += 1;
-    if (end > start) pieces.push({ position: start, sound: one.slice(start, end) });
+    if (end > start) pieces.push({ position: start, original: one.slice(start, end) });
     start = end;
   }
   return pieces;

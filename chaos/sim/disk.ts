@@ -134,9 +134,9 @@ export class SimDisk {
 
   /** Flips the bits of `mask` in one byte, in both the cache and the durable image. Returns an undo function. */
   rot(path: string, position: number, mask = 1): () => void {
-    return this.#damage(path, (file) => {
+    return this.#corrupt(path, (file) => {
       const [byte = 0] = file.read(position, 1);
-      return [file.damage(position, Uint8Array.of(byte ^ mask))];
+      return [file.corrupt(position, Uint8Array.of(byte ^ mask))];
     });
   }
 
@@ -145,25 +145,25 @@ export class SimDisk {
    * function.
    */
   misdirect(path: string, position: number, astray: number, length: number): () => void {
-    return this.#damage(path, (file) => {
+    return this.#corrupt(path, (file) => {
       const bytes = file.read(position, length);
-      return [file.damage(position, new Uint8Array(bytes.length)), file.damage(astray, bytes)];
+      return [file.corrupt(position, new Uint8Array(bytes.length)), file.corrupt(astray, bytes)];
     });
   }
 
-  #damage(path: string, act: (file: SimFile) => (() => void)[]): () => void {
+  #corrupt(path: string, act: (file: SimFile) => (() => void)[]): () => void {
     const file = this.#tree.find(path);
     if (file?.kind !== 'file') throw new Error(`no file to corrupt: ${path}`);
-    return this.#damaged(path, act(file).reverse());
+    return this.#trackCorruption(path, act(file).reverse());
   }
 
-  #damaged(path: string, repairs: readonly (() => void)[]): () => void {
-    const takeBack = () => {
-      if (this.#rot.delete(takeBack)) for (const repair of repairs) repair();
+  #trackCorruption(path: string, repairs: readonly (() => void)[]): () => void {
+    const undo = () => {
+      if (this.#rot.delete(undo)) for (const repair of repairs) repair();
     };
-    this.#rot.set(takeBack, path);
+    this.#rot.set(undo, path);
     this.#rotCount += 1;
-    return takeBack;
+    return undo;
   }
 
   /**
@@ -178,7 +178,7 @@ export class SimDisk {
         for (const file of files) file.endLie();
       },
       expose: () => {
-        return this.#damaged(
+        return this.#trackCorruption(
           pathPart,
           files.map((file) => file.expose(this.#random, this.survival)),
         );
@@ -188,7 +188,7 @@ export class SimDisk {
 
   /** Reverts all corruption in paths that contain `pathPart`. */
   mend(pathPart: string): void {
-    for (const [takeBack, path] of [...this.#rot]) if (path.includes(pathPart)) takeBack();
+    for (const [undo, path] of [...this.#rot]) if (path.includes(pathPart)) undo();
   }
 
   /** The number of corruptions ever injected, including reverted ones. */

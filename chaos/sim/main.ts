@@ -185,13 +185,13 @@ async function runAll(): Promise<number> {
   const covered = new RunsCovered();
   if (plan) console.log(planText(plan));
   const startedMs = performance.now();
-  let toldMs = startedMs;
+  let reportedMs = startedMs;
   const worker = ['--worker', '--scenario', scenario(), ...(values.twice ? ['--twice'] : [])];
   for await (const outcome of jobs === 1 ? runHere(plan) : runInJobs(seeds(), jobs, worker)) {
     runs += 1;
-    if (!values.brief && performance.now() - toldMs >= PROGRESS_MS) {
-      toldMs = performance.now();
-      const minutes = Math.round((toldMs - startedMs) / 60_000);
+    if (!values.brief && performance.now() - reportedMs >= PROGRESS_MS) {
+      reportedMs = performance.now();
+      const minutes = Math.round((reportedMs - startedMs) / 60_000);
       console.error(`after ${minutes} min: ${runs} plans, ${failures} failed`);
     }
     if (outcome.verdict === undefined) {

@@ -101,18 +101,18 @@ export class SimPipe {
   handshake(accept: () => { side: SimSide } | { refusal: CloseReason } | undefined): void {
     const [a, b] = [this.#a, this.#b];
     this.#transmit(a, 'syn', 100, () => {
-      const answer = accept();
-      if (answer === undefined) return;
-      if ('refusal' in answer) {
+      const response = accept();
+      if (response === undefined) return;
+      if ('refusal' in response) {
         b.state = 'closed';
         // The caller gave up before its request arrived.
         if (this.closed) this.#options.network.forget(this);
-        this.#transmit(b, 'refuse', 0, () => this.#finish(a, answer.refusal));
+        this.#transmit(b, 'refuse', 0, () => this.#finish(a, response.refusal));
         return;
       }
-      b.side = answer.side;
+      b.side = response.side;
       b.state = 'open';
-      b.handlers = answer.side.accept?.();
+      b.handlers = response.side.accept?.();
       this.#watchSilence();
       this.#transmit(b, 'accept', 100, () => this.#opened(a));
     });
@@ -206,16 +206,16 @@ export class SimPipe {
     const sum = checksum(parts);
     const isChecked = this.#sent++ % SENDS_PER_CHECK === 0;
     const isRepeated = this.#options.mayRepeat && random.chance(duplicateRate);
-    let underWay = isRepeated ? 2 : 1;
+    let inFlight = isRepeated ? 2 : 1;
     const arrive = (bytes: Uint8Array) => {
       if (isChecked && checksum(parts) !== sum) {
         throw new Error(`${end.nodeName} changed a buffer that it had sent to ${this.#peer(end).nodeName}`);
       }
-      if (--underWay === 0) onSent?.();
+      if (--inFlight === 0) onSent?.();
       this.#receive(this.#peer(end), bytes);
     };
     this.#hasRepeated ||= isRepeated;
-    for (let copies = underWay; copies > 0; copies -= 1) {
+    for (let copies = inFlight; copies > 0; copies -= 1) {
       // Deliver a separate copy each time, because a receiver may modify the buffer.
       const bytes = this.#corruptByChance(concatenate(parts));
       this.#transmit(end, 'message', bytes.length, () => arrive(bytes), sum);
@@ -314,13 +314,13 @@ export class SimPipe {
   /** Closes this end immediately and sends a reset to the peer. */
   #abort(end: End, reason: CloseReason): void {
     const peer = this.#peer(end);
-    const told: CloseReason =
+    const peerReason: CloseReason =
       reason.code === 'protocol'
         ? { code: 'oversized', message: reason.message }
         : { code: 'reset', message: 'reset by peer' };
     end.drop(0);
     this.#finish(end, reason);
-    this.#transmit(end, 'rst', 0, () => this.#finish(peer, told));
+    this.#transmit(end, 'rst', 0, () => this.#finish(peer, peerReason));
   }
 
   /** Marks an end as closed and calls its `onClose` handler. */

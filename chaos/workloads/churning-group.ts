@@ -1,4 +1,4 @@
-import { Acting } from './acting.ts';
+import { ActionLoop } from './action-loop.ts';
 import { Group, type Protocol } from './group.ts';
 import { together, type Workload, type WorkloadContext, type WorkloadKind } from './workload.ts';
 
@@ -23,9 +23,9 @@ const MIXTURES: readonly (readonly Protocol[])[] = [['classic'], ['classic', 'cl
 function churn(context: WorkloadContext, name: string, protocols: readonly Protocol[]): Workload {
   const { random } = context;
   const group = new Group({ ...context, pauseMs: 2000 }, { name, members: 2, protocols });
-  const acting = new Acting(context, context.machine(`${name}-churn`), async () => {
+  const loop = new ActionLoop(context, context.machine(`${name}-churn`), async () => {
     if (group.size < MEMBERS_MAX && (group.size < 2 || random.chance(0.5))) group.join();
     else group.leave(random.between(0, group.size - 1));
   });
-  return together([group, { stop: () => acting.stop(), waitingFor: () => [] }]);
+  return together([group, { stop: () => loop.stop(), waitingFor: () => [] }]);
 }

@@ -1,5 +1,11 @@
-import type { ClientError, Consumer, PartitionOffset, TopicPartition } from '../../src/client/index.ts';
-import { KafkaError, string } from '../../src/client/index.ts';
+import {
+  type ClientError,
+  type Consumer,
+  KafkaError,
+  type PartitionOffset,
+  string,
+  type TopicPartition,
+} from '../../src/client/index.ts';
 import type { Api } from '../../src/protocol/api.ts';
 import {
   readAssignment,
@@ -34,10 +40,10 @@ const EXPELLED: ReadonlySet<string> = new Set([
 ]);
 
 /** The number of partitions in each group's latest assignment, shared by all its members. */
-const dealtOut = new WeakMap<WorkloadContext, number>();
+const assignedCounts = new WeakMap<WorkloadContext, number>();
 
 /** The member's role and partitions in one generation. */
-interface Place {
+interface Membership {
   readonly isLeader: boolean;
   readonly generationId: number;
   readonly partitions: readonly TopicPartition[];
@@ -69,10 +75,10 @@ export class ClassicMember extends MemberProcess {
   async #run(): Promise<void> {
     while (!this.isLeaving) {
       try {
-        const place = await this.#join();
-        await this.#begin(place);
-        while (!this.isLeaving && (await this.#goOn(place)));
-        this.history.gaveUp(await this.#commit(place), this.isLeaving);
+        const membership = await this.#join();
+        await this.#begin(membership);
+        while (!this.isLeaving && (await this.#pollOnce(membership)));
+        this.history.gaveUp(await this.#commit(membership), this.isLeaving);
       } catch (error) {
         const { code } = clientErrorOf(error);
         this.history.lost();
@@ -83,14 +89,14 @@ export class ClassicMember extends MemberProcess {
     }
     if (this.instance !== null) return;
     const members = [{ memberId: this.#memberId, groupInstanceId: null }];
-    await this.#ask(LeaveGroup, { groupId: this.group, members }).catch(kafkaErrorOf);
+    await this.#request(LeaveGroup, { groupId: this.group, members }).catch(kafkaErrorOf);
   }
 
   get #ids() {
     return { groupId: this.group, memberId: this.#memberId, groupInstanceId: this.instance };
   }
 
-  async #join(): Promise<Place> {
+  async #join(): Promise<Membership> {
     const { topic } = this.#context;
     const metadata = writeSubscription({
       topics: [topic.name],
@@ -99,7 +105,7 @@ export class ClassicMember extends MemberProcess {
       generationId: -1,
       rackId: null,
     });
-    const joined = await this.#ask(JoinGroup, {
+    const joined = await this.#request(JoinGroup, {
       ...this.#ids,
       sessionTimeoutMs: this.instance === null ? SESSION_TIMEOUT_MS : STATIC_SESSION_TIMEOUT_MS,
       rebalanceTimeoutMs: REBALANCE_TIMEOUT_MS,
@@ -115,7 +121,7 @@ export class ClassicMember extends MemberProcess {
     const isAlone = joined.leader !== '';
     if (isAlone) await this.#repeat(SyncGroup, generationId);
     const request = { ...this.#ids, ...protocol, generationId, assignments };
-    const synced = await this.#askIn(generationId, SyncGroup, request);
+    const synced = await this.#requestIn(generationId, SyncGroup, request);
     throwIf(synced);
     if (isAlone) await this.#repeat(OffsetCommit, generationId);
     const partitions = readAssignment(synced.assignment).assignedPartitions.flatMap((each) =>
@@ -128,7 +134,7 @@ export class ClassicMember extends MemberProcess {
   #assign({ members }: JoinGroupResponse) {
     const { topic } = this.#context;
     const count = this.#partitionCount();
-    dealtOut.set(this.#context, count);
+    assignedCounts.set(this.#context, count);
     const all = Array.from({ length: count }, (_, partition) => partition);
     const nameOf = ({ groupInstanceId }: (typeof members)[number]) => groupInstanceId ?? '';
     const ranked = members.toSorted((a, b) => nameOf(a).localeCompare(nameOf(b)));
@@ -146,18 +152,18 @@ export class ClassicMember extends MemberProcess {
   }
 
   /** Assigns the partitions to the consumer and seeks to the committed offsets. */
-  async #begin({ generationId, partitions }: Place): Promise<void> {
+  async #begin({ generationId, partitions }: Membership): Promise<void> {
     const { image, topic } = this.#context;
     this.history.assigned(partitions, generationId);
     const topicId = image().topicByName(topic.name)?.id ?? '';
     const partitionIndexes = partitions.map(({ partition }) => partition);
-    const asked = {
+    const requested = {
       groupId: this.group,
       memberId: null,
       memberEpoch: -1,
       topics: [{ topicId, partitionIndexes }],
     };
-    const { groups } = await this.#ask(OffsetFetch, { groups: [asked], requireStable: true });
+    const { groups } = await this.#request(OffsetFetch, { groups: [requested], requireStable: true });
     const [found] = groups;
     throwIf(found);
     await this.#consumer.assign(partitions);
@@ -169,21 +175,21 @@ export class ClassicMember extends MemberProcess {
   }
 
   /** Polls, sometimes commits, and sends a heartbeat. Returns false if the member must rejoin. */
-  async #goOn(place: Place): Promise<boolean> {
+  async #pollOnce(membership: Membership): Promise<boolean> {
     const { pauseMs } = this.#context;
-    const { generationId, partitions } = place;
+    const { generationId, partitions } = membership;
     if (partitions.length > 0) this.history.polled(await pollAgain(this.#consumer, pauseMs));
     else await this.client.sleep(pauseMs);
-    if (this.random.chance(0.5)) await this.#commit(place);
-    const beat = await this.#ask(Heartbeat, { ...this.#ids, generationId }).catch(kafkaErrorOf);
+    if (this.random.chance(0.5)) await this.#commit(membership);
+    const beat = await this.#request(Heartbeat, { ...this.#ids, generationId }).catch(kafkaErrorOf);
     const error = beat instanceof KafkaError ? beat : errorIn(beat);
     if (error && EXPELLED.has(error.code)) throw error;
     // As in Kafka's consumers, the leader triggers a rebalance when partitions are added.
-    if (place.isLeader && this.#partitionCount() !== dealtOut.get(this.#context)) return false;
+    if (membership.isLeader && this.#partitionCount() !== assignedCounts.get(this.#context)) return false;
     return error?.code !== 'REBALANCE_IN_PROGRESS';
   }
 
-  #commit({ generationId }: Place): Promise<CommitOutcome> {
+  #commit({ generationId }: Membership): Promise<CommitOutcome> {
     return this.history.commit((offsets) => this.#send(generationId, offsets));
   }
 
@@ -200,21 +206,21 @@ export class ClassicMember extends MemberProcess {
     }));
     const topics = [{ topicId: image().topicByName(topic.name)?.id ?? '', partitions }];
     const request = { ...this.#ids, generationIdOrMemberEpoch, topics };
-    return this.#askIn(generationIdOrMemberEpoch, OffsetCommit, request).then(
-      (answer) => errorIn(answer.topics[0]?.partitions[0]),
+    return this.#requestIn(generationIdOrMemberEpoch, OffsetCommit, request).then(
+      (response) => errorIn(response.topics[0]?.partitions[0]),
       kafkaErrorOf,
     );
   }
 
-  async #askIn<Request, Response>(
+  async #requestIn<Request, Response>(
     generationId: number,
     api: Api<Request, Response>,
     request: Request,
   ): Promise<Response> {
     try {
-      return await this.#ask(api, request);
+      return await this.#request(api, request);
     } catch (error) {
-      this.#unanswered.set(api.key, { generationId, again: () => this.#ask(api, request) });
+      this.#unanswered.set(api.key, { generationId, again: () => this.#request(api, request) });
       throw error;
     }
   }
@@ -227,14 +233,14 @@ export class ClassicMember extends MemberProcess {
   }
 
   /** Sends a request to the presumed coordinator. After a failure, the next request goes to a random node. */
-  async #ask<Request, Response>(api: Api<Request, Response>, request: Request): Promise<Response> {
+  async #request<Request, Response>(api: Api<Request, Response>, request: Request): Promise<Response> {
     const url = this.#coordinator;
     const timeoutMs = api.key === JoinGroup.key ? 2 * REBALANCE_TIMEOUT_MS : undefined;
     try {
-      const answer = await this.#requests.send(url, api, request, timeoutMs);
-      const { errorCode } = answer as { readonly errorCode?: number };
+      const response = await this.#requests.send(url, api, request, timeoutMs);
+      const { errorCode } = response as { readonly errorCode?: number };
       if (errorIn({ errorCode: errorCode ?? 0 })?.code === 'NOT_COORDINATOR') this.#look();
-      return answer;
+      return response;
     } catch (error) {
       this.#look();
       throw error;
@@ -246,7 +252,7 @@ export class ClassicMember extends MemberProcess {
   }
 }
 
-function throwIf(answer: { readonly errorCode: number } | undefined): void {
-  const error = errorIn(answer);
+function throwIf(response: { readonly errorCode: number } | undefined): void {
+  const error = errorIn(response);
   if (error) throw error;
 }

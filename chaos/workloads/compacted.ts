@@ -4,7 +4,7 @@ import type { ProducerEntry } from '../../src/log/producer-states.ts';
 import { ATTRIBUTE, readBatchHeader } from '../../src/protocol/record-batch.ts';
 import { decodeRecords } from '../../src/protocol/record-decoder.ts';
 import { InvariantViolation } from '../invariants/violation.ts';
-import { Acting } from './acting.ts';
+import { ActionLoop } from './action-loop.ts';
 import type { ClientMachine } from './client-machine.ts';
 import { type Expected, NewestValues } from './newest-values.ts';
 import { SideTopic } from './side-topic.ts';
@@ -49,8 +49,8 @@ class Compacted implements Workload {
   readonly #context: WorkloadContext;
   readonly #topic: WorkTopic;
   readonly #model = new NewestValues();
-  readonly #writing: Acting;
-  readonly #reading: Acting;
+  readonly #writing: ActionLoop;
+  readonly #reading: ActionLoop;
   #count = 0;
 
   constructor(context: WorkloadContext, topic: WorkTopic) {
@@ -60,17 +60,17 @@ class Compacted implements Workload {
     const client = writer.client();
     const connect = () => client.producer({ key: string, value: string, lingerMs: 1, batchBytes: 300 });
     let producer = connect();
-    this.#writing = new Acting(context, writer, async () => {
+    this.#writing = new ActionLoop(context, writer, async () => {
       const { random } = context;
       // Replace the producer regularly, to check that compaction keeps the state of idle producers.
       const term = Math.floor(this.#count / WRITES);
       if (this.#count % WRITES === 0) producer = connect();
-      const place = term * KEYS + random.between(0, KEYS - 1);
-      const key = this.#model.keyOf(place);
+      const slot = term * KEYS + random.between(0, KEYS - 1);
+      const key = this.#model.keyOf(slot);
       const number = this.#count++;
       const value = random.chance(DELETIONS) ? null : `${key} ${number} ${'x'.repeat(random.between(0, 60))}`;
       this.#model.begin(key, value);
-      if (value === null && random.chance(0.5)) this.#model.leave(place);
+      if (value === null && random.chance(0.5)) this.#model.leave(slot);
       // Do not await the send, so that several batches are in flight.
       producer.send({ topic: topic.name, partition: partitionOf(key), key, value }).then(
         () => this.#model.end(key),
@@ -80,7 +80,7 @@ class Compacted implements Workload {
         },
       );
     });
-    this.#reading = new Acting({ ...context, pauseMs: READ_PAUSE_MS }, reader, () => this.#read(reader));
+    this.#reading = new ActionLoop({ ...context, pauseMs: READ_PAUSE_MS }, reader, () => this.#read(reader));
   }
 
   stop(): void {
@@ -90,11 +90,11 @@ class Compacted implements Workload {
 
   waitingFor(): string[] {
     const pending = this.#model.pending.map((key) => `the writer of ${NAME} waits for the result of ${key}`);
-    return this.#reading.isActing ? [...pending, `a reader of ${NAME} waits for records`] : pending;
+    return this.#reading.isBusy ? [...pending, `a reader of ${NAME} waits for records`] : pending;
   }
 
   /** Replicas compact independently. Checks that all have the latest values and the same producer state. */
-  async lookAtTheEnd(): Promise<void> {
+  async finalCheck(): Promise<void> {
     const expected = this.#model.settled();
     const sequences = new Map<string, string>();
     for (const { id, node } of this.#context.cluster.nodes) {

@@ -1,4 +1,4 @@
-import { Acting } from './acting.ts';
+import { ActionLoop } from './action-loop.ts';
 import type { Workload, WorkloadContext, WorkloadKind } from './workload.ts';
 
 const RETENTION_BYTES = '20000';
@@ -11,13 +11,13 @@ export const configs: WorkloadKind = {
 };
 
 class Configs implements Workload {
-  readonly #acting: Acting;
+  readonly #loop: ActionLoop;
 
   constructor(context: WorkloadContext) {
     const { topic, random } = context;
     const machine = context.machine('configs');
     const admin = machine.client().admin({ timeoutMs: 20_000 });
-    this.#acting = new Acting(context, machine, () =>
+    this.#loop = new ActionLoop(context, machine, () =>
       admin.alterConfigs(
         topic.name,
         random.pick([
@@ -31,10 +31,10 @@ class Configs implements Workload {
   }
 
   stop(): void {
-    this.#acting.stop();
+    this.#loop.stop();
   }
 
   waitingFor(): string[] {
-    return this.#acting.isActing ? ['a config change waits for a response'] : [];
+    return this.#loop.isBusy ? ['a config change waits for a response'] : [];
   }
 }

@@ -1,5 +1,10 @@
-import type { Consumer, PartitionOffset } from '../../src/client/index.ts';
-import { type ClientError, KafkaError, string } from '../../src/client/index.ts';
+import {
+  type ClientError,
+  type Consumer,
+  KafkaError,
+  type PartitionOffset,
+  string,
+} from '../../src/client/index.ts';
 import type { ClientMachine } from './client-machine.ts';
 import { clientErrorOf } from './member-history.ts';
 import { MemberProcess } from './member-process.ts';
@@ -50,7 +55,7 @@ export class GroupMember extends MemberProcess {
       onLost: (partitions) => this.history.lost(partitions),
     });
     try {
-      while (!this.isLeaving) await this.#goOn();
+      while (!this.isLeaving) await this.#pollOnce();
     } catch (error) {
       if (!(error instanceof KafkaError && NAME_IS_TAKEN.has(error.code))) throw error;
     }
@@ -59,7 +64,7 @@ export class GroupMember extends MemberProcess {
     this.history.lost();
   }
 
-  async #goOn(): Promise<void> {
+  async #pollOnce(): Promise<void> {
     const records = await pollAgain(this.#consumer, this.#pollMs);
     this.history.polled(records);
     if (records.length === 0 || this.#nowMs() < this.#commitAtMs) return;

@@ -2,19 +2,17 @@
  * Lists the client workloads. A run's seed determines which are active and at what rate. `workload.ts`
  * defines the interface, and `action-loop.ts` is a helper for periodic actions.
  */
-import { bursts } from './bursts.ts';
+
 import { churningGroup, mixedGroup } from './churning-group.ts';
 import { compacted } from './compacted.ts';
-import { compressed } from './compressed.ts';
 import { configs } from './configs.ts';
 import { group } from './group.ts';
-import { large } from './large.ts';
 import { latestOffsets } from './latest-offsets.ts';
 import { moves } from './moves.ts';
 import { offsets } from './offsets.ts';
 import { partitions } from './partitions.ts';
-import { producers } from './producers.ts';
-import { reader } from './reader.ts';
+import { bursts, compressed, large, producers, wide } from './producers.ts';
+import { reader, wanderer } from './readers.ts';
 import { recreated } from './recreated.ts';
 import { retention } from './retention.ts';
 import { staticGroup } from './static-group.ts';
@@ -22,9 +20,7 @@ import { topics } from './topics.ts';
 import { transactions } from './transactions.ts';
 import { unsynced } from './unsynced.ts';
 import { voters } from './voters.ts';
-import { wanderer } from './wanderer.ts';
 import { weakAcks } from './weak-acks.ts';
-import { wide } from './wide.ts';
 import type { WorkloadKind } from './workload.ts';
 
 export const WORKLOADS = [

@@ -4,7 +4,7 @@ import { ScramClient } from '../../src/security/scram-client.ts';
 import { type Login, saslLogin } from '../../src/transport/login.ts';
 import { RpcClient } from '../../src/transport/rpc-client.ts';
 import { CLIENT } from '../cluster/logins.ts';
-import { Acting } from './acting.ts';
+import { ActionLoop } from './action-loop.ts';
 import type { ClientMachine } from './client-machine.ts';
 import type { Workload, WorkloadContext, WorkloadKind } from './workload.ts';
 
@@ -27,12 +27,12 @@ export const intruder: WorkloadKind = {
 class Intruder implements Workload {
   readonly #context: WorkloadContext;
   readonly #machine: ClientMachine;
-  readonly #acting: Acting;
+  readonly #loop: ActionLoop;
 
   constructor(context: WorkloadContext) {
     this.#context = context;
     this.#machine = context.machine('intruder');
-    this.#acting = new Acting(context, this.#machine, () => this.#intrude());
+    this.#loop = new ActionLoop(context, this.#machine, () => this.#intrude());
   }
 
   async #intrude(): Promise<void> {
@@ -69,7 +69,7 @@ class Intruder implements Workload {
   }
 
   stop(): void {
-    this.#acting.stop();
+    this.#loop.stop();
   }
 
   waitingFor(): string[] {

@@ -1,5 +1,5 @@
 import { InvariantViolation } from '../invariants/violation.ts';
-import { Acting } from './acting.ts';
+import { ActionLoop } from './action-loop.ts';
 import type { Workload, WorkloadContext, WorkloadKind } from './workload.ts';
 
 /** Checks that the latest offsets that one client sees never decrease, even across leader changes (KIP-207). */
@@ -10,14 +10,14 @@ export const latestOffsets: WorkloadKind = {
 };
 
 class LatestOffsets implements Workload {
-  readonly #acting: Acting;
+  readonly #loop: ActionLoop;
   readonly #ends: number[] = [];
 
   constructor(context: WorkloadContext) {
     const { topic, random } = context;
     const machine = context.machine('latest');
     const admin = machine.client().admin({ timeoutMs: 20_000 });
-    this.#acting = new Acting(context, machine, async () => {
+    this.#loop = new ActionLoop(context, machine, async () => {
       const partition = random.between(0, topic.partitions - 1);
       const [listed] = await admin.listOffsets([{ topic: topic.name, partition }], 'latest');
       if (listed) this.#check(partition, listed.offset);
@@ -25,11 +25,11 @@ class LatestOffsets implements Workload {
   }
 
   stop(): void {
-    this.#acting.stop();
+    this.#loop.stop();
   }
 
   waitingFor(): string[] {
-    return this.#acting.isActing ? ['a ListOffsets request waits for a response'] : [];
+    return this.#loop.isBusy ? ['a ListOffsets request waits for a response'] : [];
   }
 
   #check(partition: number, offset: number): void {

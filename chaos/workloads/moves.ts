@@ -1,4 +1,4 @@
-import { Acting } from './acting.ts';
+import { ActionLoop } from './action-loop.ts';
 import type { Workload, WorkloadContext, WorkloadKind } from './workload.ts';
 
 const REPLICAS = 3;
@@ -13,14 +13,14 @@ export const moves: WorkloadKind = {
 };
 
 class Moves implements Workload {
-  readonly #acting: Acting;
+  readonly #loop: ActionLoop;
 
   constructor(context: WorkloadContext) {
     const { random, cluster, image } = context;
     const machine = context.machine('moves');
     const admin = machine.client().admin({ timeoutMs: 10_000 });
     const ids = cluster.nodes.map(({ id }) => id);
-    this.#acting = new Acting(context, machine, async () => {
+    this.#loop = new ActionLoop(context, machine, async () => {
       // Skip flush=os topics, where one power loss could hit all remaining replicas.
       const topics = image().sortedTopics();
       const { name: topic, partitions } = random.pick(topics.filter(({ config }) => config.flush === 'sync'));
@@ -37,10 +37,10 @@ class Moves implements Workload {
   }
 
   stop(): void {
-    this.#acting.stop();
+    this.#loop.stop();
   }
 
   waitingFor(): string[] {
-    return this.#acting.isActing ? ['a reassignment waits for a response'] : [];
+    return this.#loop.isBusy ? ['a reassignment waits for a response'] : [];
   }
 }

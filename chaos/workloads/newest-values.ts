@@ -19,16 +19,16 @@ export class NewestValues {
   }
 
   /** Retires the slot's current key, so that its latest value is never overwritten. */
-  leave(place: number): void {
-    this.#names.set(place, (this.#names.get(place) ?? 0) + 1);
+  leave(slot: number): void {
+    this.#names.set(slot, (this.#names.get(slot) ?? 0) + 1);
   }
 
   /** Returns the slot's current key. */
-  keyOf(place: number): string {
-    const name = `${place}.${this.#names.get(place) ?? 0}`;
+  keyOf(slot: number): string {
+    const name = `${slot}.${this.#names.get(slot) ?? 0}`;
     if (!this.#givenUp.has(name)) return name;
-    this.leave(place);
-    return this.keyOf(place);
+    this.leave(slot);
+    return this.keyOf(slot);
   }
 
   begin(key: string, value: string | null): void {

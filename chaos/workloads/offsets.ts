@@ -3,7 +3,7 @@ import { OffsetCommit } from '../../src/protocol/messages/offset-commit.ts';
 import { OffsetFetch } from '../../src/protocol/messages/offset-fetch.ts';
 import type { Outcome } from '../checker/history.ts';
 import type { Prng } from '../sim/prng.ts';
-import { Acting } from './acting.ts';
+import { ActionLoop } from './action-loop.ts';
 import type { ClientMachine } from './client-machine.ts';
 import { errorIn, kafkaErrorOf, SingleRequests } from './single-requests.ts';
 import type { Workload, WorkloadContext, WorkloadKind } from './workload.ts';
@@ -29,25 +29,25 @@ export const offsets: WorkloadKind = {
 
 class Offsets implements Workload {
   readonly #clients: readonly OffsetClient[];
-  readonly #acting: Acting;
+  readonly #loop: ActionLoop;
 
   constructor(context: WorkloadContext) {
     const { random } = context;
     let committed = 0;
     const next = () => ++committed;
     this.#clients = CLIENTS.map((name) => new OffsetClient(context, context.machine(name), next));
-    this.#acting = new Acting(context, context.machine('offsets'), async () => {
+    this.#loop = new ActionLoop(context, context.machine('offsets'), async () => {
       const partition = random.between(0, PARTITIONS - 1);
       await Promise.all(this.#clients.map((each) => each.actOn(partition)));
     });
   }
 
   stop(): void {
-    this.#acting.stop();
+    this.#loop.stop();
   }
 
   waitingFor(): string[] {
-    return this.#acting.isActing ? ['an offset commit or fetch waits for a response'] : [];
+    return this.#loop.isBusy ? ['an offset commit or fetch waits for a response'] : [];
   }
 }
 
@@ -86,7 +86,7 @@ class OffsetClient {
 
   async #commit(url: string, topicId: string, partitionIndex: number): Promise<KafkaError | undefined> {
     const offset = this.#next();
-    const asked = {
+    const requested = {
       partitionIndex,
       committedOffset: offset,
       committedLeaderEpoch: -1,
@@ -97,7 +97,7 @@ class OffsetClient {
       generationIdOrMemberEpoch: -1,
       memberId: '',
       groupInstanceId: null,
-      topics: [{ topicId, partitions: [asked] }],
+      topics: [{ topicId, partitions: [requested] }],
     };
     const startedAt = this.#context.world.nowMs;
     const error = await this.#requests
@@ -124,11 +124,11 @@ class OffsetClient {
     const topics = [{ topicId, partitionIndexes: [partition] }];
     const group = { groupId: GROUP, memberId: null, memberEpoch: -1, topics };
     const startedAt = this.#context.world.nowMs;
-    const answer = await this.#requests
+    const response = await this.#requests
       .send(url, OffsetFetch, { groups: [group], requireStable: true })
       .catch(kafkaErrorOf);
-    if (answer instanceof Error) return answer;
-    const [found] = answer.groups;
+    if (response instanceof Error) return response;
+    const [found] = response.groups;
     const at = found?.topics[0]?.partitions[0];
     const error = errorIn(found) ?? errorIn(at);
     if (error !== undefined || at === undefined) return error;

@@ -1,4 +1,4 @@
-import { Acting } from './acting.ts';
+import { ActionLoop } from './action-loop.ts';
 import type { Workload, WorkloadContext, WorkloadKind } from './workload.ts';
 
 const PARTITIONS_MAX = 5;
@@ -11,13 +11,13 @@ export const partitions: WorkloadKind = {
 };
 
 class Partitions implements Workload {
-  readonly #acting: Acting;
+  readonly #loop: ActionLoop;
 
   constructor(context: WorkloadContext) {
     const { topic } = context;
     const machine = context.machine('partitions');
     const admin = machine.client().admin({ timeoutMs: 20_000 });
-    this.#acting = new Acting(context, machine, async () => {
+    this.#loop = new ActionLoop(context, machine, async () => {
       if (topic.partitions === PARTITIONS_MAX) return;
       await admin.createPartitions(topic.name, topic.partitions + 1);
       topic.partitions += 1;
@@ -25,10 +25,10 @@ class Partitions implements Workload {
   }
 
   stop(): void {
-    this.#acting.stop();
+    this.#loop.stop();
   }
 
   waitingFor(): string[] {
-    return this.#acting.isActing ? ['a CreatePartitions request waits for a response'] : [];
+    return this.#loop.isBusy ? ['a CreatePartitions request waits for a response'] : [];
   }
 }

@@ -10,7 +10,7 @@ export interface TextRecord {
   readonly value: string | null;
 }
 
-type Place = Pick<TextRecord, 'topic' | 'partition'>;
+type TopicPartition = Pick<TextRecord, 'topic' | 'partition'>;
 
 /** Maps a record to its partition name and value in the history. */
 export type Naming = (record: TextRecord) => SeenRecord;
@@ -87,13 +87,13 @@ export class Recorder {
   }
 
   /** Records a DeleteRecords request. */
-  deletesBefore({ topic, partition }: Place, offset: number): void {
+  deletesBefore({ topic, partition }: TopicPartition, offset: number): void {
     const key = `${topic}-${partition}`;
     this.#deletions.set(key, Math.max(offset, this.#deletions.get(key) ?? 0));
   }
 
   /** Returns the offset below which DeleteRecords may have removed records. */
-  deletedBefore({ topic, partition }: Place): number {
+  deletedBefore({ topic, partition }: TopicPartition): number {
     return this.#deletions.get(`${topic}-${partition}`) ?? 0;
   }
 

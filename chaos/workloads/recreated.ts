@@ -1,8 +1,8 @@
 import { ClientError, KafkaError } from '../../src/client/index.ts';
 import type { Send } from '../checker/history.ts';
-import { Acting } from './acting.ts';
-import { Producing } from './producing.ts';
-import { Reading, type TextConsumer } from './reading.ts';
+import { ActionLoop } from './action-loop.ts';
+import { ConsumerLoop, type TextConsumer } from './consumer-loop.ts';
+import { ProducerLoop } from './producer-loop.ts';
 import { together, type Workload, type WorkloadContext, type WorkloadKind } from './workload.ts';
 
 const NAME = 'again';
@@ -11,7 +11,7 @@ const SEND_MS = 1000;
 /** The mean time between deletion and re-creation. It is short because clients only poll metadata meanwhile. */
 const MISSING_MS = 700;
 /** The consumer's backoff after an error. */
-const LOOK_AGAIN_MS = 1000;
+const RETRY_MS = 1000;
 
 /**
  * Deletes and re-creates a topic while clients use it. The history treats each topic id as a separate topic.
@@ -21,22 +21,22 @@ export const recreated: WorkloadKind = {
   name: 'recreated',
   pausesMs: [0, 0, 0, 0, 8000],
   start: (context) => {
-    const lives = new Lives(context);
+    const recreator = new TopicRecreator(context);
     const topic = { name: NAME, partitions: PARTITIONS };
     return together([
-      lives,
-      new Producing(
+      recreator,
+      new ProducerLoop(
         { ...context, pauseMs: SEND_MS },
         {
           name: 'again-p',
           topic,
           mayBeMissing: true,
           producer: { deliveryTimeoutMs: 15_000, maxBlockMs: 15_000 },
-          partitionName: (partition) => lives.partitionName(partition),
-          record: (send) => lives.record(send),
+          partitionName: (partition) => recreator.partitionName(partition),
+          record: (send) => recreator.record(send),
         },
       ),
-      new Reading(
+      new ConsumerLoop(
         { ...context, pauseMs: SEND_MS },
         {
           name: 'again-r',
@@ -44,7 +44,7 @@ export const recreated: WorkloadKind = {
           isRecorded: false,
           onError: async (error, consumer, client) => {
             if (!(error instanceof KafkaError) && !(error instanceof ClientError)) throw error;
-            await client.sleep(LOOK_AGAIN_MS);
+            await client.sleep(RETRY_MS);
             startOver(consumer);
           },
         },
@@ -58,9 +58,9 @@ function startOver(consumer: TextConsumer): void {
   if (consumer.assignment().length > 0) consumer.seekToBeginning();
 }
 
-class Lives implements Workload {
+class TopicRecreator implements Workload {
   readonly #context: WorkloadContext;
-  readonly #acting: Acting;
+  readonly #loop: ActionLoop;
   /**
    * The topic ids of all acknowledged creations. A topic exists until its deletion commits, acknowledged or
    * not.
@@ -75,11 +75,11 @@ class Lives implements Workload {
       offset,
       value: value ?? '',
     }));
-    recorder.began(() => this.#forgetThePast());
+    recorder.began(() => this.#markDeletedTopics());
     const machine = context.machine('again-admin');
     const admin = machine.client().admin({ timeoutMs: 20_000 });
     const topic = { name: NAME, partitions: PARTITIONS, replicationFactor: 3 };
-    this.#acting = new Acting(context, machine, async () => {
+    this.#loop = new ActionLoop(context, machine, async () => {
       if (this.#present !== undefined) {
         await admin.deleteTopics([NAME]);
         await machine.sleep(context.random.exponential(MISSING_MS));
@@ -96,16 +96,16 @@ class Lives implements Workload {
   /** Records a send only if the topic had the same id from its start to its completion. */
   record(send: Send): void {
     const present = this.#present;
-    if (present === undefined || !send.partition.startsWith(lifeOf(present))) return;
+    if (present === undefined || !send.partition.startsWith(prefixOf(present))) return;
     this.#context.recorder.add(send);
   }
 
   stop(): void {
-    this.#acting.stop();
+    this.#loop.stop();
   }
 
   waitingFor(): string[] {
-    return this.#acting.isActing ? [`the creation or deletion of ${NAME} waits for a response`] : [];
+    return this.#loop.isBusy ? [`the creation or deletion of ${NAME} waits for a response`] : [];
   }
 
   /** The topic's current id, or undefined while it is deleted. */
@@ -114,7 +114,7 @@ class Lives implements Workload {
   }
 
   /** Marks all records of deleted topics as legitimately removed. */
-  #forgetThePast(): void {
+  #markDeletedTopics(): void {
     for (const topicId of this.#begun.filter((each) => each !== this.#present))
       for (let index = 0; index < PARTITIONS; index += 1) {
         const partition = nameOf(topicId, index);
@@ -123,6 +123,6 @@ class Lives implements Workload {
   }
 }
 
-const lifeOf = (topicId: string | undefined): string => `${NAME}@${topicId}-`;
+const prefixOf = (topicId: string | undefined): string => `${NAME}@${topicId}-`;
 
-const nameOf = (topicId: string | undefined, partition: number): string => `${lifeOf(topicId)}${partition}`;
+const nameOf = (topicId: string | undefined, partition: number): string => `${prefixOf(topicId)}${partition}`;

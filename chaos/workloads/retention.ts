@@ -1,6 +1,6 @@
-import { Acting } from './acting.ts';
-import { Producing } from './producing.ts';
-import { Reading } from './reading.ts';
+import { ActionLoop } from './action-loop.ts';
+import { ConsumerLoop } from './consumer-loop.ts';
+import { ProducerLoop } from './producer-loop.ts';
 import { SideTopic } from './side-topic.ts';
 import type { Part, WorkloadContext, WorkloadKind, WorkTopic } from './workload.ts';
 
@@ -24,8 +24,8 @@ export const retention: WorkloadKind = {
       context,
       { name: 'brief', partitions: 2, replicationFactor: 3, configs },
       (topic) => [
-        new Producing(context, { name: 'brief-p', topic }),
-        new Reading(context, { name: 'brief-r', topic, pollRecordsMax: 5 }),
+        new ProducerLoop(context, { name: 'brief-p', topic }),
+        new ConsumerLoop(context, { name: 'brief-r', topic, pollRecordsMax: 5 }),
         deleting(context, topic),
       ],
     );
@@ -41,7 +41,7 @@ function deleting(
   const random = context.random.fork('deletions');
   const admin = machine.client().admin({ timeoutMs: 5000 });
   const rarely = { ...context, recorder, random, pauseMs: pauseMs * DELETION_PAUSES };
-  const acting = new Acting(rarely, machine, async () => {
+  const loop = new ActionLoop(rarely, machine, async () => {
     const which = { topic, partition: random.between(0, partitions - 1) };
     const [start] = await admin.listOffsets([which], 'earliest');
     const [end] = await admin.listOffsets([which], 'latest');
@@ -50,7 +50,7 @@ function deleting(
     await admin.deleteRecords([{ ...which, offset }]);
   });
   return {
-    stop: () => acting.stop(),
-    waitingFor: () => (acting.isActing ? ['a DeleteRecords request waits for a response'] : []),
+    stop: () => loop.stop(),
+    waitingFor: () => (loop.isBusy ? ['a DeleteRecords request waits for a response'] : []),
   };
 }

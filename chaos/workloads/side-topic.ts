@@ -32,8 +32,8 @@ export class SideTopic implements Workload {
     this.#all?.stop();
   }
 
-  async lookAtTheEnd(): Promise<void> {
-    await this.#all?.lookAtTheEnd?.();
+  async finalCheck(): Promise<void> {
+    await this.#all?.finalCheck?.();
   }
 
   waitingFor(): string[] {

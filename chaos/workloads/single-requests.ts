@@ -50,9 +50,9 @@ export class SingleRequests {
 }
 
 /** Returns the error in a response, if there is one. */
-export function errorIn(answer: { readonly errorCode: number } | undefined): KafkaError | undefined {
-  if (!answer) return new KafkaError('UNKNOWN_SERVER_ERROR', 'the response lacks the requested entry');
-  return answer.errorCode === ERROR_CODE.NONE ? undefined : errorFor(answer.errorCode);
+export function errorIn(response: { readonly errorCode: number } | undefined): KafkaError | undefined {
+  if (!response) return new KafkaError('UNKNOWN_SERVER_ERROR', 'the response lacks the requested entry');
+  return response.errorCode === ERROR_CODE.NONE ? undefined : errorFor(response.errorCode);
 }
 
 /** Returns a `KafkaError`, and rethrows anything else. */

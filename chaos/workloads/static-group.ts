@@ -1,4 +1,4 @@
-import { Acting } from './acting.ts';
+import { ActionLoop } from './action-loop.ts';
 import { Group, type Protocol } from './group.ts';
 import { together, type WorkloadKind } from './workload.ts';
 
@@ -25,7 +25,7 @@ export const staticGroup: WorkloadKind = {
     const options = { name: 'named', members: MEMBERS, protocols: random.pick(MIXTURES), isStatic: true };
     const group = new Group({ ...context, pauseMs: POLL_MS }, options);
     let isSettled = false;
-    const acting = new Acting(context, context.machine('named-acts'), async () => {
+    const loop = new ActionLoop(context, context.machine('named-acts'), async () => {
       if (!isSettled) {
         isSettled = group.waitingFor().length === 0;
         if (isSettled) recorder.add({ type: 'settled', group: options.name, awayMsMax: AWAY_MS_MAX });
@@ -35,6 +35,6 @@ export const staticGroup: WorkloadKind = {
       const crash = () => group.killable[index]?.crash();
       random.pick([crash, () => group.restart(index), () => group.twin(index)])();
     });
-    return together([group, { stop: () => acting.stop(), waitingFor: () => [] }]);
+    return together([group, { stop: () => loop.stop(), waitingFor: () => [] }]);
   },
 };

@@ -5,7 +5,7 @@ import { Metadata } from '../../src/protocol/messages/metadata.ts';
 import { ZERO_UUID } from '../../src/protocol/uuid.ts';
 import type { Outcome, TopicChange } from '../checker/history.ts';
 import type { Prng } from '../sim/prng.ts';
-import { Acting } from './acting.ts';
+import { ActionLoop } from './action-loop.ts';
 import type { ClientMachine } from './client-machine.ts';
 import { errorIn, kafkaErrorOf, SingleRequests } from './single-requests.ts';
 import type { Workload, WorkloadContext, WorkloadKind } from './workload.ts';
@@ -30,28 +30,28 @@ export const topics: WorkloadKind = {
 class Topics implements Workload {
   readonly #context: WorkloadContext;
   readonly #administrators: readonly Administrator[];
-  readonly #acting: Acting;
+  readonly #loop: ActionLoop;
 
   constructor(context: WorkloadContext) {
     this.#context = context;
     const { random } = context;
     this.#administrators = ADMINISTRATORS.map((name) => new Administrator(context, context.machine(name)));
-    this.#acting = new Acting(context, context.machine('topics'), async () => {
+    this.#loop = new ActionLoop(context, context.machine('topics'), async () => {
       const topic = random.pick(NAMES);
       await Promise.all(this.#administrators.map((each) => each.actOn(topic)));
     });
   }
 
   stop(): void {
-    this.#acting.stop();
+    this.#loop.stop();
   }
 
   waitingFor(): string[] {
-    return this.#acting.isActing ? ['a topic request waits for a response'] : [];
+    return this.#loop.isBusy ? ['a topic request waits for a response'] : [];
   }
 
   /** Describes every topic on every broker, now that all have current metadata. */
-  async lookAtTheEnd(): Promise<void> {
+  async finalCheck(): Promise<void> {
     const [administrator] = this.#administrators;
     for (const url of this.#context.cluster.bootstrap)
       for (const name of NAMES) await administrator?.describe(url, name, true);
@@ -87,10 +87,10 @@ class Administrator {
 
   async describe(url: string, topic: string, isFinal: boolean): Promise<void> {
     const startedAt = this.#context.world.nowMs;
-    const asked = { topics: [{ topicId: ZERO_UUID, name: topic }], allowAutoTopicCreation: false };
-    const answer = await this.#requests.send(url, Metadata, asked).catch(kafkaErrorOf);
-    if (answer instanceof Error) return;
-    const [found] = answer.topics;
+    const requested = { topics: [{ topicId: ZERO_UUID, name: topic }], allowAutoTopicCreation: false };
+    const response = await this.#requests.send(url, Metadata, requested).catch(kafkaErrorOf);
+    if (response instanceof Error) return;
+    const [found] = response.topics;
     const error = errorIn(found);
     if (error !== undefined && error.code !== 'UNKNOWN_TOPIC_OR_PARTITION') throw error;
     this.#context.recorder.add({
@@ -108,16 +108,16 @@ class Administrator {
     const topic = { name, numPartitions: 1, replicationFactor: 2, assignments: [], configs: [] };
     const request = { topics: [topic], timeoutMs: TIMEOUT_MS, validateOnly: false };
     await this.#change('createTopic', name, async () => {
-      const [answer] = (await this.#requests.send(url, CreateTopics, request)).topics;
-      return { error: errorIn(answer), topicId: answer?.topicId };
+      const [response] = (await this.#requests.send(url, CreateTopics, request)).topics;
+      return { error: errorIn(response), topicId: response?.topicId };
     });
   }
 
   async #delete(url: string, name: string): Promise<void> {
     const request = { topics: [{ name, topicId: ZERO_UUID }], timeoutMs: TIMEOUT_MS };
     await this.#change('deleteTopic', name, async () => {
-      const [answer] = (await this.#requests.send(url, DeleteTopics, request)).responses;
-      return { error: errorIn(answer), topicId: answer?.topicId };
+      const [response] = (await this.#requests.send(url, DeleteTopics, request)).responses;
+      return { error: errorIn(response), topicId: response?.topicId };
     });
   }
 
@@ -135,13 +135,13 @@ class Administrator {
     const times: Times = { startedAt, endedAt: world.nowMs };
     const change = { type, process: this.#client.processName, topic, ...times };
     if (error === undefined) recorder.add({ ...change, outcome: 'ok', ...(topicId && { topicId }) });
-    else recorder.add({ ...change, ...whatItMeans(error) });
+    else recorder.add({ ...change, ...outcomeOf(error) });
   }
 }
 
-function whatItMeans({ code }: KafkaError): { outcome: Outcome; refusal?: 'exists' | 'missing' } {
-  if (code === 'TOPIC_ALREADY_EXISTS') return { outcome: 'failed', refusal: 'exists' };
-  if (code === 'UNKNOWN_TOPIC_OR_PARTITION') return { outcome: 'failed', refusal: 'missing' };
+function outcomeOf({ code }: KafkaError): { outcome: Outcome; rejection?: 'exists' | 'missing' } {
+  if (code === 'TOPIC_ALREADY_EXISTS') return { outcome: 'failed', rejection: 'exists' };
+  if (code === 'UNKNOWN_TOPIC_OR_PARTITION') return { outcome: 'failed', rejection: 'missing' };
   // Too few brokers are alive, or the request was never sent.
   const isSure = code === 'INVALID_REPLICATION_FACTOR' || code === 'BROKER_NOT_AVAILABLE';
   return { outcome: isSure ? 'failed' : 'unknown' };

@@ -1,8 +1,8 @@
 import { InvariantViolation } from '../invariants/violation.ts';
-import { Acting } from './acting.ts';
+import { ActionLoop } from './action-loop.ts';
+import { ConsumerLoop } from './consumer-loop.ts';
 import { Copier, originOf } from './copier.ts';
-import { Producing } from './producing.ts';
-import { Reading } from './reading.ts';
+import { ProducerLoop } from './producer-loop.ts';
 import type { TextRecord } from './recorder.ts';
 import { SideTopic } from './side-topic.ts';
 import type { Workload, WorkloadContext, WorkloadKind, WorkTopic } from './workload.ts';
@@ -37,7 +37,7 @@ export const transactions: WorkloadKind = {
       configs: { 'min.insync.replicas': '2', 'segment.bytes': '1024' },
     };
     return new SideTopic(context, options, (topic) => [
-      new Producing(context, { name: `${NAME}-p`, topic: { ...topic, partitions: 1 }, burstMax: 3 }),
+      new ProducerLoop(context, { name: `${NAME}-p`, topic: { ...topic, partitions: 1 }, burstMax: 3 }),
       new Copiers(context, topic),
       new Copies(context, topic),
     ]);
@@ -47,14 +47,14 @@ export const transactions: WorkloadKind = {
 /** Continuously reads committed records and compares the partitions. */
 class Copies implements Workload {
   readonly #context: WorkloadContext;
-  readonly #reading: Reading;
+  readonly #reading: ConsumerLoop;
   #reader = '';
   /** The original values of the records read from each partition. */
   #origins: string[][] = [];
 
   constructor(context: WorkloadContext, topic: WorkTopic) {
     this.#context = context;
-    this.#reading = new Reading(context, {
+    this.#reading = new ConsumerLoop(context, {
       name: `${NAME}-r`,
       topic,
       isolationLevel: 'read_committed',
@@ -77,7 +77,7 @@ class Copies implements Workload {
     });
   }
 
-  async lookAtTheEnd(): Promise<void> {
+  async finalCheck(): Promise<void> {
     const counts = this.#origins.map(({ length }) => length);
     if (counts.some((count) => count !== this.#written()))
       throw new InvariantViolation('not copied exactly once', `${this.#written()} records, shown ${counts}`);
@@ -117,7 +117,7 @@ class Copiers implements Workload {
   readonly #context: WorkloadContext;
   readonly #topic: WorkTopic;
   readonly #copiers: Copier[];
-  readonly #acting: Acting;
+  readonly #loop: ActionLoop;
   /** The latest process on each machine. */
   readonly #processes = new Map<string, Copier>();
 
@@ -127,8 +127,8 @@ class Copiers implements Workload {
     this.#copiers = Array.from({ length: COPIERS }, (_, id) => this.#start(`copier-${id}`, id));
     const { random } = context;
     const machine = context.machine('copier-strikes');
-    this.#acting = new Acting({ ...context, pauseMs: STRIKE_MS }, machine, async () => {
-      this.#standStill(random.between(0, COPIERS - 1), random.chance(0.5));
+    this.#loop = new ActionLoop({ ...context, pauseMs: STRIKE_MS }, machine, async () => {
+      this.#pause(random.between(0, COPIERS - 1), random.chance(0.5));
     });
   }
 
@@ -138,7 +138,7 @@ class Copiers implements Workload {
 
   /** Stops pausing the copiers. They keep running until everything is copied. */
   stop(): void {
-    this.#acting.stop();
+    this.#loop.stop();
   }
 
   /** Lists partitions without exactly one owner, and open transactions. */
@@ -180,7 +180,7 @@ class Copiers implements Workload {
    * Pauses a copier. With `isReplaced`, starts a replacement, as a supervisor would, so the copier becomes a
    * zombie.
    */
-  #standStill(id: number, isReplaced: boolean): void {
+  #pause(id: number, isReplaced: boolean): void {
     const { world, random } = this.#context;
     const copier = this.#copiers[id] as Copier;
     const { machine } = this.#context.machine(copier.machineName);

@@ -1,8 +1,8 @@
 import type { ClientEvents } from '../../src/client/index.ts';
 import { InvariantViolation } from '../invariants/violation.ts';
-import { Acting } from './acting.ts';
-import { Producing } from './producing.ts';
-import { Reading } from './reading.ts';
+import { ActionLoop } from './action-loop.ts';
+import { ConsumerLoop } from './consumer-loop.ts';
+import { ProducerLoop } from './producer-loop.ts';
 import type { Recorder, TextRecord } from './recorder.ts';
 import { SideTopic } from './side-topic.ts';
 import type { Part, WorkloadContext, WorkloadKind } from './workload.ts';
@@ -27,18 +27,18 @@ export const unsynced: WorkloadKind = {
     context.recorder.leftOut.push((partition) =>
       PARTITION_NAMES.some((name, index) => name === partition && context.mayHaveLost(NAME, index)),
     );
-    const told = new ToldOfTruncation(context.recorder);
+    const check = new TruncationCheck(context.recorder);
     return new SideTopic(
       context,
       { name: NAME, partitions: PARTITION_NAMES.length, replicationFactor: 3, configs },
       (topic) => [
-        new Producing(context, { name: 'unsynced-p', topic }),
+        new ProducerLoop(context, { name: 'unsynced-p', topic }),
         operator(context),
-        new Reading(context, {
+        new ConsumerLoop(context, {
           name: 'unsynced-r',
           topic,
-          onRecords: (records, { processName }) => told.onRead(processName, records),
-          onTruncated: (lost, { processName }) => told.onTruncated(processName, lost),
+          onRecords: (records, { processName }) => check.onRead(processName, records),
+          onTruncated: (lost, { processName }) => check.onTruncated(processName, lost),
         }),
       ],
     );
@@ -52,7 +52,7 @@ export const unsynced: WorkloadKind = {
 function operator(context: WorkloadContext): Part {
   const machine = context.machine(`${NAME}-operator`);
   const admin = machine.client().admin({ timeoutMs: ELECTION_TIMEOUT_MS });
-  new Acting({ ...context, pauseMs: OPERATOR_LOOKS_MS }, machine, async () => {
+  new ActionLoop({ ...context, pauseMs: OPERATOR_LOOKS_MS }, machine, async () => {
     for (const partition of PARTITION_NAMES.keys()) {
       if (!isLost(context, partition)) continue;
       try {
@@ -77,7 +77,7 @@ function isLost({ image, mayHaveLost }: WorkloadContext, index: number): boolean
  * Compares the records that each consumer process read with the final log, ignoring records that were
  * reported as truncated. A restarted process is checked independently.
  */
-class ToldOfTruncation {
+class TruncationCheck {
   readonly #recorder: Recorder;
   /** The consumed records, by process and partition. */
   readonly #read = new Map<string, TextRecord[]>();

@@ -1,4 +1,4 @@
-import { Acting } from './acting.ts';
+import { ActionLoop } from './action-loop.ts';
 import { together, type Workload, type WorkloadContext, type WorkloadKind } from './workload.ts';
 
 /** A smaller quorum cannot tolerate a node failure. */
@@ -17,13 +17,13 @@ export const voters: WorkloadKind = {
 };
 
 class Voters implements Workload {
-  readonly #acting: Acting;
+  readonly #loop: ActionLoop;
 
   constructor(context: WorkloadContext, name: string, { takes }: { takes: boolean }) {
     const { random } = context;
     const machine = context.machine(name);
     const admin = machine.client().admin({ timeoutMs: 10_000 });
-    this.#acting = new Acting(context, machine, async () => {
+    this.#loop = new ActionLoop(context, machine, async () => {
       const { currentVoters, observers, leaderId } = await admin.describeQuorum();
       const outside = observers.filter(({ replicaId }) =>
         currentVoters.every((voter) => voter.replicaId !== replicaId),
@@ -37,10 +37,10 @@ class Voters implements Workload {
   }
 
   stop(): void {
-    this.#acting.stop();
+    this.#loop.stop();
   }
 
   waitingFor(): string[] {
-    return this.#acting.isActing ? ['a voter change waits for a response'] : [];
+    return this.#loop.isBusy ? ['a voter change waits for a response'] : [];
   }
 }

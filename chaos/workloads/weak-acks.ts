@@ -1,6 +1,6 @@
 import type { Send } from '../checker/history.ts';
-import { Producing } from './producing.ts';
-import { Reading } from './reading.ts';
+import { ConsumerLoop } from './consumer-loop.ts';
+import { ProducerLoop } from './producer-loop.ts';
 import type { Naming } from './recorder.ts';
 import { SideTopic } from './side-topic.ts';
 import type { WorkloadContext, WorkloadKind } from './workload.ts';
@@ -11,7 +11,7 @@ const NAME = 'weak';
  * These producers are not idempotent and may write duplicates, so the offset is appended to keep values
  * unique.
  */
-const atItsPlace: Naming = ({ topic, partition, offset, value }) => ({
+const withOffset: Naming = ({ topic, partition, offset, value }) => ({
   partition: `${topic}-${partition}`,
   offset,
   value: `${value} at ${offset}`,
@@ -25,18 +25,18 @@ export const weakAcks: WorkloadKind = {
   name: 'weakAcks',
   pausesMs: [0, 0, 0, 2000],
   start: (context) => {
-    context.recorder.isWritten(NAME, atItsPlace);
+    context.recorder.isWritten(NAME, withOffset);
     const kept = new KeptByLeader(context);
     return new SideTopic(context, { name: NAME, partitions: 2, replicationFactor: 3 }, (topic) => [
-      new Producing(context, {
+      new ProducerLoop(context, {
         name: 'weak-1',
         topic,
         producer: { acks: 1 },
         onSend: (send) => kept.onSend(send),
         record: (send) => kept.onResponse(send),
       }),
-      new Producing(context, { name: 'weak-0', topic, producer: { acks: 0 }, record: () => {} }),
-      new Reading(context, { name: 'weak-r', topic }),
+      new ProducerLoop(context, { name: 'weak-0', topic, producer: { acks: 0 }, record: () => {} }),
+      new ConsumerLoop(context, { name: 'weak-r', topic }),
     ]);
   },
 };

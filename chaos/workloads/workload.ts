@@ -41,7 +41,7 @@ export interface Workload {
   /** Describes the unfinished work. The list must become empty after the cluster is healed. */
   waitingFor(): string[];
   /** Runs final checks once the cluster has converged. */
-  lookAtTheEnd?(): Promise<void>;
+  finalCheck?(): Promise<void>;
   /** Client processes that a fault may kill. They restart automatically. */
   readonly killable?: readonly { crash(): void }[];
 }
@@ -64,8 +64,8 @@ export function together(parts: readonly Part[]): Workload {
       for (const part of parts) part.stop();
     },
     waitingFor: () => parts.flatMap((part) => part.waitingFor()),
-    lookAtTheEnd: async () => {
-      for (const part of parts) await part.lookAtTheEnd?.();
+    finalCheck: async () => {
+      for (const part of parts) await part.finalCheck?.();
     },
     get killable() {
       return parts.flatMap((part) => [

@@ -23,7 +23,7 @@ export interface WorkloadsOptions {
 }
 
 /** The workload settings of a plan. */
-interface Busyness {
+interface WorkloadRates {
   readonly workloadSeed: number;
   /** The mean pause between the operations of each workload. A workload with 0 or no entry does not run. */
   readonly pausesMs: Readonly<Record<string, number>>;
@@ -79,7 +79,7 @@ export class Workloads {
     await admin.createTopic({ name, partitions, replicationFactor: 3, configs: DEFAULT_CONFIGS });
   }
 
-  start({ workloadSeed, pausesMs }: Busyness): void {
+  start({ workloadSeed, pausesMs }: WorkloadRates): void {
     const { world, cluster, image, mayHaveLost, sasl } = this.#o;
     const random = new Prng(`${workloadSeed}`);
     const [intrusionMs] = intruder.pausesMs;
@@ -109,7 +109,7 @@ export class Workloads {
     return [...this.#running.values()].flatMap((workload) => workload.waitingFor());
   }
 
-  async lookAtTheEnd(): Promise<void> {
-    for (const workload of this.#running.values()) await workload.lookAtTheEnd?.();
+  async finalCheck(): Promise<void> {
+    for (const workload of this.#running.values()) await workload.finalCheck?.();
   }
 }

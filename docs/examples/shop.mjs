@@ -36,8 +36,8 @@ const connector = {
 };
 const request = { method: 'PUT', headers: { 'content-type': 'application/json' } };
 const url = `${CONNECT}/connectors/shop/config`;
-const answer = await fetch(url, { ...request, body: JSON.stringify(connector) });
-assert.ok(answer.ok, await answer.text());
+const response = await fetch(url, { ...request, body: JSON.stringify(connector) });
+assert.ok(response.ok, await response.text());
 
 const client = new Odradek({ bootstrap: BOOTSTRAP });
 const topics = 'shop.public.orders';

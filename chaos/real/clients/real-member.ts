@@ -1,11 +1,11 @@
-import type {
-  ClientError,
-  Consumer,
-  KafkaError,
-  Odradek,
-  PartitionOffset,
+import {
+  type ClientError,
+  type Consumer,
+  type KafkaError,
+  type Odradek,
+  type PartitionOffset,
+  string,
 } from '../../../src/client/node.ts';
-import { string } from '../../../src/client/node.ts';
 import type { Prng } from '../../sim/prng.ts';
 import { clientErrorOf, MemberHistory } from '../../workloads/member-history.ts';
 import { pollAgain } from '../../workloads/poll-again.ts';

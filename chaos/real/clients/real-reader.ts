@@ -1,5 +1,4 @@
-import type { Odradek } from '../../../src/client/node.ts';
-import { string } from '../../../src/client/node.ts';
+import { type Odradek, string } from '../../../src/client/node.ts';
 import { pollAgain } from '../../workloads/poll-again.ts';
 import type { ClientContext } from './context.ts';
 

@@ -1,35 +1,41 @@
 /** Lists the faults for real processes. `fault.ts` defines the interface. */
-import { bitFlips } from './bit-flips.ts';
-import { corruptedBytes } from './corrupted-bytes.ts';
-import { cutOneWay } from './cut-one-way.ts';
-import { droppedConnections } from './dropped-connections.ts';
+import {
+  bitFlips,
+  fullDisk,
+  noSpace,
+  readErrors,
+  slowSyncs,
+  syncErrors,
+  truncatedFiles,
+  wipedDisk,
+  writeErrors,
+} from './disk.ts';
 import type { Fault } from './fault.ts';
-import { fullDisk } from './full-disk.ts';
-import { halfOpen } from './half-open.ts';
-import { isolateClients } from './isolate-clients.ts';
-import { isolateController } from './isolate-controller.ts';
-import { isolateLeader } from './isolate-leader.ts';
-import { killAll } from './kill-all.ts';
-import { killAny } from './kill-any.ts';
-import { killController } from './kill-controller.ts';
-import { killLeader } from './kill-leader.ts';
-import { majorityRing } from './majority-ring.ts';
-import { narrowLinks } from './narrow-links.ts';
-import { noSpace } from './no-space.ts';
-import { packetsOneWay } from './packets-one-way.ts';
-import { packetsRing } from './packets-ring.ts';
-import { pauseController } from './pause-controller.ts';
-import { pauseLeader } from './pause-leader.ts';
-import { readErrors } from './read-errors.ts';
-import { restart } from './restart.ts';
-import { restartAll } from './restart-all.ts';
-import { slowLinks } from './slow-links.ts';
-import { slowSyncs } from './slow-syncs.ts';
-import { syncErrors } from './sync-errors.ts';
-import { truncatedFiles } from './truncated-files.ts';
-import { unpluggedNode } from './unplugged-node.ts';
-import { wipedDisk } from './wiped-disk.ts';
-import { writeErrors } from './write-errors.ts';
+import {
+  corruptedBytes,
+  cutOneWay,
+  droppedConnections,
+  halfOpen,
+  isolateClients,
+  isolateController,
+  isolateLeader,
+  majorityRing,
+  narrowLinks,
+  packetsOneWay,
+  packetsRing,
+  slowLinks,
+  unpluggedNode,
+} from './network.ts';
+import {
+  killAll,
+  killAny,
+  killController,
+  killLeader,
+  pauseController,
+  pauseLeader,
+  restart,
+  restartAll,
+} from './process.ts';
 
 export const FAULTS: readonly Fault[] = [
   killLeader,

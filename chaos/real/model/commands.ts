@@ -1,6 +1,6 @@
 /** The fast-check commands. Each has a precondition and acts on both the model and the cluster. */
 import fc from 'fast-check';
-import { type Model, PARTITIONS, type Whereabouts } from './model.ts';
+import { type Impairment, type Model, PARTITIONS } from './model.ts';
 import type { Role, Session } from './session.ts';
 
 type Command = fc.AsyncCommand<Model, Session>;
@@ -9,14 +9,14 @@ type Command = fc.AsyncCommand<Model, Session>;
 const IMPAIRED_MAX = 3;
 const RECORDS_MAX = 20;
 
-const VERBS: Readonly<Record<Whereabouts, string>> = { killed: 'kill', stopped: 'stop', cut: 'cut' };
+const VERBS: Readonly<Record<Impairment, string>> = { killed: 'kill', stopped: 'stop', cut: 'cut' };
 
 class Strike implements Command {
-  readonly #how: Whereabouts;
+  readonly #how: Impairment;
   readonly #role: Role;
   readonly #partition: number;
 
-  constructor(how: Whereabouts, role: Role, partition: number) {
+  constructor(how: Impairment, role: Role, partition: number) {
     this.#how = how;
     this.#role = role;
     this.#partition = partition;
@@ -39,7 +39,7 @@ class Strike implements Command {
 }
 
 /** Restarts, resumes or reconnects one impaired node. */
-class Mend implements Command {
+class Recover implements Command {
   readonly #which: number;
 
   constructor(which: number) {
@@ -54,12 +54,12 @@ class Mend implements Command {
     const ids = [...model.impaired.keys()];
     const id = ids[this.#which % ids.length];
     if (id === undefined) return;
-    await session.mend(id);
-    model.did('mend');
+    await session.recover(id);
+    model.did('recover');
   }
 
   toString(): string {
-    return `mend(${this.#which})`;
+    return `recover(${this.#which})`;
   }
 }
 
@@ -150,7 +150,7 @@ const describe = (role: Role, partition: number) =>
 
 const partition = fc.nat(PARTITIONS - 1);
 const role = fc.constantFrom<Role>('leader', 'controller', 'follower');
-const how = fc.constantFrom<Whereabouts>('killed', 'stopped', 'cut');
+const how = fc.constantFrom<Impairment>('killed', 'stopped', 'cut');
 
 /** Generates sequences of at most `maxCommands` commands. `replayPath` replays a failed sequence. */
 export const commandsOf = (maxCommands: number, replayPath: string | undefined) =>
@@ -163,7 +163,7 @@ export const commandsOf = (maxCommands: number, replayPath: string | undefined) 
       // Listed twice, because writes between two faults are the most likely to reveal bugs.
       fc.tuple(how, role, partition).map(([what, whom, at]) => new Strike(what, whom, at)),
       fc.constant(new Consume()),
-      fc.nat(1).map((which) => new Mend(which)),
+      fc.nat(1).map((which) => new Recover(which)),
       partition.map((at) => new Commit(at)),
       fc.tuple(role, partition).map(([whom, at]) => new Restart(whom, at)),
     ],

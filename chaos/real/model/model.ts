@@ -5,19 +5,19 @@
 
 export const PARTITIONS = 2;
 
-export type Whereabouts = 'killed' | 'stopped' | 'cut';
+export type Impairment = 'killed' | 'stopped' | 'cut';
 
 /** A sent record. The outcome is `unknown` if the producer gave up and the record may have been written. */
 interface Sent {
   readonly value: string;
   /** The record's position in its partition's send order. */
   readonly place: number;
-  outcome: 'pending' | 'acknowledged' | 'refused' | 'unknown';
+  outcome: 'pending' | 'acknowledged' | 'rejected' | 'unknown';
 }
 
 /** The cluster violated one of its guarantees. */
-export class BrokenPromise extends Error {
-  override readonly name = 'BrokenPromise';
+export class ModelViolation extends Error {
+  override readonly name = 'ModelViolation';
 }
 
 class PartitionModel {
@@ -57,8 +57,8 @@ class PartitionModel {
   }
 
   /** Records that a send definitely failed. */
-  refuse(sent: Sent): void {
-    sent.outcome = 'refused';
+  reject(sent: Sent): void {
+    sent.outcome = 'rejected';
     const offset = this.#offsetOf.get(sent.value);
     if (offset !== undefined) this.#broken(`${sent.value} was rejected, but is at offset ${offset}`);
   }
@@ -68,7 +68,7 @@ class PartitionModel {
     if (offset !== expected) this.#broken(`a reader at ${expected} was given offset ${offset}`);
     const sent = this.sent.get(value);
     if (!sent) throw this.#broken(`offset ${offset} holds ${value}, which nobody sent`);
-    if (sent.outcome === 'refused') this.#broken(`${value} was rejected, but is at offset ${offset}`);
+    if (sent.outcome === 'rejected') this.#broken(`${value} was rejected, but is at offset ${offset}`);
     this.#place(sent, offset, 'read');
   }
 
@@ -90,7 +90,9 @@ class PartitionModel {
   /** Checks the committed offset that the cluster returned. */
   checkCommitted(found: number | undefined): void {
     if (found !== this.committed)
-      this.#broken(`the group committed ${this.committed ?? 'nothing'}, but the cluster returns ${found ?? 'nothing'}`);
+      this.#broken(
+        `the group committed ${this.committed ?? 'nothing'}, but the cluster returns ${found ?? 'nothing'}`,
+      );
   }
 
   #place(sent: Sent, offset: number, how: string): void {
@@ -113,14 +115,14 @@ class PartitionModel {
   }
 
   #broken(what: string): never {
-    throw new BrokenPromise(`partition ${this.#index}: ${what}`);
+    throw new ModelViolation(`partition ${this.#index}: ${what}`);
   }
 }
 
 export class Model {
   readonly partitions = Array.from({ length: PARTITIONS }, (_, index) => new PartitionModel(index));
   /** The killed, paused or isolated nodes, in the order in which they failed. */
-  readonly impaired = new Map<number, Whereabouts>();
+  readonly impaired = new Map<number, Impairment>();
   /** The number of executed commands of each kind. */
   readonly #tally: Map<string, number>;
   #values = 0;

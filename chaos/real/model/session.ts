@@ -9,7 +9,7 @@ import {
 } from '../../../src/client/node.ts';
 import { nodeName } from '../nemesis/links.ts';
 import type { RealCluster } from '../nemesis/real-cluster.ts';
-import { BrokenPromise, type Model, PARTITIONS, type Whereabouts } from './model.ts';
+import { type Impairment, type Model, ModelViolation, PARTITIONS } from './model.ts';
 
 /** Selects a fault's target by the node's current role. */
 export type Role = 'leader' | 'follower' | 'controller';
@@ -18,8 +18,8 @@ export type Role = 'leader' | 'follower' | 'controller';
 const SERVED_WITHIN_MS = 20_000;
 /** The deadline for pending operations after all nodes have recovered. */
 const SETTLED_WITHIN_MS = 60_000;
-const ASK_TIMEOUT_MS = 5000;
-const LOOK_AGAIN_MS = 50;
+const REQUEST_TIMEOUT_MS = 5000;
+const RETRY_MS = 50;
 const POLL_MS = 200;
 
 /** Holds the topic and clients of one run, and implements the commands. */
@@ -33,7 +33,7 @@ export class Session {
   readonly #producer: Producer;
   readonly #reader: Consumer<Uint8Array, string>;
   readonly #pending = new Set<Promise<void>>();
-  #broken: BrokenPromise | undefined;
+  #broken: ModelViolation | undefined;
 
   private constructor(
     cluster: RealCluster,
@@ -46,7 +46,7 @@ export class Session {
     this.model = model;
     this.#topic = topic;
     this.#adminClient = adminClient;
-    this.#admin = adminClient.admin({ timeoutMs: ASK_TIMEOUT_MS });
+    this.#admin = adminClient.admin({ timeoutMs: REQUEST_TIMEOUT_MS });
     this.#client = client;
     this.#producer = client.producer({ lingerMs: 0 });
     this.#reader = client.consumer({ group: topic, value: string, from: 'earliest', autoCommit: false });
@@ -73,12 +73,12 @@ export class Session {
 
   /** Returns the node with the given role. During a failover this may be a node that is already down. */
   async find(role: Role, partition: number): Promise<number> {
-    const deadlineMs = performance.now() + ASK_TIMEOUT_MS;
+    const deadlineMs = performance.now() + REQUEST_TIMEOUT_MS;
     for (;;) {
       const id = await this.#lookFor(role, partition).catch(() => undefined);
       if (id !== undefined && !this.model.impaired.has(id)) return id;
       if (performance.now() > deadlineMs || !this.model.mustServe) return id ?? 1;
-      await sleep(LOOK_AGAIN_MS);
+      await sleep(RETRY_MS);
     }
   }
 
@@ -89,7 +89,7 @@ export class Session {
     return role === 'leader' ? leader : isr.find((id) => id !== leader && !this.model.impaired.has(id));
   }
 
-  async strike(id: number, how: Whereabouts): Promise<void> {
+  async strike(id: number, how: Impairment): Promise<void> {
     const node = this.#cluster.node(id);
     if (how === 'killed') await node.kill();
     else if (how === 'stopped') node.pause();
@@ -97,7 +97,7 @@ export class Session {
     this.model.impaired.set(id, how);
   }
 
-  async mend(id: number): Promise<void> {
+  async recover(id: number): Promise<void> {
     const how = this.model.impaired.get(id);
     this.model.impaired.delete(id);
     if (how === 'stopped') this.#cluster.node(id).resume();
@@ -141,7 +141,7 @@ export class Session {
         model.position = offset + 1;
       }
       if (performance.now() > deadlineMs)
-        throw new BrokenPromise(`consume: not done within ${SERVED_WITHIN_MS} ms`);
+        throw new ModelViolation(`consume: not done within ${SERVED_WITHIN_MS} ms`);
     } while (this.model.mustServe && isBehind());
     this.#check();
   }
@@ -159,13 +159,13 @@ export class Session {
 
   /** Recovers all nodes, waits for pending sends, and verifies the whole topic with a new client. */
   async finish(): Promise<void> {
-    for (const id of [...this.model.impaired.keys()]) await this.mend(id);
+    for (const id of [...this.model.impaired.keys()]) await this.recover(id);
     await this.#untilReady();
     await this.#within(SETTLED_WITHIN_MS, Promise.all(this.#pending), 'settling what was sent');
     await this.produce(0, 1);
     await this.produce(1, 1);
     await this.consume();
-    await this.#readAnew();
+    await this.#readWithNewClient();
     this.#check();
   }
 
@@ -174,7 +174,7 @@ export class Session {
     await this.#adminClient.close();
   }
 
-  async #readAnew(): Promise<void> {
+  async #readWithNewClient(): Promise<void> {
     await using client = await this.#cluster.client('client');
     const reader = client.consumer({
       group: this.#topic,
@@ -191,7 +191,7 @@ export class Session {
         this.model.partition(partition).read(offset, value ?? '', positions[partition] ?? 0);
         positions[partition] = offset + 1;
       }
-      if (performance.now() > deadlineMs) throw new BrokenPromise('a fresh reader does not get to the end');
+      if (performance.now() > deadlineMs) throw new ModelViolation('a fresh reader does not get to the end');
     }
     for (const { partition, offset } of ends) this.model.partition(partition).end(offset);
     await this.#checkCommitted(reader);
@@ -210,12 +210,12 @@ export class Session {
     const settled = this.#producer.send({ topic: this.#topic, partition, value: sent.value }).then(
       ({ offset }) => model.acknowledge(sent, offset),
       (error: unknown) => {
-        if (error instanceof DeliveryError && !error.maybeWritten) model.refuse(sent);
+        if (error instanceof DeliveryError && !error.maybeWritten) model.reject(sent);
         else sent.outcome = 'unknown';
       },
     );
     const watched = settled.catch((error: unknown) => {
-      if (error instanceof BrokenPromise) this.#broken ??= error;
+      if (error instanceof ModelViolation) this.#broken ??= error;
       else throw error;
     });
     this.#pending.add(watched);
@@ -230,7 +230,7 @@ export class Session {
   async #within<T>(limitMs: number, promise: Promise<T>, what: string): Promise<T> {
     const stop = new AbortController();
     const late = sleep(limitMs, undefined, { signal: stop.signal }).then(() => {
-      throw new BrokenPromise(`${what}: not done within ${limitMs} ms`);
+      throw new ModelViolation(`${what}: not done within ${limitMs} ms`);
     });
     late.catch(() => {});
     try {

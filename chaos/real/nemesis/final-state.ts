@@ -4,7 +4,7 @@ import { join, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 import { string } from '../../../src/client/node.ts';
 import type { NodeLog } from '../../checker/history.ts';
-import { replicasBehind, Stuck, untilAtRest, type World } from './rest.ts';
+import { replicasBehind, Stuck, untilConverged, type World } from './convergence.ts';
 
 const root = resolve(import.meta.dirname, '../../..');
 const READ_TIMEOUT_MS = 120_000;
@@ -16,13 +16,14 @@ export async function readFinalState(world: World): Promise<void> {
   const ends = await readAll(world);
   const { cluster, clients } = world;
   // The full read may have exposed corruption in an old segment, so wait for re-replication.
-  await untilAtRest(world, READ_TIMEOUT_MS, replicasBehind);
+  await untilConverged(world, READ_TIMEOUT_MS, replicasBehind);
   await clients.close();
   await Promise.all(cluster.nodes.map((node) => node.stop()));
   for (const node of cluster.nodes) {
-    for (const { damage, ...log } of await dumpOf(node.dataDir, world.topic)) {
-      if (damage !== undefined) {
-        if (!node.isDamaged) throw new Error(`node ${node.id} has corruption that was not injected: ${damage}`);
+    for (const { corruption, ...log } of await dumpOf(node.dataDir, world.topic)) {
+      if (corruption !== undefined) {
+        if (!node.isCorrupt)
+          throw new Error(`node ${node.id} has corruption that was not injected: ${corruption}`);
         // The injected corruption is in a segment that the node has not read since.
         continue;
       }
@@ -68,7 +69,7 @@ interface DumpedLog {
   readonly partition: string;
   readonly startOffset: number;
   readonly records: NodeLog['records'][number][];
-  damage?: string;
+  corruption?: string;
 }
 
 interface Row {
@@ -96,7 +97,7 @@ async function dumpOf(dataDir: string, topic: string): Promise<DumpedLog[]> {
       logs.at(-1)?.records.push({ offset: row.offset, value: row.value ?? '' });
     } else if (row.type === 'damage') {
       const log = logs.at(-1);
-      if (log) log.damage ??= line;
+      if (log) log.corruption ??= line;
     }
   }
   const [code] = await exited;

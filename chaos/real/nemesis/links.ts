@@ -1,5 +1,7 @@
 import { createServer } from 'node:net';
-import { Presence } from './presence.ts';
+import type { Connection, ConnectionHandlers, Dialer } from '../../../src/platform/ports.ts';
+import { WsDialer } from '../../../src/transport/ws-dialer.ts';
+import { PortProbe } from './port-probe.ts';
 import { type Direction, LinkProxy } from './proxy.ts';
 
 /** Proxy ports are below the ephemeral range, because a proxy releases its port and binds it again later. */
@@ -14,7 +16,7 @@ export interface Target {
 }
 
 /** A proxy's listen address and, optionally, the source address of its outgoing connections. */
-interface ProxyPlace {
+interface ProxyAddress {
   readonly host: string;
   readonly dialsFrom?: string | undefined;
 }
@@ -25,19 +27,19 @@ export const nodeName = (id: number): string => `node-${id}`;
 /** All links to the nodes, with one proxy per link. */
 export class Links {
   readonly #targets: readonly Target[];
-  readonly #presences: ReadonlyMap<number, Presence>;
+  readonly #probes: ReadonlyMap<number, PortProbe>;
   readonly #links = new Map<string, LinkProxy>();
-  readonly #placeOf: (from: string, to: number) => ProxyPlace;
+  readonly #addressOf: (from: string, to: number) => ProxyAddress;
   readonly #random: () => number;
 
   constructor(
     targets: readonly Target[],
-    placeOf: (from: string, to: number) => ProxyPlace,
+    addressOf: (from: string, to: number) => ProxyAddress,
     random: () => number,
   ) {
     this.#targets = targets;
-    this.#presences = new Map(targets.map(({ id, host, port }) => [id, new Presence(host, port)]));
-    this.#placeOf = placeOf;
+    this.#probes = new Map(targets.map(({ id, host, port }) => [id, new PortProbe(host, port)]));
+    this.#addressOf = addressOf;
     this.#random = random;
   }
 
@@ -48,12 +50,12 @@ export class Links {
   /** Opens the links of a node or a client to all (other) nodes. */
   async open(from: string): Promise<void> {
     for (const { id } of this.#targets) {
-      const presence = this.#presences.get(id);
+      const probe = this.#probes.get(id);
       const to = nodeName(id);
-      if (to === from || presence === undefined || this.#links.has(`${from}->${to}`)) continue;
-      const place = this.#placeOf(from, id);
+      if (to === from || probe === undefined || this.#links.has(`${from}->${to}`)) continue;
+      const place = this.#addressOf(from, id);
       const port = await freePort(place.host);
-      const link = new LinkProxy({ from, to, ...place, port, presence, random: this.#random });
+      const link = new LinkProxy({ from, to, ...place, port, probe, random: this.#random });
       this.#links.set(link.name, link);
       await link.open();
     }
@@ -106,7 +108,7 @@ export class Links {
   }
 
   close(): void {
-    for (const presence of this.#presences.values()) presence.close();
+    for (const probe of this.#probes.values()) probe.close();
     for (const link of this.all) link.close();
   }
 
@@ -132,4 +134,26 @@ function isFree(host: string, port: number): Promise<boolean> {
     server.on('error', () => resolve(false));
     server.listen(port, host, () => server.close(() => resolve(true)));
   });
+}
+
+/** Dials a client's proxies in place of the nodes. */
+export class LinkDialer implements Dialer {
+  readonly #dialer = new WsDialer();
+  readonly #addresses: Readonly<Record<string, string>>;
+
+  /** @param addresses Maps each node's `host:port` to that of its proxy. */
+  constructor(addresses: Readonly<Record<string, string>>) {
+    this.#addresses = addresses;
+  }
+
+  connect(
+    url: string,
+    options: { readonly messageBytesMax: number; readonly connectTimeoutMs: number },
+    handlers: ConnectionHandlers,
+  ): Connection {
+    const { host } = new URL(url);
+    const address = this.#addresses[host];
+    if (address === undefined) throw new Error(`no link to ${host}`);
+    return this.#dialer.connect(`ws://${address}`, options, handlers);
+  }
 }

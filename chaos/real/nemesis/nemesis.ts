@@ -3,8 +3,8 @@ import type { Admin } from '../../../src/client/node.ts';
 import type { Prng } from '../../sim/prng.ts';
 import type { Fault, FaultContext, Ongoing } from '../faults/fault.ts';
 import type { Gaps } from './availability.ts';
+import { untilConverged, type World } from './convergence.ts';
 import type { RealNode } from './real-node.ts';
-import { untilAtRest, type World } from './rest.ts';
 
 /** One step of a run, from fault injection until the cluster has recovered. */
 export interface Step {
@@ -12,9 +12,9 @@ export interface Step {
   readonly gaps: Gaps;
 }
 
-const REST_TIMEOUT_MS = 120_000;
+const CONVERGENCE_TIMEOUT_MS = 120_000;
 const QUIET_MS = 700;
-const ASK_TIMEOUT_MS = 2000;
+const REQUEST_TIMEOUT_MS = 2000;
 const SINGLE_CHANCE = 0.3;
 const FAULTS_AT_ONCE_MAX = 3;
 
@@ -40,7 +40,7 @@ export class Nemesis {
 
   /** @throws Stuck, NodeEnded */
   async run(untilMs: number): Promise<void> {
-    await untilAtRest(this.#world, REST_TIMEOUT_MS);
+    await untilConverged(this.#world, CONVERGENCE_TIMEOUT_MS);
     while (performance.now() < untilMs) await this.#step(this.#next());
   }
 
@@ -68,11 +68,12 @@ export class Nemesis {
     }
     for (const each of this.#random.shuffle(ongoing)) await each.end();
     const healedMs = performance.now();
-    await untilAtRest(this.#world, REST_TIMEOUT_MS);
+    await untilConverged(this.#world, CONVERGENCE_TIMEOUT_MS);
     const gaps = availability.end();
     const restMs = performance.now() - healedMs;
     this.#say(
-      `  recovered ${restMs.toFixed(0)} ms after the fault ended; longest partition outage: ` + `${gaps.produceMs.toFixed(0)} ms (produce), ${gaps.consumeMs.toFixed(0)} ms (consume)`,
+      `  recovered ${restMs.toFixed(0)} ms after the fault ended; longest partition outage: ` +
+        `${gaps.produceMs.toFixed(0)} ms (produce), ${gaps.consumeMs.toFixed(0)} ms (consume)`,
     );
     this.steps.push({ faults, gaps });
   }
@@ -86,7 +87,7 @@ function areCompatible(one: Fault, other: Fault): boolean {
 }
 
 function contextOf({ cluster, clients, admin, topic }: World, random: Prng): FaultContext {
-  const ask = (): Admin => admin.with({ timeoutMs: ASK_TIMEOUT_MS });
+  const timedAdmin = (): Admin => admin.with({ timeoutMs: REQUEST_TIMEOUT_MS });
   const orAny = async (find: () => Promise<number | undefined>): Promise<RealNode> => {
     const any = random.pick(cluster.nodes);
     try {
@@ -102,8 +103,10 @@ function contextOf({ cluster, clients, admin, topic }: World, random: Prng): Fau
     clients: clients.names,
     leader: () => {
       const partition = random.between(0, clients.context.partitions - 1);
-      return orAny(async () => (await ask().describeTopics([topic]))[0]?.partitions[partition]?.leader);
+      return orAny(
+        async () => (await timedAdmin().describeTopics([topic]))[0]?.partitions[partition]?.leader,
+      );
     },
-    controller: () => orAny(async () => (await ask().describeCluster()).controllerId),
+    controller: () => orAny(async () => (await timedAdmin().describeCluster()).controllerId),
   };
 }

@@ -1,5 +1,5 @@
 import { connect, createServer, type Server, type Socket } from 'node:net';
-import type { Presence } from './presence.ts';
+import type { PortProbe } from './port-probe.ts';
 import { CLEAR, type Conditions, Stream } from './stream.ts';
 
 /** `forward` is from the connecting side to the node, and `backward` is the reverse. */
@@ -20,7 +20,7 @@ export class LinkProxy {
   readonly host: string;
   readonly port: number;
   readonly #dialsFrom: string | undefined;
-  readonly #presence: Presence;
+  readonly #probe: PortProbe;
   readonly #random: () => number;
   #conditions: Record<Direction, Conditions> = { forward: CLEAR, backward: CLEAR };
   readonly #carried = new Set<Carried>();
@@ -35,7 +35,7 @@ export class LinkProxy {
     readonly port: number;
     /** The source address of outgoing connections. By default the kernel chooses it. */
     readonly dialsFrom?: string | undefined;
-    readonly presence: Presence;
+    readonly probe: PortProbe;
     readonly random: () => number;
   }) {
     this.from = o.from;
@@ -43,9 +43,9 @@ export class LinkProxy {
     this.port = o.port;
     this.host = o.host;
     this.#dialsFrom = o.dialsFrom;
-    this.#presence = o.presence;
+    this.#probe = o.probe;
     this.#random = o.random;
-    o.presence.onChange(() => this.#listenOrNot());
+    o.probe.onChange(() => this.#listenOrNot());
   }
 
   get name(): string {
@@ -54,7 +54,7 @@ export class LinkProxy {
 
   /** Probes the node, and starts listening if it is up. */
   async open(): Promise<void> {
-    await this.#presence.look();
+    await this.#probe.look();
     await this.#listenOrNot();
   }
 
@@ -124,7 +124,7 @@ export class LinkProxy {
    * dead.
    */
   async #listenOrNot(): Promise<void> {
-    const shall = this.#isCut || this.#presence.isUp;
+    const shall = this.#isCut || this.#probe.isUp;
     if (!shall) {
       this.#server?.close();
       this.#server = undefined;
@@ -154,11 +154,11 @@ export class LinkProxy {
   }
 
   #connect(dialer: Socket): void {
-    const { host, port } = this.#presence;
+    const { host, port } = this.#probe;
     const from = this.#dialsFrom === undefined ? {} : { localAddress: this.#dialsFrom };
     const target = connect({ host, port, allowHalfOpen: true, ...from });
     for (const socket of [dialer, target]) socket.setNoDelay(true);
-    const looked = () => this.#presence.look();
+    const looked = () => this.#probe.look();
     const reset = () => {
       dialer.resetAndDestroy();
       target.resetAndDestroy();

@@ -9,8 +9,7 @@ import { freeBasePort } from '../../../src/cli/cluster/free-ports.ts';
 import { NodeProcess } from '../../../src/cli/cluster/node-process.ts';
 import { KAFKA_PORT_OFFSET } from '../../../src/cli/cluster/ports.ts';
 import { Odradek, type OdradekOptions } from '../../../src/client/node.ts';
-import { LinkDialer } from './dialer.ts';
-import { Links, nodeName } from './links.ts';
+import { LinkDialer, Links, nodeName } from './links.ts';
 import { Namespaces } from './namespaces.ts';
 import { RealNode } from './real-node.ts';
 import { Volume } from './volume.ts';
@@ -62,7 +61,8 @@ export class RealCluster {
     const count = o.nodes ?? 3;
     const basePort = await freeBasePort(count);
     const ids = Array.from({ length: count }, (_, index) => index + 1);
-    const namespaces = o.inNamespaces === true ? Namespaces.create(ids) : 'network namespaces were not requested';
+    const namespaces =
+      o.inNamespaces === true ? Namespaces.create(ids) : 'network namespaces were not requested';
     const inside = typeof namespaces === 'string' ? undefined : namespaces;
     const targets = ids.map((id) => ({ id, host: inside?.hostOf(id) ?? LOCALHOST, port: basePort + id }));
     const voters = targets.slice(0, VOTERS_MAX).map(({ id, host, port }) => `${id}@${host}:${port}`);
@@ -87,12 +87,12 @@ export class RealCluster {
       const volume = id === o.volume?.nodeId ? Volume.mount(process.dataDir, o.volume.sizeMiB) : undefined;
       return new RealNode(process, control, volume);
     });
-    const placeOf = (from: string, to: number) => {
+    const addressOf = (from: string, to: number) => {
       const peer = ids.find((id) => nodeName(id) === from);
       const host = peer === undefined ? undefined : inside?.proxyHost(peer, to);
       return host === undefined ? { host: LOCALHOST } : { host, dialsFrom: host };
     };
-    const links = new Links(targets, placeOf, o.random ?? Math.random);
+    const links = new Links(targets, addressOf, o.random ?? Math.random);
     const cluster = new RealCluster(o.dir, nodes, links, namespaces);
     o.onCreated?.(cluster);
     try {

@@ -18,9 +18,9 @@ export interface DiskFault {
 
 const START_TIMEOUT_MS = 60_000;
 /** A node that rejects its data directory exits within this time. */
-const REFUSAL_TIMEOUT_MS = 10_000;
+const STARTUP_FAILURE_TIMEOUT_MS = 10_000;
 /** The time for the process to reload the control file, or to exit because of the last injected error. */
-const MEND_MS = 300;
+const RECOVER_MS = 300;
 
 /** Controls the process and disk of one node under test. */
 export class RealNode {
@@ -30,7 +30,7 @@ export class RealNode {
   #connect: Readonly<Record<string, string>> = {};
   #disk: readonly DiskFault[] = [];
   #isPaused = false;
-  #isDamaged = false;
+  #isCorrupt = false;
 
   /** The node's dedicated data volume, if it has one. */
   readonly volume: Volume | undefined;
@@ -63,12 +63,12 @@ export class RealNode {
   }
 
   /** True if the node's files were corrupted since the last wipe. Some corruption may still be undetected. */
-  get isDamaged(): boolean {
-    return this.#isDamaged;
+  get isCorrupt(): boolean {
+    return this.#isCorrupt;
   }
 
-  noteDamage(): void {
-    this.#isDamaged = true;
+  markCorrupt(): void {
+    this.#isCorrupt = true;
   }
 
   /** Makes the node connect to the given proxy addresses instead of its peers. */
@@ -84,9 +84,9 @@ export class RealNode {
   }
 
   /** Clears the disk faults, and restarts the node if they made it exit. */
-  async mendDisk(): Promise<void> {
+  async clearDiskFaults(): Promise<void> {
     this.setDisk([]);
-    await sleep(MEND_MS);
+    await sleep(RECOVER_MS);
     await this.spawn();
   }
 
@@ -113,7 +113,7 @@ export class RealNode {
   async startOrReplace(): Promise<void> {
     await this.spawn();
     try {
-      await this.untilReady(REFUSAL_TIMEOUT_MS);
+      await this.untilReady(STARTUP_FAILURE_TIMEOUT_MS);
     } catch {
       if (this.isRunning) return;
       this.wipe();
@@ -149,7 +149,7 @@ export class RealNode {
   /** Deletes all of the node's data. The node must be stopped. */
   wipe(): void {
     if (this.isRunning) throw new Error(`cannot wipe node ${this.id} while it is running`);
-    this.#isDamaged = false;
+    this.#isCorrupt = false;
     // Keep the directory itself, which may be a mount point.
     for (const name of existsSync(this.dataDir) ? readdirSync(this.dataDir) : [])
       rmSync(join(this.dataDir, name), { recursive: true, force: true });
@@ -164,9 +164,9 @@ export class RealNode {
   }
 
   #writeControl(): void {
-    const folder = dirname(this.#controlFile);
-    if (!existsSync(folder)) mkdirSync(folder, { recursive: true });
-    const next = join(folder, 'control.next');
+    const directory = dirname(this.#controlFile);
+    if (!existsSync(directory)) mkdirSync(directory, { recursive: true });
+    const next = join(directory, 'control.next');
     writeFileSync(next, JSON.stringify({ connect: this.#connect, disk: this.#disk }));
     renameSync(next, this.#controlFile);
   }

@@ -8,10 +8,10 @@ import { Clients } from '../clients/clients.ts';
 import type { Fault } from '../faults/fault.ts';
 import { FAULTS } from '../faults/index.ts';
 import { Availability } from './availability.ts';
+import { NodeEnded, Stuck, Unexpected, untilConverged, type World } from './convergence.ts';
 import { readFinalState } from './final-state.ts';
 import { Nemesis, type Step } from './nemesis.ts';
 import { RealCluster } from './real-cluster.ts';
-import { NodeEnded, Stuck, Unexpected, untilAtRest, type World } from './rest.ts';
 
 export interface ChaosOptions {
   readonly dir: string;
@@ -52,7 +52,7 @@ const VOLUME_NODE = 2;
  */
 const VOLUME_MIB = 64;
 const VOLUME_MIB_PER_MINUTE = 6;
-const REST_TIMEOUT_MS = 120_000;
+const CONVERGENCE_TIMEOUT_MS = 120_000;
 const SEND_TIMEOUT_MS = 120_000;
 const TOPIC_CONFIGS = { 'min.insync.replicas': '2', 'segment.bytes': '262144' };
 /** Replace wiped voters quickly so that a run covers many, and enable direct writes at this low throughput. */
@@ -96,7 +96,7 @@ export async function runChaos(o: ChaosOptions): Promise<ChaosResult> {
     const clients = new Clients({ topic: TOPIC, partitions: PARTITIONS, recorder, availability, random });
     await clients.start(cluster);
     const world: World = { cluster, clients, admin, topic: TOPIC };
-    const result = await torture(world, random, o);
+    const result = await injectFaults(world, random, o);
     await judge(world, recorder);
     await seen.close();
     return { ...result, acknowledged: recorder.acknowledged };
@@ -107,7 +107,7 @@ export async function runChaos(o: ChaosOptions): Promise<ChaosResult> {
   }
 }
 
-async function torture(
+async function injectFaults(
   world: World,
   random: Prng,
   { forMs, only = '', say }: ChaosOptions,
@@ -127,7 +127,7 @@ async function torture(
   await nemesis.run(performance.now() + forMs);
   say('the faults are over');
   await cluster.heal();
-  await untilAtRest(world, REST_TIMEOUT_MS);
+  await untilConverged(world, CONVERGENCE_TIMEOUT_MS);
   await clients.stopProducing();
   const deadlineMs = performance.now() + SEND_TIMEOUT_MS;
   while (clients.pendingSends.length > 0) {
@@ -140,7 +140,7 @@ async function torture(
       );
     await sleep(50);
   }
-  await untilAtRest(world, REST_TIMEOUT_MS);
+  await untilConverged(world, CONVERGENCE_TIMEOUT_MS);
   await clients.stopReading();
   return { steps: nemesis.steps, missing };
 }

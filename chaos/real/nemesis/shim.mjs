@@ -15,7 +15,7 @@ import { Socket } from 'node:net';
 import { constants } from 'node:os';
 
 const path = process.env.CHAOS_CONTROL;
-const LOOK_AGAIN_MS = 20;
+const RETRY_MS = 20;
 const OPERATIONS = { write: 'write', writev: 'write', datasync: 'sync', sync: 'sync', truncate: 'write', read: 'read' };
 
 let control = { connect: {}, disk: [] };
@@ -49,7 +49,7 @@ function patchSockets() {
 }
 
 /** Applies the matching faults before an operation, by delaying or throwing. */
-async function suffer(operation, file) {
+async function applyFaults(operation, file) {
   for (const { operation: of, path, chance, error, delayMs } of control.disk) {
     if (of !== operation || !path.test(file) || Math.random() >= chance) continue;
     if (delayMs > 0) await new Promise((resolve) => setTimeout(resolve, delayMs));
@@ -69,8 +69,8 @@ function patchFiles() {
     for (const [method, operation] of Object.entries(OPERATIONS)) {
       const original = handle[method];
       handle[method] = async (...given) => {
-        if (control.disk.length > 0) await suffer(operation, String(file));
-        if (syncs && operation === 'write') await suffer('sync', String(file));
+        if (control.disk.length > 0) await applyFaults(operation, String(file));
+        if (syncs && operation === 'write') await applyFaults('sync', String(file));
         return original.apply(handle, given);
       };
     }
@@ -81,7 +81,7 @@ function patchFiles() {
 
 if (path !== undefined) {
   look();
-  setInterval(look, LOOK_AGAIN_MS).unref();
+  setInterval(look, RETRY_MS).unref();
   patchSockets();
   patchFiles();
 }

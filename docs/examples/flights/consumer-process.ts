@@ -18,7 +18,7 @@ export class ConsumerProcess {
   readonly name: string;
   readonly #child: ChildProcess;
   readonly #ended: Promise<unknown>;
-  #isToEnd = false;
+  #isStopping = false;
   #progress: ConsumerProgress = { consumed: 0, partitions: [] };
 
   constructor(options: ConsumerArguments, onFailure: (error: Error) => void) {
@@ -30,7 +30,7 @@ export class ConsumerProcess {
     });
     this.#child.on('error', onFailure);
     this.#child.on('exit', (code, signal) => {
-      if (!this.#isToEnd)
+      if (!this.#isStopping)
         onFailure(new Error(`${this.name} exited unexpectedly (${signal ?? `exit status ${code}`})`));
     });
   }
@@ -43,19 +43,19 @@ export class ConsumerProcess {
     return this.#progress;
   }
 
-  get isToEnd(): boolean {
-    return this.#isToEnd;
+  get isStopping(): boolean {
+    return this.#isStopping;
   }
 
   kill(): void {
-    this.#isToEnd = true;
+    this.#isStopping = true;
     this.#child.kill('SIGKILL');
   }
 
   /** Makes the consumer commit and leave its group, and waits for the process to exit. */
   async stop(): Promise<void> {
-    if (this.#isToEnd) return;
-    this.#isToEnd = true;
+    if (this.#isStopping) return;
+    this.#isStopping = true;
     this.#child.send({ stop: true });
     await this.#ended;
   }

@@ -2,7 +2,7 @@ import type { FlightFacts } from './flight-facts.ts';
 import type { Flight } from './flights.ts';
 
 /** The partition, the offset and the key of a record in the log. */
-export interface LogPlace {
+export interface LogPosition {
   readonly partition: number;
   readonly offset: number;
   readonly key: string;
@@ -31,7 +31,7 @@ export class LogCheck {
     return this.#records;
   }
 
-  add(flight: Pick<Flight, 'n' | 'origin' | 'delay'>, { partition, offset, key }: LogPlace): void {
+  add(flight: Pick<Flight, 'n' | 'origin' | 'delay'>, { partition, offset, key }: LogPosition): void {
     this.#records++;
     const { n } = flight;
     const where = `partition ${partition} offset ${offset}`;

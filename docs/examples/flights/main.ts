@@ -44,7 +44,7 @@ async function perform(flights: number): Promise<void> {
   try {
     await runDemo(flights, stage, new Screen());
   } catch (error) {
-    for (const line of stage.complaints()) process.stderr.write(`${line}\n`);
+    for (const line of stage.recentWarnings()) process.stderr.write(`${line}\n`);
     throw error;
   }
   process.exit(0);

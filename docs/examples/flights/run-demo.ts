@@ -235,7 +235,8 @@ class Demo {
   #status(): string {
     const consumed = this.#stage.consumers.reduce((sum, { progress }) => sum + progress.consumed, 0);
     const waitingMs = this.#replay.unavailability.waitingMs(performance.now());
-    const waiting = waitingMs > 200 ? `, a partition has been unavailable for ${(waitingMs / 1000).toFixed(1)} s` : '';
+    const waiting =
+      waitingMs > 200 ? `, a partition has been unavailable for ${(waitingMs / 1000).toFixed(1)} s` : '';
     return `${this.#replay.acknowledged} of ${this.#flights} acknowledged, ${consumed} consumed${waiting}`;
   }
 
@@ -278,10 +279,7 @@ class Demo {
     const perSecond = (seconds: number) => Math.round(count / seconds);
     const figures: [string, string][] = [
       ['end to end', `${perSecond(this.#endToEndSeconds)} records/s (${this.#endToEndSeconds.toFixed(1)} s)`],
-      [
-        'produce only',
-        `${perSecond(this.#replay.seconds)} records/s (${this.#replay.seconds.toFixed(1)} s)`,
-      ],
+      ['produce only', `${perSecond(this.#replay.seconds)} records/s (${this.#replay.seconds.toFixed(1)} s)`],
       ['longest produce outage', `${Math.round(this.#replay.unavailability.longestMs)} ms`],
     ];
     this.#screen.print(`\nThe ${BUSIEST} busiest airports of ${count} departures (delays in minutes):\n`);

@@ -35,23 +35,23 @@ export class Stage {
   }
 
   /** Returns each node's latest warnings and errors, for failure reports. */
-  complaints(): string[] {
+  recentWarnings(): string[] {
     return this.cluster.nodes.flatMap(({ id, logFile }) => {
       if (!existsSync(logFile)) return [];
-      const lines = readFileSync(logFile, 'utf8').trimEnd().split('\n').filter(isComplaint);
+      const lines = readFileSync(logFile, 'utf8').trimEnd().split('\n').filter(isWarning);
       return lines.slice(-LOG_LINES_MAX).map((line) => `node ${id}: ${line}`);
     });
   }
 
   /** Kills all processes and removes the data. It is synchronous so that it can run in an exit handler. */
   clear(): void {
-    for (const consumer of this.consumers) if (!consumer.isToEnd) consumer.kill();
+    for (const consumer of this.consumers) if (!consumer.isStopping) consumer.kill();
     for (const node of this.cluster.nodes) node.signal('SIGKILL');
     rmSync(this.#dir, { recursive: true, force: true, maxRetries: 20, retryDelay: 50 });
   }
 }
 
-function isComplaint(line: string): boolean {
+function isWarning(line: string): boolean {
   const level = /^\{"level":(\d+)/.exec(line)?.[1];
   return level === undefined || Number(level) >= WARN_LEVEL;
 }

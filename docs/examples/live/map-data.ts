@@ -3,7 +3,7 @@ import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 
 /** The city of an airport, and its position in degrees east and north. */
-interface Place {
+interface Airport {
   readonly city: string;
   readonly at: readonly [number, number];
 }
@@ -14,7 +14,7 @@ export function outlines(): unknown {
 }
 
 /** Every airport by its code. */
-export function places(): Record<string, Place> {
+export function airports(): Record<string, Airport> {
   const [header = '', ...rows] = data('airports.csv').trim().split('\n');
   const columns = header.split(',');
   const [code, city, east, north] = ['iata', 'city', 'longitude', 'latitude'].map((name) =>

@@ -2,7 +2,7 @@ import { createReadStream, existsSync } from 'node:fs';
 import { createServer, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { extname, join, resolve } from 'node:path';
-import { outlines, places } from './map-data.ts';
+import { airports, outlines } from './map-data.ts';
 
 const root = resolve(import.meta.dirname, '../../..');
 const HOST = '127.0.0.1';
@@ -28,7 +28,7 @@ export class PageServer {
 
   private constructor() {
     this.#server = createServer(({ url = '/' }, response) =>
-      this.#answer(url.split('?', 1)[0] ?? '/', response),
+      this.#respond(url.split('?', 1)[0] ?? '/', response),
     );
   }
 
@@ -63,18 +63,18 @@ export class PageServer {
     await new Promise((done) => this.#server.close(done));
   }
 
-  #answer(path: string, response: ServerResponse): void {
+  #respond(path: string, response: ServerResponse): void {
     if (path === '/config.json' && this.#config) json(response, this.#config);
     else if (path === '/us.json') json(response, outlines());
-    else if (path === '/airports.json') json(response, places());
+    else if (path === '/airports.json') json(response, airports());
     else sendFile(response, fileOf(path));
   }
 }
 
 /** Maps a URL path to a file of the page or of the client bundle. */
 function fileOf(path: string): string | undefined {
-  const [, folder, name] = /^(\/odradek)?\/((?:chunks\/)?[\w-][\w.-]*)?$/.exec(path) ?? [];
-  if (folder !== undefined) return name && join(root, 'dist/browser', name);
+  const [, directory, name] = /^(\/odradek)?\/((?:chunks\/)?[\w-][\w.-]*)?$/.exec(path) ?? [];
+  if (directory !== undefined) return name && join(root, 'dist/browser', name);
   return path === '/' || name ? join(root, 'docs/examples/live/page', name ?? 'index.html') : undefined;
 }
 

@@ -162,8 +162,8 @@ describe('what looks odd and is allowed', () => {
       'a creation without an answer that took effect late',
       [
         created(0, 1, { outcome: 'unknown' }),
-        deleted(2, 3, { outcome: 'failed', refusal: 'missing' }),
-        created(4, 5, { outcome: 'failed', refusal: 'exists' }),
+        deleted(2, 3, { outcome: 'failed', rejection: 'missing' }),
+        created(4, 5, { outcome: 'failed', rejection: 'exists' }),
         described('1', 6, true),
       ],
     ],

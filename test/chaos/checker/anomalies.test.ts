@@ -258,12 +258,12 @@ const BAD: readonly { readonly rule: Anomaly['rule']; readonly name?: string; re
     {
       rule: 'topics not linearizable',
       name: 'refused because of a topic that was deleted',
-      history: [created(0, 1), deleted(2, 3), created(4, 5, { outcome: 'failed', refusal: 'exists' })],
+      history: [created(0, 1), deleted(2, 3), created(4, 5, { outcome: 'failed', rejection: 'exists' })],
     },
     {
       rule: 'topics not linearizable',
       name: 'a deletion that finds none',
-      history: [created(0, 1), deleted(2, 3, { outcome: 'failed', refusal: 'missing' })],
+      history: [created(0, 1), deleted(2, 3, { outcome: 'failed', rejection: 'missing' })],
     },
     {
       rule: 'topics not linearizable',

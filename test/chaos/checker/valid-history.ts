@@ -224,8 +224,8 @@ class CorrectSystem {
     const found = this.#topics.get(topic);
     const change = { type, process: 'a', topic, ...times } as const;
     if ((kind === 'create') === (found !== undefined)) {
-      const refusal = kind === 'create' ? 'exists' : 'missing';
-      this.#history.push({ ...change, outcome: 'failed', refusal });
+      const rejection = kind === 'create' ? 'exists' : 'missing';
+      this.#history.push({ ...change, outcome: 'failed', rejection });
       return;
     }
     const topicId = found ?? `id${this.#now}`;

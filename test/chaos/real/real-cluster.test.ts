@@ -36,7 +36,7 @@ async function untilLedElsewhere(old: number | undefined): Promise<number | unde
   }
 }
 
-async function untilWhole(): Promise<void> {
+async function untilHealthy(): Promise<void> {
   await cluster.heal();
   while ((await partition())?.isr.length !== 3) await producer.send({ topic: TOPIC, value: 'more' });
 }
@@ -48,14 +48,14 @@ test('a killed leader is refused through the proxies, so that others lead at onc
   expect(await untilLedElsewhere(leader)).not.toBe(leader);
   // Far less than the session of a broker, which nobody has to wait out.
   expect(performance.now() - startedMs).toBeLessThan(2500);
-  await untilWhole();
+  await untilHealthy();
 });
 
 test('a leader that is cut off from everybody is replaced, and comes back', async () => {
   const leader = (await partition())?.leader;
   cluster.links.isolate(`node-${leader}`);
   expect(await untilLedElsewhere(leader)).not.toBe(leader);
-  await untilWhole();
+  await untilHealthy();
 });
 
 test('half-open connections are found out', async () => {
@@ -64,7 +64,7 @@ test('half-open connections are found out', async () => {
   const count = () => links.reduce((sum, { halfOpenConnections }) => sum + halfOpenConnections, 0);
   expect(count()).toBeGreaterThan(0);
   while (count() > 0) await producer.send({ topic: TOPIC, value: 'more' });
-  await untilWhole();
+  await untilHealthy();
 });
 
 test('a node whose disk fails to sync ends itself, and comes back', async () => {
@@ -74,12 +74,12 @@ test('a node whose disk fails to sync ends itself, and comes back', async () => 
   expect(readFileSync(cluster.node(leader).logFile, 'utf8')).toContain(
     'The node ends on an error of its disk',
   );
-  await untilWhole();
+  await untilHealthy();
 });
 
 test('a paused leader is replaced, and comes back', async () => {
   const leader = (await partition())?.leader ?? 0;
   cluster.node(leader).pause();
   await untilLedElsewhere(leader);
-  await untilWhole();
+  await untilHealthy();
 });

@@ -3,7 +3,7 @@ import { json, Odradek, string } from 'odradek';
 import { FlightMap } from './map.js';
 
 const TOPIC = 'flights';
-const { bootstrap, speed } = await fetch('config.json').then((answer) => answer.json());
+const { bootstrap, speed } = await fetch('config.json').then((response) => response.json());
 const client = new Odradek({ bootstrap, clientId: 'live-flights' });
 const admin = client.admin();
 const map = await FlightMap.open(document.querySelector('#map'), speed);

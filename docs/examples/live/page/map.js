@@ -25,7 +25,7 @@ const project = (point) =>
 export class FlightMap {
   static async open(canvas, speed) {
     const [topology, airports] = await Promise.all(
-      ['us.json', 'airports.json'].map((file) => fetch(file).then((answer) => answer.json())),
+      ['us.json', 'airports.json'].map((file) => fetch(file).then((response) => response.json())),
     );
     return new FlightMap(canvas, speed, statesOf(topology), airports);
   }
