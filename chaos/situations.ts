@@ -5,32 +5,33 @@ import type { OdradekNode } from '../src/server/odradek-node.ts';
 import type { ClusterNode, SimCluster } from './cluster/sim-cluster.ts';
 import type { Coverage } from './coverage.ts';
 import type { Invariant } from './invariants/invariant.ts';
+import { LOG_MESSAGE } from './log-messages.ts';
 import type { SimLogLine } from './sim/timeline.ts';
 
 /** Maps log messages to the situations that they indicate. */
 const SITUATION_BY_MESSAGE: Readonly<Record<string, string>> = {
-  'Elected leader of the metadata quorum': 'election of the quorum',
-  'Truncating a branch that was never committed': 'truncation of the quorum log',
-  'Cut a torn tail off the quorum log': 'torn tail of the quorum log',
-  'Sending a snapshot': 'snapshot sent',
-  'Installing a snapshot': 'snapshot installed',
-  'Saved a snapshot': 'snapshot saved',
-  'Starting over at the log start of the leader': 'replica reset to the log start of the leader',
-  'Cutting off the torn tail of a log': 'torn tail of a partition log',
-  'The log is corrupt and stands down': 'corrupt partition log detected',
-  'Rebuilding the replica': 'replica rebuilt',
-  'Fenced: this broker serves no partition': 'broker fenced',
-  'Rebalanced a group': 'rebalance of a group',
-  'Group member removed': 'member evicted',
-  'The disk is full, appends are refused': 'full disk',
-  'The disk has room again, appends are taken': 'full disk with room again',
-  'The disk failed; the process ends': 'node exited on a disk error',
-  'Retention removes segments': 'retention removed segments',
-  'Compacted a log': 'log compacted',
-  'Changing the voters': 'voters changed by an administrator',
-  'Handing leadership over: this node is no voter any more': 'removed leader handed over',
-  'Adding a voter in place of one whose disk was wiped': 'wiped voter replaced',
-  'Got no answer to ISR changes, will send them again': 'ISR change without a response',
+  [LOG_MESSAGE.elected]: 'election of the quorum',
+  [LOG_MESSAGE.raftTruncated]: 'truncation of the quorum log',
+  [LOG_MESSAGE.raftTornTail]: 'torn tail of the quorum log',
+  [LOG_MESSAGE.sendingSnapshot]: 'snapshot sent',
+  [LOG_MESSAGE.installingSnapshot]: 'snapshot installed',
+  [LOG_MESSAGE.snapshotSaved]: 'snapshot saved',
+  [LOG_MESSAGE.replicaReset]: 'replica reset to the log start of the leader',
+  [LOG_MESSAGE.logTornTail]: 'torn tail of a partition log',
+  [LOG_MESSAGE.logCorrupt]: 'corrupt partition log detected',
+  [LOG_MESSAGE.rebuildingReplica]: 'replica rebuilt',
+  [LOG_MESSAGE.fenced]: 'broker fenced',
+  [LOG_MESSAGE.rebalanced]: 'rebalance of a group',
+  [LOG_MESSAGE.memberRemoved]: 'member evicted',
+  [LOG_MESSAGE.diskFull]: 'full disk',
+  [LOG_MESSAGE.diskHasSpace]: 'full disk with room again',
+  [LOG_MESSAGE.diskFailed]: 'node exited on a disk error',
+  [LOG_MESSAGE.retention]: 'retention removed segments',
+  [LOG_MESSAGE.compacted]: 'log compacted',
+  [LOG_MESSAGE.changingVoters]: 'voters changed by an administrator',
+  [LOG_MESSAGE.removalTransfer]: 'removed leader handed over',
+  [LOG_MESSAGE.replacingVoter]: 'wiped voter replaced',
+  [LOG_MESSAGE.isrChangeRetried]: 'ISR change without a response',
 };
 
 /** The situations that random plans must reach for the coverage check to pass. */
@@ -175,23 +176,23 @@ export class Situations implements Invariant {
     if (situation !== undefined) this.#note(situation);
     const details = fields as Readonly<Record<string, unknown>>;
     switch (message) {
-      case 'Sending a snapshot':
+      case LOG_MESSAGE.sendingSnapshot:
         this.#installing.set(`n${details.to}`, this.#cluster.world.nowMs);
         break;
-      case 'Elected leader of the metadata quorum':
+      case LOG_MESSAGE.elected:
         this.#duringInstall();
         if (this.#isMixed()) this.#note('election of the quorum among two releases');
         break;
-      case 'Raised the catalogue level: every node can read it':
+      case LOG_MESSAGE.featureLevelRaised:
         // Without topics, this is the bootstrap of the cluster and not an upgrade.
         if (this.#image().topics.size > 0) this.#note('rolling upgrade completed');
         break;
-      case 'Installing a snapshot':
+      case LOG_MESSAGE.installingSnapshot:
         this.#installing.delete(node);
         // Too rare to be required: `make sim SCENARIO=upgrades` reaches it in one of twenty runs.
         if (this.#isMixed()) this.#note('snapshot installed among two releases');
         break;
-      case 'Truncating to the log of the leader': {
+      case LOG_MESSAGE.truncatingToLeader: {
         const { offset, logEndOffset, diverging } = details as {
           offset: number;
           logEndOffset: number;
@@ -201,7 +202,7 @@ export class Situations implements Invariant {
         if (diverging && diverging.epoch >= 0) this.#note('logs that diverge (KIP-101)');
         break;
       }
-      case 'Rebalanced a group':
+      case LOG_MESSAGE.rebalanced:
         this.#rebalanceMs = this.#cluster.world.nowMs;
         this.#duringFailover();
         break;

@@ -6,6 +6,7 @@ import {
 } from '../../src/protocol/messages/broker-heartbeat.ts';
 import type { OdradekNode } from '../../src/server/odradek-node.ts';
 import type { ClusterNode, SimCluster } from '../cluster/sim-cluster.ts';
+import { LOG_MESSAGE } from '../log-messages.ts';
 import type { SimLogLine } from '../sim/timeline.ts';
 import type { Invariant } from './invariant.ts';
 import type { RunningTime } from './running-time.ts';
@@ -45,7 +46,7 @@ export class BrokerSessionsWatch implements Invariant {
     this.#cluster = cluster;
     this.#time = time;
     cluster.world.onLogLine.push((line) => {
-      if (line.message === 'Fenced a broker') guard(() => this.#fenced(line));
+      if (line.message === LOG_MESSAGE.brokerFenced) guard(() => this.#fenced(line));
     });
   }
 
@@ -127,7 +128,7 @@ export class BrokerSessionsWatch implements Invariant {
     if (!member?.node || !leadership) return;
     const key = keyOf(brokerId, brokerEpoch);
     leadership.fenced.add(key);
-    if (reason !== 'no heartbeats') return;
+    if (reason !== LOG_MESSAGE.sessionExpiredReason) return;
     const { raft, config } = member.node;
     const heardMs = leadership.heardMs.get(key);
     const silentMs = this.#time.of(member) - (heardMs ?? leadership.sinceMs);

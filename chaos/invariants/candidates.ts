@@ -1,5 +1,6 @@
 import type { MetadataImage } from '../../src/metadata/image.ts';
 import type { SimCluster } from '../cluster/sim-cluster.ts';
+import { LOG_MESSAGE } from '../log-messages.ts';
 import type { SimLogLine } from '../sim/timeline.ts';
 import type { Invariant } from './invariant.ts';
 import type { RunningTime } from './running-time.ts';
@@ -24,7 +25,7 @@ export class Candidates implements Invariant {
     this.#cluster = cluster;
     this.#time = time;
     cluster.world.onLogLine.push((line) => {
-      if (line.message === 'Standing for election') guard(() => this.#stands(line));
+      if (line.message === LOG_MESSAGE.electionStarted) guard(() => this.#stands(line));
     });
   }
 

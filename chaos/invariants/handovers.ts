@@ -1,5 +1,6 @@
 import type { OdradekNode } from '../../src/server/odradek-node.ts';
 import type { ClusterNode, SimCluster } from '../cluster/sim-cluster.ts';
+import { LOG_MESSAGE } from '../log-messages.ts';
 import type { Plan } from '../plans/plan.ts';
 import type { Incarnation } from '../sim/event.ts';
 import type { SimLogLine } from '../sim/timeline.ts';
@@ -40,9 +41,8 @@ export class Handovers implements Invariant {
 
   #onLine({ node, message, atMs }: SimLogLine): void {
     if (!this.#isCalm) return;
-    if (message === 'Handing leadership over: this node stops')
-      this.#asked.set(node, this.#others(node, atMs));
-    if (message !== 'Resigning without a successor: none took over in time') return;
+    if (message === LOG_MESSAGE.shutdownTransfer) this.#asked.set(node, this.#others(node, atMs));
+    if (message !== LOG_MESSAGE.transferFailed) return;
     const asked = this.#asked.get(node) ?? [];
     const voters = this.#cluster.nodes.find(({ machine }) => machine.name === node)?.node?.raft.voters ?? [];
     if (asked.length === voters.length - 1 && asked.every(({ alive }) => alive))

@@ -3,7 +3,7 @@
  * selects bugs by name. `DOCS=file` also writes each result to a Markdown table in that file. The exit code
  * is 1 if a bug was not caught.
  */
-import { readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
 import { PLANTED_BUGS } from './bugs/index.ts';
@@ -43,5 +43,6 @@ process.exit(escaped.length > 0 ? 1 : 0);
 
 function document(row: Row): void {
   if (values.docs === undefined) return;
-  writeFileSync(values.docs, withRows(readFileSync(values.docs, 'utf8'), [row], PLANTED_BUGS));
+  const text = existsSync(values.docs) ? readFileSync(values.docs, 'utf8') : '';
+  writeFileSync(values.docs, withRows(text, [row], PLANTED_BUGS));
 }

@@ -29,9 +29,9 @@ export function withRows(text: string, rows: readonly Row[], all: readonly Plant
     const row = rows.find((each) => each.bug === bug);
     return row ? [lineOf(row)] : known.filter((line) => line.startsWith(`| ${bug.name} | `));
   });
-  return text.replace(TABLE, () =>
-    ['<!-- planted -->', ...HEADING, ...lines, '<!-- /planted -->'].join('\n'),
-  );
+  const updated = ['<!-- planted -->', ...HEADING, ...lines, '<!-- /planted -->'].join('\n');
+  if (table !== '') return text.replace(TABLE, () => updated);
+  return text === '' ? `${updated}\n` : `${text.trimEnd()}\n\n${updated}\n`;
 }
 
 function lineOf({ bug, seeds, message }: Row): string {

@@ -40,3 +40,12 @@ test('of what waits and of histories it says what', () => {
     '| liveness: the cluster did not start |',
   );
 });
+
+test.each(['', '# Results\n\n'])('a table is added once to a file that has none (%j)', (text) => {
+  if (!first) throw new Error('there are too few bugs');
+  const rows = [{ bug: first, seeds: 1, message: 'crash: boom' }];
+  const written = withRows(text, rows, PLANTED_BUGS);
+  expect(written.startsWith(`${text}<!-- planted -->`)).toBe(true);
+  expect(written).toContain(`| ${first.name} |`);
+  expect(withRows(written, rows, PLANTED_BUGS)).toBe(written);
+});

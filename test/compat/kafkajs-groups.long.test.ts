@@ -59,7 +59,7 @@ const committedOf = async (groupId: string, topic: string, resolveOffsets = fals
 };
 const all = (offset: string): string[] => new Array(PARTITIONS).fill(offset);
 
-test('its members share partitions, seek, pause, and leave during a rebalance', async () => {
+test('kafkajs members share partitions, seek, and leave during a rebalance', async () => {
   await topicWithRecords('shared');
   const read: string[] = [];
   const first = await join('g', 'shared', read);
@@ -68,13 +68,7 @@ test('its members share partitions, seek, pause, and leave during a rebalance', 
   await until(() => read.length === RECORDS + 2);
   expect(read.slice(RECORDS)).toEqual(['0@8', '0@9']);
 
-  first.pause([{ topic: 'shared' }]);
-  // A fetch that is under way still gives its records.
-  await sleep(500);
   await write('shared');
-  await sleep(500);
-  expect(read).toHaveLength(RECORDS + 2);
-  first.resume([{ topic: 'shared' }]);
   await until(() => read.length === 2 * RECORDS + 2);
 
   const second = join('g', 'shared', read);
@@ -88,6 +82,34 @@ test('its members share partitions, seek, pause, and leave during a rebalance', 
   await until(() => new Set(read).size === 3 * RECORDS);
   await (await second).disconnect();
   expect(await committedOf('g', 'shared')).toEqual(all(`${3 * EACH}`));
+}, 60_000);
+
+test('a paused partition delivers no records until it is resumed', async () => {
+  const topic = 'paused';
+  // Both partitions are on one broker, so every fetch would cover both if neither were paused.
+  const replicaAssignment = [0, 1].map((partition) => ({ partition, replicas: [1] }));
+  await admin.createTopics({ topics: [{ topic, replicaAssignment }] });
+  await using producer = cluster.client.producer();
+  const read: string[] = [];
+  const consumer = await join(topic, topic, read);
+  const roundTrip = async (partition: number) => {
+    const { offset } = await producer.send({ topic, partition, value: 'marker' });
+    await until(() => read.includes(`${partition}@${offset}`));
+  };
+  await roundTrip(0);
+
+  consumer.pause([{ topic, partitions: [0] }]);
+  // Complete the fetch that was sent before the pause.
+  await roundTrip(1);
+  await producer.send({ topic, partition: 0, value: 'held back' });
+  // The second marker shows that the whole response with the first one has been processed.
+  await roundTrip(1);
+  await roundTrip(1);
+  expect(read).toEqual(['0@0', '1@0', '1@1', '1@2']);
+
+  consumer.resume([{ topic, partitions: [0] }]);
+  await until(() => read.includes('0@1'));
+  await consumer.disconnect();
 }, 60_000);
 
 test('its admin looks after groups and their offsets', async () => {

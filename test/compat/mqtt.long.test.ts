@@ -49,7 +49,7 @@ test.skipIf(!hasMosquitto)(
     const startGateway = () => start(process.execPath, ['docs/examples/mqtt-gateway.mjs'], env);
     const gateway = await startGateway();
 
-    const page = readFileSync(join(root, 'docs/devices.md'), 'utf8');
+    const page = readFileSync(join(root, 'docs/guides/mqtt.md'), 'utf8');
     const [, bridge = ''] = /^```conf\n(connection .*?)^```$/ms.exec(page) ?? [];
     const listener = `listener ${devicesPort} 127.0.0.1\nallow_anonymous true\n`;
     writeFileSync(join(dir, 'conf'), listener + bridge.replace(/(?<=127.0.0.1:)\d+/, gatewayPort));

@@ -20,7 +20,7 @@ const hasOmkafka = spawnSync('sh', ['-c', check]).status === 0;
 
 /** The action of the documentation, for these brokers and this folder. */
 function documentedAction(kafka: string, dir: string): string {
-  const page = readFileSync(resolve(import.meta.dirname, '../../docs/devices.md'), 'utf8');
+  const page = readFileSync(resolve(import.meta.dirname, '../../docs/guides/rsyslog.md'), 'utf8');
   const [, action] = /^```rsyslog\n(.*?)^```$/ms.exec(page) ?? [];
   const brokers = kafka.split(',').map((broker) => JSON.stringify(broker));
   return (action ?? '').replace(/broker=\[.*?\]/, `broker=[${brokers}]`).replace('/var/spool/rsyslog', dir);

@@ -1,6 +1,7 @@
 /** Kafka Streams counts exactly once, while its process and the brokers are killed. */
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { LOG_MESSAGE } from '../../chaos/log-messages.ts';
 import { hasJava, kafkaClassPath } from './kafka-jars.ts';
 import { countsOf, type JobOptions, StreamJob } from './stream-job.ts';
 import { type CompatCluster, startCluster } from './support.ts';
@@ -33,7 +34,7 @@ describe.skipIf(!hasJava)('Kafka Streams (needs java and maven)', () => {
   /** Resolves once every node has compacted the changelog, so that a restarted application restores its state from what is left. */
   async function untilCompacted(): Promise<void> {
     const isCompacted = ({ logFile }: { readonly logFile: string }) =>
-      readFileSync(logFile, 'utf8').includes('Compacted a log');
+      readFileSync(logFile, 'utf8').includes(LOG_MESSAGE.compacted);
     await expect.poll(() => cluster.local.nodes.every(isCompacted), { timeout: 120_000 }).toBe(true);
   }
 

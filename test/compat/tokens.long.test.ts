@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { LOG_MESSAGE } from '../../chaos/log-messages.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 import { FakeLogger } from '../coordinator/support/fakes.ts';
 import { AUDIENCE, Issuer } from '../server/support/issuer.ts';
@@ -48,7 +49,7 @@ async function written(): Promise<number> {
 function loginsOfOne(sinceLine: number): number {
   const remotes = logger.lines
     .slice(sinceLine)
-    .filter(({ message }) => message === 'A caller logged in')
+    .filter(({ message }) => message === LOG_MESSAGE.authenticated)
     .map(({ fields }) => (fields as { remote: string }).remote);
   return Math.max(...remotes.map((remote) => remotes.filter((other) => other === remote).length));
 }

@@ -2,11 +2,13 @@
 import { readFileSync } from 'node:fs';
 import type { Settings } from './properties.ts';
 
+const GUIDES = ['docs/guides/kafka-connect.md', 'docs/guides/migrate-from-kafka.md'];
+
 /** The text of a file, which stands below its name. */
 export function documentedFile(name: string): string {
-  const page = readFileSync('docs/connect.md', 'utf8');
+  const page = GUIDES.map((path) => readFileSync(path, 'utf8')).join('\n');
   const [, text] = new RegExp(`^\`${name}\`:\n\n\`\`\`\\w+\n([^]*?)^\`\`\``, 'm').exec(page) ?? [];
-  if (text === undefined) throw new Error(`docs/connect.md has no ${name}`);
+  if (text === undefined) throw new Error(`${name} is not listed in ${GUIDES.join(' or ')}`);
   return text;
 }
 

@@ -4,9 +4,9 @@ import { expect, test } from 'vitest';
 import { resolveConfig } from '../../src/server/config-sources.ts';
 import { readConfigFile, root } from './support.ts';
 
-const page = readFileSync(join(root, 'docs/operations.md'), 'utf8');
+const page = readFileSync(join(root, 'docs/operations/install.md'), 'utf8');
 
-test('each node.yaml of docs/operations.md is a valid configuration', () => {
+test('each node.yaml of docs/operations/install.md is a valid configuration', () => {
   const files = [...page.matchAll(/^```yaml\n(nodeId: [^`]+)```$/gm)].map(([, text = '']) => text);
   expect(files).toHaveLength(2);
   for (const text of files) resolveConfig({ file: { name: 'node.yaml', text }, env: { HOME: '/home/k' } });

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { SimCluster } from '../../chaos/cluster/sim-cluster.ts';
+import { LOG_MESSAGE } from '../../chaos/log-messages.ts';
 import type { SimNode } from '../../chaos/sim/node.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
@@ -162,7 +163,9 @@ describe.each(FORMATS)('%s', (name) => {
     ];
     expect(names.sort()).toEqual([...written, ...others].sort());
     // A replica that does not open is copied anew, which no client would notice.
-    expect(world.log.filter(({ message }) => message.includes('corrupt'))).toEqual([]);
+    expect(
+      world.log.filter(({ message }) => message === LOG_MESSAGE.logCorrupt || /corrupt/i.test(message)),
+    ).toEqual([]);
   });
 
   test('goes on where it was: a retry is recognized, and new records come behind the old', async () => {

@@ -39,9 +39,10 @@ export class Nemesis {
   }
 
   /** @throws Stuck, NodeEnded */
-  async run(untilMs: number): Promise<void> {
+  async run(untilMs: number, coversAllFaults: boolean): Promise<void> {
     await untilConverged(this.#world, CONVERGENCE_TIMEOUT_MS);
-    while (performance.now() < untilMs) await this.#step(this.#next());
+    while (performance.now() < untilMs || (coversAllFaults && this.#firstRound.length > 0))
+      await this.#step(this.#next());
   }
 
   #next(): Fault[] {

@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Odradek } from '../../../src/client/node.ts';
 import { checkHistory } from '../../checker/checker.ts';
+import { LOG_MESSAGE } from '../../log-messages.ts';
 import { Prng } from '../../sim/prng.ts';
 import { Recorder } from '../../workloads/recorder.ts';
 import { Clients } from '../clients/clients.ts';
@@ -17,6 +18,8 @@ export interface ChaosOptions {
   readonly dir: string;
   readonly seed: number;
   readonly forMs: number;
+  /** Keeps running after `forMs` until every supported fault has been injected once. */
+  readonly coversAllFaults?: boolean;
   /** Selects the faults whose names contain this text. A leading `!` inverts the selection. */
   readonly only?: string | undefined;
   readonly say: (line: string) => void;
@@ -110,7 +113,7 @@ export async function runChaos(o: ChaosOptions): Promise<ChaosResult> {
 async function injectFaults(
   world: World,
   random: Prng,
-  { forMs, only = '', say }: ChaosOptions,
+  { forMs, coversAllFaults = false, only = '', say }: ChaosOptions,
 ): Promise<Pick<ChaosResult, 'steps' | 'missing'>> {
   const { cluster, clients } = world;
   const wanted = FAULTS.filter(({ name }) => only.startsWith('!') !== name.includes(only.replace('!', '')));
@@ -124,7 +127,7 @@ async function injectFaults(
   );
   const possible = wanted.filter((fault) => !missing.has(fault));
   const nemesis = new Nemesis(world, random, possible, say);
-  await nemesis.run(performance.now() + forMs);
+  await nemesis.run(performance.now() + forMs, coversAllFaults);
   say('the faults are over');
   await cluster.heal();
   await untilConverged(world, CONVERGENCE_TIMEOUT_MS);
@@ -157,7 +160,7 @@ async function judge(world: World, recorder: Recorder): Promise<void> {
   const broken = world.cluster.nodes.flatMap(({ id, logFile }) =>
     readFileSync(logFile, 'utf8')
       .split('\n')
-      .filter((line) => line.includes('The node crashes on a broken invariant'))
+      .filter((line) => line.includes(LOG_MESSAGE.crashed))
       .map((line) => `node ${id}: ${line}`),
   );
   if (broken.length > 0) throw new ChaosFailure('crash', broken.join('\n'));

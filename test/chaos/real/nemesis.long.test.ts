@@ -8,7 +8,6 @@ import { type ChaosResult, runChaos } from '../../../chaos/real/nemesis/run.ts';
 const MINUTES = 5;
 const TIMEOUT_MS = 900_000;
 
-let result: ChaosResult | undefined;
 /** Of a run that has not ended by itself, since its time is over. */
 let end: (() => Promise<void>) | undefined;
 afterAll(() => end?.());
@@ -18,32 +17,31 @@ test(
   async () => {
     const dir = mkdtempSync(join(tmpdir(), 'odradek-chaos-'));
     const said: string[] = [];
+    let result: ChaosResult;
     try {
       result = await runChaos({
         dir,
         seed: 1,
         forMs: MINUTES * 60_000,
+        coversAllFaults: true,
         say: (line) => said.push(line),
         onStarted: (endCluster) => {
           end = endCluster;
         },
       });
     } catch (cause) {
-      const repeat = `logs and data: ${dir}; do the same again with: make chaos MINUTES=${MINUTES} SEED=1`;
+      const repeat = `logs and data: ${dir}; rerun with: make chaos MINUTES=${MINUTES} SEED=1`;
       throw new Error([...said.slice(-10), String(cause), repeat].join('\n'), { cause });
     } finally {
       end = undefined;
     }
-    expect(result.acknowledged).toBeGreaterThan(0);
+    const { acknowledged, steps, missing } = result;
+    for (const [{ name }, reason] of missing) console.warn(`not injected: ${name}: ${reason}`);
+    const injected = new Set(steps.flatMap(({ faults }) => faults));
+    const omitted = FAULTS.filter((fault) => !injected.has(fault) && !missing.has(fault));
+    expect(omitted.map(({ name }) => name)).toEqual([]);
+    expect(acknowledged).toBeGreaterThan(0);
     rmSync(dir, { recursive: true, force: true });
   },
   TIMEOUT_MS,
 );
-
-for (const fault of FAULTS) {
-  test(fault.name, ({ skip }) => {
-    if (!result) return skip('the run failed');
-    skip(result.missing.has(fault), result.missing.get(fault));
-    skip(!result.steps.some(({ faults }) => faults.includes(fault)), 'the time was over');
-  });
-}

@@ -1,7 +1,8 @@
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { LOG_MESSAGE } from '../../../chaos/log-messages.ts';
 import { RealCluster } from '../../../chaos/real/nemesis/real-cluster.ts';
 import type { Odradek, Producer } from '../../../src/client/node.ts';
 
@@ -41,15 +42,26 @@ async function untilHealthy(): Promise<void> {
   while ((await partition())?.isr.length !== 3) await producer.send({ topic: TOPIC, value: 'more' });
 }
 
-test('a killed leader is refused through the proxies, so that others lead at once', async () => {
-  const leader = (await partition())?.leader;
-  const startedMs = performance.now();
-  await cluster.node(leader ?? 0).kill();
-  expect(await untilLedElsewhere(leader)).not.toBe(leader);
-  // Far less than the session of a broker, which nobody has to wait out.
-  expect(performance.now() - startedMs).toBeLessThan(2500);
-  await untilHealthy();
-});
+test('a killed leader is replaced without waiting for its session to expire', async () => {
+  // The session outlasts the test, so only refused connections can reveal that the leader is dead.
+  const settings = ['limits.brokerSessionTimeoutMs=600000'];
+  const patient = await RealCluster.start({ dir: join(dir, 'long-session'), settings });
+  onTestFinished(() => patient.end());
+  await using writer = await patient.client('writer');
+  const admin = writer.admin();
+  await admin.createTopic({ name: TOPIC, partitions: 3, replicationFactor: 3 });
+  const partitions = async () => (await admin.describeTopics([TOPIC]))[0]?.partitions ?? [];
+  // Spare the controller, whose death a Raft election would reveal anyway.
+  const { controllerId } = await admin.describeCluster();
+  const target = (await partitions()).find(({ leader }) => leader !== controllerId);
+  if (target?.leader === undefined) throw new Error('the controller leads every partition');
+  const sender = writer.producer({ lingerMs: 0, deliveryTimeoutMs: 20_000 });
+  const send = () => sender.send({ topic: TOPIC, partition: target.partition, value: 'record' });
+
+  await send();
+  await patient.node(target.leader).kill();
+  await expect(send()).resolves.toMatchObject({ offset: 1 });
+}, 90_000);
 
 test('a leader that is cut off from everybody is replaced, and comes back', async () => {
   const leader = (await partition())?.leader;
@@ -71,9 +83,7 @@ test('a node whose disk fails to sync ends itself, and comes back', async () => 
   const leader = (await partition())?.leader ?? 0;
   cluster.node(leader).setDisk([{ operation: 'sync', path: '.', chance: 1, error: 'EIO' }]);
   while (cluster.node(leader).isRunning) await producer.send({ topic: TOPIC, value: 'more' });
-  expect(readFileSync(cluster.node(leader).logFile, 'utf8')).toContain(
-    'The node ends on an error of its disk',
-  );
+  expect(readFileSync(cluster.node(leader).logFile, 'utf8')).toContain(LOG_MESSAGE.diskErrorExit);
   await untilHealthy();
 });
 

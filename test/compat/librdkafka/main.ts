@@ -11,7 +11,7 @@ import { differences, isForOtherScenario, type Outcome, readTable } from './outc
 import { LOGS, NODE_SETTINGS, runNumber, type Scenario } from './runner.ts';
 import { builtSuite, kafkaScripts } from './suite.ts';
 
-const TABLE = 'docs/protocol.md';
+const TABLE = 'docs/internals/protocol.md';
 /** Most tests wait most of the time. */
 const CONCURRENT = 5;
 /** Ten minutes for the first of them, so it begins at once. */

@@ -1,0 +1,38 @@
+/**
+ * The log messages that invariants, coverage counters and tests match on. A reworded message would silently
+ * disable its check, so `test/chaos/log-messages.test.ts` verifies that each still occurs in `src/`.
+ */
+export const LOG_MESSAGE = {
+  brokerFenced: 'Fenced a broker',
+  sessionExpiredReason: 'no heartbeats',
+  electionStarted: 'Standing for election',
+  shutdownTransfer: 'Handing leadership over: this node stops',
+  transferFailed: 'Resigning without a successor: none took over in time',
+  crashed: 'The node crashes on a broken invariant',
+  featureLevelRaised: 'Raised the catalogue level: every node can read it',
+  truncatingToLeader: 'Truncating to the log of the leader',
+  diskErrorExit: 'The node ends on an error of its disk',
+  authenticated: 'A caller logged in',
+  elected: 'Elected leader of the metadata quorum',
+  raftTruncated: 'Truncating a branch that was never committed',
+  raftTornTail: 'Cut a torn tail off the quorum log',
+  sendingSnapshot: 'Sending a snapshot',
+  installingSnapshot: 'Installing a snapshot',
+  snapshotSaved: 'Saved a snapshot',
+  replicaReset: 'Starting over at the log start of the leader',
+  logTornTail: 'Cutting off the torn tail of a log',
+  logCorrupt: 'The log is corrupt and stands down',
+  rebuildingReplica: 'Rebuilding the replica',
+  fenced: 'Fenced: this broker serves no partition',
+  rebalanced: 'Rebalanced a group',
+  memberRemoved: 'Group member removed',
+  diskFull: 'The disk is full, appends are refused',
+  diskHasSpace: 'The disk has room again, appends are taken',
+  diskFailed: 'The disk failed; the process ends',
+  retention: 'Retention removes segments',
+  compacted: 'Compacted a log',
+  changingVoters: 'Changing the voters',
+  removalTransfer: 'Handing leadership over: this node is no voter any more',
+  replacingVoter: 'Adding a voter in place of one whose disk was wiped',
+  isrChangeRetried: 'Got no answer to ISR changes, will send them again',
+} as const;
