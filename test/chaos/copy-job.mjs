@@ -17,7 +17,7 @@ for (;;) {
     });
   } catch (error) {
     if (['TRANSACTION_FENCED', 'TRANSACTION_UNFINISHED'].includes(error.code)) throw error;
-    // It was aborted: read on from the committed positions.
+    // The transaction was aborted, so rewind to the committed offsets.
     await consumer.unsubscribe();
     consumer.subscribe('in');
   }

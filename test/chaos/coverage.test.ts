@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { Coverage, RunsCovered } from '../../chaos/coverage.ts';
 
-test('a run counts how often, runs count in how many of them', () => {
+test('one run counts occurrences, and the aggregate counts runs', () => {
   const run = new Coverage();
   run.note('fault', 'kill');
   run.note('fault', 'kill');
@@ -15,7 +15,7 @@ test('a run counts how often, runs count in how many of them', () => {
   expect(covered.reached).toEqual({ 'fault: kill': 2, 'situation: ISR of one': 2 });
 });
 
-test('what never happened is told by its name', () => {
+test('reports the keys that no run reached', () => {
   const covered = new RunsCovered();
   covered.merge(200, { 'fault: kill': 100 });
   const expected = ['fault: kill', 'fault: pause'];

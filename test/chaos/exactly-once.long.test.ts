@@ -12,7 +12,7 @@ const BATCH = 1_000;
 
 let cluster: CompatCluster;
 const jobs = new Map<string, ChildProcess>();
-/** The jobs that ended by themselves. */
+/** The jobs that exited unexpectedly. */
 const ended: string[] = [];
 beforeAll(async () => {
   cluster = await startCluster();
@@ -47,7 +47,7 @@ async function restart(node: Awaited<ReturnType<typeof leaderOf>>): Promise<void
   await cluster.local.start(node.id);
 }
 
-test('the copy equals the original, whoever is killed', async () => {
+test('the copy equals the original although jobs and nodes are killed', async () => {
   const producer = cluster.client.producer();
   const reader = cluster.client.consumer({
     value: string,
@@ -55,7 +55,7 @@ test('the copy equals the original, whoever is killed', async () => {
     autoOffsetReset: 'earliest',
   });
   await reader.assign(PARTITIONS.map((partition) => ({ topic: 'out', partition })));
-  /** Each partition of the original has the numbers from 0 on, so the next one of its copy is the number of those before it. */
+  /** Each source partition counts up from 0, so the next expected value equals the number of records copied. */
   let written = 0;
   const copied = PARTITIONS.map(() => 0);
   const copiedInAll = () => copied.reduce((sum, count) => sum + count);

@@ -15,7 +15,7 @@ const DOCS = `before
 
 after`;
 
-test('a row is written in its place, beside those of other hunts', () => {
+test('a new row is inserted in order, and rows of earlier runs are kept', () => {
   if (!second) throw new Error('there are too few bugs');
   const message = 'safety: seed 7, at 1234 virtual ms: InvariantViolation: double vote: 3 voted for 1 | 2';
   const text = withRows(DOCS, [{ bug: second, seeds: 7, message }], PLANTED_BUGS);
@@ -25,7 +25,7 @@ test('a row is written in its place, beside those of other hunts', () => {
   expect([text.startsWith('before\n\n'), text.endsWith('\n\nafter')]).toEqual([true, true]);
 });
 
-test('of what waits and of histories it says what', () => {
+test('a row shows the first reason of a liveness failure or anomaly', () => {
   if (!second) throw new Error('there are too few bugs');
   const line = (message: string) =>
     withRows(DOCS, [{ bug: second, seeds: 7, message }], [second]).split('\n')[5];

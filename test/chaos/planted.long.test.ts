@@ -3,15 +3,15 @@ import { PLANTED_BUGS } from '../../chaos/planted/bugs/index.ts';
 import { hunt } from '../../chaos/planted/hunt.ts';
 
 const TIMEOUT_MS = 900_000;
-/** Those that may take more seeds are hunted by `make planted` alone. */
+/** Bugs that may need more seeds are run only by `make planted`. */
 const SEEDS_MAX = 50;
-/** CI hunts a fixed sample, such as every third bug. */
+/** CI runs a fixed sample, such as every third bug. */
 const EVERY = Number(process.env.PLANTED_EVERY ?? 1);
 const quick = PLANTED_BUGS.filter(({ seedsMax }) => seedsMax <= SEEDS_MAX).filter(
   (_, at) => at % EVERY === 0,
 );
 
-/** Each test is a process of its own, and one at a time: tests of real clusters beside them have deadlines. */
+/** The simulator processes run one at a time, so that concurrent tests on real clusters meet their deadlines. */
 describe('planted bugs are caught', () => {
   test.each(quick)('$name ($row)', { timeout: TIMEOUT_MS }, async (bug) => {
     const { isCaught, seeds, message } = await hunt(bug);

@@ -6,7 +6,7 @@ const { MODEL_SEED, MODEL_RUNS, MODEL_MINUTES, MODEL_PATH, MODEL_REPLAY } = env;
 const timeLimitMs = MODEL_MINUTES ? Number(MODEL_MINUTES) * 60_000 : 45_000;
 
 test(
-  'real processes: what was promised is kept, whatever is done to the nodes meanwhile',
+  'real processes: the cluster matches the model under random commands and faults',
   async () => {
     const { failure, runs, done } = await checkModel({
       seed: Number(MODEL_SEED || 1),

@@ -2,13 +2,13 @@ import { expect, test } from 'vitest';
 import { planOf } from '../../chaos/plans/scenarios.ts';
 import { shrunkPlan } from '../../chaos/plans/shrink.ts';
 
-/** A seed whose plan has many steps, a kill among them. */
+/** A seed whose plan has many steps, including a kill. */
 const seed = Array.from({ length: 200 }, (_, index) => index).find((each) => {
   const { steps } = planOf(each);
   return steps.length > 8 && steps.some(({ fault }) => fault.kind === 'kill');
 });
 
-test('a plan is shrunk to what it needs to fail', async () => {
+test('a plan is shrunk to the steps that make it fail', async () => {
   if (seed === undefined) throw new Error('no seed has such a plan');
   const tried: string[] = [];
   const smallest = await shrunkPlan(
@@ -25,7 +25,7 @@ test('a plan is shrunk to what it needs to fail', async () => {
   expect(smallest.steps.map(({ fault }) => fault.kind)).toEqual(['kill']);
 });
 
-test('what does not fail stays as it is, and time is bounded', async () => {
+test('a passing plan is unchanged, and shrinking respects its time limit', async () => {
   expect(await shrunkPlan(3, 'any', async () => false, 1000)).toEqual(planOf(3));
   expect(await shrunkPlan(3, 'any', async () => true, -1)).toEqual(planOf(3));
 });

@@ -20,7 +20,7 @@ import org.apache.kafka.common.errors.WakeupException;
 import org.apache.kafka.common.serialization.StringDeserializer;
 
 /**
- * Runs members of consumer groups, each on a thread of its own, as the lines of its standard input say:
+ * Runs members of consumer groups, each on a thread of its own, controlled by commands on stdin:
  *
  *   start NAME TOPIC KEY=VALUE...   starts a consumer with these properties
  *   stop NAME                       closes it
@@ -93,8 +93,8 @@ public final class GroupMembers {
         }
 
         /**
-         * By turns as a call that waits, and as one that does not. The offsets are those of the records: position()
-         * would wait in vain for a partition that is to be revoked before its first record.
+         * Alternates between commitSync and commitAsync. The offsets come from the records, because position()
+         * would block on a partition that is revoked before its first record.
          */
         private void commit(Map<TopicPartition, OffsetAndMetadata> offsets) {
             commits += 1;

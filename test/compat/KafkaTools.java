@@ -9,7 +9,7 @@ import java.util.Arrays;
 import java.util.Map;
 import org.apache.kafka.common.utils.Exit;
 
-/** Runs Apache Kafka's tools one after the other. Reads each as a line, a JSON array of its class and arguments, and answers with a line. */
+/** Runs Apache Kafka's tools in one JVM. Each input line is a JSON array of class and arguments, and gets one result line. */
 public final class KafkaTools {
     private static final PrintStream NOWHERE = new PrintStream(OutputStream.nullOutputStream());
     private static final int RUNNING = -1;
@@ -31,7 +31,7 @@ public final class KafkaTools {
         }
     }
 
-    /** Some tools catch what ends them here, complain, and exit once more: only the first time counts. */
+    /** Some tools catch the exception that replaces exit() and then exit again. Only the first exit counts. */
     private static void exit(int code, String message) {
         if (status == RUNNING) status = code;
         say(NOWHERE);

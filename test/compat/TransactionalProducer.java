@@ -11,14 +11,14 @@ import org.apache.kafka.common.serialization.StringSerializer;
 import org.apache.kafka.common.utils.ProducerIdAndEpoch;
 
 /**
- * A transactional producer: TransactionalProducer BOOTSTRAP TRANSACTIONAL_ID. Its standard input says what to do, and
- * each line is answered with "ok" or the error:
+ * A transactional producer: TransactionalProducer BOOTSTRAP TRANSACTIONAL_ID. It reads commands from stdin and
+ * responds to each with "ok" or the error:
  *
  *   init | begin | commit | abort
  *   send TOPIC PARTITION VALUE
  *   offset GROUP TOPIC PARTITION OFFSET
- *   halt                       ends the process at once
- *   resume PRODUCER_ID EPOCH   goes on with the open transaction of a process that has ended
+ *   halt                       exits immediately
+ *   resume PRODUCER_ID EPOCH   resumes the open transaction of a dead process
  */
 public final class TransactionalProducer {
     public static void main(String[] args) {

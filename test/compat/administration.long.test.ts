@@ -39,7 +39,7 @@ describe.skipIf(!hasJava)("Apache Kafka's tools for administrators (need java an
     ).toContain('Created topic a');
     const described = await topics('--describe', '--topic', 'a');
     expect(described).toMatch(/PartitionCount: 2\tReplicationFactor: 3\tConfigs: .*cleanup.policy=compact/);
-    // Only DescribeTopicPartitions tells of eligible leaders.
+    // Only DescribeTopicPartitions reports eligible leader replicas.
     expect(described.match(/Leader: [123]\tReplicas: [123],[123],[123]\tIsr: \S+\tElr: \t/g)).toHaveLength(2);
     await topics('--alter', '--topic', 'a', '--partitions', '5');
     expect(await topics('--describe', '--topic', 'a')).toContain('PartitionCount: 5');
@@ -48,7 +48,7 @@ describe.skipIf(!hasJava)("Apache Kafka's tools for administrators (need java an
     expect(await topics('--list')).not.toMatch(/^a$/m);
   });
 
-  test('kafka-configs alters topics, shows topics and brokers, and is told that brokers are not altered', async () => {
+  test('kafka-configs alters topics, describes topics and brokers, and cannot alter static broker configs', async () => {
     await cluster.client.admin().createTopic({ name: 'b' });
     const topic = ['--entity-type', 'topics', '--entity-name', 'b'];
     await configs(
@@ -110,7 +110,7 @@ describe.skipIf(!hasJava)("Apache Kafka's tools for administrators (need java an
     await configs('--alter', ...address, '--delete-config', 'connection_creation_rate');
   });
 
-  test('a quota of changes refuses topics to an administrator who is beyond it', async () => {
+  test('topic creation is rejected when the mutation quota is exceeded', async () => {
     const all = ['--entity-type', 'users', '--entity-default'];
     await configs('--alter', ...all, '--add-config', 'controller_mutation_rate=4');
     const create = (topic: string) =>
@@ -137,10 +137,10 @@ describe.skipIf(!hasJava)("Apache Kafka's tools for administrators (need java an
       rmSync(dir, { recursive: true });
     }
     const [topic] = await cluster.client.admin().describeTopics(['f']);
-    const folder = join(cluster.local.node(1).dataDir, 'log', `${topic?.topicId}-0`);
+    const directory = join(cluster.local.node(1).dataDir, 'log', `${topic?.topicId}-0`);
     const dumped = await tools.read(
       'org.apache.kafka.tools.DumpLogSegments',
-      ...['--files', join(folder, '00000000000000000000.log'), '--print-data-log'],
+      ...['--files', join(directory, '00000000000000000000.log'), '--print-data-log'],
     );
     expect(dumped).toMatch(/baseOffset: 2 lastOffset: 2 count: 1 .*compresscodec: none .*isvalid: true/);
     expect(dumped).toMatch(/offset: 2 .*key: k payload: three/);
@@ -197,7 +197,7 @@ describe.skipIf(!hasJava)("Apache Kafka's tools for administrators (need java an
         .toMatch(/Reassignment of partition e-0 is completed.*Clearing broker-level throttles/s);
       expect(await topics('--describe', '--topic', 'e')).toMatch(/Leader: 3\tReplicas: 3,2\t/);
 
-      // The first answer to a follower has less than this, and the throttle lets no second one follow.
+      // Write more than fits in a follower's first fetch response. The throttle blocks the second.
       const value = 'x'.repeat(900_000);
       for (let i = 0; i < 4; i++) await cluster.client.producer().send({ topic: 'e', value });
       const back = ['--reassignment-json-file', to([1])];
@@ -211,14 +211,14 @@ describe.skipIf(!hasJava)("Apache Kafka's tools for administrators (need java an
     }
   });
 
-  test('kafka-topics finds what a dead node leaves under-replicated, and kafka-leader-election leads it back', async () => {
+  test('kafka-topics finds under-replicated partitions, and kafka-leader-election restores the preferred leader', async () => {
     await topics('--create', '--topic', 'd', '--replica-assignment', '3:1:2');
     await cluster.local.node(3).end('kill');
     const under = () => topics('--describe', '--under-replicated-partitions', '--topic', 'd');
     await expect.poll(under, NOT_YET).toMatch(/Partition: 0\tLeader: 1/);
     await cluster.local.start(3);
     await expect.poll(under, NOT_YET).toBe('');
-    // The controller may have been faster, and then there is nothing to elect.
+    // The controller may have elected the preferred leader already.
     await elections('--election-type', 'preferred', '--all-topic-partitions');
     expect(await topics('--describe', '--topic', 'd')).toContain('Leader: 3');
     const again = ['--election-type', 'preferred', '--topic', 'd', '--partition', '0'];

@@ -1,6 +1,6 @@
 /**
- * Clients and servers that only tests need, from PyPI, npm and conda-forge. Each is installed once, into the cache
- * folder of node_modules. What can't be had is undefined, so that tests can be skipped by name.
+ * Installs test-only clients and servers from PyPI, npm and conda-forge into node_modules/.cache. Each
+ * function returns undefined if its package is unavailable, so that tests can be skipped.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs';
@@ -11,21 +11,21 @@ const cache = resolve('node_modules/.cache/odradek');
 const succeeds = (command: string, ...args: string[]): boolean =>
   spawnSync(command, args, { stdio: 'ignore' }).status === 0;
 
-/** Installs into a folder beside and renames it, so that an interrupted run leaves no half-filled folder. */
-function installed(name: string, install: (folder: string) => boolean): string | undefined {
-  const folder = join(cache, name);
-  if (existsSync(folder)) return folder;
-  const fresh = `${folder}.${process.pid}`;
+/** Installs into a temporary directory and renames it, so that an interrupted run leaves no partial install. */
+function installed(name: string, install: (directory: string) => boolean): string | undefined {
+  const directory = join(cache, name);
+  if (existsSync(directory)) return directory;
+  const fresh = `${directory}.${process.pid}`;
   mkdirSync(fresh, { recursive: true });
-  const isWhole = install(fresh);
-  if (isWhole && !existsSync(folder)) renameSync(fresh, folder);
+  const isComplete = install(fresh);
+  if (isComplete && !existsSync(directory)) renameSync(fresh, directory);
   else rmSync(fresh, { recursive: true, force: true });
-  return isWhole ? folder : undefined;
+  return isComplete ? directory : undefined;
 }
 
-/** A `python` that has a package, in a virtual environment of its own. */
+/** Returns the `python` of a virtual environment that has the package installed. */
 export function pythonWith(name: string, version: string, module: string): string | undefined {
-  const folder = installed(`${name}-${version}`, (into) => {
+  const directory = installed(`${name}-${version}`, (into) => {
     const python = join(into, 'bin/python');
     const pip = ['-m', 'pip', 'install', '--quiet', '--disable-pip-version-check'];
     return (
@@ -34,28 +34,31 @@ export function pythonWith(name: string, version: string, module: string): strin
       succeeds(python, '-c', `import ${module}`)
     );
   });
-  return folder && join(folder, 'bin/python');
+  return directory && join(directory, 'bin/python');
 }
 
-/** The folder in which an npm package lies with all that it needs. The scripts of some fetch their native part. */
+/**
+ * Installs an npm package and returns its directory. Some packages need install scripts for their native
+ * addon.
+ */
 export function npmPackage(name: string, version: string, scripts?: 'with scripts'): string | undefined {
-  const folder = installed(`${name.replace('/', '-')}-${version}`, (into) => {
+  const directory = installed(`${name.replace('/', '-')}-${version}`, (into) => {
     const quiet = ['--no-audit', '--no-fund', '--loglevel=error', ...(scripts ? [] : ['--ignore-scripts'])];
     return succeeds('npm', 'install', ...quiet, '--prefix', into, `${name}@${version}`);
   });
-  return folder && join(folder, 'node_modules', name);
+  return directory && join(directory, 'node_modules', name);
 }
 
-/** A program of a package of conda-forge. */
+/** Installs a conda-forge package and returns the path of one of its programs. */
 export function condaProgram(name: string, version: string, program: string): string | undefined {
-  const folder = installed(`${name}-${version}`, (into) => {
+  const directory = installed(`${name}-${version}`, (into) => {
     const quiet = ['--yes', '--quiet', '--no-rc', '--prefix', into];
     return succeeds('micromamba', 'create', ...quiet, '--channel', 'conda-forge', `${name}=${version}`);
   });
-  return folder && join(folder, 'bin', program);
+  return directory && join(directory, 'bin', program);
 }
 
-/** A Node.js of at least this release: the one that runs the tests, or `node24`. */
+/** Returns a Node.js binary of at least this major version: the current one, or `node24`. */
 export function nodeSince(major: number): string | undefined {
   const script = `process.exit(parseInt(process.versions.node) >= ${major} ? 0 : 1)`;
   return [process.execPath, 'node24'].find((command) => succeeds(command, '-e', script));

@@ -1,4 +1,4 @@
-/** Kafka's own clients and tools read what compaction leaves: batches with gaps, and gaps without a batch. */
+/** Kafka's clients and tools read compacted logs, which have offset gaps within and between batches. */
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { Kafka, logLevel } from 'kafkajs';
@@ -14,7 +14,7 @@ const RECORDS = 4000;
 const COMPACTED = { timeout: 60_000, interval: 1000 };
 
 let cluster: CompatCluster;
-/** By key; the others were deleted. */
+/** The latest value of each key that was not deleted. */
 const newest = new Map<string, string>();
 
 beforeAll(async () => {
@@ -39,17 +39,20 @@ beforeAll(async () => {
 }, 60_000);
 afterAll(() => cluster?.stop());
 
-test('the topic shrinks by itself', async () => {
+test('compaction shrinks the topic automatically', async () => {
   const sizeBytes = () => segments().reduce((sum, segment) => sum + segment.sizeBytes, 0);
   await expect.poll(sizeBytes, COMPACTED).toBeLessThan(sizeBytes() / 2);
 }, 90_000);
 
-/** The files of the one partition that there is. */
+/** Returns the segment files of the only partition. */
 function segments(): { readonly path: string; readonly sizeBytes: number }[] {
   const logs = join(cluster.local.node(1).dataDir, 'log');
-  const folder = join(logs, readdirSync(logs).find((name) => name.endsWith('-0')) ?? '');
-  const paths = readdirSync(folder).filter((name) => name.endsWith('.log'));
-  return paths.map((name) => ({ path: join(folder, name), sizeBytes: statSync(join(folder, name)).size }));
+  const directory = join(logs, readdirSync(logs).find((name) => name.endsWith('-0')) ?? '');
+  const paths = readdirSync(directory).filter((name) => name.endsWith('.log'));
+  return paths.map((name) => ({
+    path: join(directory, name),
+    sizeBytes: statSync(join(directory, name)).size,
+  }));
 }
 
 /** The number of records that are left. */

@@ -2,7 +2,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { pythonWith } from './client-packages.ts';
 import { type CompatCluster, run, startCluster } from './support.ts';
 
-// Python's confluent-kafka, and so librdkafka, against three node processes.
+// Tests Python's confluent-kafka, which wraps librdkafka, against three node processes.
 const python = pythonWith('confluent-kafka', '2.16.2', 'confluent_kafka');
 
 let cluster: CompatCluster;
@@ -12,7 +12,7 @@ beforeAll(async () => {
 afterAll(() => cluster?.stop());
 
 test.skipIf(!python).each(['classic', 'consumer'])(
-  'its callbacks tell of commits, and static members keep their partitions (group.protocol=%s)',
+  'callbacks report commits, and static members keep their partitions (group.protocol=%s)',
   async (protocol) => {
     await cluster.client.admin().createTopic({ name: protocol, partitions: 2, replicationFactor: 3 });
     const producer = cluster.client.producer();

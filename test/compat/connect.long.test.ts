@@ -1,4 +1,4 @@
-/** Two workers of Kafka Connect, whose group speaks a protocol of its own, and connectors that copy a file, exactly once. */
+/** Two Kafka Connect workers, which use their own group protocol, copy a file exactly once. */
 import { appendFileSync, existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-/** Kafka's own `kafka-consumer-groups`, unmodified, with the offsets of a group of ours. */
+/** Tests the unmodified `kafka-consumer-groups` tool on a group of Odradek consumers. */
 import { mkdtempSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -28,7 +28,7 @@ describe.skipIf(!hasJava)('kafka-consumer-groups (needs java and maven)', () => 
 
   afterAll(() => cluster.stop());
 
-  /** The rows that the command prints, without the space between their cells. */
+  /** Runs the tool and returns its rows without the column padding. */
   async function groups(...args: string[]): Promise<string[]> {
     const mainClass = 'org.apache.kafka.tools.consumer.group.ConsumerGroupCommand';
     const java = ['-XX:TieredStopAtLevel=1', '-cp', kafkaClassPath(), mainClass];
@@ -46,7 +46,7 @@ describe.skipIf(!hasJava)('kafka-consumer-groups (needs java and maven)', () => 
     expect(described).toContain('g returns 0 1 3 2 - - -');
   });
 
-  test('moves offsets, which our own command line reads from its export too', async () => {
+  test('resets offsets, and the odradek CLI reads its export', async () => {
     const reset = (...args: string[]) => groups('--reset-offsets', '--group', 'g', ...args);
     expect(await reset('--topic', 'orders', '--shift-by', '-2', '--execute')).toContain('g orders 0 1');
     const exported = await reset('--all-topics', '--to-current', '--export', '--dry-run');
@@ -58,7 +58,7 @@ describe.skipIf(!hasJava)('kafka-consumer-groups (needs java and maven)', () => 
     expect(await committed()).toEqual(['orders 1', 'returns 1']);
   });
 
-  test('changes nothing that members use, and deletes the rest', async () => {
+  test('leaves the offsets of active members unchanged, and deletes the rest', async () => {
     const consumer = cluster.client.consumer({ group: 'g' });
     consumer.subscribe('orders');
     while (consumer.assignment().length === 0) await consumer.poll(100);

@@ -11,7 +11,7 @@ import { type CompatCluster, leaderOf, startCluster } from './support.ts';
 const TOPIC = 'shop.public.orders';
 const FETCH_TIMEOUT_MS = 300_000;
 const ROWS = 500;
-/** A trigger writes down which records each change should make. */
+/** A trigger logs the records that each change is expected to produce. */
 const TABLES = `
   create table orders (id serial primary key, amount int not null, note text);
   insert into orders (amount, note) select n, 'snapshot ' || n from generate_series(1, ${ROWS}) n;
@@ -66,7 +66,7 @@ describe.skipIf(!hasJava || !hasPostgres)('Debezium (needs java, maven and Postg
     await postgres?.stop();
   });
 
-  /** Resolves once so many records are committed. */
+  /** Resolves once `count` committed records have been read. */
   async function untilRead(count: number): Promise<void> {
     while (records < count)
       for (const { key, value } of await reader.poll(1000)) {
@@ -79,11 +79,11 @@ describe.skipIf(!hasJava || !hasPostgres)('Debezium (needs java, maven and Postg
       }
   }
 
-  /** Each of its lines begins with an id. */
+  /** Sorts lines by their leading id. */
   const byId = (lines: readonly string[]) =>
     lines.toSorted((a, b) => Number.parseInt(a, 10) - Number.parseInt(b, 10));
 
-  test('each change is in the topic once, and makes the same table', async () => {
+  test('each change is in the topic exactly once, and replaying them rebuilds the table', async () => {
     const { name, config } = JSON.parse(documentedFile('shop.json'));
     await workers.create(name, { ...config, 'database.port': `${postgres.port}` });
     reader = cluster.client.consumer({

@@ -1,4 +1,4 @@
-/** Clients that cache their coordinator go on when its node stops gracefully and stays away. */
+/** Clients that cache their coordinator keep working when its node shuts down gracefully and stays down. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { Metadata } from '../../src/protocol/messages/metadata.ts';
 import { metadataOf } from '../server/support/kafka-listener.ts';

@@ -1,10 +1,10 @@
-/** Apache Flink copies a topic exactly once. It is killed, and goes on from its last checkpoint. */
+/** Apache Flink copies a topic exactly once. The job is killed and resumes from its last checkpoint. */
 import { describe, expect, test } from 'vitest';
 import { flinkClassPath, hasJava } from './kafka-jars.ts';
 import { jobBesideCluster } from './stream-job.ts';
 
 const LINES = 500;
-/** Flink reaches into these packages of Java. */
+/** The JDK packages for which Flink needs `--add-opens`. */
 const OPENED = ['lang', 'util', 'util.concurrent', 'net', 'io', 'nio', 'time', 'text'];
 
 describe.skipIf(!hasJava)('Flink (needs java and maven)', () => {
@@ -23,7 +23,7 @@ describe.skipIf(!hasJava)('Flink (needs java and maven)', () => {
     written.push(...lines);
   }
 
-  test('each record is copied once, although the job and a broker are killed', async () => {
+  test('each record is copied exactly once, although the job and a broker are killed', async () => {
     await write();
     await started.job.untilWritten(1);
     await write();

@@ -1,13 +1,13 @@
-/** One line per event of a member, as GroupMembers.java describes them. */
+/** Matches a member's event line. GroupMembers.java documents the format. */
 const EVENT = /^(\S+) (assigned|revoked|lost|read|committed|uncommitted|failed|closed) ?(.*)$/;
 
-/** A history of what the members of one group say that they do, which it checks as they speak. */
+/** Collects the events that the members of one group report, and checks them as they arrive. */
 export class GroupHistory {
   /** The partitions of each member. */
   readonly owned = new Map<string, Set<number>>();
   /** The values that were read. */
   readonly read = new Set<string>();
-  /** How often each member was told its partitions. */
+  /** The number of assignments that each member has received. */
   readonly assignments = new Map<string, number>();
   /** Records that were read again after their commit, and members that failed. */
   readonly faults: string[] = [];
@@ -41,7 +41,7 @@ export class GroupHistory {
     }
   }
 
-  /** The partitions of all members, each as often as somebody owns it. */
+  /** All owned partitions, sorted. A partition with two owners appears twice. */
   get shared(): number[] {
     return [...this.owned.values()].flatMap((partitions) => [...partitions]).sort((a, b) => a - b);
   }

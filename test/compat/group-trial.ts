@@ -1,6 +1,6 @@
 /**
- * A trial of consumer groups: several groups read one topic while nodes are killed. It tells of each group
- * which records it missed, and which it read again although their offsets had been committed.
+ * Runs several consumer groups on one topic while nodes are killed. Reports the records that each group
+ * missed, and those that it read again after committing their offsets.
  */
 import { spawn } from 'node:child_process';
 import { createWriteStream, mkdirSync, rmSync } from 'node:fs';
@@ -17,31 +17,31 @@ const WATCH_INTERVAL_MS = 200;
 /** After each change, this many records are written to each partition before the next. */
 const NEW_RECORDS = 30;
 const CATCH_UP_MS = 60_000;
-/** The members stay this long for their last commits. Some clients send those only when they leave. */
+/** The time allowed for final commits. Some clients commit only when they leave. */
 const LAST_COMMITS_MS = 15_000;
-/** A record may be noted this long after its offset was committed, because pipes and event loops take time. */
+/** A read may be reported this long after its commit, because of delays in pipes and event loops. */
 const NOTED_LATE_MS_MAX = 2_000;
-/** The clients' own logs of the last run. */
+/** The directory for the clients' logs of the latest run. */
 const logs = resolve('node_modules/.cache/odradek/group-trial');
 
-interface Joining {
+interface MemberOptions {
   readonly kafka: string;
   readonly groupId: string;
   readonly topic: string;
-  /** Counts the members of the group from 0. One that comes back has its number again. */
+  /** The member's index in its group. A restarted member keeps its index. */
   readonly index: number;
   readonly logFile: string;
-  /** Is to be called for each record that the member reads. */
+  /** Must be called for each record that the member reads. */
   readonly onRecord: (partition: number, offset: number) => void;
 }
 
 type Leave = () => Promise<void>;
 
-/** Starts a member that commits what it reads. The result has it leave the group. */
-export type StartMember = (joining: Joining) => Promise<Leave>;
+/** Starts a member that commits its offsets. Resolves to a function that makes it leave the group. */
+export type StartMember = (joining: MemberOptions) => Promise<Leave>;
 
-/** A member that is a process of its own, and prints "PARTITION OFFSET" for each record that it reads. */
-export function memberProcess(commandLine: (joining: Joining) => readonly string[]): StartMember {
+/** Runs a member as a child process, which must print "PARTITION OFFSET" for each record. */
+export function memberProcess(commandLine: (joining: MemberOptions) => readonly string[]): StartMember {
   return async (joining) => {
     const [command = '', ...args] = commandLine(joining);
     const child = spawn(command, args, { stdio: ['ignore', 'pipe', 'pipe'] });
@@ -59,22 +59,22 @@ export function memberProcess(commandLine: (joining: Joining) => readonly string
 }
 
 interface Verdict {
-  /** The changes after which the group did not go on reading in time. */
+  /** The changes after which the group did not catch up in time. */
   readonly stuckAfter: string[];
   readonly missed: string[];
   readonly readAgain: string[];
   readonly notCommitted: string[];
 }
 
-/** How it should be. */
+/** The result of a group without any problems. */
 export const FLAWLESS: Verdict = { stuckAfter: [], missed: [], readAgain: [], notCommitted: [] };
 
-/** What one group has read. */
-class Reading {
+/** Tracks the records that one group has read. */
+class GroupProgress {
   readonly stuckAfter: string[] = [];
   readonly readAgain: string[] = [];
   readonly #read = Array.from({ length: PARTITIONS }, () => new Set<number>());
-  /** The committed offsets as they were seen, the oldest first. */
+  /** Samples of the committed offsets, oldest first. */
   #committed: { readonly atMs: number; readonly offsets: ReadonlyMap<number, number> }[] = [];
 
   onRecord(partition: number, offset: number): void {
@@ -110,9 +110,9 @@ class Reading {
 export class GroupTrial {
   readonly #cluster: CompatCluster;
   readonly #groups: Readonly<Record<string, StartMember>>;
-  readonly #readings: ReadonlyMap<string, Reading>;
+  readonly #readings: ReadonlyMap<string, GroupProgress>;
   readonly #members = new Map<string, Leave[]>();
-  /** For each partition, the offset behind its last acknowledged record. */
+  /** For each partition, the offset after its last acknowledged record. */
   readonly #ends: number[] = new Array(PARTITIONS).fill(0);
   #isWriting = true;
   #written: Promise<void> = Promise.resolve();
@@ -120,10 +120,10 @@ export class GroupTrial {
   constructor(cluster: CompatCluster, groups: Readonly<Record<string, StartMember>>) {
     this.#cluster = cluster;
     this.#groups = groups;
-    this.#readings = new Map(Object.keys(groups).map((groupId) => [groupId, new Reading()]));
+    this.#readings = new Map(Object.keys(groups).map((groupId) => [groupId, new GroupProgress()]));
   }
 
-  /** Starts to write records, and the members of all groups. */
+  /** Starts the producer and the members of all groups. */
   async start(): Promise<void> {
     rmSync(logs, { recursive: true, force: true });
     mkdirSync(logs, { recursive: true });
@@ -199,7 +199,7 @@ export class GroupTrial {
     for (const reading of stuck) reading.stuckAfter.push(change);
   }
 
-  /** Has the first member of each of these groups leave, and come back. */
+  /** Restarts the first member of each of these groups. */
   async restartOne(groupIds: readonly string[]): Promise<void> {
     const restart = async (groupId: string) => {
       const [leave, ...others] = this.#members.get(groupId) ?? [];
@@ -209,17 +209,17 @@ export class GroupTrial {
     await Promise.all(groupIds.map(restart));
   }
 
-  /** A rebalance that is under way refuses commits, so a member must have the time to send its last one again. */
+  /** Waits for the final commits. Commits are rejected during a rebalance, so members need time to retry. */
   async #lastCommits(): Promise<void> {
     const deadlineMs = Date.now() + LAST_COMMITS_MS;
-    const isOpen = (reading: Reading) => reading.notCommitted(this.#ends).length > 0;
+    const isOpen = (reading: GroupProgress) => reading.notCommitted(this.#ends).length > 0;
     while ([...this.#readings.values()].some(isOpen) && Date.now() < deadlineMs) {
       await sleep(WATCH_INTERVAL_MS);
       await this.#seeCommitted();
     }
   }
 
-  /** Stops to write, and has all members leave once they have read everything. */
+  /** Stops producing, waits until all groups have caught up, and closes their members. */
   async finish(): Promise<ReadonlyMap<string, Verdict>> {
     this.#isWriting = false;
     await this.#written;

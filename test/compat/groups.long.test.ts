@@ -75,7 +75,7 @@ const had = Object.entries(clients).flatMap(([name, start]) => (start ? [[name, 
 let cluster: CompatCluster;
 let verdicts: Awaited<ReturnType<GroupTrial['finish']>>;
 
-/** A node that leads a partition and is not the active controller, beside which the group coordinator runs. */
+/** Returns a partition leader that is not the active controller, and therefore not the group coordinator. */
 async function leaderAlone(): Promise<number> {
   const { controllerId } = await cluster.client.admin().describeCluster();
   for (let partition = 0; ; partition++) {
@@ -93,7 +93,7 @@ beforeAll(async () => {
   await trial.after('it came back', () => cluster.local.start(leader));
   const { controllerId } = await cluster.client.admin().describeCluster();
   await trial.after('the coordinator was killed', () => cluster.local.node(controllerId ?? -1).end('kill'));
-  // kcat drops a record that it gets while it ends, but commits its offset.
+  // kcat drops a record that arrives during its shutdown, but commits the offset.
   const restarting = had.map(([name]) => name).filter((name) => name !== 'kcat');
   await trial.after('a member restarted', () => trial.restartOne(restarting));
   verdicts = await trial.finish();

@@ -1,4 +1,4 @@
-/** Java's consumer in groups of each kind, against three node processes that are killed under it. */
+/** Tests the Java consumer with each group protocol and assignor while nodes are killed. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { GroupHistory } from './group-history.ts';
@@ -58,7 +58,7 @@ describe.skipIf(!hasJava)("Java's consumer in groups (needs java and maven)", ()
   const start = (group: string, number: number, more: Readonly<Record<string, string>> = {}) =>
     members.start(`${group}/${number}`, 'threads', { ...GROUPS[group], ...more });
 
-  /** Resolves once each group has read all records, and its partitions are shared by so many members. */
+  /** Resolves once each group has `count` members sharing the partitions and has read all records. */
   async function settled(count: number): Promise<void> {
     for (const [group, history] of histories) {
       await eventually(() => [history.owned.size, ...history.faults]).toEqual([count]);
@@ -74,7 +74,7 @@ describe.skipIf(!hasJava)("Java's consumer in groups (needs java and maven)", ()
   const ownedBy = (number: number) =>
     [...histories].map(([group, history]) => [group, ...(history.owned.get(`${group}/${number}`) ?? [])]);
 
-  /** How often the members were told their partitions, but for those of one number. */
+  /** Returns each member's number of assignments, omitting member number `except`. */
   const assignments = (except?: number) =>
     [...histories].map(([group, history]) =>
       [...history.assignments].filter(([member]) => member !== `${group}/${except}`),
@@ -92,7 +92,7 @@ describe.skipIf(!hasJava)("Java's consumer in groups (needs java and maven)", ()
     await settled(2);
   }, 120_000);
 
-  /** What one of Kafka's tools prints. */
+  /** Runs one of Kafka's tools and returns its output. */
   async function tool(name: string, ...args: string[]): Promise<string> {
     const java = ['-XX:TieredStopAtLevel=1', '-cp', kafkaClassPath(), `org.apache.kafka.tools.${name}`];
     const all = [...java, '--bootstrap-server', cluster.kafka, ...args];
@@ -146,7 +146,7 @@ describe.skipIf(!hasJava)("Java's consumer in groups (needs java and maven)", ()
       async () => cluster.local.node((await cluster.client.admin().describeCluster()).controllerId ?? -1),
     ],
   ])(
-    'members go on when %s is killed',
+    'members keep consuming when %s is killed',
     async (_, find) => {
       const before = assignments();
       const node = await find();

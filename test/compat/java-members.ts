@@ -14,7 +14,7 @@ export class JavaMembers {
   readonly #historyOf: (group: string) => Pick<GroupHistory, 'add'>;
   #stderr = '';
 
-  /** Tells the history of each group what its members say. */
+  /** Forwards each member's events to the history of its group. */
   constructor(bootstrap: string, historyOf: (group: string) => Pick<GroupHistory, 'add'>) {
     this.#bootstrap = bootstrap;
     this.#historyOf = historyOf;
@@ -35,19 +35,19 @@ export class JavaMembers {
     this.#process.stdin.write(`stop ${member}\n`);
   }
 
-  /** Closes all consumers. Resolves with what the process wrote as errors. */
+  /** Closes all consumers and resolves with the process's stderr. */
   async end(): Promise<string> {
     this.#process.stdin.end();
     await this.#ended;
     return this.#stderr;
   }
 
-  /** Stops the process without a word: its connections stay open. */
+  /** Pauses the process with SIGSTOP. Its connections stay open. */
   freeze(): void {
     this.#process.kill('SIGSTOP');
   }
 
-  /** Ends the process at once, with its members. */
+  /** Kills the process and all its members. */
   async kill(): Promise<void> {
     this.#process.kill('SIGKILL');
     await this.#ended;

@@ -33,7 +33,7 @@ describe.skipIf(!hasJava)("Apache Kafka's tools (needs java and maven)", () => {
     rmSync(dir, { recursive: true, force: true });
   });
 
-  // These tools live for a second: to optimise their code takes a third of it, and gains nothing.
+  // The tools run for about a second. The optimizing compiler would take a third of that and gain nothing.
   const java = (mainClass: string, args: readonly string[], input = '') =>
     run('java', ['-XX:TieredStopAtLevel=1', '-cp', kafkaClassPath(), mainClass, ...args], input);
 
@@ -54,7 +54,7 @@ describe.skipIf(!hasJava)("Apache Kafka's tools (needs java and maven)", () => {
     return tool('ProducerPerformance', '--topic', topic, ...amount, '--producer-props', ...config);
   }
 
-  /** Offset by partition. */
+  /** Runs kafka-get-offsets and returns the offsets by partition. */
   async function getOffsets(topic: string, ...args: string[]): Promise<Map<number, number>> {
     const output = await tool('GetOffsetShell', ...[...toServer(), '--topic', topic], ...args);
     const lines = output.trim().split('\n');
@@ -100,7 +100,7 @@ describe.skipIf(!hasJava)("Apache Kafka's tools (needs java and maven)", () => {
   });
 
   test('kafka-get-offsets: earliest, latest, by timestamp and of the largest timestamp', async () => {
-    // Its records are decades old: retention would remove them as soon as it looks.
+    // Disable retention, because the records' timestamps are decades old.
     await topicOf('times', { 'retention.ms': '-1' });
     const producer = client.producer();
     const send = (timestamp: number) =>
@@ -126,7 +126,7 @@ describe.skipIf(!hasJava)("Apache Kafka's tools (needs java and maven)", () => {
         'consumer.ConsoleConsumer',
         ...[...toServer(), '--topic', '__consumer_offsets', '--group', formatter, '--from-beginning'],
         ...['--formatter', `org.apache.kafka.tools.consumer.${formatter}`, '--max-messages', '2'],
-        // It would find its own commits.
+        // Otherwise the consumer would read its own commits.
         ...['--command-property', 'enable.auto.commit=false'],
       );
     const [offsets, members] = await Promise.all(
@@ -137,7 +137,7 @@ describe.skipIf(!hasJava)("Apache Kafka's tools (needs java and maven)", () => {
     await consumer.close();
   });
 
-  test('kafka-cluster knows its id and its brokers', async () => {
+  test('kafka-cluster shows the cluster id and the brokers', async () => {
     const { clusterId } = await client.admin().describeCluster();
     expect(await tool('ClusterTool', 'cluster-id', ...toServer())).toContain(clusterId);
     const endpoints = await tool('ClusterTool', 'list-endpoints', ...toServer());

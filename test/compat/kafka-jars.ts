@@ -1,15 +1,18 @@
-/** Jars of Apache Kafka, of connectors, of stream processors and of OpenSearch from Maven Central, fetched once into the cache folder of node_modules. */
+/**
+ * Downloads the jars of Apache Kafka, connectors, stream processors and OpenSearch from Maven Central, and
+ * caches them in node_modules/.cache.
+ */
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 
-// Vitest and make both run at the root of the project, also where this file is bundled into another.
+// Resolve from the working directory, which is the project root even when this file is bundled.
 const cache = resolve('node_modules/.cache/odradek');
 
 const has = (command: string): boolean => spawnSync('which', [command], { stdio: 'ignore' }).status === 0;
 
-/** Whether `java` and `mvn` are there. */
+/** True if `java` and `mvn` are installed. */
 export const hasJava = has('java') && has('mvn');
 
 interface Product {
@@ -34,7 +37,7 @@ const openSearch = productOf('opensearch', 'test/counterparts/opensearch/pom.xml
 const hadoop = productOf('hadoop', 'test/counterparts/hdfs/pom.xml');
 const spark = productOf('spark', 'test/compat/spark/pom.xml');
 
-/** The version of Apache Kafka that the pom asks for. */
+/** The Apache Kafka version in pom.xml. */
 export const kafkaVersion = kafka.version;
 
 /** A class path with Apache Kafka's clients, tools and brokers. @throws Error when they cannot be fetched */
@@ -46,7 +49,10 @@ export const flinkClassPath = (): string => join(jarsOf(flink), '*');
 /** A class path with Apache Samza and its system for Kafka. @throws Error when they cannot be fetched */
 export const samzaClassPath = (): string => join(jarsOf(samza), '*');
 
-/** The folder of Debezium's connector for PostgreSQL, a plugin of Kafka Connect. @throws Error when it cannot be fetched */
+/**
+ * Returns the plugin directory of Debezium's PostgreSQL connector.
+ * @throws Error if the download fails.
+ */
 export const debeziumPlugin = (): string => jarsOf(debezium);
 
 /** A class path with a whole HDFS. @throws Error when it cannot be fetched */
@@ -59,11 +65,11 @@ export const openSearchClassPath = (): string => join(jarsOf(openSearch), '*');
 export const sparkClassPath = (): string => join(jarsOf(spark), '*');
 
 function jarsOf({ name, pom, pomText, version }: Product): string {
-  // Another pom may ask for more jars of the same version.
+  // Key the cache by the pom's contents, because dependencies can change while the version stays the same.
   const digest = createHash('sha256').update(pomText).digest('hex').slice(0, 8);
   const jars = join(cache, `${name}-${version}-${digest}`);
   if (!existsSync(jars)) {
-    // Fetched beside and renamed: an interrupted run leaves no half-filled folder behind.
+    // Download to a temporary directory and rename it, so that an interrupted run leaves no partial cache.
     const fetched = `${jars}.${process.pid}`;
     mkdirSync(dirname(jars), { recursive: true });
     const args = ['-q', '-B', '-f', pom, 'dependency:copy-dependencies', `-DoutputDirectory=${fetched}`];

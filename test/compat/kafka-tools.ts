@@ -3,25 +3,25 @@ import { resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 import { kafkaClassPath } from './kafka-jars.ts';
 
-interface Answer {
+interface ToolResult {
   readonly status: number;
   readonly output: string;
 }
 
 interface JvmOptions {
-  /** Options of `java` itself. */
+  /** JVM options. */
   readonly java?: readonly string[];
-  /** A folder with classes that may be run beside Apache Kafka's. */
+  /** A directory of additional classes for the class path. */
   readonly classes?: string;
-  /** A class that runs longer fails, and the next one gets a new JVM: a producer may wait for ever. */
+  /** The time limit per class, since a producer can block forever. After a timeout the JVM is replaced. */
   readonly secondsMax?: number;
 }
 
-/** Runs the main methods of classes one after the other in one JVM, since each would take two seconds to start one. */
+/** Runs the main methods of classes sequentially in one JVM, which saves two seconds of startup for each. */
 export class ToolsJvm {
   readonly #options: JvmOptions;
   #java: ChildProcess;
-  #waiting: ((answer: Answer) => void)[] = [];
+  #waiting: ((response: ToolResult) => void)[] = [];
 
   constructor(options: JvmOptions = {}) {
     this.#options = options;
@@ -32,11 +32,11 @@ export class ToolsJvm {
   async run(mainClass: string, ...args: string[]): Promise<string> {
     const { secondsMax } = this.#options;
     if (this.#java.exitCode !== null) throw new Error(`java has ended before ${mainClass}`);
-    const { status, output } = await new Promise<Answer>((answer) => {
+    const { status, output } = await new Promise<ToolResult>((response) => {
       const timer = secondsMax && setTimeout(() => this.#startAnew(), secondsMax * 1000);
       this.#waiting.push((said) => {
         clearTimeout(timer);
-        answer(said);
+        response(said);
       });
       this.#java.stdin?.write(`${JSON.stringify([mainClass, ...args])}\n`);
     });
@@ -54,11 +54,11 @@ export class ToolsJvm {
     const program = resolve('test/compat/KafkaTools.java');
     const classPath = [kafkaClassPath(), ...(classes ? [classes] : [])].join(':');
     const child = spawn('java', [...java, '-cp', classPath, program], { stdio: ['pipe', 'pipe', 'inherit'] });
-    const waiting: ((answer: Answer) => void)[] = [];
+    const waiting: ((response: ToolResult) => void)[] = [];
     this.#waiting = waiting;
     createInterface(child.stdout).on('line', (line) => waiting.shift()?.(JSON.parse(line)));
     child.on('exit', (status) => {
-      for (const answer of waiting.splice(0)) answer({ status: status ?? 1, output: 'java has ended' });
+      for (const response of waiting.splice(0)) response({ status: status ?? 1, output: 'java has ended' });
     });
     return child;
   }
@@ -84,7 +84,7 @@ export class KafkaTools {
     return this.#jvm.run(mainClass, '--bootstrap-server', this.#bootstrap, ...args);
   }
 
-  /** Runs a tool that reads files instead of asking the cluster. */
+  /** Runs a tool that reads local files and needs no cluster. */
   read(mainClass: string, ...args: string[]): Promise<string> {
     return this.#jvm.run(mainClass, ...args);
   }

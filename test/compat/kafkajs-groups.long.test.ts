@@ -3,7 +3,7 @@ import { type Admin, type Consumer, Kafka, logLevel } from 'kafkajs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type CompatCluster, startCluster } from './support.ts';
 
-// Consumer groups of kafkajs 2.2.4 and its admin's calls about them, against three node processes.
+// Tests the consumer groups and group administration of kafkajs 2.2.4 against three node processes.
 const PARTITIONS = 6;
 const RECORDS = 60;
 const EACH = RECORDS / PARTITIONS;
@@ -38,7 +38,7 @@ async function write(topic: string): Promise<void> {
   await producer.close();
 }
 
-/** Starts a member; `read` gets "PARTITION@OFFSET" of each record. */
+/** Starts a member that appends "PARTITION@OFFSET" to `read` for each record. */
 async function join(groupId: string, topic: string, read: string[]): Promise<Consumer> {
   const consumer = kafka.consumer({ groupId, heartbeatInterval: 200, maxWaitTimeInMs: 200 });
   await consumer.connect();
@@ -112,7 +112,7 @@ test('a paused partition delivers no records until it is resumed', async () => {
   await consumer.disconnect();
 }, 60_000);
 
-test('its admin looks after groups and their offsets', async () => {
+test('the kafkajs admin manages groups and their offsets', async () => {
   await topicWithRecords('kept');
   const consumer = await join('kept', 'kept', []);
   await until(async () => (await committedOf('kept', 'kept')).every((offset) => offset === `${EACH}`));

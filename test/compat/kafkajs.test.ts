@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { string } from '../../src/client/index.ts';
 import { type CompatCluster, leaderOf, startCluster } from './support.ts';
 
-// kafkajs 2.2.4, which speaks Kafka's older encodings alone, against three node processes.
+// Tests kafkajs 2.2.4, which uses only Kafka's non-flexible encodings, against three node processes.
 let cluster: CompatCluster;
 let kafka: Kafka;
 beforeAll(async () => {
@@ -22,7 +22,7 @@ async function read(topic: string, partition: number, count: number) {
   return records;
 }
 
-test('its admin creates, lists, describes and deletes topics', async () => {
+test('the admin creates, lists, describes and deletes topics', async () => {
   const admin = kafka.admin();
   await admin.connect();
   try {
@@ -87,7 +87,7 @@ test.each([
   [1, false],
   [0, false],
   [-1, true],
-])('its producer writes with acks=%i, idempotent: %s', async (acks, idempotent) => {
+])('the producer writes with acks=%i, idempotent: %s', async (acks, idempotent) => {
   const topic = `acks${acks}-${idempotent}`;
   const producer = kafka.producer({ idempotent, createPartitioner: Partitioners.DefaultPartitioner });
   await producer.connect();
@@ -108,7 +108,7 @@ test.each([
   expect(records[0]?.headers).toMatchObject([{ key: 'h' }]);
 });
 
-test('its producer learns that a compacted topic takes only records with a key', async () => {
+test('a compacted topic rejects records without a key', async () => {
   const configs = { 'cleanup.policy': 'compact' };
   await cluster.client.admin().createTopic({ name: 'compacted', configs });
   const producer = kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner });
@@ -127,7 +127,7 @@ test('its producer learns that a compacted topic takes only records with a key',
   }
 });
 
-test('its admin finds offsets, also by timestamp', async () => {
+test('the admin lists offsets, also by timestamp', async () => {
   const admin = kafka.admin();
   await admin.connect();
   try {
@@ -142,7 +142,7 @@ test('its admin finds offsets, also by timestamp', async () => {
   }
 });
 
-test('its producer goes on when the leader is killed, and writes nothing twice', async () => {
+test('the producer continues without duplicates when the leader is killed', async () => {
   await cluster.client.admin().createTopic({ name: 'failover', replicationFactor: 3 });
   const producer = kafka.producer({
     idempotent: true,

@@ -16,7 +16,7 @@ afterAll(() => cluster?.stop());
 
 const kcat = (args: readonly string[], input?: string) => run('kcat', ['-b', cluster.kafka, ...args], input);
 
-/** What kcat reads of a partition, up to its end, in a format of its own. */
+/** Reads a partition to its end with kcat, using the given output format. */
 async function consume(topic: string, format: string, ...args: string[]): Promise<string[]> {
   const { stdout, stderr, status } = await kcat(['-C', '-t', topic, '-e', '-q', '-f', format, ...args]);
   expect(stderr).toBe('');
@@ -30,7 +30,7 @@ async function produce(topic: string, lines: readonly string[], ...args: string[
   expect(status).toBe(0);
 }
 
-/** What our own client reads of partition 0, up to its end. */
+/** Reads `count` records from partition 0 with the Odradek client. */
 async function readOverWebSocket(topic: string, count: number) {
   const consumer = cluster.client.consumer({ key: bytes, value: bytes });
   await consumer.assign([{ topic, partition: 0 }]);
@@ -55,7 +55,7 @@ kcatTest('lists the brokers and the partitions of a topic (needs kcat)', async (
 });
 
 kcatTest.each(CODECS)(
-  'what it writes with %s our client reads, and the reverse (needs kcat)',
+  "kcat and the Odradek client read each other's records with %s (needs kcat)",
   async (codec) => {
     const topic = `codec-${codec}`;
     await produce(topic, LINES, '-z', codec, '-K', ' ', '-H', 'from=kcat');
@@ -148,14 +148,14 @@ kcatTest('writes no faster than its quota allows (needs kcat)', async () => {
   const client = ['-X', 'client.id=slow', '-X', 'batch.size=2000'];
   const startMs = performance.now();
   const { stderr, status } = await kcat(['-P', '-t', 'slow', ...client], `${lines.join('\n')}\n`);
-  // The first second's worth goes at once, and nobody waits for the last batch to be paid.
+  // The quota allows a one-second burst, and kcat does not wait for the throttle time of its last batch.
   expect(performance.now() - startMs).toBeGreaterThan(1500);
   expect(stderr).toMatch(/throttled request for \d+ms/);
   expect(status).toBe(0);
   expect(await consume('slow', '%s\n')).toEqual(lines);
 });
 
-kcatTest('is told what is wrong (needs kcat)', async () => {
+kcatTest('reports broker errors (needs kcat)', async () => {
   const invalid = await kcat(['-P', '-t', 'bad/name'], 'x\n');
   expect(invalid).toMatchObject({ status: 1, stderr: expect.stringContaining('Invalid topic') });
   const large = await kcat(
@@ -192,7 +192,7 @@ kcatTest(
     ]);
     const ended = new Promise((resolve) => producer.on('close', resolve));
     try {
-      // kcat takes its input in chunks, so there must be plenty of it.
+      // kcat reads its input in chunks, so the input must be large.
       const lines = Array.from({ length: 100_000 }, (_, index) => `line ${index}`);
       producer.stdin.write(`${lines.slice(0, 50_000).join('\n')}\n`);
       await expect.poll(() => read.length, { timeout: 10_000 }).toBeGreaterThan(0);

@@ -4,7 +4,7 @@ import { NODE_SETTINGS, runNumber } from './librdkafka/runner.ts';
 import { builtSuite, canBuild } from './librdkafka/suite.ts';
 import { type CompatCluster, startCluster } from './support.ts';
 
-/** Tests as the suite names them; behind a colon, the only part of it to run. */
+/** Test names from the suite. A suffix after a colon selects one subtest. */
 const SAMPLE = [
   // Producing
   '0005_order',

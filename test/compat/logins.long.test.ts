@@ -33,7 +33,7 @@ const kcat = (args: readonly string[], mechanism: string, password: string, inpu
     input,
   );
 
-test.skipIf(!hasKcat)('kcat logs in by SCRAM and by PLAIN (needs kcat)', async () => {
+test.skipIf(!hasKcat)('kcat authenticates with SCRAM and PLAIN (needs kcat)', async () => {
   const written = await kcat(['-P', '-t', 'orders'], 'SCRAM-SHA-256', 'admin-secret', 'one\n');
   expect(written).toMatchObject({ status: 0, stderr: '' });
   const read = await kcat(['-C', '-t', 'orders', '-e', '-q'], 'PLAIN', 'admin-secret');
@@ -43,7 +43,7 @@ test.skipIf(!hasKcat)('kcat logs in by SCRAM and by PLAIN (needs kcat)', async (
 });
 
 test.skipIf(!hasJava)(
-  "Apache Kafka's kafka-configs adds users, and Java clients log in as them (needs java and maven)",
+  "Apache Kafka's kafka-configs adds users, and Java clients authenticate as them (needs java and maven)",
   async () => {
     const dir = mkdtempSync(join(tmpdir(), 'odradek-logins-'));
     const tools = new KafkaTools(cluster.node(1).kafkaAddress);
@@ -64,7 +64,7 @@ test.skipIf(!hasJava)(
       const users = () => cluster.client(owner).admin().listUsers();
       expect(await users()).toContainEqual({ user: 'bob', mechanisms: ['SCRAM-SHA-512'] });
       expect(await topics('--list', ...admin)).toContain('orders');
-      // He logs in, and may see nothing.
+      // Bob authenticates, but is not authorized to see any topic.
       expect(await topics('--list', ...as('bob', 'bob-secret', 'SCRAM-SHA-512'))).not.toContain('orders');
       await configs('--alter', ...bob, '--delete-config', 'SCRAM-SHA-512');
       expect(await users()).toMatchObject([{ user: 'admin' }]);

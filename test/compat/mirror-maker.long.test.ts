@@ -14,13 +14,13 @@ import { type CompatCluster, leaderOf, startCluster } from './support.ts';
 
 const PARTITIONS = 3;
 const RECORDS = 1000;
-/** Records keep their timestamps, though they are of yesterday. */
+/** Timestamps start a day ago, to show that mirroring preserves them. */
 const FIRST_MS = Date.now() - 24 * 3_600_000;
 const RETENTION_MS = '604800001';
 const FETCH_TIMEOUT_MS = 300_000;
 const eventually = <Value>(read: () => Value) => expect.poll(read, { timeout: 120_000, interval: 200 });
 
-/** A topic that moves from one cluster to another, with the group that reads it and has the same name. */
+/** The migration of a topic, and of the consumer group with the same name, between two clusters. */
 class Move {
   readonly #topic: string;
   readonly #from: Kafka;
@@ -33,14 +33,14 @@ class Move {
     const clientOf = (bootstrap: string) =>
       new Kafka({ brokers: bootstrap.split(','), logLevel: logLevel.NOTHING });
     [this.#from, this.#to] = [clientOf(from), clientOf(to)];
-    // It commits what it has read to the record.
+    // The console consumer commits exactly the records that it has read.
     const consumer = 'org.apache.kafka.tools.consumer.ConsoleConsumer';
     const args = ['--topic', topic, '--group', topic, '--consumer-property', 'auto.offset.reset=earliest'];
     this.#consumeOld = (records) =>
       new KafkaTools(from, jvm).run(consumer, ...args, '--max-messages', `${records}`);
   }
 
-  /** Creates the topic where it moves from. */
+  /** Creates the topic in the source cluster. */
   async create(configs: Readonly<Record<string, string>>): Promise<void> {
     const configEntries = Object.entries(configs).map(([name, value]) => ({ name, value }));
     const topic = { topic: this.#topic, numPartitions: PARTITIONS, configEntries };
@@ -58,18 +58,18 @@ class Move {
     await producer.disconnect();
   }
 
-  /** The group reads all there is at the old place, and its offsets arrive at the new one. */
+  /** Consumes everything in the source cluster, and waits until the group's offsets are mirrored. */
   async readOld(): Promise<void> {
     await this.#consumeOld(this.#written);
     const offsets = async () => {
       const request = { groupId: this.#topic, topics: [this.#topic] };
-      const [answer] = await asAdmin(this.#to, (admin) => admin.fetchOffsets(request));
-      return answer?.partitions.filter(({ offset }) => Number(offset) > 0);
+      const [response] = await asAdmin(this.#to, (admin) => admin.fetchOffsets(request));
+      return response?.partitions.filter(({ offset }) => Number(offset) > 0);
     };
     await eventually(offsets).toHaveLength(PARTITIONS);
   }
 
-  /** Returns how many records the group reads at the new place until it has seen the newest ones. */
+  /** Resumes the group in the target cluster, and returns the number of records that it reads to catch up. */
   async readNew(): Promise<number> {
     return (await this.#read(this.#to, this.#topic, this.#written - RECORDS)).length;
   }
@@ -85,7 +85,10 @@ class Move {
     expect(described.resources[0]?.configEntries[0]?.configValue).toBe(RETENTION_MS);
   }
 
-  /** Reads on as a group until all records from this number on were there. The partitions are in order. */
+  /**
+   * Consumes in a group until it has seen all records from number `first` on. Returns them in partition
+   * order.
+   */
   async #read(kafka: Kafka, groupId: string, first: number): Promise<string[]> {
     const missing = new Set(Array.from({ length: this.#written - first }, (_, index) => `${first + index}`));
     const read: string[][] = Array.from({ length: PARTITIONS }, () => []);
@@ -144,7 +147,7 @@ describe.skipIf(!hasJava)('MirrorMaker 2 (needs java and maven)', () => {
     rmSync(dir, { recursive: true, force: true, maxRetries: 10 });
   });
 
-  /** The documented way in, and the way out, for a topic each. */
+  /** Starts MirrorMaker with the documented config for one topic, and the reverse direction for another. */
   function startMirror(topicIn: string, topicOut: string): JavaProcess {
     const file = join(dir, 'move.properties');
     const wayIn = documentedSettings('move.properties');

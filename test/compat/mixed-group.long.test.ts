@@ -1,4 +1,4 @@
-/** One group of a page in Chromium, a Java consumer and one of librdkafka, which are killed in turn. */
+/** A Chromium page, a Java consumer and a librdkafka consumer share one group and are killed in turn. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { setImmediate as turn } from 'node:timers/promises';
@@ -12,7 +12,7 @@ import { JavaMembers } from './java-members.ts';
 import { hasJava, kafkaClassPath } from './kafka-jars.ts';
 import { type CompatCluster, hasKcat, leaderOf, startCluster } from './support.ts';
 
-/** What the function that runs in the page finds there. */
+/** Globals of the browser page. */
 declare global {
   var odradek: typeof BrowserClient;
   var say: (line: string) => Promise<void>;
@@ -21,7 +21,7 @@ declare global {
 const TOPIC = 'threads';
 const GROUP = 'household';
 const PARTITIONS = 6;
-/** The shortest session that Kafka's consumers may ask for, so that the death of one shows soon. */
+/** The minimum session timeout, so that dead members are detected quickly. */
 const SESSION = { 'session.timeout.ms': '6000', 'heartbeat.interval.ms': '500' };
 const SEND_INTERVAL_MS = 50;
 const FETCH_TIMEOUT_MS = 300_000;
@@ -29,7 +29,7 @@ const FETCH_TIMEOUT_MS = 300_000;
 type Name = 'page' | 'java' | 'kcat';
 
 describe.skipIf(!(hasJava && hasKcat && chromium))(
-  'one group for all (needs java, maven, kcat, chromium)',
+  'a group of different clients (needs java, maven, kcat, chromium)',
   () => {
     const history = new GroupHistory();
     const sent: string[] = [];
@@ -106,7 +106,7 @@ describe.skipIf(!(hasJava && hasKcat && chromium))(
       kcat: async () => kcat?.kill('SIGKILL'),
     };
 
-    /** Resolves once so many members share all partitions, and have read what was sent before. */
+    /** Resolves once `count` members share all partitions and have read the records sent so far. */
     async function shared(count: number): Promise<void> {
       const before = [...sent];
       const admin = cluster.client.admin();
@@ -119,7 +119,7 @@ describe.skipIf(!(hasJava && hasKcat && chromium))(
       await expect.poll(loads, options).toBe(expected);
       await expect.poll(() => before.filter((value) => !history.read.has(value)), options).toEqual([]);
       const committed = await admin.fetchOffsets(GROUP);
-      // Members say what they read before they commit it, so by now that has arrived.
+      // Members report reads before committing them, so those reports have arrived by now.
       await turn();
       history.add(
         `cluster committed ${committed.map((each) => `${each.partition}:${each.offset}`).join(' ')}`,
@@ -132,7 +132,7 @@ describe.skipIf(!(hasJava && hasKcat && chromium))(
       return groups.find(({ groupId }) => groupId === GROUP)?.type;
     };
 
-    test('its assignment passes to the coordinator while a member of the consumer protocol takes part', async () => {
+    test('the coordinator computes the assignment while a member uses the consumer protocol', async () => {
       await start.kcat();
       await start.java();
       await shared(2);
@@ -155,7 +155,7 @@ describe.skipIf(!(hasJava && hasKcat && chromium))(
     );
 
     test.each(['leader', 'coordinator'])(
-      'members go on when the %s is killed',
+      'members keep consuming when the %s is killed',
       async (role) => {
         const { controllerId = -1 } = await cluster.client.admin().describeCluster();
         const node = role === 'leader' ? await leaderOf(cluster, TOPIC) : cluster.local.node(controllerId);

@@ -1,4 +1,4 @@
-/** Debian's mosquitto, unmodified, passes on what devices publish to docs/examples/mqtt-gateway.mjs, as docs/devices.md says. */
+/** Debian's mosquitto forwards device messages to docs/examples/mqtt-gateway.mjs, as in docs/guides/mqtt.md. */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -11,10 +11,10 @@ import { leaderOf, startCluster } from './support.ts';
 
 const root = resolve(import.meta.dirname, '../..');
 const DEVICES = ['north', 'south', 'east'];
-/** Of each device, before the leader and the gateway are killed, and after. */
+/** The number of messages per device before the leader and gateway are killed, and again afterwards. */
 const MESSAGES = 1_000;
 
-// Without a command, `mosquitto_pub` ends with 1.
+// Use `which`, because `mosquitto_pub` without arguments exits with 1.
 const hasMosquitto = ['mosquitto_pub', 'mosquitto'].every((name) => spawnSync('which', [name]).status === 0);
 
 const closing: (() => unknown)[] = [];
@@ -22,7 +22,7 @@ afterEach(async () => {
   for (const close of closing.splice(0).reverse()) await close();
 });
 
-/** Starts a program that ends with the test, if not before. Resolves once it has printed something. */
+/** Starts a program that is killed after the test. Resolves on its first output. */
 async function start(command: string, args: readonly string[], env: Readonly<Record<string, string>> = {}) {
   const child = spawn(command, args, { cwd: root, env: { ...process.env, ...env } });
   const ended = once(child, 'close');
@@ -36,7 +36,7 @@ async function start(command: string, args: readonly string[], env: Readonly<Rec
 }
 
 test.skipIf(!hasMosquitto)(
-  'what devices publish is in the log, in order, though a leader and the gateway are killed (needs mosquitto)',
+  'device messages arrive in order although a leader and the gateway are killed (needs mosquitto)',
   async () => {
     const cluster = await startCluster();
     closing.push(() => cluster.stop());
@@ -75,7 +75,7 @@ test.skipIf(!hasMosquitto)(
       for (const { key, value } of await consumer.poll()) {
         const values = read.get(key) ?? [];
         read.set(key, values);
-        // At least once: what was not acknowledged in time comes again.
+        // Delivery is at least once, so ignore duplicates.
         if (value !== null && !values.includes(value)) values.push(value);
       }
       return [...read.values()].reduce((sum, values) => sum + values.length, 0);

@@ -1,4 +1,4 @@
-<!-- Apache Kafka's own tools and brokers, and Apache Avro, for tests and comparisons alone: nothing of it ships. See kafka-jars.ts. -->
+<!-- Apache Kafka's own tools and brokers, and Apache Avro, for tests and comparisons only. Not shipped. See kafka-jars.ts. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>odradek</groupId>

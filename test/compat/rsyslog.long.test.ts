@@ -1,4 +1,4 @@
-/** Debian's rsyslog with its module omkafka, unmodified, configured as docs/devices.md says. */
+/** Tests Debian's rsyslog and its omkafka module with the configuration in docs/guides/rsyslog.md. */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -11,14 +11,14 @@ import { leaderOf, startCluster } from './support.ts';
 
 const TOPIC = 'syslog';
 const MESSAGES = 20_000;
-/** This many hours ahead are the clocks of some devices, or their time zones. */
+/** Some devices have a clock or time zone that is this many hours ahead. */
 const HOURS_AHEAD = 9;
 
-// It takes its config from a pipe, but from no socket, which the standard input of `spawnSync` is.
+// rsyslogd can read its config from a pipe, but not from the socket that `spawnSync` uses for stdin.
 const check = `printf 'module(load="omkafka")\\n*.* /dev/null\\n' | rsyslogd -N1 -f /dev/stdin`;
 const hasOmkafka = spawnSync('sh', ['-c', check]).status === 0;
 
-/** The action of the documentation, for these brokers and this folder. */
+/** Returns the documented rsyslog action, adapted to these brokers and this directory. */
 function documentedAction(kafka: string, dir: string): string {
   const page = readFileSync(resolve(import.meta.dirname, '../../docs/guides/rsyslog.md'), 'utf8');
   const [, action] = /^```rsyslog\n(.*?)^```$/ms.exec(page) ?? [];

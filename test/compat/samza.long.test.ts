@@ -1,4 +1,4 @@
-/** Apache Samza copies a topic at least once. It is killed, and goes on from its last checkpoint. */
+/** Apache Samza copies a topic at least once. The job is killed and resumes from its last checkpoint. */
 import { describe, expect, test } from 'vitest';
 import { string } from '../../src/client/node.ts';
 import { hasJava, samzaClassPath } from './kafka-jars.ts';
@@ -21,7 +21,7 @@ describe.skipIf(!hasJava)('Samza (needs java and maven)', () => {
     written.push(...lines);
   }
 
-  /** Resolves once the newest checkpoints are behind so many records, of the topic "lines" and of the job's own. */
+  /** Resolves once the checkpoints cover `records` records of both "lines" and the job's intermediate topic. */
   async function untilCheckpointed(records: number): Promise<void> {
     const reader = started.cluster.client.consumer({ value: string, autoOffsetReset: 'earliest' });
     await reader.assign([{ topic: '__samza_checkpoint_ver_1_for_copy_1', partition: 0 }]);
@@ -47,7 +47,7 @@ describe.skipIf(!hasJava)('Samza (needs java and maven)', () => {
     await write();
     await started.job.until(() => copies().size === written.length);
     expect(copies()).toEqual(new Set(written));
-    // A checkpoint keeps the job from copying again what lies before it.
+    // Records before the checkpoint must not be copied again.
     const checkpointed = new Set(written.slice(0, LINES));
     expect(started.job.output.filter(({ value }) => checkpointed.has(value))).toHaveLength(LINES);
   }, 600_000);

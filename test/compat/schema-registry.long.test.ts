@@ -1,4 +1,4 @@
-/** Unmodified clients of Confluent's schema registry, against that of three node processes. */
+/** Tests unmodified Confluent Schema Registry clients against three node processes. */
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { avro, protobuf } from '../../src/schema/index.ts';
@@ -29,7 +29,7 @@ async function output(command: string, ...args: string[]): Promise<unknown> {
 }
 
 test.skipIf(!kafkajs)(
-  '@kafkajs/confluent-schema-registry, beside kafkajs',
+  '@kafkajs/confluent-schema-registry works with kafkajs',
   async () => {
     const args = [script('kafkajs-schemas.mjs'), kafkajs ?? '', cluster.kafka, registry, 'from-node'];
     expect(await output(process.execPath, ...args)).toEqual({ id: expect.any(Number), city: 'Turin' });
@@ -47,7 +47,7 @@ test.skipIf(!confluent)(
 );
 
 test.skipIf(!python || !kafkajs)(
-  'confluent-kafka for Python, beside kafkajs and our own client',
+  'confluent-kafka for Python interoperates with kafkajs and the Odradek client',
   async () => {
     const { client } = cluster;
     const fields = [{ name: 'city', type: 'string' }];

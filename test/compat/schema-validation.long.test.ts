@@ -38,7 +38,7 @@ test.skipIf(!python)(
   60_000,
 );
 
-test.skipIf(!hasKcat)('kcat cannot produce a plain key, and can produce none', async () => {
+test.skipIf(!hasKcat)('kcat cannot produce a key without a schema, but can omit the key', async () => {
   const configs = { 'confluent.key.schema.validation': 'true' };
   await cluster.client().admin().createTopic({ name: 'keyed', configs });
   const produce = (...args: string[]) =>

@@ -1,10 +1,10 @@
-/** Spark's structured streaming counts words by minute. It is killed, and goes on from its checkpoint. */
+/** Spark Structured Streaming counts words per minute. The job is killed and resumes from its checkpoint. */
 import { describe, expect, test } from 'vitest';
 import { hasJava, sparkClassPath } from './kafka-jars.ts';
 import { jobBesideCluster, PARTITIONS } from './stream-job.ts';
 
 const LINES = 500;
-/** Spark reaches into these packages of Java. */
+/** The JDK packages for which Spark needs `--add-opens`. */
 const OPENED = ['java.lang', 'java.lang.invoke', 'java.net', 'java.nio', 'java.util', 'sun.nio.ch'];
 
 describe.skipIf(!hasJava)('Spark (needs java and maven)', () => {
@@ -18,7 +18,7 @@ describe.skipIf(!hasJava)('Spark (needs java and maven)', () => {
   let now = Date.now();
   const expected = new Map<string, number>();
 
-  /** The lines are half a second apart, so each time begins some minutes. */
+  /** Writes lines with timestamps half a second apart, so that each call spans several windows. */
   async function write(): Promise<void> {
     const lines = Array.from({ length: LINES }, (_, i) => {
       now += 500;
@@ -40,14 +40,14 @@ describe.skipIf(!hasJava)('Spark (needs java and maven)', () => {
     expect(newestCounts()).toEqual(expected);
   }
 
-  test('each word is counted once, although the job and a broker are killed', async () => {
+  test('each word is counted exactly once, although the job and a broker are killed', async () => {
     await write();
     await untilCounted();
     const lines = PARTITIONS.map((partition) => ({ topic: 'lines', partition }));
     const counted = await started.cluster.client.admin().listOffsets(lines, 'latest');
     await write();
     await started.job.untilWritten(started.job.output.length + 1);
-    // From here on only the checkpoint knows of the first lines.
+    // Delete the counted lines, so that their counts can only come from the checkpoint.
     await started.cluster.client.admin().deleteRecords(counted);
     await started.job.restart();
     await untilCounted();

@@ -6,18 +6,21 @@ import { type Consumer, string } from '../../src/client/node.ts';
 import { JavaProcess } from '../counterparts/java.ts';
 import { type CompatCluster, leaderOf, run, startCluster } from './support.ts';
 
-/** Of each topic. */
+/** The partitions of every topic. */
 export const PARTITIONS = [0, 1, 2];
 /** The first run fetches the jars. */
 const START_TIMEOUT_MS = 300_000;
 
 export interface JobOptions {
-  /** A Java program, below test/compat/. Its arguments are the bootstrap servers and a folder for what it must keep. */
+  /**
+   * A Java source file under test/compat/. It receives the bootstrap servers and a state directory as
+   * arguments.
+   */
   readonly program: string;
   /** Further arguments of the program. */
   readonly args?: readonly string[];
   readonly classPath: string;
-  /** Packages of Java itself that the program reaches into. */
+  /** The JDK packages for which the program needs `--add-opens`. */
   readonly opens?: readonly string[];
   /** Topics that the job reads. */
   readonly inputs: readonly string[];
@@ -31,16 +34,16 @@ interface InputRecord {
   readonly timestamp?: number;
 }
 
-/** A program of a stream processor beside a cluster: it is killed, and started again with what it had kept. */
+/** A stream processing job that a test can kill and restart with its saved state. */
 export class StreamJob {
-  /** What the job has committed; the records of a partition are in their order. */
+  /** The job's committed output, in order within each partition. */
   readonly output: { readonly key: string; readonly value: string }[] = [];
   readonly #cluster: CompatCluster;
   readonly #options: JobOptions;
   readonly #reader: Consumer<string, string>;
   readonly #dir = mkdtempSync(join(tmpdir(), 'odradek-job-'));
   #process: JavaProcess | undefined;
-  /** Why the job ended by itself, if it did. */
+  /** Set if the job exited unexpectedly. */
   #failure: Error | undefined;
 
   private constructor(cluster: CompatCluster, options: JobOptions) {
@@ -61,7 +64,7 @@ export class StreamJob {
     await cluster.client.admin().createTopics(topics);
     const job = new StreamJob(cluster, options);
     mkdirSync(join(job.#dir, 'state'));
-    // Not by `java PROGRAM.java`: engines serialize lambdas, whose class must be found by its name.
+    // Source-file mode would not work, because the engines serialize lambdas and load their classes by name.
     const compiled = await run('javac', [
       ...['-cp', classPath, '-d', join(job.#dir, 'classes')],
       join('test/compat', program),
@@ -84,7 +87,7 @@ export class StreamJob {
     });
   }
 
-  /** Lets the job come to its end. */
+  /** Stops the job gracefully. */
   async stop(): Promise<void> {
     await this.#end('SIGTERM');
   }
@@ -111,7 +114,7 @@ export class StreamJob {
     await this.#cluster.local.start(node.id);
   }
 
-  /** Text is a value without a key. */
+  /** Produces records. A plain string becomes a value without a key. */
   async write(topic: string, records: readonly (string | InputRecord)[]): Promise<void> {
     const producer = this.#cluster.client.producer();
     await producer.sendMany(
@@ -120,12 +123,18 @@ export class StreamJob {
     await producer.close();
   }
 
-  /** Resolves once so many records are committed. @throws Error when the job has ended by itself */
+  /**
+   * Waits until the job has committed `records` records.
+   * @throws Error if the job exits.
+   */
   async untilWritten(records: number): Promise<void> {
     await this.until(() => this.output.length >= records);
   }
 
-  /** Reads on until the output fulfils a condition. @throws Error when the job has ended by itself */
+  /**
+   * Reads the job's output until `isDone` returns true.
+   * @throws Error if the job exits.
+   */
   async until(isDone: () => boolean): Promise<void> {
     while (!isDone()) {
       if (this.#failure) throw this.#failure;
@@ -148,7 +157,7 @@ export class StreamJob {
   }
 }
 
-/** Starts a job beside a cluster of its own, before the tests of a file, and ends both after them. */
+/** Starts a cluster and a job before the file's tests, and stops both afterwards. */
 export function jobBesideCluster(optionsOf: () => JobOptions): {
   readonly cluster: CompatCluster;
   readonly job: StreamJob;

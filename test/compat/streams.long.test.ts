@@ -18,7 +18,7 @@ describe.skipIf(!hasJava)('Kafka Streams (needs java and maven)', () => {
   }, FETCH_TIMEOUT_MS);
   afterAll(() => cluster?.stop());
 
-  /** Runs a test with a job, which ends with it. */
+  /** Runs `body` with a job and stops the job afterwards. */
   async function withJob(
     options: Omit<JobOptions, 'classPath'>,
     body: (job: StreamJob) => Promise<void>,
@@ -39,7 +39,7 @@ describe.skipIf(!hasJava)('Kafka Streams (needs java and maven)', () => {
   }
 
   const wordCount = { program: 'streams/WordCount.java', inputs: ['lines'], output: 'counts' };
-  test('each word is counted once, although the application and brokers are killed', async () => {
+  test('each word is counted exactly once, although the application and brokers are killed', async () => {
     await withJob(wordCount, async (job) => {
       const written: string[] = [];
       const write = async () => {
@@ -66,7 +66,7 @@ describe.skipIf(!hasJava)('Kafka Streams (needs java and maven)', () => {
       await job.untilWritten(written.length);
       expect(job.valuesByKey()).toEqual(countsOf(written));
     });
-    // Streams deletes what it has read of its own topics.
+    // Kafka Streams purges consumed records from its repartition topics.
     const [purged] = await cluster.client
       .admin()
       .listOffsets([{ topic: REPARTITION, partition: 0 }], 'earliest');
@@ -79,7 +79,8 @@ describe.skipIf(!hasJava)('Kafka Streams (needs java and maven)', () => {
       const [table, stream, output] = [`customers-${protocol}`, `orders-${protocol}`, `sales-${protocol}`];
       const options = { program: 'streams/Sales.java', args: [protocol], inputs: [table, stream], output };
       await withJob(options, async (job) => {
-        // Orders before and after a move are joined in the order of their times, as both topics are read at once.
+        // Both topics are read concurrently, so timestamps decide whether an order joins a customer's old or
+        // new country.
         let now = Date.now();
         const customers = Array.from({ length: 50 }, (_, index) => `customer ${index}`);
         const countries = new Map<string, string>();

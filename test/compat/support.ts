@@ -6,18 +6,18 @@ import { freeBasePort } from '../../src/cli/cluster/free-ports.ts';
 import { LocalCluster } from '../../src/cli/cluster/local-cluster.ts';
 import { Odradek } from '../../src/client/node.ts';
 
-/** Three node processes of the built program (`make build`), on free ports, with their data in a temporary folder. */
+/** A cluster of node processes from `make build`, on free ports, with its data in a temporary directory. */
 export interface CompatCluster {
   readonly local: LocalCluster;
-  /** For our own client. */
+  /** The bootstrap addresses for the Odradek client. */
   readonly bootstrap: string;
-  /** For Kafka's: `host:port,host:port,...` */
+  /** The bootstrap addresses for Kafka clients, as `host:port,host:port,...`. */
   readonly kafka: string;
   readonly client: Odradek;
   stop(): Promise<void>;
 }
 
-/** Pages of `allowedOrigins` may connect as well. */
+/** Starts a cluster. Web pages from `allowedOrigins` may connect to it. */
 export async function startCluster(
   nodes = 3,
   allowedOrigins: readonly string[] = [],
@@ -60,7 +60,7 @@ interface Finished {
   readonly stderr: string;
 }
 
-/** Runs a program to its end; `input` goes to its standard input. */
+/** Runs a program with `input` on stdin and waits for it to exit. */
 export function run(
   command: string,
   args: readonly string[],

@@ -1,4 +1,4 @@
-/** Kafka's own clients log in over TLS, by every mechanism that they and the nodes know. */
+/** Kafka clients authenticate over TLS with every SASL mechanism that both sides support. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -35,7 +35,7 @@ beforeAll(async () => {
   certificate = makeCertificate(dir);
   issuer = await Issuer.start();
   const oauthBearer = { jwksEndpointUrl: issuer.url, expectedAudience: [AUDIENCE] };
-  // Both kinds of connections are taken, so that the clients of this file need no certificates.
+  // Accept plaintext too, so that the test's setup clients need no certificates.
   const tls = { ...certificate, caFile: certificate.certFile, mode: 'preferred' } as const;
   const config = { security: { tls, oauthBearer } };
   cluster = await startCluster({ nodes: 1, topics: ['orders'], config });
@@ -62,7 +62,7 @@ async function addUser(name: string): Promise<void> {
   client.close();
 }
 
-test.skipIf(!hasKcat).each(BY_PASSWORD)('kcat, by %s (needs kcat)', async (mechanism) => {
+test.skipIf(!hasKcat).each(BY_PASSWORD)('kcat authenticates with %s (needs kcat)', async (mechanism) => {
   const kcat = (password: string, args: readonly string[], input = '') => {
     const settings = {
       'security.protocol': 'SASL_SSL',
@@ -81,7 +81,7 @@ test.skipIf(!hasKcat).each(BY_PASSWORD)('kcat, by %s (needs kcat)', async (mecha
 });
 
 test.skipIf(!python)(
-  'Python, by each, and by token (needs python3)',
+  'Python authenticates with each password mechanism and with a token (needs python3)',
   async () => {
     const script = 'test/compat/members/confluent_kafka_logins.py';
     const [address, token] = [cluster.node(1).kafkaAddress, await issuer.tokenFor('alice')];
@@ -92,7 +92,7 @@ test.skipIf(!python)(
 );
 
 test.skipIf(!hasJava)(
-  'Java, by each, and by token (needs java and maven)',
+  'Java authenticates with each password mechanism and with a token (needs java and maven)',
   async () => {
     const token = join(dir, 'token');
     writeFileSync(token, await issuer.tokenFor('alice'));

@@ -10,11 +10,11 @@ import { hasKcat, run } from './support.ts';
 const hasOpenssl = spawnSync('openssl', ['version']).status === 0;
 
 test.skipIf(!hasKcat || !hasOpenssl)(
-  'kcat speaks TLS, with a login or a certificate of its own (needs kcat and openssl)',
+  'kcat connects over TLS with SASL or mTLS (needs kcat and openssl)',
   async () => {
     const dir = mkdtempSync(join(tmpdir(), 'odradek-tls-'));
     const { certFile, keyFile } = makeCertificate(dir);
-    // Taking both kinds, so that the client of the test gets by without a certificate.
+    // Accept plaintext too, so that the test's setup client needs no certificate.
     const tls = {
       certFile,
       keyFile,

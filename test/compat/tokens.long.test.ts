@@ -1,4 +1,7 @@
-/** Kafka's own clients log in by tokens, and again every second or so, on the connections that they have (KIP-368). */
+/**
+ * Kafka clients authenticate with tokens and re-authenticate about once a second on the same connection
+ * (KIP-368).
+ */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -45,8 +48,8 @@ async function written(): Promise<number> {
   return end?.offset ?? 0;
 }
 
-/** Returns how often the same connection logged in since then, where that was most. */
-function loginsOfOne(sinceLine: number): number {
+/** Returns the highest number of authentications on any one connection since the given log line. */
+function maxAuthenticationsPerConnection(sinceLine: number): number {
   const remotes = logger.lines
     .slice(sinceLine)
     .filter(({ message }) => message === LOG_MESSAGE.authenticated)
@@ -63,7 +66,7 @@ test.skipIf(!python)(
     const { stdout, stderr } = await run(python ?? '', args);
     expect(stdout.trim() || stderr).toBe('[]');
     expect(await written()).toBeGreaterThanOrEqual(before + 10 * SECONDS);
-    expect(loginsOfOne(line)).toBeGreaterThan(1);
+    expect(maxAuthenticationsPerConnection(line)).toBeGreaterThan(1);
   },
   TIMEOUT_MS,
 );
@@ -94,7 +97,7 @@ test.skipIf(!hasJava)(
       rmSync(dir, { recursive: true, force: true });
     }
     expect(await written()).toBeGreaterThanOrEqual(before + 10 * SECONDS);
-    expect(loginsOfOne(line)).toBeGreaterThan(1);
+    expect(maxAuthenticationsPerConnection(line)).toBeGreaterThan(1);
   },
   TIMEOUT_MS,
 );

@@ -11,7 +11,8 @@ import {
   type StepwiseProducer,
 } from './transactions/producers.ts';
 
-// Java and Python (librdkafka) take part in both generations of the protocol, kafkajs in the older one alone.
+// Together, Java and Python (librdkafka) cover both versions of the transaction protocol. kafkajs uses the
+// older one.
 const python = pythonWith('confluent-kafka', '2.16.2', 'confluent_kafka');
 const CLIENTS: readonly (readonly [string, StartProducer | undefined])[] = [
   ['Java', hasJava ? javaProducer : undefined],
@@ -27,7 +28,7 @@ beforeAll(async () => {
 }, 300_000);
 afterAll(() => cluster?.stop());
 
-/** What a consumer with `read_committed` finds until it has met the last value in each partition. */
+/** Reads with `read_committed` until it has seen the value `last` in each partition. */
 async function readCommitted(topic: string, last: string): Promise<string[]> {
   const kafka = new Kafka({ brokers: cluster.kafka.split(','), logLevel: logLevel.NOTHING });
   const consumer = kafka.consumer({ groupId: `readers of ${topic}` });
@@ -92,7 +93,7 @@ for (const [name, start] of CLIENTS) {
   );
 
   test.skipIf(!start)(
-    `${name}: transactions go on while the coordinator is killed between each two steps`,
+    `${name}: transactions complete although the coordinator is killed between steps`,
     async () => {
       const topic = `killed-${name}`;
       const admin = cluster.client.admin();
@@ -139,7 +140,7 @@ test.skipIf(!hasJava)(
 );
 
 test.skipIf(!hasJava)(
-  'another process commits a transaction whose producer has ended, and may do so twice, as Flink after a restore',
+  "another process commits a dead producer's transaction, even twice, as Flink does after a restore",
   async () => {
     const topic = 'restored';
     const admin = cluster.client.admin();

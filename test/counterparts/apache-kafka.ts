@@ -11,17 +11,17 @@ import { propertiesOf, type Settings } from './properties.ts';
 
 /** A JVM takes minutes to start on a machine that is busy with other work. */
 const START_TIMEOUT_MS = 240_000;
-/** Kafka wants 16 bytes in base64. Every cluster has folders of its own, so they may share an id. */
+/** Kafka requires 16 bytes in base64. Clusters have separate directories, so they can share the id. */
 const CLUSTER_ID = Buffer.from('an-apache-kafka!').toString('base64url');
 
 interface KafkaOptions {
-  /** Gets a folder for the cluster; its maker removes it. */
+  /** The directory in which to create the cluster's directory. The caller removes it. */
   readonly parent: string;
   readonly jvm: ToolsJvm;
   readonly nodes: number;
-  /** The nodes speak TLS as well, on ports of their own. */
+  /** Adds a TLS listener to each node. */
   readonly certificate?: Certificate;
-  /** Options of `java` itself. */
+  /** JVM options. */
   readonly java?: readonly string[];
   /** Configs of the nodes that differ from Kafka's defaults. */
   readonly settings?: Settings;
@@ -79,7 +79,7 @@ export class ApacheKafka {
     await exited;
   }
 
-  /** Starts a node that was killed, and waits until the cluster is whole. */
+  /** Restarts a killed node and waits until all nodes are ready. */
   async revive(id: number): Promise<void> {
     this.#spawn(id);
     await this.#untilReady();
@@ -132,7 +132,7 @@ export class ApacheKafka {
   #spawn(id: number): void {
     const { java = [] } = this.#options;
     const args = [...java, '-cp', kafkaClassPath(), 'kafka.Kafka', this.#configFile(id)];
-    // A session of its own, as each of our nodes has: Linux shares out the CPU among sessions first.
+    // Use a separate session, as Odradek's nodes do, because Linux divides CPU time among sessions first.
     this.#processes.set(id, spawn('java', args, { stdio: 'ignore', detached: true }));
   }
 

@@ -11,7 +11,7 @@ import { propertiesOf, type Settings } from './properties.ts';
 interface WorkersOptions {
   readonly workers?: number;
   readonly settings: Settings;
-  /** Folders with the jars of a connector each. */
+  /** Plugin directories, each with the jars of one connector. */
   readonly plugins?: readonly string[];
 }
 
@@ -41,9 +41,9 @@ export class ConnectWorkers {
     return this.#urls[0] ?? '';
   }
 
-  /** Starts a connector as soon as the workers take it. */
+  /** Creates a connector, retrying until the workers accept it. */
   async create(name: string, config: Settings): Promise<void> {
-    // Unlike POST to `connectors`, this may be repeated when its answer was lost.
+    // Unlike POST to `connectors`, PUT is safe to retry after a lost response.
     const request = {
       method: 'PUT',
       headers: { 'content-type': 'application/json' },
@@ -58,7 +58,7 @@ export class ConnectWorkers {
     this.#processes[worker] = new JavaProcess(kafkaClassPath(), [main, this.#file(worker)]);
   }
 
-  /** Ends a worker at once, as `kill -9` does. */
+  /** Kills a worker with SIGKILL. */
   async kill(worker = 0): Promise<void> {
     await this.#processes[worker]?.kill();
   }

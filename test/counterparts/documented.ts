@@ -1,10 +1,10 @@
-/** Files that docs/connect.md tells its readers to copy, so that the tests run what it says. */
+/** Extracts config files from the guides, so that the tests run exactly what is documented. */
 import { readFileSync } from 'node:fs';
 import type { Settings } from './properties.ts';
 
 const GUIDES = ['docs/guides/kafka-connect.md', 'docs/guides/migrate-from-kafka.md'];
 
-/** The text of a file, which stands below its name. */
+/** Returns the code block that follows the file's name. */
 export function documentedFile(name: string): string {
   const page = GUIDES.map((path) => readFileSync(path, 'utf8')).join('\n');
   const [, text] = new RegExp(`^\`${name}\`:\n\n\`\`\`\\w+\n([^]*?)^\`\`\``, 'm').exec(page) ?? [];

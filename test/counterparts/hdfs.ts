@@ -1,4 +1,4 @@
-/** An HDFS of a test's own: one name node and one data node, on free ports of this machine. */
+/** A temporary HDFS with one name node and one data node, on free local ports. */
 import { userInfo } from 'node:os';
 import { hadoopClassPath, hasJava } from '../compat/kafka-jars.ts';
 import { JavaServer } from './java.ts';
@@ -11,9 +11,9 @@ interface Status {
   readonly type: 'FILE' | 'DIRECTORY';
 }
 
-/** Its URL is that of WebHDFS. */
+/** An HDFS cluster. `url` is its WebHDFS endpoint. */
 export class Hdfs extends JavaServer {
-  /** It may write everywhere. */
+  /** A user with write access to all paths. */
   readonly user = userInfo().username;
 
   /** Resolves once files can be written. */
@@ -21,15 +21,15 @@ export class Hdfs extends JavaServer {
     return new Hdfs(await JavaServer.launch(hadoopClassPath(), 'test/counterparts/hdfs/Server.java'));
   }
 
-  /** Every file below a folder, with its whole path, in the order of their names. */
-  async files(folder = ''): Promise<{ readonly name: string; readonly bytes: Uint8Array }[]> {
-    const listed = await fetch(`${this.url}/webhdfs/v1/${folder}?op=LISTSTATUS`);
+  /** Returns all files under a directory, sorted by full path. */
+  async files(directory = ''): Promise<{ readonly name: string; readonly bytes: Uint8Array }[]> {
+    const listed = await fetch(`${this.url}/webhdfs/v1/${directory}?op=LISTSTATUS`);
     const { FileStatuses } = (await listed.json()) as {
       readonly FileStatuses: { readonly FileStatus: readonly Status[] };
     };
     const found = [];
     for (const { pathSuffix, type } of FileStatuses.FileStatus) {
-      const name = [folder, pathSuffix].filter(Boolean).join('/');
+      const name = [directory, pathSuffix].filter(Boolean).join('/');
       if (type === 'DIRECTORY') found.push(...(await this.files(name)));
       else {
         const path = name.split('/').map(encodeURIComponent).join('/');

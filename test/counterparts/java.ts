@@ -13,23 +13,26 @@ export class JavaProcess {
   readonly #process;
   #log = '';
 
-  /** `args` begin with options of `java` itself, if any, then name the class. */
+  /** @param args JVM options, followed by the main class and its arguments. */
   constructor(classPath: string, args: readonly string[]) {
-    // The quick compiler alone halves the time until a server answers.
+    // Using only the C1 compiler halves a server's startup time.
     const quickStart = ['-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC'];
     this.#process = spawn('java', [...quickStart, '-cp', classPath, ...args]);
     this.ended = new Promise((resolve) => this.#process.on('close', resolve));
     this.#process.stderr.on('data', (chunk) => this.#keep(chunk));
-    // What nobody reads must not fill the pipe.
+    // Drain stdout so that the pipe does not fill up.
     this.#process.stdout.resume();
   }
 
-  /** The end of what it has said, for an error. */
+  /** The tail of the program's output, for error messages. */
   get log(): string {
     return this.#log;
   }
 
-  /** Resolves with the first line of this form. To be called at once. @throws Error if the program ends without one */
+  /**
+   * Resolves with the first matching line of stdout. Call it right after the start.
+   * @throws Error if the program exits first.
+   */
   async line(form: RegExp): Promise<string> {
     for await (const line of createInterface(this.#process.stdout)) {
       if (form.test(line)) {
@@ -41,7 +44,7 @@ export class JavaProcess {
     throw new Error(this.#log);
   }
 
-  /** Ends the program: at once, as `kill -9` does, or by another signal. */
+  /** Sends a signal and waits for the program to exit. */
   async kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
     this.#process.kill(signal);
     await this.ended;
@@ -58,7 +61,7 @@ interface Started {
   readonly port: string;
 }
 
-/** A server of a test's own, on a free port of this machine, with a new folder for its data. */
+/** A temporary server on a free local port, with a new data directory. */
 export class JavaServer {
   readonly url: string;
   readonly #started: Started;
@@ -69,8 +72,8 @@ export class JavaServer {
   }
 
   /**
-   * Starts a program that gets a folder as its first argument, writes its port once it serves, and ends when its input does,
-   * so that it outlives no test. `java` are options of `java` itself.
+   * Starts a server program. It must take a data directory as its first argument, print its port when ready,
+   * and exit when stdin closes, so that it cannot outlive the test. `java` holds JVM options.
    */
   protected static async launch(
     classPath: string,
@@ -89,7 +92,7 @@ export class JavaServer {
     }
   }
 
-  /** Ends the server at once, and removes its data. */
+  /** Kills the server and removes its data. */
   async stop(): Promise<void> {
     await this.#started.process.kill();
     rmSync(this.#started.dir, { recursive: true, force: true });

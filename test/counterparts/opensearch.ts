@@ -1,4 +1,4 @@
-/** An OpenSearch server of a test's own: one node with a new data folder, on a free port of this machine. */
+/** A temporary single-node OpenSearch server on a free local port. */
 import { hasJava, openSearchClassPath } from '../compat/kafka-jars.ts';
 import { JavaServer } from './java.ts';
 
@@ -6,7 +6,10 @@ import { JavaServer } from './java.ts';
 export const hasOpenSearch = hasJava;
 
 export class OpenSearch extends JavaServer {
-  /** Resolves once the server answers. `settings` are those of its `opensearch.yml`, `java` options of its own. */
+  /**
+   * Resolves once the server is ready. `settings` are `opensearch.yml` settings, and `java` holds JVM
+   * options.
+   */
   static async start(
     settings: Readonly<Record<string, string>> = {},
     java: readonly string[] = [],
@@ -16,7 +19,10 @@ export class OpenSearch extends JavaServer {
     return new OpenSearch(await JavaServer.launch(openSearchClassPath(), program, args, java));
   }
 
-  /** Sends a request as JSON, and returns the answer. @throws Error if it is refused */
+  /**
+   * Sends a JSON request and returns the response.
+   * @throws Error if the request is rejected.
+   */
   async request(method: string, path: string, body?: unknown): Promise<unknown> {
     const response = await fetch(`${this.url}/${path}`, {
       method,

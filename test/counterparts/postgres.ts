@@ -1,4 +1,4 @@
-/** A PostgreSQL server of a test's own: a new data folder, a free port of this machine, and no password. */
+/** A temporary PostgreSQL server on a free local port, without a password. */
 import { type ChildProcess, execFile, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { chownSync, existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
@@ -8,13 +8,13 @@ import { promisify } from 'node:util';
 import { freeBasePort } from '../../src/cli/cluster/free-ports.ts';
 import { run } from '../compat/support.ts';
 
-/** Debian keeps the programs of each version in a folder outside the PATH. */
+/** Debian installs each version's programs in a directory that is not on the PATH. */
 const debian = '/usr/lib/postgresql';
-const folders = [
+const directories = [
   ...(existsSync(debian) ? readdirSync(debian) : []).map((version) => join(debian, version, 'bin')),
   ...(process.env.PATH ?? '').split(':'),
 ];
-const programs = folders.find((folder) => existsSync(join(folder, 'initdb')));
+const programs = directories.find((directory) => existsSync(join(directory, 'initdb')));
 
 /** Whether PostgreSQL is installed. */
 export const hasPostgres = programs !== undefined;
@@ -34,7 +34,7 @@ export class Postgres {
   }
 
   #spawn(): ChildProcess {
-    // The data outlives no test, so that nothing is synced to the disk.
+    // The data is temporary, so fsync is disabled.
     const settings = [
       `listen_addresses=${this.host}`,
       'unix_socket_directories=',
@@ -49,7 +49,7 @@ export class Postgres {
     });
   }
 
-  /** Resolves once the server takes connections. */
+  /** Resolves once the server accepts connections. */
   static async start(): Promise<Postgres> {
     const dir = mkdtempSync(join(tmpdir(), 'odradek-postgres-'));
     const owner = ownerOfData();
@@ -73,14 +73,14 @@ export class Postgres {
     return stdout.split('\n').slice(0, -1);
   }
 
-  /** Ends the server as a crash does, and starts it again. */
+  /** Crashes and restarts the server. */
   async restart(): Promise<void> {
     await this.#end();
     this.#server = this.#spawn();
     await this.#untilReady();
   }
 
-  /** Ends the server at once, whoever is connected, and removes its data. */
+  /** Stops the server without waiting for clients, and removes its data. */
   async stop(): Promise<void> {
     await this.#end();
     rmSync(this.#dir, { recursive: true, force: true });
@@ -113,7 +113,7 @@ interface Owner {
   readonly gid: number;
 }
 
-/** PostgreSQL refuses to run as root: there, the user that its package made runs it. */
+/** PostgreSQL does not run as root, so under root this returns the user that its package created. */
 function ownerOfData(): Owner | undefined {
   if (process.getuid?.() !== 0) return undefined;
   const id = (option: string) => Number(execFileSync('id', [option, 'postgres'], { encoding: 'utf8' }));

@@ -9,7 +9,7 @@ describe.skipIf(!hasS3)('the S3 server', () => {
   });
   afterAll(() => s3?.stop());
 
-  test('creates an object only if it is absent, when asked to', async () => {
+  test('a conditional write creates an object only if it is absent', async () => {
     const put = (Body: string) =>
       s3.client.send(
         new PutObjectCommand({

@@ -1,4 +1,4 @@
-/** An S3 server of a test's own: SeaweedFS, on a free port of this machine, with one bucket. */
+/** A temporary S3 server (SeaweedFS) with one bucket, on a free local port. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -9,15 +9,15 @@ import { CreateBucketCommand, GetObjectCommand, ListObjectsV2Command, S3Client }
 import { freeBasePort } from '../../src/cli/cluster/free-ports.ts';
 import { condaProgram } from '../compat/client-packages.ts';
 
-// The library must never look for credentials at the address where machines of a cloud find their own.
+// Prevent the AWS SDK from requesting credentials from the instance metadata service.
 process.env.AWS_EC2_METADATA_DISABLED = 'true';
 
 const weed = condaProgram('seaweedfs', '4.18', 'weed');
 
-/** Whether SeaweedFS can be had. */
+/** True if SeaweedFS is available. */
 export const hasS3 = weed !== undefined;
 
-/** Its parts talk to each other over ports and, beside them, over sockets with fixed names. */
+/** The components of SeaweedFS. They communicate over TCP ports and over Unix sockets with fixed names. */
 const PARTS = ['master', 'volume', 'filer', 's3'];
 const START_MS_MAX = 30_000;
 
@@ -63,7 +63,7 @@ export class S3 {
     });
   }
 
-  /** Resolves once the bucket is there. */
+  /** Resolves once the bucket exists. */
   static async start(): Promise<S3> {
     if (weed === undefined) throw new Error('SeaweedFS is not installed');
     const dir = mkdtempSync(join(tmpdir(), 'odradek-s3-'));
@@ -83,7 +83,7 @@ export class S3 {
     }
   }
 
-  /** Every object whose name begins so, in the order of their names. */
+  /** Returns all objects with the given prefix, sorted by name. */
   async objects(prefix = ''): Promise<StoredObject[]> {
     const { client, bucket: Bucket } = this;
     const objects: StoredObject[] = [];
@@ -105,7 +105,7 @@ export class S3 {
     return objects;
   }
 
-  /** Ends the server at once, and removes its data. */
+  /** Kills the server and removes its data. */
   async stop(): Promise<void> {
     this.client.destroy();
     if (this.#server.exitCode === null && this.#server.signalCode === null) {

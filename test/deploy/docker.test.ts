@@ -12,7 +12,7 @@ const FILE = 'docker/Dockerfile';
 const noHadolint = !hasTool('hadolint');
 const hadolint = ['hadolint', '--no-color', '--failure-threshold', 'info'] as const;
 
-test.skipIf(noHadolint)('hadolint has nothing to say about the Dockerfile (needs hadolint)', async () => {
+test.skipIf(noHadolint)('the Dockerfile passes hadolint (needs hadolint)', async () => {
   expect(await lint(hadolint, FILE)).toEqual({ status: 0, output: '' });
 });
 
@@ -20,11 +20,11 @@ test.skipIf(noHadolint).each([
   ['an unknown instruction', plant('COPY bin', 'COPPY bin')],
   ['a folder that is not absolute', plant('WORKDIR /opt/odradek', 'WORKDIR opt/odradek')],
   ['a stage that does not exist', plant('COPY --from=build /build/dist', 'COPY --from=biuld /build/dist')],
-])('hadolint sees %s (needs hadolint)', async (_, error) => {
+])('hadolint detects %s (needs hadolint)', async (_, error) => {
   expect((await lint(hadolint, FILE, error)).status).toBe(1);
 });
 
-test('what the Dockerfile copies is there and not ignored', () => {
+test('the files that the Dockerfile copies exist and are not ignored', () => {
   const ignored = readFileSync(join(root, '.dockerignore'), 'utf8').split('\n');
   const sources = [...readConfigFile(FILE).matchAll(/^COPY (?!--from)(.+) \S+$/gm)].flatMap((match) =>
     (match[1] ?? '').split(' '),
@@ -35,9 +35,9 @@ test('what the Dockerfile copies is there and not ignored', () => {
     expect(sources, `${line} is not needed`).toContain(line.slice(1));
 });
 
-test('the image needs only what tells one node from another', () => {
+test('the image requires only node-specific settings', () => {
   const env = environmentIn(readConfigFile(FILE));
-  // Those of the run command in the header are among them.
+  // The environment includes the variables of the example command in the Dockerfile's header.
   expect(resolveConfig({ env }).config).toMatchObject({
     nodeId: 1,
     host: '0.0.0.0',
@@ -95,7 +95,7 @@ test("the sinks' libraries are dependencies by the time the image is pruned", ()
   ]);
 });
 
-test('the image runs as nobody in particular, with Node.js as process 1', () => {
+test('the image runs as an unprivileged user, with Node.js as PID 1', () => {
   const lines = readConfigFile(FILE).split('\n');
   expect(lines).toContain('USER 1000:1000');
   expect(lines.find((line) => line.startsWith('ENTRYPOINT'))).toMatch(/^ENTRYPOINT \["node", /);

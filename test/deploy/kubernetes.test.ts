@@ -20,7 +20,7 @@ test.skipIf(noLinter).each([
   ['kubernetes/statefulset.yaml', plant('livenessProbe:', 'livelinessProbe:')],
   ['kubernetes/services.yaml', plant('port: 7001', 'prot: 7001')],
   ['kubernetes/pod-disruption-budget.yaml', plant('policy/v1', 'policy/v1beta9')],
-])('an error in %s is seen (needs kubernetes-validate)', async (file, error) => {
+])('an error in %s is detected (needs kubernetes-validate)', async (file, error) => {
   expect(await lint(linter, file, error)).not.toEqual({ status: 0, output: '' });
 });
 
@@ -101,12 +101,12 @@ test('every pod gets a valid configuration, in which it is a voter by its own na
   }
 });
 
-test('a node has time to move its leaders', () => {
+test('the grace period allows a controlled shutdown', () => {
   const { limits } = configOf(0);
   expect(pod.terminationGracePeriodSeconds * 1000).toBeGreaterThan(2 * limits.controlledShutdownTimeoutMs);
 });
 
-test('what refers to something refers to what is there', () => {
+test('all references between the manifests resolve', () => {
   const services = ofKind('Service', Service);
   expect(spec.selector.matchLabels).toEqual(spec.template.metadata.labels);
   for (const service of services) {
@@ -118,7 +118,8 @@ test('what refers to something refers to what is there', () => {
     expect(container.ports).toContainEqual({ name: httpGet.port, containerPort: configOf(0).healthPort });
   const claims = spec.volumeClaimTemplates.map(({ metadata }) => metadata.name);
   expect(container.volumeMounts.map(({ name }) => name)).toEqual(claims);
-  // Nodes find each other before they are ready, and all start together: otherwise the first one waits forever.
+  // Pods must start in parallel and resolve each other before they are ready, or the first would wait
+  // forever.
   const own = services.find(({ metadata }) => metadata.name === spec.serviceName);
   expect(own?.spec.publishNotReadyAddresses).toBe(true);
   expect(spec.podManagementPolicy).toBe('Parallel');

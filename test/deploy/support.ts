@@ -7,11 +7,13 @@ import { onTestFinished } from 'vitest';
 export const root = resolve(import.meta.dirname, '../..');
 export const readConfigFile = (name: string): string => readFileSync(join(root, 'config', name), 'utf8');
 
-/** Whether a tool is installed. A test that needs one is skipped by name where it is missing; `.ci/run` installs them. */
+/**
+ * Returns true if a tool is on the PATH. Tests skip themselves without their tools, which `.ci/run` installs.
+ */
 export function hasTool(name: string): boolean {
-  return (process.env.PATH ?? '').split(delimiter).some((folder) => {
+  return (process.env.PATH ?? '').split(delimiter).some((directory) => {
     try {
-      accessSync(join(folder, name), constants.X_OK);
+      accessSync(join(directory, name), constants.X_OK);
       return true;
     } catch {
       return false;
@@ -24,15 +26,15 @@ export interface Verdict {
   readonly output: string;
 }
 
-/** Has a linter read a file of `config/`, after `change`. */
+/** Applies `change` to a file from `config/` and runs a linter on the result. */
 export async function lint(
   [tool, ...args]: readonly [string, ...string[]],
   file: string,
   change: (text: string) => string = (text) => text,
 ): Promise<Verdict> {
-  const folder = mkdtempSync(join(tmpdir(), 'odradek-lint-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  const copy = join(folder, basename(file));
+  const directory = mkdtempSync(join(tmpdir(), 'odradek-lint-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const copy = join(directory, basename(file));
   writeFileSync(copy, change(readConfigFile(file)));
   return new Promise((done) => {
     execFile(tool, [...args, copy], (error, stdout, stderr) => {
@@ -41,7 +43,7 @@ export async function lint(
   });
 }
 
-/** Plants an error. @throws Error when there is nothing to replace */
+/** Returns a function that introduces an error by replacing text. It throws if the text is missing. */
 export const plant =
   (what: string, instead: string) =>
   (text: string): string => {
@@ -55,6 +57,6 @@ export const environmentIn = (text: string): Record<string, string> =>
     [...text.matchAll(/(ODRADEK_[A-Z_]+)=(\S+)/g)].map(([, name = '', value = '']) => [name, value]),
   );
 
-/** Those that the image sets. */
+/** Returns the `ODRADEK_*` variables that the Docker image sets. */
 export const imageEnvironment = (): Record<string, string> =>
   environmentIn(readConfigFile('docker/Dockerfile').replace(/^#.*$/gm, ''));

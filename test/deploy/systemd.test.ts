@@ -9,14 +9,14 @@ import { hasTool, lint, plant, readConfigFile, root } from './support.ts';
 const FILE = 'systemd/odradek.service';
 const noSystemd = !hasTool('systemd-analyze');
 const verify = ['systemd-analyze', 'verify', '--man=no'] as const;
-/** What systemd demands of the exposure level of a service, 0 to 10, times 10. */
+/** The highest allowed `systemd-analyze security` exposure score, on a scale of 0 to 100. */
 const EXPOSURE_MAX = 20;
 
-/** The unit with the command as installed in this checkout. */
+/** Points the unit's ExecStart at this checkout. */
 const installed = (text: string): string =>
   plant('ExecStart=/usr/bin/odradek', `ExecStart=${join(root, 'bin/odradek')}`)(text);
 
-test.skipIf(noSystemd)('systemd has nothing to say about the unit (needs systemd-analyze)', async () => {
+test.skipIf(noSystemd)('the unit passes verification (needs systemd-analyze)', async () => {
   expect(await lint(verify, FILE, installed)).toEqual({ status: 0, output: '' });
 });
 
@@ -24,31 +24,28 @@ test.skipIf(noSystemd).each([
   ['an unknown key', plant('TimeoutStopSec=60', 'TimeoutStopSecs=60')],
   ['a bad value', plant('Restart=on-failure', 'Restart=sometimes')],
   ['a command that is not there', plant('/bin/odradek start', '/bin/odradeck start')],
-])('systemd sees %s (needs systemd-analyze)', async (_, error) => {
+])('systemd detects %s (needs systemd-analyze)', async (_, error) => {
   expect((await lint(verify, FILE, (text) => error(installed(text)))).output).not.toBe('');
 });
 
 const security = ['systemd-analyze', 'security', '--offline=true', `--threshold=${EXPOSURE_MAX}`] as const;
 
-test.skipIf(noSystemd)(
-  'the unit gives a node little beyond what it needs (needs systemd-analyze)',
-  async () => {
-    expect(await lint(security, FILE, installed)).toMatchObject({ status: 0 });
-    const open = plant('SystemCallFilter=@system-service\nSystemCallFilter=~@privileged @resources\n', '');
-    expect(await lint(security, FILE, open)).toMatchObject({ status: 1 });
-  },
-);
+test.skipIf(noSystemd)('the unit is sandboxed (needs systemd-analyze)', async () => {
+  expect(await lint(security, FILE, installed)).toMatchObject({ status: 0 });
+  const open = plant('SystemCallFilter=@system-service\nSystemCallFilter=~@privileged @resources\n', '');
+  expect(await lint(security, FILE, open)).toMatchObject({ status: 1 });
+});
 
-test('a node that ends again and again is never given up', () => {
+test('systemd keeps restarting a node that exits repeatedly', () => {
   const [, unitSection] = /^\[Unit\]\n([^[]*)/m.exec(readConfigFile(FILE)) ?? [];
   expect(unitSection).toMatch(/^StartLimitIntervalSec=0$/m);
 });
 
 test('the command of the unit, in the environment of the unit, runs a node that SIGTERM stops', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'odradek-unit-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  const config = join(folder, 'node.yaml');
-  writeFileSync(config, `nodeId: 1\ndataDir: ${folder}/data\nvoters: [1@127.0.0.1:7001]\n`);
+  const directory = mkdtempSync(join(tmpdir(), 'odradek-unit-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const config = join(directory, 'node.yaml');
+  writeFileSync(config, `nodeId: 1\ndataDir: ${directory}/data\nvoters: [1@127.0.0.1:7001]\n`);
 
   const unit = readConfigFile(FILE);
   const command = (/^ExecStart=(.+)$/m.exec(installed(unit))?.[1] ?? '').replace(
@@ -61,7 +58,7 @@ test('the command of the unit, in the environment of the unit, runs a node that 
     value,
   ]);
   const child = spawn('/bin/sh', ['-c', `exec ${command}`], {
-    // Nothing of this process but where node is; the port is what the unit's environment file could say.
+    // Inherit only the location of `node`. The port stands in for a setting in the unit's environment file.
     env: {
       ...Object.fromEntries(environment),
       PATH: `${dirname(process.execPath)}:/usr/bin:/bin`,

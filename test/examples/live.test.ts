@@ -38,7 +38,7 @@ test.skipIf(!chromium)(
     await eventually(() => page.textContent('#partitions')).not.toMatch(/node 2|nobody/);
     const before = await number('#departed');
     await eventually(() => number('#departed')).toBeGreaterThan(before + 300);
-    // The browser reports the connection that is refused now; the page has nothing to say.
+    // The browser logs the refused WebSocket connection, but the page itself must log no errors.
     expect(complaints.filter((each) => !each.includes('WebSocket'))).toEqual([]);
 
     child.kill('SIGINT');

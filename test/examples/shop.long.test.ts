@@ -1,4 +1,4 @@
-/** The shop of docs/examples with all that stands around it. `make shop` shows what it says. */
+/** Runs docs/examples/shop.mjs with all the services that it needs. `make shop` runs this test. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { afterEach, expect, test } from 'vitest';
@@ -17,7 +17,7 @@ afterEach(async () => {
   for (const stop of stopping.splice(0).reverse()) await stop();
 });
 
-/** Starts something that ends with the test. */
+/** Waits for a server to start, and stops it after the test. */
 async function started<Server extends { stop(): Promise<unknown> }>(start: Promise<Server>): Promise<Server> {
   const server = await start;
   stopping.push(() => server.stop());
@@ -25,7 +25,7 @@ async function started<Server extends { stop(): Promise<unknown> }>(start: Promi
 }
 
 test.skipIf(!isWhole)(
-  'totals, search and archive of the shop are as its database (needs java, maven, PostgreSQL and SeaweedFS)',
+  "the shop's totals, search index and archive match its database (needs java, maven, PostgreSQL and SeaweedFS)",
   async () => {
     kafkaClassPath();
     const plugins = [debeziumPlugin()];
@@ -37,7 +37,7 @@ test.skipIf(!isWhole)(
       started(OpenSearch.start()),
       started(S3.start()),
     ]);
-    // There is no such connector, but only a worker that would take one says so: before that, it answers 409 or nothing.
+    // A ready worker returns 404 for an unknown connector. Until then it returns 409 or does not respond.
     const status = async () => (await fetch(`${workers.url}/connectors/none`, { method: 'DELETE' })).status;
     await expect.poll(status, { timeout: 120_000 }).toBe(404);
     const env = {

@@ -9,7 +9,7 @@ import { expect, test } from 'vitest';
 
 const minutes = Number(process.env.FUZZ_MINUTES ?? 0);
 const timeout = (minutes + 5) * 60_000;
-/** One for each API, and a few more. */
+/** One case per API, plus a few more. */
 const CASES = 70;
 
 test('the cost of a request is linear in its size', { timeout }, async () => {

@@ -6,15 +6,15 @@ import { expect, onTestFinished, test } from 'vitest';
 import { BLOCK_BYTES } from '../../src/platform/disk/blocks.ts';
 import { runBin } from '../cli/support/bin.ts';
 
-test('a dump takes the padding that a killed follower left for no damage', async () => {
+test('a dump does not report the padding that a killed follower left as corruption', async () => {
   const { files } = JSON.parse(
     gunzipSync(readFileSync(join(import.meta.dirname, 'format-6.json.gz'))).toString(),
   );
-  const folder = mkdtempSync(join(tmpdir(), 'odradek-padding-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const directory = mkdtempSync(join(tmpdir(), 'odradek-padding-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
   for (const [path, base64] of Object.entries<string>(files)) {
-    mkdirSync(dirname(join(folder, path)), { recursive: true });
-    writeFileSync(join(folder, path), base64, 'base64');
+    mkdirSync(dirname(join(directory, path)), { recursive: true });
+    writeFileSync(join(directory, path), base64, 'base64');
   }
   const dumped = await runBin('odradek', [
     'log',
@@ -22,7 +22,7 @@ test('a dump takes the padding that a killed follower left for no damage', async
     '--verify',
     '--json',
     '--data-dir',
-    `${folder}/node-1`,
+    `${directory}/node-1`,
   ]);
   const rows = dumped.stdout
     .trim()

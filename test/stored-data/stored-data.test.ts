@@ -29,7 +29,7 @@ interface StoredRecord {
   readonly headers: readonly (readonly [string, string | null])[];
 }
 
-/** What `write.mjs` packed. */
+/** The contents of a fixture that `write.mjs` produced. */
 interface StoredData {
   readonly writtenAtMs: number;
   readonly clusterId: string;
@@ -45,9 +45,9 @@ interface StoredData {
   readonly payments?: { readonly committed: readonly string[]; readonly offset: number };
   /** The newest value of each key in a compacted topic, since format 4. */
   readonly table?: Readonly<Record<string, string>>;
-  /** The partition that was on its way to another node, since format 4. */
+  /** The partition reassignment that was in progress, since format 4. */
   readonly moving?: readonly { readonly addingReplicas: readonly number[] }[];
-  /** The rights and quotas that were set, since format 4. */
+  /** The users, ACLs and quotas, since format 4. */
   readonly rights?: { readonly users: object[]; readonly acls: object[]; readonly quotas: object[] };
   /** An application of Kafka Streams that was running, with its topics, since format 5. */
   readonly streams?: {
@@ -62,12 +62,12 @@ interface StoredData {
     readonly schema: string;
     readonly id: number;
   };
-  /** In base64, by path: `node-1/node.json`. */
+  /** Base64 file contents by path, such as `node-1/node.json`. */
   readonly files: Readonly<Record<string, string>>;
 }
 
-const folder = import.meta.dirname;
-const FORMATS = readdirSync(folder).filter((name) => name.endsWith('.json.gz'));
+const directory = import.meta.dirname;
+const FORMATS = readdirSync(directory).filter((name) => name.endsWith('.json.gz'));
 
 async function store({ platform: { disk } }: SimNode, path: string, bytes: Uint8Array): Promise<void> {
   const parent = path.slice(0, path.lastIndexOf('/'));
@@ -79,7 +79,9 @@ async function store({ platform: { disk } }: SimNode, path: string, bytes: Uint8
   await disk.syncDir(parent);
 }
 
-/** The cluster of a fixture, a moment after it was written: retention finds nothing old. */
+/**
+ * Starts a cluster from a fixture. The clock is set to the fixture's time, so that retention deletes nothing.
+ */
 async function reopened(data: StoredData) {
   const world = new SimWorld({ seed: 1, startWallMs: data.writtenAtMs });
   const cluster = new SimCluster(world, 3, { limits: { raftSnapshotEntries: 12 } });
@@ -88,7 +90,7 @@ async function reopened(data: StoredData) {
     const { machine } = cluster.member(Number(id));
     await world.settle(store(machine, `data/${rest}`, Buffer.from(base64, 'base64')));
   }
-  // The machines did not lose their power: what a killed node had not synced is there.
+  // Simulate a restart without a power loss, in which a killed node's unsynced data survives.
   for (const { machine } of cluster.nodes) {
     const { disk } = machine.platform;
     const bootId = await world.settle(disk.bootId());
@@ -103,7 +105,7 @@ async function reopened(data: StoredData) {
 
 type Reopened = Awaited<ReturnType<typeof reopened>>;
 
-/** Sends a batch as it is, as a producer does that got no answer. */
+/** Resends a batch unchanged, as a producer does after a lost response. */
 async function sendAgain({ world, client, machine }: Reopened, topic: string, batch: Uint8Array) {
   const [description] = await world.settle(client.admin().describeTopics([topic]));
   const { network: dialer, clock, timers } = machine.platform;
@@ -121,7 +123,7 @@ async function readAll({ world, client }: Reopened, topic: string, count: number
   const records: StoredRecord[] = [];
   for (;;) {
     const batch = await world.settle(consumer.poll(1000));
-    // One poll beyond the last, for what should not be there.
+    // Poll once more after the last expected record, to detect extra records.
     if (batch.length === 0 && records.length >= count) break;
     for (const { topic: _, headers, ...record } of batch) {
       const text = (bytes: Uint8Array | null) => (bytes === null ? null : Buffer.from(bytes).toString());
@@ -133,7 +135,7 @@ async function readAll({ world, client }: Reopened, topic: string, count: number
 }
 
 describe.each(FORMATS)('%s', (name) => {
-  const data = JSON.parse(gunzipSync(readFileSync(join(folder, name))).toString()) as StoredData;
+  const data = JSON.parse(gunzipSync(readFileSync(join(directory, name))).toString()) as StoredData;
 
   beforeAll(async () => {
     // Modules load in real time, which a simulated world does not wait for.
@@ -141,7 +143,7 @@ describe.each(FORMATS)('%s', (name) => {
     await Promise.all([1, 2, 3, 4].map(loadCodec));
   });
 
-  test('opens whole: records, committed offsets, topics', async () => {
+  test('opens with all records, committed offsets and topics', async () => {
     const cluster = await reopened(data);
     const { world, client } = cluster;
     const admin = client.admin();
@@ -149,7 +151,7 @@ describe.each(FORMATS)('%s', (name) => {
       expect(await readAll(cluster, topic.name, topic.records.length)).toEqual(topic);
     }
     expect(await world.settle(admin.fetchOffsets('readers'))).toEqual(data.committed);
-    // Later releases may tell more about a group than the one that wrote the fixture.
+    // Later releases may return more fields than the release that wrote the fixture.
     if (data.classics)
       expect(await world.settle(admin.describeGroups(['classics']))).toMatchObject(data.classics);
     expect((await world.settle(admin.describeCluster())).clusterId).toBe(data.clusterId);
@@ -162,13 +164,13 @@ describe.each(FORMATS)('%s', (name) => {
       ...(data.schemas ? [data.schemas.topic, '_schemas'] : []),
     ];
     expect(names.sort()).toEqual([...written, ...others].sort());
-    // A replica that does not open is copied anew, which no client would notice.
+    // Check the log, because a replica that fails to open is re-replicated without clients noticing.
     expect(
       world.log.filter(({ message }) => message === LOG_MESSAGE.logCorrupt || /corrupt/i.test(message)),
     ).toEqual([]);
   });
 
-  test('goes on where it was: a retry is recognized, and new records come behind the old', async () => {
+  test('a retried batch is deduplicated, and new records follow the old ones', async () => {
     const cluster = await reopened(data);
     const { world, client } = cluster;
     const { topicId, records } = data.topics.find((topic) => topic.name === 'segments') ?? raise();
@@ -206,12 +208,12 @@ describe.each(FORMATS)('%s', (name) => {
       const { world, client, image } = await reopened(data);
       const admin = client.admin();
       expect(await world.settle(admin.listUsers())).toEqual(rights.users);
-      // Only nodes that check permissions tell of them.
+      // Read the metadata image, because nodes describe ACLs only if authorization is enabled.
       expect([...(image()?.acls.values() ?? [])]).toHaveLength(rights.acls.length);
       expect(await world.settle(admin.describeQuotas())).toEqual(rights.quotas);
     });
   if (table && moving)
-    test('a compacted table has the newest values, and a partition arrives where it was sent', async () => {
+    test('a compacted topic has the latest values, and a reassignment completes', async () => {
       const { world, client } = await reopened(data);
       const admin = client.admin();
       const reader = client.consumer({ key: string, value: string, autoOffsetReset: 'earliest' });
@@ -227,7 +229,7 @@ describe.each(FORMATS)('%s', (name) => {
       expect(topic?.partitions[0]?.replicas).toEqual(moving.flatMap(({ addingReplicas }) => addingReplicas));
     });
   if (!payments) return;
-  test('a transaction that was open is aborted, and the others count', async () => {
+  test('the open transaction is aborted, and the others keep their outcome', async () => {
     const { world, client } = await reopened(data);
     const reader = client.consumer({
       value: string,

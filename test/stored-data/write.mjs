@@ -1,14 +1,18 @@
 /**
- * Packs the data folders of a small cluster, with what a client reads from it, into one file for `stored-data.test.ts`. Run
- * it in a clean checkout of the release that has a new format, after `make build`:
+ * Creates a fixture for `stored-data.test.ts`: the data directories of a small cluster, and the results that
+ * a client should read. Run it after `make build` in a clean checkout of the release that changes a format:
  *
  *     node test/stored-data/write.mjs test/stored-data/format-N.json.gz
  *
- * Real processes write it: records of every codec, several segments, a log whose start was deleted, groups with members of
- * both protocols, an idempotent producer, transactions that were committed, aborted and left open, a compacted table, a
- * partition on its way to another node, a user with a right and a client with a quota, an application of Kafka Streams, a topic that validates schemas, and a metadata
- * snapshot with entries behind it. Two nodes are killed, with padding in the segments that they follow; one is stopped in order. It needs java, and the jars that the tests of
- * test/compat/ have fetched.
+ * Real processes write the data, which covers:
+ * - every codec, several segments, an advanced log start offset and a compacted topic
+ * - an idempotent producer, and committed, aborted and open transactions
+ * - groups of both protocols, and a Kafka Streams application
+ * - a reassignment in progress, a user with an ACL, a client quota and a topic with schema validation
+ * - a metadata snapshot followed by more entries
+ *
+ * Two nodes are killed, which leaves padding in their follower segments, and one shuts down gracefully.
+ * Requires Java and the jars that the tests in test/compat/ download.
  */
 import { execFileSync, spawn } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -96,14 +100,15 @@ await consumer.commitSync([
   { topic: 'codecs', partition: 1, offset: 7, metadata: 'half way' },
   { topic: 'segments', partition: 0, offset: 33 },
 ]);
-// This one takes part in the assignment itself, and is a member when the nodes are killed.
+// This consumer uses the classic protocol and is still a member when the nodes are killed.
 const classic = new Kafka({ clientId: 'classic', brokers: kafka.split(',') }).consumer({ groupId: 'classics' });
 await classic.connect();
 await classic.subscribe({ topics: ['segments'], fromBeginning: true });
 let seenByClassic = 0;
 await classic.run({ autoCommitInterval: 100, eachMessage: async () => void seenByClassic++ });
 while (seenByClassic < 40) await sleep(100);
-// The cluster assigns the tasks of this application, whose topology it stores. It lives when the nodes are killed.
+// The cluster stores this application's topology and assigns its tasks. It is running when the nodes are
+// killed.
 const streams = { group: 'sales-streams', topics: ['customers', 'orders', 'sales'].map((name) => `${name}-streams`) };
 await admin.createTopics(streams.topics.map((name) => ({ name, partitions: 1 })));
 const cache = 'node_modules/.cache/odradek';
@@ -111,12 +116,12 @@ const jars = join(cache, readdirSync(cache).find((name) => name.startsWith('kafk
 const program = ['-cp', jars, 'test/compat/streams/Sales.java', kafka, join(dir, 'streams'), 'streams'];
 const application = spawn('java', program, { stdio: 'ignore' });
 const tasksOf = (groups) => groups.flatMap(({ members }) => members.flatMap(({ assignment }) => assignment));
-// Until its first member is there, the group does not exist.
+// The group does not exist until its first member joins.
 while (tasksOf(await admin.describeGroups([streams.group]).catch(() => [])).length < 3) await sleep(100);
 streams.groups = await admin.describeGroups([streams.group]);
 streams.topics = (await admin.listTopics()).map(({ name }) => name).filter((name) => name.includes('-streams'));
 
-// The last transaction is under way when the nodes are killed.
+// The last transaction is still open when the nodes are killed.
 const payer = new Kafka({ clientId: 'payer', brokers: kafka.split(',') }).producer({
    transactionalId: 'payer', idempotent: true, maxInFlightRequests: 1,
 });
@@ -131,12 +136,12 @@ async function pay(value, offset) {
 await (await pay('committed', '1')).commit();
 await (await pay('aborted', '2')).abort();
 await pay('open', '3');
-// Retention is applied every 200 ms; the log's start is what it was for good once it has moved.
+// Retention runs every 200 ms. The log start offset advances once and then stays fixed.
 const trimmed = [{ topic: 'trimmed', partition: 0 }];
 while ((await admin.listOffsets(trimmed, 'earliest'))[0].offset === 0) await sleep(100);
 await sleep(1000);
 
-// At a byte a second, the partition is on its way when the nodes are killed.
+// Throttle to one byte per second, so that the reassignment is still in progress when the nodes are killed.
 for (const broker of [1, 2, 3]) await admin.alterConfigs({ broker }, { 'follower.replication.throttled.rate': 1 });
 for (let i = 0; i < 20; i++) await producer.send({ topic: 'moving', value: `moving ${i} ${'x'.repeat(1000)}` });
 const [{ partitions: placed }] = await admin.describeTopics(['moving']);

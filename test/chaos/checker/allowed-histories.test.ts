@@ -21,7 +21,7 @@ import {
   transaction,
 } from './operations.ts';
 
-describe('what looks odd and is allowed', () => {
+describe('unusual histories that are valid', () => {
   test.each([
     ['an empty history', []],
     [
@@ -54,7 +54,7 @@ describe('what looks odd and is allowed', () => {
       ],
     ],
     [
-      'a transaction without an answer that is there, and one that is not',
+      'a transaction without a response that is there, and one that is not',
       [
         transaction(['v0', 'v1'], [], 'unknown'),
         transaction(['v4', 'v5'], ['v0'], 'unknown'),
@@ -62,7 +62,7 @@ describe('what looks odd and is allowed', () => {
       ],
     ],
     [
-      'a write without an answer that is there',
+      'a write without a response that is there',
       [
         { type: 'send', process: 'p', sequence: 0, partition: 't-0', value: 'v0', outcome: 'unknown' },
         poll('final', [[0, 'v0']], true),
@@ -159,7 +159,7 @@ describe('what looks odd and is allowed', () => {
       ],
     ],
     [
-      'a creation without an answer that took effect late',
+      'a creation without a response that took effect late',
       [
         created(0, 1, { outcome: 'unknown' }),
         deleted(2, 3, { outcome: 'failed', rejection: 'missing' }),
@@ -168,7 +168,7 @@ describe('what looks odd and is allowed', () => {
       ],
     ],
     [
-      'a creation without an answer that never was',
+      'a creation without a response that never was',
       [created(0, 1, { outcome: 'unknown' }), created(2, 3, { topicId: '2' }), described('2', 4, true)],
     ],
     [

@@ -21,7 +21,7 @@ import {
   transaction,
 } from './operations.ts';
 
-/** One history per row of the table of anomalies, each as small as it gets. */
+/** Minimal invalid histories, at least one for each rule of the checker. */
 const BAD: readonly { readonly rule: Anomaly['rule']; readonly name?: string; readonly history: History }[] =
   [
     { rule: 'inconsistent offsets', history: [poll('r', [[0, 'a']]), poll('s', [[0, 'b']])] },
@@ -178,7 +178,7 @@ const BAD: readonly { readonly rule: Anomaly['rule']; readonly name?: string; re
     },
     {
       rule: 'prefix loss',
-      name: 'of a node whose log begins later than any was told to',
+      name: 'of a node whose log begins after every recorded log start',
       history: [nodeLog('1', [0, 1, 2, 3]), startingAt(3, nodeLog('2', [3])), logStart(1)],
     },
     {
@@ -257,7 +257,7 @@ const BAD: readonly { readonly rule: Anomaly['rule']; readonly name?: string; re
     },
     {
       rule: 'topics not linearizable',
-      name: 'refused because of a topic that was deleted',
+      name: 'rejected because of a topic that was deleted',
       history: [created(0, 1), deleted(2, 3), created(4, 5, { outcome: 'failed', rejection: 'exists' })],
     },
     {
@@ -298,7 +298,7 @@ const BAD: readonly { readonly rule: Anomaly['rule']; readonly name?: string; re
     },
     {
       rule: 'offsets not linearizable',
-      name: 'one that was refused is fetched',
+      name: 'one that was rejected is fetched',
       history: [isSet(5, 0, 1), isSet(3, 2, 3, 'failed'), fetched(3, 4, 5)],
     },
     {
@@ -317,13 +317,13 @@ const BAD: readonly { readonly rule: Anomaly['rule']; readonly name?: string; re
     },
   ];
 
-describe('each bad history has the anomaly that it was made for, and no other', () => {
+describe('each invalid history has only its intended anomaly', () => {
   test.each(BAD)('$rule $name', ({ rule, history }) => {
     const rules = checkHistory(history).map((anomaly) => anomaly.rule);
     expect(new Set(rules)).toEqual(new Set([rule]));
   });
 
-  test('every rule has one', () => {
+  test('every rule has an invalid history', () => {
     const rules: Record<Anomaly['rule'], true> = {
       'inconsistent offsets': true,
       duplicate: true,

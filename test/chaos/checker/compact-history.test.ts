@@ -5,7 +5,7 @@ import { CompactHistory } from '../../../chaos/checker/compact-history.ts';
 import { addLargeHistory } from './large-history.ts';
 import { validHistory } from './valid-history.ts';
 
-test('gives back what it was given, at every walk', () => {
+test('returns the added operations on every iteration', () => {
   fc.assert(
     fc.property(validHistory, (history) => {
       const compact = new CompactHistory();
@@ -22,7 +22,7 @@ test('gives back what it was given, at every walk', () => {
   );
 });
 
-test('a long history is checked in a time that grows with it, not with its square', () => {
+test('checking a long history takes linear time', () => {
   const compact = new CompactHistory();
   addLargeHistory(30_000, (operation) => compact.add(operation));
   expect(checkHistory(compact)).toEqual([]);

@@ -6,8 +6,8 @@ const NODES = ['1', '2', '3'];
 const COMMIT_EVERY = 50;
 
 /**
- * The history of an hour or so, as `add` is given it: each record sent, read by a reader, by a group of two that commits
- * and changes hands, and by a final reader, and held by three nodes; beside that, topics and offsets that clients contend for.
+ * Generates about an hour of history. Each record is sent, read by a plain consumer, a rebalancing group of
+ * two and a final reader, and stored on three nodes. Concurrent topic and offset operations are included.
  */
 export function addLargeHistory(records: number, add: (operation: Operation) => void): void {
   const ends = new Array<number>(PARTITIONS).fill(0);

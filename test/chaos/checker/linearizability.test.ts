@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { type Call, linearize, type Model } from '../../../chaos/checker/linearizability.ts';
 
-/** A register: what is read is what was written last, 0 before. */
+/** An operation on a register whose initial value is 0. */
 type Access = { readonly write: number } | { readonly read: number };
 const register: Model<number, Access> = {
   initial: 0,
@@ -13,7 +13,9 @@ const register: Model<number, Access> = {
   keyOf: String,
 };
 
-/** The definition itself: every order of every choice of the calls that need not have taken effect. */
+/**
+ * A brute-force reference that tries every order of the calls, with every subset of those without a response.
+ */
 function isLinearizable<State, Input>(model: Model<State, Input>, calls: readonly Call<Input>[]): boolean {
   const extend = (state: State, left: readonly Call<Input>[]): boolean => {
     if (left.every(({ isOpen }) => isOpen)) return true;
@@ -56,7 +58,7 @@ test('agrees with the definition, tried by brute force', () => {
     }),
     { numRuns: 3000 },
   );
-  // The generator must reach both, or the property says nothing.
+  // The property is meaningful only if the generator produces both verdicts.
   expect(verdicts.yes).toBeGreaterThan(300);
   expect(verdicts.no).toBeGreaterThan(300);
 });
@@ -78,7 +80,7 @@ const unanswered = (value: number, startedAt: number): Call<Access> => ({
   isOpen: true,
 });
 
-describe('by hand', () => {
+describe('fixed examples', () => {
   test.each([
     ['nothing', [], true],
     ['a read of what was written', [write(1, 0, 1), read(1, 2, 3)], true],
@@ -98,20 +100,20 @@ describe('by hand', () => {
     expect(linearize(register, calls).verdict).toBe(expected ? 'linearizable' : 'not linearizable');
   });
 
-  test('names the call that nothing explains', () => {
+  test('reports the call that cannot be linearized', () => {
     const wrong = read(1, 4, 5);
     const calls = [write(1, 0, 1), write(2, 2, 3), wrong, read(2, 6, 7)];
     expect(linearize(register, calls)).toEqual({ verdict: 'not linearizable', at: wrong });
   });
 
-  test('gives up loudly where too much is open at once', () => {
+  test('reports when there are too many concurrent calls to decide', () => {
     const writes = Array.from({ length: 14 }, (_, index) => write(index + 1, 0, 100));
     const calls = [...writes, read(0, 101, 102)];
     expect(linearize(register, calls, { stepsMax: 10_000 }).verdict).toBe('too wide to decide');
   });
 });
 
-test('unanswered writes do not double the work each, and a long history is no matter', () => {
+test('handles long histories and many lost responses without exponential work', () => {
   const calls: Call<Access>[] = [];
   for (let at = 0; at < 5_000; at += 1) {
     if (at % 500 === 0) calls.push(unanswered(1_000_000 + at, at));

@@ -13,7 +13,7 @@ import type {
 } from '../../../chaos/checker/history.ts';
 import { validHistory } from './valid-history.ts';
 
-/** Makes something of a correct history that no correct system shows; nothing where there is no place for it. */
+/** Introduces an anomaly into a valid history. Returns undefined if the history has no suitable operation. */
 type Mutation = (history: readonly Operation[], pick: number) => Operation[] | undefined;
 
 const LATER = 1_000_000;
@@ -35,7 +35,7 @@ const replaced = <T extends Operation>(
   by: (old: T) => T,
 ) => old && history.map((each) => (each === old ? by(old) : each));
 
-/** Transactions all of whose records are there in the end. */
+/** Returns the transactions whose records were all found by the final readers. */
 const committed = (history: readonly Operation[]): Transaction[] => {
   const there = new Set(finals(history).flatMap(({ records }) => records.map(({ value }) => value)));
   return history.filter(
@@ -46,13 +46,13 @@ const committed = (history: readonly Operation[]): Transaction[] => {
   ) as Transaction[];
 };
 
-/** Two committed transactions, one after the other. */
+/** Returns two consecutive committed transactions. */
 const neighbours = (history: readonly Operation[], pick: number): Transaction[] => {
   const all = committed(history);
   return all.length < 2 ? [] : all.slice(pick % (all.length - 1)).slice(0, 2);
 };
 
-/** Changes what one of the final polls with at least `least` records showed. */
+/** Mutates a final poll that has at least `least` records. */
 const inPoll =
   (least: number, change: (records: Poll['records'], pick: number) => Poll['records']): Mutation =>
   (history, pick) => {
@@ -63,7 +63,7 @@ const inPoll =
     return replaced(history, poll, (old) => ({ ...old, records: change(old.records, pick) }));
   };
 
-/** Changes the log of a node that has at least `least` records, all of which others must have as well. */
+/** Mutates a replica's log that has at least `least` records that it is required to hold. */
 const inLog =
   (least: number, change: (log: NodeLog, pick: number) => NodeLog): Mutation =>
   (history, pick) => {
@@ -76,7 +76,7 @@ const inLog =
     return replaced(history, one(logs as NodeLog[], pick), (old) => change(old, pick));
   };
 
-/** A new owner that gets the record number `first`, although number 1 of those that are left was committed. */
+/** Commits the offset of remaining record 1, then adds a new owner that starts at record `first` instead. */
 const newOwner =
   (first: number): Mutation =>
   (history, pick) => {
@@ -271,7 +271,7 @@ const MUTATIONS: readonly (readonly [Anomaly['rule'], string, Mutation])[] = [
   ],
   [
     'torn transaction',
-    'a part of one without an answer is gone',
+    'a part of one without a response is gone',
     (history, pick) => {
       const whole = one(committed(history), pick);
       const lost = whole?.writes[pick % whole.writes.length]?.value;
@@ -402,7 +402,7 @@ const MUTATIONS: readonly (readonly [Anomaly['rule'], string, Mutation])[] = [
   ],
 ];
 
-test('what a correct system does has no anomaly', () => {
+test('a valid history has no anomalies', () => {
   fc.assert(
     fc.property(validHistory, (history) => {
       expect(checkHistory(history)).toEqual([]);
@@ -411,7 +411,7 @@ test('what a correct system does has no anomaly', () => {
   );
 });
 
-describe('a correct history is one no more, once', () => {
+describe('a mutation of a valid history is detected', () => {
   test.each(MUTATIONS)('%s: %s', (rule, _, mutate) => {
     fc.assert(
       fc.property(validHistory, fc.nat(1000), (history, pick) => {

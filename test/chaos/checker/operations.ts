@@ -1,4 +1,4 @@
-/** The operations of small histories, written by hand. Most are on one partition, one group or one topic. */
+/** Builders for the operations of small test histories. Most use a single partition, group or topic. */
 
 import type { NodeLog, Operation, Outcome, Ownership, TopicChange } from '../../../chaos/checker/history.ts';
 

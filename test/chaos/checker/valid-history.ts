@@ -7,10 +7,10 @@ const READERS = ['r', 's'];
 const MEMBERS = ['m', 'n'];
 const NODES = ['1', '2', '3'];
 const TOPICS = ['x', 'y'];
-/** By chance. What has no answer happened with 1, and did not with 2. */
+/** Indexed by a step's `chance`. An operation with an unknown outcome takes effect at index 1 but not at 2. */
 const OUTCOMES: readonly Outcome[] = ['failed', 'unknown', 'unknown'];
 
-/** What happens next, and numbers that decide what exactly: whatever they are, something correct comes of it. */
+/** The next operation and its random parameters. All values result in a valid history. */
 type Step = readonly [kind: string, which: number, much: number, chance: number];
 
 const KINDS = [
@@ -37,9 +37,9 @@ const step: fc.Arbitrary<Step> = fc.tuple(
   fc.nat(5),
 );
 
-/** The history of a random run of a correct system, with all that its rules allow; ends with the final reads. */
+/** Generates the history of a random run of a correct system, ending with the final reads. */
 export const validHistory: fc.Arbitrary<Operation[]> = fc
-  // Half of the logs keep all: where something was deleted, many rules cannot tell anything.
+  // Half of the histories delete no records, because deletions exempt records from many rules.
   .tuple(fc.boolean(), fc.array(step, { minLength: 60, maxLength: 200, size: 'max' }))
   .map(([keepsAll, steps]) => {
     const system = new CorrectSystem();
@@ -59,7 +59,7 @@ interface Partition {
 
 const at = <T>(list: readonly T[], index: number): T => list[index % list.length] as T;
 
-/** One copy of everything, in which each operation takes effect at a moment of its own. */
+/** A reference system without replication, in which every operation takes effect atomically. */
 class CorrectSystem {
   readonly #history: Operation[] = [];
   readonly #partitions: readonly Partition[] = PARTITIONS.map((name) => ({
@@ -82,7 +82,7 @@ class CorrectSystem {
   take([kind, which, much, chance]: Step): void {
     this.#now += much;
     const partition = at(this.#partitions, which);
-    // Around the moment of its effect, so that operations overlap.
+    // Widen the interval around the moment of effect, so that operations overlap.
     const times = { startedAt: this.#now - which, endedAt: this.#now + chance * 2 };
     if (kind === 'send') this.#send(partition, at(PRODUCERS, much), chance);
     if (kind === 'transact') this.#transact(chance);
@@ -119,7 +119,7 @@ class CorrectSystem {
     return this.#history;
   }
 
-  /** It rests on the newest record of each partition, and writes the next one. */
+  /** Adds a transaction that reads the last record of each partition and appends a new one. */
   #transact(chance: number): void {
     const reads = this.#partitions.flatMap(({ records }) => records.at(-1)?.value ?? []);
     const from = this.#sequence;
@@ -179,7 +179,7 @@ class CorrectSystem {
     const { name, owner } = partition;
     const common = { group: 'g', partitions: [name], at: this.#now };
     const takenAway = { type: chance === 0 ? 'lost' : 'revoked', member: owner ?? '', ...common } as const;
-    // An owner that does not answer learns only later that others have what it held.
+    // An unresponsive owner is notified of its loss only after the reassignment.
     if (owner !== undefined && chance !== 0) this.#history.push(takenAway);
     this.#generation += 1;
     this.#history.push(
@@ -231,7 +231,7 @@ class CorrectSystem {
     const topicId = found ?? `id${this.#now}`;
     if (chance !== 0 && kind === 'create') this.#topics.set(topic, topicId);
     if (chance !== 0 && kind === 'delete') this.#topics.delete(topic);
-    // Without an answer: it was carried out, perhaps long after who asked gave up, or not.
+    // If the response is lost, the change may take effect long after the client gave up, or never.
     if (chance > 1) this.#history.push({ ...change, outcome: 'ok', topicId });
     else this.#history.push({ ...change, outcome: 'unknown', endedAt: times.startedAt });
   }
@@ -269,7 +269,7 @@ class CorrectSystem {
   }
 }
 
-/** Whoever stands before the start of the log goes on there. */
+/** Reads from `position`, or from the log start offset if that is higher. */
 function readFrom({ records, start }: Partition, position: number, most: number): SeenRecord[] {
   return records.filter(({ offset }) => offset >= Math.max(position, start)).slice(0, most);
 }

@@ -70,7 +70,7 @@ test.each(Object.entries(RUNS))(
   TIMEOUT_MS,
 );
 
-test('without faults nothing is refused', async () => {
+test('no send is rejected without faults', async () => {
   const seeds = { seed: 1, diskSeed: 1, networkSeed: 1, workloadSeed: 1 };
   const pausesMs = { producers: 60, reader: 500, group: 300 };
   const plan: Plan = { ...seeds, nodes: 3, forMs: 5000, ratios: {}, pausesMs, steps: [] };

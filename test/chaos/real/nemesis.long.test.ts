@@ -8,12 +8,12 @@ import { type ChaosResult, runChaos } from '../../../chaos/real/nemesis/run.ts';
 const MINUTES = 5;
 const TIMEOUT_MS = 900_000;
 
-/** Of a run that has not ended by itself, since its time is over. */
+/** Stops the cluster if the test times out. */
 let end: (() => Promise<void>) | undefined;
 afterAll(() => end?.());
 
 test(
-  `real processes keep what they promised under faults of every kind, for ${MINUTES} minutes`,
+  `real processes keep their guarantees under every supported fault, for at least ${MINUTES} minutes`,
   async () => {
     const dir = mkdtempSync(join(tmpdir(), 'odradek-chaos-'));
     const said: string[] = [];

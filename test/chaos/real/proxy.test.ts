@@ -11,7 +11,7 @@ afterEach(() => {
   for (const cleanup of cleanups.splice(0)) cleanup();
 });
 
-/** A server that sends back what it gets, and a link to it. */
+/** Starts an echo server with a proxy in front of it. */
 async function echo(): Promise<{ link: LinkProxy; server: Server; end: () => void }> {
   const sockets = new Set<Socket>();
   const server = createServer((socket) => {
@@ -43,10 +43,10 @@ async function dial(link: LinkProxy): Promise<{ socket: Socket; received: () => 
   return { socket, received: () => text };
 }
 
-/** Other than `once`, it takes an error for an end. */
+/** Waits for the socket to close. Unlike `events.once`, it does not reject on an error. */
 const closing = (socket: Socket) => new Promise<void>((resolve) => socket.once('close', () => resolve()));
 
-test('what was sent over a cut link arrives once it is healed, whole and in order', async () => {
+test('data sent over a blocked link arrives complete and in order once the link is healed', async () => {
   const { link } = await echo();
   const { socket, received } = await dial(link);
   socket.write('one ');
@@ -57,7 +57,7 @@ test('what was sent over a cut link arrives once it is healed, whole and in orde
     socket.write('two ');
     const other = await dial(link);
     other.socket.write('late ');
-    // Others pass meanwhile, so this one would have.
+    // A round trip over another link shows that the blocked data had time to arrive.
     const { link: free } = await echo();
     const beside = await dial(free);
     beside.socket.write('free');
@@ -68,7 +68,7 @@ test('what was sent over a cut link arrives once it is healed, whole and in orde
   }
 });
 
-test('half-open connections swallow everything, and new ones work', async () => {
+test('half-open connections discard all data, and new connections work', async () => {
   const { link } = await echo();
   const { socket, received } = await dial(link);
   socket.write('one ');
@@ -82,7 +82,7 @@ test('half-open connections swallow everything, and new ones work', async () => 
   expect(socket.destroyed).toBe(false);
 });
 
-test('delays and narrow links keep bytes in order, and do take time', async () => {
+test('delays and bandwidth limits slow data down without reordering it', async () => {
   const { link } = await echo();
   const { socket, received } = await dial(link);
   link.set('both', { delayMs: 30, jitterMs: 30, bytesPerSecond: 10_000 });
@@ -109,7 +109,7 @@ test('a link flips bits, and resets connections', async () => {
   await closed;
 });
 
-test('who dials a dead process is refused, and whose link is cut hears nothing', async () => {
+test('a connection to a dead process is refused, unless the link is blocked', async () => {
   const { link, end } = await echo();
   const { socket } = await dial(link);
   const closed = closing(socket);

@@ -28,7 +28,7 @@ afterAll(async () => {
 
 const partition = async () => (await client.admin().describeTopics([TOPIC]))[0]?.partitions[0];
 
-/** Writes until the leader is another; returns the new one. */
+/** Produces until the leader changes, and returns the new leader. */
 async function untilLedElsewhere(old: number | undefined): Promise<number | undefined> {
   for (;;) {
     await producer.send({ topic: TOPIC, value: 'more' });
@@ -63,14 +63,14 @@ test('a killed leader is replaced without waiting for its session to expire', as
   await expect(send()).resolves.toMatchObject({ offset: 1 });
 }, 90_000);
 
-test('a leader that is cut off from everybody is replaced, and comes back', async () => {
+test('an isolated leader is replaced, and rejoins the ISR', async () => {
   const leader = (await partition())?.leader;
   cluster.links.isolate(`node-${leader}`);
   expect(await untilLedElsewhere(leader)).not.toBe(leader);
   await untilHealthy();
 });
 
-test('half-open connections are found out', async () => {
+test('half-open connections are detected', async () => {
   const links = [...cluster.links.to('node-1'), ...cluster.links.from('node-1')];
   for (const link of links) link.halfOpen();
   const count = () => links.reduce((sum, { halfOpenConnections }) => sum + halfOpenConnections, 0);
@@ -79,7 +79,7 @@ test('half-open connections are found out', async () => {
   await untilHealthy();
 });
 
-test('a node whose disk fails to sync ends itself, and comes back', async () => {
+test('a node exits when fsync fails, and rejoins the ISR after a restart', async () => {
   const leader = (await partition())?.leader ?? 0;
   cluster.node(leader).setDisk([{ operation: 'sync', path: '.', chance: 1, error: 'EIO' }]);
   while (cluster.node(leader).isRunning) await producer.send({ topic: TOPIC, value: 'more' });
@@ -87,7 +87,7 @@ test('a node whose disk fails to sync ends itself, and comes back', async () => 
   await untilHealthy();
 });
 
-test('a paused leader is replaced, and comes back', async () => {
+test('a paused leader is replaced, and rejoins the ISR', async () => {
   const leader = (await partition())?.leader ?? 0;
   cluster.node(leader).pause();
   await untilLedElsewhere(leader);

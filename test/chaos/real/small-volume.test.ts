@@ -6,7 +6,7 @@ import { RealCluster } from '../../../chaos/real/nemesis/real-cluster.ts';
 
 const TOPIC = 'small';
 
-test('a node on a small file system refuses records while it is almost full, and goes on', async (context) => {
+test('a node rejects records while its disk is almost full, and recovers', async (context) => {
   const dir = mkdtempSync(join(tmpdir(), 'odradek-small-volume-'));
   onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
   const cluster = await RealCluster.start({ dir, nodes: 1, volume: { nodeId: 1, sizeMiB: 64 } });

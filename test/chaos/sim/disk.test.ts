@@ -70,7 +70,7 @@ describe('SimDisk', () => {
     expect([...fates].sort()).toEqual(['kept', 'lost', 'torn at the end', 'torn with holes']);
   });
 
-  test('the page cache survives a process crash; the boot id changes at a power loss alone', async () => {
+  test('the page cache survives a process crash, and only a power loss changes the boot id', async () => {
     const { world, node, disk } = setup();
     const file = await world.settle(disk.open('/x', { create: true }));
     await world.settle(file.write(0, [bytes('cached')]));
@@ -83,7 +83,7 @@ describe('SimDisk', () => {
     expect(await world.settle(node.restart().disk.bootId())).not.toBe(bootId);
   });
 
-  test('new and renamed names are lost with the power unless their folder was synced; a rename is atomic', async () => {
+  test('a power loss can undo creations and renames unless the directory was synced; a rename is atomic', async () => {
     const outcomes = new Set<string>();
     for (let seed = 0; seed < 40; seed += 1) {
       const { world, node, disk } = setup(seed);
@@ -98,7 +98,7 @@ describe('SimDisk', () => {
     expect([...outcomes].sort()).toEqual(['new', 'old']);
   });
 
-  test('a synced folder keeps its names', async () => {
+  test('a synced directory keeps its entries', async () => {
     for (let seed = 0; seed < 20; seed += 1) {
       const { world, node, disk } = setup(seed);
       await world.settle(writeSynced(disk, '/a', 'content'));
@@ -110,7 +110,7 @@ describe('SimDisk', () => {
     }
   });
 
-  test('after a failed sync the data is gone with the power, even if a later sync succeeds', async () => {
+  test('after a failed sync a power loss drops the data, even if a later sync succeeds', async () => {
     const { world, node, disk } = setup();
     node.disk.survival = { kept: 0, torn: 0 };
     await world.settle(writeSynced(disk, '/x', 'safe'));
@@ -124,7 +124,7 @@ describe('SimDisk', () => {
     expect(text(node.disk.peek('/x'))).toBe('safe');
   });
 
-  test('a full disk writes what fits and says ENOSPC', async () => {
+  test('a full disk stores a partial write and fails with ENOSPC', async () => {
     const { world, node, disk } = setup();
     node.disk.capacityBytes = 10;
     const file = await world.settle(disk.open('/x', { create: true }));
@@ -134,7 +134,7 @@ describe('SimDisk', () => {
     await world.settle(file.write(0, [new Uint8Array(16)]));
   });
 
-  test('a write that fails may have stored a part, and an error taken back does not strike', async () => {
+  test('a failed write may be stored partially, and a removed fault has no effect', async () => {
     const { world, node, disk } = setup();
     const file = await world.settle(disk.open('/x', { create: true }));
     const sizes = new Set<number>();
@@ -150,7 +150,7 @@ describe('SimDisk', () => {
     await world.settle(file.write(0, [new Uint8Array(16)]));
   });
 
-  test('a rotten byte is given back where it still is, and nowhere else', async () => {
+  test('undoing bit rot restores a byte only if it was not overwritten', async () => {
     const { world, node, disk } = setup();
     const file = await world.settle(disk.open('/x', { create: true }));
     await world.settle(file.write(0, [Uint8Array.of(1, 2, 3)]));
@@ -166,7 +166,7 @@ describe('SimDisk', () => {
     expect(node.disk.peek('/x')).toEqual(Uint8Array.of(7, 8, 9));
   });
 
-  test('what was damaged is given back in some paths, and not in others', async () => {
+  test('corruption can be reverted by path', async () => {
     const { world, node, disk } = setup();
     for (const path of ['/log/x', '/raft/x']) {
       await world.settle(disk.mkdir(path.slice(0, path.lastIndexOf('/'))));
@@ -198,12 +198,12 @@ describe('SimDisk', () => {
     let { disk } = rest;
     node.disk.survival = { kept: 0, torn: 0 };
     await world.settle(writeSynced(disk, '/x', 'abc'));
-    const takeBack = node.disk.rot('/x', 1, 0x20);
+    const undo = node.disk.rot('/x', 1, 0x20);
     expect(text(node.disk.peek('/x'))).toBe('aBc');
     expect(node.disk.isRotten).toBe(true);
     const early = node.disk.lie('/x');
     await world.settle(writeSynced(disk, '/x', 'xyz'));
-    takeBack();
+    undo();
     early.end();
     node.powerLoss();
     expect(text(node.disk.peek('/x'))).toBe('xyz');
@@ -221,13 +221,13 @@ describe('SimDisk', () => {
     expect([...node.disk.files()]).toEqual([]);
   });
 
-  test('a write that went astray, and is found where it belongs after all', async () => {
+  test('a misdirected write can be injected and undone', async () => {
     const { world, node, disk } = setup();
     await world.settle(writeSynced(disk, '/x', 'abcdefgh'));
-    const takeBack = node.disk.misdirect('/x', 4, 1, 2);
+    const undo = node.disk.misdirect('/x', 4, 1, 2);
     expect(text(node.disk.peek('/x'))).toBe('aefd\0\0gh');
     expect(node.disk.isRotten).toBe(true);
-    takeBack();
+    undo();
     expect(text(node.disk.peek('/x'))).toBe('abcdefgh');
     expect(node.disk.isRotten).toBe(false);
   });

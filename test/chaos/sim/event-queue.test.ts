@@ -20,7 +20,7 @@ const step = fc.oneof(
   { weight: 2, arbitrary: fc.record({ act: fc.constant('remove' as const), which: fc.nat() }) },
 );
 
-test('whatever is pushed and removed, events come out by deadline, then in the order they went in', () => {
+test('events are popped by deadline, then in insertion order', () => {
   const property = fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
     const queue = new EventQueue();
     const all: SimEvent[] = [];
@@ -37,7 +37,7 @@ test('whatever is pushed and removed, events come out by deadline, then in the o
         expect(queue.pop()).toBe(first);
         if (first) waiting.delete(first);
       } else {
-        // Also one that is gone already.
+        // This may pick an event that was already removed.
         const event = all[each.which % all.length];
         if (event) queue.remove(event);
         if (event) waiting.delete(event);

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { Links } from '../../../chaos/sim/links.ts';
 
-test('delays and stalls of one direction overlap, and each ends by itself', () => {
+test('overlapping delays and stalls end independently', () => {
   const links = new Links();
   const endShort = links.delay('a', ['b', 'c'], 10);
   const endLong = links.delay('a', 'b', 30);

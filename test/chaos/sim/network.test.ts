@@ -6,7 +6,7 @@ const LIMITS = { messageBytesMax: 1 << 20, connectTimeoutMs: 1000 };
 
 const firstByte = (parts: readonly Uint8Array[]): number => parts.find(({ length }) => length > 0)?.[0] ?? -1;
 
-/** A server on `node` that answers every message with the same bytes. */
+/** Starts an echo server on the named node. */
 async function echoServer(world: SimWorld, name: string) {
   const closes: CloseReason[] = [];
   const accepted: Connection[] = [];
@@ -45,7 +45,7 @@ function dial(world: SimWorld, from: string, url: string) {
 const codes = (closes: CloseReason[]) => closes.map(({ code }) => code);
 
 describe('SimNetwork', () => {
-  test('messages sent before the connection stands arrive in order', async () => {
+  test('messages sent while connecting arrive in order', async () => {
     const world = new SimWorld({ seed: 1 });
     await echoServer(world, 'b');
     const { connection, got } = dial(world, 'a', 'ws://b:9000');
@@ -54,7 +54,7 @@ describe('SimNetwork', () => {
     expect(got).toEqual(Array.from({ length: 50 }, (_, index) => index));
   });
 
-  test('nothing listening is refused; a machine without power times out; no such host is unreachable', async () => {
+  test('a closed port is refused, a powered-off machine times out, and an unknown host is unreachable', async () => {
     const world = new SimWorld({ seed: 1 });
     world.node('b');
     world.node('dark').powerLoss();
@@ -69,7 +69,7 @@ describe('SimNetwork', () => {
     ]);
   });
 
-  test('peers of a crashed process see a reset soon, those of a lost machine only by silence', async () => {
+  test('peers see a reset after a process crash, and a timeout after a power loss', async () => {
     const world = new SimWorld({ seed: 1 });
     await echoServer(world, 'b');
     await echoServer(world, 'c');
@@ -86,7 +86,7 @@ describe('SimNetwork', () => {
     expect(world.network.openConnections).toBe(0);
   });
 
-  test('a short cut delays messages, a long one ends the connection on both sides', async () => {
+  test('a short partition delays messages, and a long one closes the connection on both sides', async () => {
     const world = new SimWorld({ seed: 1 });
     const server = await echoServer(world, 'b');
     const client = dial(world, 'a', 'ws://b:9000');
@@ -104,7 +104,7 @@ describe('SimNetwork', () => {
     expect(codes(client.closes)).toEqual(['reset']);
   });
 
-  test('what is stranded arrives behind what was sent over a newer connection', async () => {
+  test('held-back messages arrive after those of a newer connection', async () => {
     const world = new SimWorld({ seed: 1 });
     const server = await echoServer(world, 'b');
     const first = dial(world, 'a', 'ws://b:9000');
@@ -125,7 +125,7 @@ describe('SimNetwork', () => {
     expect(codes(server.closes)).toEqual(['closed']);
   });
 
-  test('closing flushes first, and both sides hear it once', async () => {
+  test('closing flushes first, and both sides are notified once', async () => {
     const world = new SimWorld({ seed: 1 });
     const server = await echoServer(world, 'b');
     const client = dial(world, 'a', 'ws://b:9000');
@@ -138,7 +138,7 @@ describe('SimNetwork', () => {
     expect(codes(server.closes)).toEqual(['closed']);
   });
 
-  test('a reader that stops reading pushes back on the sender, and resumes', async () => {
+  test('a paused reader applies backpressure to the sender, and resumes', async () => {
     const world = new SimWorld({ seed: 1 });
     const server = await echoServer(world, 'b');
     const client = dial(world, 'a', 'ws://b:9000');
@@ -153,7 +153,7 @@ describe('SimNetwork', () => {
     expect(client.got).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8, 9]);
   });
 
-  test('a message above the limit of the receiver ends the connection', async () => {
+  test("a message above the receiver's limit closes the connection", async () => {
     const world = new SimWorld({ seed: 1 });
     await echoServer(world, 'b');
     const client = dial(world, 'a', 'ws://b:9000');
@@ -184,7 +184,7 @@ describe('SimNetwork', () => {
     expect(codes((await outcome({ resetRate: 0.1 })).closes)).toEqual(['reset']);
   });
 
-  test('who stops reading loses nothing, and a link that is slow one way answers late', async () => {
+  test('a stalled reader loses nothing, and a one-way delay slows responses', async () => {
     const world = new SimWorld({ seed: 1 });
     await echoServer(world, 'b');
     const client = dial(world, 'a', 'ws://b:9000');
@@ -206,7 +206,7 @@ describe('SimNetwork', () => {
     expect(client.got).toEqual([1, 2, 3]);
   });
 
-  test('a side that forgot a connection tells nobody: the other finds out by the silence', async () => {
+  test('when one side silently drops a connection, the other times out', async () => {
     const world = new SimWorld({ seed: 1 });
     const server = await echoServer(world, 'b');
     const client = dial(world, 'a', 'ws://b:9000');

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { SimWorld } from '../../../chaos/sim/world.ts';
 import type { Platform } from '../../../src/platform/ports.ts';
 
-/** Three nodes that chatter, write, sync, cut links and crash: every source of chance takes part. */
+/** Runs three nodes with messages, writes, partitions and crashes, to exercise every source of randomness. */
 async function chatter(seed: number): Promise<string> {
   const world = new SimWorld({ seed });
   world.network.conditions.resetRate = 0.01;
@@ -47,7 +47,7 @@ async function chatter(seed: number): Promise<string> {
 }
 
 describe('SimWorld', () => {
-  test('a seed replays to the bit, and seeds differ', async () => {
+  test('a seed replays exactly, and different seeds differ', async () => {
     const hashes = [];
     for (const seed of [1, 1, 2, 2, 3]) hashes.push(await chatter(seed));
     expect(hashes[0]).toBe(hashes[1]);
@@ -99,7 +99,7 @@ describe('SimWorld', () => {
     expect(world.node('a').crashes.map(({ message }) => message)).toEqual(['bad state']);
   });
 
-  test('an error nobody caught fails the run', async () => {
+  test('an uncaught error fails the run', async () => {
     const world = new SimWorld({ seed: 1 });
     world.node('a').platform.timers.set(1, async () => {
       throw new Error('lost promise');
@@ -111,7 +111,7 @@ describe('SimWorld', () => {
     await expect(world.run(20)).rejects.toThrow('thrown');
   });
 
-  test('a paused process catches up when resumed; its clock went on', async () => {
+  test('a paused process catches up when resumed, and its clock keeps running', async () => {
     const world = new SimWorld({ seed: 1 });
     const node = world.node('a');
     const { timers, clock } = node.platform;

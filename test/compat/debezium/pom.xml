@@ -1,4 +1,4 @@
-<!-- Debezium's connector for PostgreSQL, for tests alone: nothing of it ships. See ../kafka-jars.ts. -->
+<!-- Debezium's connector for PostgreSQL, for tests only. Not shipped. See ../kafka-jars.ts. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>odradek</groupId>

@@ -15,7 +15,7 @@ import org.apache.flink.connector.kafka.source.enumerator.initializer.OffsetsIni
 import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
 
 /**
- * Copies the topic "lines" to the topic "copies", exactly once. It goes on from the newest checkpoint, if there is one:
+ * Copies the topic "lines" to the topic "copies", exactly once. It resumes from the newest checkpoint, if there is one:
  * Copy BOOTSTRAP CHECKPOINT_DIR.
  */
 public final class Copy {
@@ -43,7 +43,7 @@ public final class Copy {
                 .build())
             .setDeliveryGuarantee(DeliveryGuarantee.EXACTLY_ONCE)
             .setTransactionalIdPrefix("copy")
-            // A job that is away for longer loses what its last checkpoint was about to commit.
+            // If the job is down for longer, the pending transaction of its last checkpoint is aborted.
             .setProperty("transaction.timeout.ms", "600000")
             .build();
         StreamExecutionEnvironment environment = StreamExecutionEnvironment.createLocalEnvironment(1, configuration);

@@ -1,6 +1,6 @@
 /**
- * `make compat [ONLY=0103] [SKIP=0113]`: librdkafka's own tests against three nodes. Each must pass, or stand with its
- * reason in the table of docs/protocol.md. Output and logs stay in the cache folder of node_modules.
+ * `make compat [ONLY=0103] [SKIP=0113]` runs librdkafka's test suite against three nodes. Each test must pass
+ * or be listed with a reason in docs/internals/protocol.md. Output and logs are kept in node_modules/.cache.
  */
 import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -12,9 +12,9 @@ import { LOGS, NODE_SETTINGS, runNumber, type Scenario } from './runner.ts';
 import { builtSuite, kafkaScripts } from './suite.ts';
 
 const TABLE = 'docs/internals/protocol.md';
-/** Most tests wait most of the time. */
+/** The tests are mostly idle, so several run concurrently. */
 const CONCURRENT = 5;
-/** Ten minutes for the first of them, so it begins at once. */
+/** This test takes ten minutes, so it starts first. */
 const LONGEST = ['0113'];
 
 const [only = [], skip = []] = process.argv.slice(2).map((list) => list.split(',').filter(Boolean));
@@ -46,7 +46,7 @@ try {
   rmSync(dir, { recursive: true, force: true, maxRetries: 10 });
 }
 
-/** The numbers of all tests that are wanted, in the order to run them. */
+/** Returns the numbers of the selected tests in execution order. */
 function testNumbers(): string[] {
   const files = readdirSync(join(suite, 'tests'));
   const numbers = new Set(files.flatMap((file) => /^(0\d{3})-.*\.c(pp)?$/.exec(file)?.[1] ?? []));
@@ -59,13 +59,13 @@ function numbersOf(outcomes: readonly Outcome[]): string[] {
   return [...new Set(outcomes.map(({ test }) => test.slice(0, 4)))];
 }
 
-/** Starts the nodes as a scenario wants them, and runs tests there. */
+/** Starts a cluster configured for the scenario and runs the tests on it. */
 async function runScenario(scenario: Scenario, numbers: readonly string[]): Promise<Outcome[]> {
   const autoCreateTopics = String(scenario !== 'noautocreate');
   Object.assign(process.env, NODE_SETTINGS, { ODRADEK_AUTO_CREATE_TOPICS: autoCreateTopics });
   await cluster.up();
   const outcomes = await runAll(scenario, numbers, CONCURRENT);
-  // Many tests count on a machine that is not busy, so those that fail beside others have another go alone.
+  // Many tests assume an idle machine, so rerun the failed ones one at a time.
   const again = numbersOf(outcomes.filter(({ test, state }) => state === 'FAILED' && !known.has(test)));
   const kept = outcomes.filter(({ test }) => !again.includes(test.slice(0, 4)));
   return [...kept, ...(await runAll(scenario, again, 1))];

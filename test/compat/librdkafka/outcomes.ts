@@ -1,8 +1,8 @@
-/** The outcomes of librdkafka's tests: as its runner prints them, and as a table in the docs expects them. */
+/** Parses the results of librdkafka's test runner and compares them with the documented exceptions. */
 
 export interface Outcome {
   readonly test: string;
-  /** `PASSED`, `FAILED` or `SKIPPED`: some tests leave themselves out. */
+  /** `PASSED`, `FAILED` or `SKIPPED`. Some tests skip themselves. */
   readonly state: string;
   readonly seconds: number;
   /** The reason that the runner gives, if any. */
@@ -13,7 +13,7 @@ export interface Outcome {
 const COLOURS = /\x1b\[[\d;]*m/g;
 const SUMMARY_LINE = /^\| (\d{4}_\w+) +\| +([A-Z]+) +\| +([\d.]+)s +\| *(.*)$/gm;
 const TABLE_ROW = /^\| ([^|]+) \| ((?:`\d{4}_\w+`(?:, )?)+) \|$/gm;
-/** Tests without brokers, of broken networks and of known issues are none of ours. */
+/** Marks tests that the runner's flags exclude: local tests, socket emulation and known issues. */
 const FILTERED = 'Filtered due to negative test flags';
 
 /** Reads the summary that the runner prints at its end. */
@@ -42,7 +42,7 @@ export function readTable(page: string): Map<string, string> {
   );
 }
 
-/** Says where the outcomes and the table differ, a line for each test. */
+/** Returns one line for each test whose outcome differs from the table. */
 export function differences(outcomes: readonly Outcome[], known: ReadonlyMap<string, string>): string[] {
   return outcomes.flatMap(({ test, state, reason }) => {
     const expected = known.get(test);

@@ -1,18 +1,18 @@
-/** librdkafka's test runner, in a process of its own for each number: it kills itself when a test takes too long. */
+/** Runs librdkafka's test runner in one process per test number, because it exits when a test times out. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join, relative, resolve } from 'node:path';
 import { run } from '../support.ts';
 import { type Outcome, readSummary } from './outcomes.ts';
 
-/** The suite's word for what it expects of the brokers. In `noautocreate`, nobody creates a topic by asking for it. */
+/** The broker setup that a test expects. `noautocreate` disables automatic topic creation. */
 export type Scenario = 'default' | 'noautocreate';
 
 /** From 4.2 on, the suite expects share groups. */
 const BROKER_VERSION = '4.1.0';
-/** No tests without brokers, of broken networks, or of known issues. */
+/** Excludes local tests, socket emulation tests and known issues. */
 const FLAGS = ['-p1', '-L', '-E', '-K'];
 
-/** Output of the runner, and what `make compat` keeps of the nodes. */
+/** The directory for the runner's output and the nodes' logs. */
 export const LOGS = resolve('node_modules/.cache/odradek/compat-logs');
 
 /** The suite expects these defaults of its brokers. */
@@ -22,21 +22,21 @@ export const NODE_SETTINGS = {
   ODRADEK_SECURITY_ALLOW_EVERYONE_IF_NO_ACL_FOUND: 'true',
 };
 
-export interface Surroundings {
-  /** The folder of the built suite. */
+export interface Environment {
+  /** The directory of the built suite. */
   readonly suite: string;
   readonly kafkaBootstrap: string;
-  /** The folder of Kafka's scripts. Tests that need none of them run without it. */
+  /** The directory of Kafka's scripts, which only some tests need. */
   readonly kafkaPath?: string;
   readonly scenario?: Scenario;
-  /** Runs only the parts of a test whose function has this name. */
+  /** Runs only the subtest with this function name. */
   readonly part?: string;
 }
 
 /** Runs the tests of one file, which share a number. */
 export async function runNumber(
   number: string,
-  { suite, kafkaBootstrap, kafkaPath = '', scenario = 'default', part = '' }: Surroundings,
+  { suite, kafkaBootstrap, kafkaPath = '', scenario = 'default', part = '' }: Environment,
 ): Promise<Outcome[]> {
   mkdirSync(LOGS, { recursive: true });
   const name = [number, part, scenario === 'default' ? '' : scenario].filter(Boolean).join('-');
@@ -46,7 +46,7 @@ export async function runNumber(
     '-C',
     join(suite, 'tests'),
     `BROKERS=${kafkaBootstrap}`,
-    // On a busy machine, a call that took some milliseconds too long is no failure.
+    // Relaxes the suite's timing assertions for busy machines.
     'CI=true',
     `KAFKA_PATH=${kafkaPath}`,
     `LD_LIBRARY_PATH=${join(suite, 'src')}:${join(suite, 'src-cpp')}`,
@@ -55,7 +55,7 @@ export async function runNumber(
     `TEST_SCENARIO=${scenario}`,
     `TESTS=${number}`,
     ...(part ? [`SUBTESTS=do_test_${part}:`] : []),
-    // A runner that is killed loses what it has not printed yet, so it prints by lines.
+    // Use line buffering, so that no output is lost if the runner is killed.
     ...['stdbuf', '-oL', './test-runner', ...FLAGS],
   ]);
   const log = join(LOGS, `${name}.log`);

@@ -1,6 +1,6 @@
 /**
- * librdkafka's own test suite. The npm package of its JavaScript client carries it as source; it is fetched and
- * built once, into the cache folder of node_modules.
+ * Builds librdkafka's test suite from the source in the npm package of its JavaScript client, and caches the
+ * result in node_modules/.cache.
  */
 import { spawnSync } from 'node:child_process';
 import { chmodSync, existsSync, mkdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -17,7 +17,7 @@ const FLAGS = ['--disable-optimization', '--disable-debug-symbols'];
 const NEEDS =
   'g++ make libcurl4-openssl-dev libsasl2-dev libssl-dev libzstd-dev liblz4-dev zlib1g-dev rapidjson-dev';
 
-/** One of each of these packages. */
+/** One header from each required library. */
 const HEADERS = [
   'curl/curl.h',
   'sasl/sasl.h',
@@ -30,36 +30,43 @@ const HEADERS = [
 
 const cache = resolve('node_modules/.cache/odradek');
 
-/** Whether the packages are there that the build needs. */
+/** Returns true if the build dependencies are installed. */
 export function canBuild(): boolean {
   const input = HEADERS.map((header) => `#include <${header}>\n`).join('');
   const compiled = spawnSync('g++', ['-fsyntax-only', '-x', 'c++', '-'], { input });
   return compiled.status === 0 && spawnSync('make', ['--version']).status === 0;
 }
 
-/** The folder of the built suite. @throws Error when it cannot be fetched or built */
+/**
+ * Returns the directory of the built suite.
+ * @throws Error if the download or the build fails.
+ */
 export async function builtSuite(): Promise<string> {
   const built = join(cache, `librdkafka-${LIBRDKAFKA_VERSION}`);
   if (existsSync(built)) return built;
-  // It is built beside and renamed, so that an interrupted build leaves nothing behind that looks whole.
-  const folder = `${built}.partial`;
-  rmSync(folder, { recursive: true, force: true });
-  mkdirSync(folder, { recursive: true });
+  // Build in a temporary directory and rename it, so that an interrupted build is not mistaken for a complete
+  // one.
+  const directory = `${built}.partial`;
+  rmSync(directory, { recursive: true, force: true });
+  mkdirSync(directory, { recursive: true });
   console.log(`building librdkafka ${LIBRDKAFKA_VERSION} with its tests, once (some minutes)`);
   const jobs = `-j${availableParallelism()}`;
-  await runIn(folder, 'npm', ['pack', '--silent', PACKAGE]);
-  await runIn(folder, 'sh', ['-c', `tar -xzf *.tgz --strip-components=3 ${SOURCE} && rm *.tgz`]);
-  await runIn(folder, './configure', FLAGS);
-  await runIn(folder, 'make', [jobs, 'libs']);
-  await runIn(folder, 'make', [jobs, '-C', 'tests', 'build']);
-  renameSync(folder, built);
+  await runIn(directory, 'npm', ['pack', '--silent', PACKAGE]);
+  await runIn(directory, 'sh', ['-c', `tar -xzf *.tgz --strip-components=3 ${SOURCE} && rm *.tgz`]);
+  await runIn(directory, './configure', FLAGS);
+  await runIn(directory, 'make', [jobs, 'libs']);
+  await runIn(directory, 'make', [jobs, '-C', 'tests', 'build']);
+  renameSync(directory, built);
   return built;
 }
 
-/** Kafka's scripts by which some tests create topics, or run programs of their own in Java. Returns the folder for the variable `KAFKA_PATH`. */
+/**
+ * Writes the Kafka scripts that some tests use to create topics or run Java. Returns the value for
+ * `KAFKA_PATH`.
+ */
 export function kafkaScripts(): string {
-  const folder = join(cache, 'kafka-scripts');
-  const bin = join(folder, 'bin');
+  const directory = join(cache, 'kafka-scripts');
+  const bin = join(directory, 'bin');
   mkdirSync(bin, { recursive: true });
   for (const [script, program] of [
     ['kafka-topics.sh', 'org.apache.kafka.tools.TopicCommand'],
@@ -70,13 +77,13 @@ export function kafkaScripts(): string {
     writeFileSync(join(bin, script), `#!/bin/sh\n${java}\n`);
     chmodSync(join(bin, script), 0o755);
   }
-  rmSync(join(folder, 'libs'), { force: true });
-  symlinkSync(dirname(kafkaClassPath()), join(folder, 'libs'));
-  return folder;
+  rmSync(join(directory, 'libs'), { force: true });
+  symlinkSync(dirname(kafkaClassPath()), join(directory, 'libs'));
+  return directory;
 }
 
-async function runIn(folder: string, command: string, args: readonly string[]): Promise<void> {
-  const { status, stdout, stderr } = await run('env', ['-C', folder, command, ...args]);
+async function runIn(directory: string, command: string, args: readonly string[]): Promise<void> {
+  const { status, stdout, stderr } = await run('env', ['-C', directory, command, ...args]);
   if (status === 0) return;
   const end = `${stdout}${stderr}`.slice(-2000);
   throw new Error(`${command} ${args.join(' ')} failed. It needs: ${NEEDS}\n${end}`);

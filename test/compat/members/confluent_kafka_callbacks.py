@@ -1,6 +1,6 @@
-"""Two members of a group, by confluent-kafka, one of them static: BOOTSTRAP TOPIC GROUP_PROTOCOL.
+"""Two members of a group, using confluent-kafka, one of them static: BOOTSTRAP TOPIC GROUP_PROTOCOL.
 
-The topic has two partitions with five records each. Prints as JSON what the callbacks and the admin tell.
+The topic has two partitions with five records each. Prints the results of the callbacks and admin calls as JSON.
 """
 
 import json

@@ -1,4 +1,4 @@
-"""Writes and reads by confluent-kafka over TLS, by each mechanism: BOOTSTRAP CA_FILE TOKEN.
+"""Produces and consumes with confluent-kafka over TLS, with each SASL mechanism: BOOTSTRAP CA_FILE TOKEN.
 
 Prints as JSON the mechanisms that worked.
 """

@@ -1,6 +1,6 @@
-"""One member of a group, by confluent-kafka: BOOTSTRAP GROUP TOPIC CONFIG.
+"""One member of a group, using confluent-kafka: BOOTSTRAP GROUP TOPIC CONFIG.
 
-Prints "PARTITION OFFSET" for each record, and commits by itself. SIGTERM has it leave the group.
+Prints "PARTITION OFFSET" for each record, commits its offsets, and leaves the group on SIGTERM.
 """
 
 import json
@@ -13,7 +13,7 @@ from confluent_kafka import Consumer, KafkaError
 bootstrap, group, topic, config = sys.argv[1:]
 stopping = False
 uncommitted = False
-# librdkafka retries a commit whose coordinator died after the newer ones, which moves the offset back. So one is sent at a time.
+# After a coordinator failure, librdkafka can retry an old commit after newer ones. Send one commit at a time.
 committing = False
 
 
@@ -27,7 +27,7 @@ def log(*words):
 
 
 def on_commit(error, offsets):
-    """A cooperative member reads on during a rebalance, and its commits of the old generation are refused (KIP-429)."""
+    """A cooperative member keeps reading during a rebalance, and its commits of the old generation are rejected (KIP-429)."""
     global committing, uncommitted
     committing = False
     if error and error.code() != KafkaError._NO_OFFSET:

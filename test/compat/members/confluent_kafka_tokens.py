@@ -1,4 +1,4 @@
-"""Produces ten records a second for some seconds, logged in by tokens. Prints the errors."""
+"""Produces ten records a second for some seconds, authenticating with tokens. Prints the errors."""
 
 import base64
 import json

@@ -21,7 +21,7 @@ def offset(group, topic, partition, position):
 
 
 def brokers(count):
-    """Refreshes the metadata until it lists so many brokers."""
+    """Refreshes the metadata until it lists the given number of brokers."""
     while len(producer.list_topics(timeout=10).brokers) != int(count):
         time.sleep(0.1)
 

@@ -1,6 +1,6 @@
-"""One member of a group, by kafka-python: BOOTSTRAP GROUP TOPIC CONFIG.
+"""One member of a group, using kafka-python: BOOTSTRAP GROUP TOPIC CONFIG.
 
-Prints "PARTITION OFFSET" for each record, and commits by itself. SIGTERM has it leave the group.
+Prints "PARTITION OFFSET" for each record, commits its offsets, and leaves the group on SIGTERM.
 """
 
 import json

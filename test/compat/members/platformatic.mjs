@@ -1,9 +1,9 @@
 /**
- * One member of a group, by @platformatic/kafka: PACKAGE BOOTSTRAP GROUP TOPIC CONFIG.
- * Prints "PARTITION OFFSET" for each record, and commits by itself. SIGTERM has it leave the group.
+ * A group member that uses @platformatic/kafka. Arguments: PACKAGE BOOTSTRAP GROUP TOPIC CONFIG. Prints
+ * "PARTITION OFFSET" for each record, commits its offsets, and leaves the group on SIGTERM.
  */
-const [folder, bootstrap, groupId, topic, config] = process.argv.slice(2);
-const { Consumer } = await import(`${folder}/dist/index.js`);
+const [directory, bootstrap, groupId, topic, config] = process.argv.slice(2);
+const { Consumer } = await import(`${directory}/dist/index.js`);
 
 const log = (...words) => console.error(new Date().toISOString(), ...words);
 function create() {
@@ -21,7 +21,7 @@ function create() {
   return created;
 }
 
-/** This client never looks for another coordinator once the metadata no longer name its own. */
+/** Detects a coordinator that has left the metadata, because this client does not look for a new one. */
 async function hasLostCoordinator() {
   const metadata = await consumer.metadata({ topics: [topic] }).catch(() => undefined);
   return consumer.coordinatorId !== null && metadata?.brokers.has(consumer.coordinatorId) === false;
@@ -30,7 +30,7 @@ async function hasLostCoordinator() {
 let consumer = create();
 let stream;
 let isStopping = false;
-/** Reads until the stream fails, as it does when a node dies, and then with another one. */
+/** Consumes records, and opens a new stream when a node failure breaks the current one. */
 async function read() {
   while (!isStopping) {
     try {

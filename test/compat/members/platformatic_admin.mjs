@@ -1,9 +1,9 @@
 /**
- * A producer and an admin of @platformatic/kafka: PACKAGE BOOTSTRAP. Prints as JSON what they are told. The
- * group `looked-after` has committed 5 in partition 0 of `there`.
+ * Exercises the producer and admin of @platformatic/kafka and prints the results as JSON. Arguments: PACKAGE
+ * BOOTSTRAP. Expects group `looked-after` to have committed offset 5 in partition 0 of topic `there`.
  */
-const [folder, bootstrap] = process.argv.slice(2);
-const { Admin, Producer, stringSerializers } = await import(`${folder}/dist/index.js`);
+const [directory, bootstrap] = process.argv.slice(2);
+const { Admin, Producer, stringSerializers } = await import(`${directory}/dist/index.js`);
 const client = { clientId: 'platformatic', bootstrapBrokers: bootstrap.split(',') };
 
 const admin = new Admin(client);

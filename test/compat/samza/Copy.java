@@ -12,7 +12,7 @@ import org.apache.samza.system.SystemStreamMetadata.OffsetType;
 import org.apache.samza.system.kafka.descriptors.KafkaSystemDescriptor;
 
 /**
- * Copies the topic "lines" to the topic "copies", through a topic of its own that has them by their first word. It goes on from
+ * Copies the topic "lines" to the topic "copies", through an intermediate topic keyed by their first word. It resumes from
  * its last checkpoint: Copy BOOTSTRAP
  */
 public final class Copy {
@@ -33,7 +33,7 @@ public final class Copy {
         StreamApplication copy = application -> {
             KafkaSystemDescriptor kafka = new KafkaSystemDescriptor("kafka")
                 .withProducerBootstrapServers(List.of(args[0].split(",")))
-                // Its old client would be content with the leader.
+                // Samza's old Kafka client defaults to acks=1.
                 .withProducerConfigs(Map.of("acks", "all"))
                 .withConsumerConfigs(Map.of("bootstrap.servers", args[0]))
                 .withDefaultStreamOffsetDefault(OffsetType.OLDEST);

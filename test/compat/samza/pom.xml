@@ -1,4 +1,4 @@
-<!-- Apache Samza and its system for Kafka, for tests alone: nothing of it ships. See ../kafka-jars.ts. -->
+<!-- Apache Samza and its system for Kafka, for tests only. Not shipped. See ../kafka-jars.ts. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>odradek</groupId>

@@ -1,9 +1,9 @@
-// Confluent's serializers for JavaScript, without a client of Kafka's: PACKAGE REGISTRY TOPIC
+// Uses Confluent's JavaScript serializers without a Kafka client. Arguments: PACKAGE REGISTRY TOPIC
 import { createRequire } from 'node:module';
 
-const [folder, url, topic] = process.argv.slice(2);
+const [directory, url, topic] = process.argv.slice(2);
 const { AvroDeserializer, AvroSerializer, JsonDeserializer, JsonSerializer, SchemaRegistryClient, SerdeType } =
-  createRequire(import.meta.url)(folder);
+  createRequire(import.meta.url)(directory);
 const registry = new SchemaRegistryClient({ baseURLs: [url] });
 
 const avro = { type: 'record', name: 'Place', fields: [{ name: 'city', type: 'string' }] };

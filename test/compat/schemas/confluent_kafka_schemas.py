@@ -1,4 +1,4 @@
-"""Writes and reads values with schemas, by confluent-kafka: BOOTSTRAP REGISTRY.
+"""Writes and reads values with schemas, using confluent-kafka: BOOTSTRAP REGISTRY.
 
 Prints as JSON what was read: its own values in three languages, and those that others wrote to the topics `from-node`,
 `from-odradek` and `header-from-odradek`.

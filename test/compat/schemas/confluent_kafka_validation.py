@@ -1,4 +1,4 @@
-"""Produces to topics that validate schema ids, by confluent-kafka: BOOTSTRAP REGISTRY.
+"""Produces to topics that validate schema ids, using confluent-kafka: BOOTSTRAP REGISTRY.
 
 Prints as JSON the offset or the error of each record.
 """

@@ -1,9 +1,9 @@
-// Writes and reads a value with a schema, by kafkajs and its registry client: PACKAGE BOOTSTRAP REGISTRY TOPIC
+// Round-trips a value with kafkajs and its registry client. Arguments: PACKAGE BOOTSTRAP REGISTRY TOPIC
 import { createRequire } from 'node:module';
 import { Kafka, logLevel } from 'kafkajs';
 
-const [folder, bootstrap, host, topic] = process.argv.slice(2);
-const { SchemaRegistry, SchemaType } = createRequire(import.meta.url)(folder);
+const [directory, bootstrap, host, topic] = process.argv.slice(2);
+const { SchemaRegistry, SchemaType } = createRequire(import.meta.url)(directory);
 const registry = new SchemaRegistry({ host });
 const kafka = new Kafka({ brokers: bootstrap.split(','), logLevel: logLevel.NOTHING });
 

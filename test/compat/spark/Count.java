@@ -3,7 +3,7 @@ import org.apache.spark.sql.SparkSession;
 import org.apache.spark.sql.functions;
 
 /**
- * Counts the words of the topic "lines" by minute, with a watermark, and writes each new count to the topic "counts". It goes on
+ * Counts the words of the topic "lines" by minute, with a watermark, and writes each new count to the topic "counts". It resumes
  * from its checkpoint: Count BOOTSTRAP CHECKPOINT_DIR.
  */
 public final class Count {
@@ -20,7 +20,7 @@ public final class Count {
             .config("spark.driver.host", "127.0.0.1")
             .config("spark.ui.enabled", false)
             .config("spark.sql.shuffle.partitions", 1)
-            // To compile a query takes longer than to run it on a few records.
+            // For a few records, code generation takes longer than the query.
             .config("spark.sql.codegen.wholeStage", false)
             .config("spark.sql.codegen.factoryMode", "NO_CODEGEN")
             .getOrCreate();

@@ -1,4 +1,4 @@
-<!-- Apache Spark and its source and sink for Kafka, for tests alone: nothing of it ships. See ../kafka-jars.ts. -->
+<!-- Apache Spark and its source and sink for Kafka, for tests only. Not shipped. See ../kafka-jars.ts. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>odradek</groupId>
@@ -13,7 +13,7 @@
       <groupId>org.apache.spark</groupId>
       <artifactId>spark-sql_2.13</artifactId>
       <version>${spark.version}</version>
-      <!-- A third of 290 MB, for file formats, state stores and cluster managers that the test leaves alone. -->
+      <!-- Excluding unused file formats, state stores and cluster managers saves a third of 290 MB. -->
       <exclusions>
         <exclusion>
           <groupId>org.rocksdb</groupId>

@@ -36,7 +36,7 @@ public final class Sales {
             .to("sales-" + args[2]);
         KafkaStreams streams = new KafkaStreams(builder.build(), properties);
         streams.start();
-        // The next process has the tasks at once, instead of when the session of this one is over.
+        // A restarted process gets the tasks at once, without waiting for the session timeout.
         CloseOptions leaving = CloseOptions.groupMembershipOperation(GroupMembershipOperation.LEAVE_GROUP);
         Runtime.getRuntime().addShutdownHook(new Thread(() -> streams.close(leaving)));
     }

@@ -1,10 +1,13 @@
-/** Transactional producers of other people's clients, which are told each step. */
+/** Drives the transactional producers of third-party clients step by step. */
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { Kafka, logLevel, type Transaction } from 'kafkajs';
 import { kafkaClassPath } from '../kafka-jars.ts';
 
-/** Takes one step, such as `send TOPIC PARTITION VALUE`; see TransactionalProducer.java. Rejects if that fails. */
+/**
+ * `step` runs one command, such as `send TOPIC PARTITION VALUE` (see TransactionalProducer.java), and rejects
+ * if it fails.
+ */
 export interface StepwiseProducer {
   step(...words: (string | number)[]): Promise<void>;
   close(): Promise<void>;
@@ -27,26 +30,26 @@ export const pythonProducer =
   (...args) =>
     producerProcess(python, 'test/compat/members/confluent_kafka_transactions.py', ...args);
 
-/** A process that answers each line with one. */
+/** Wraps a child process that responds to each command line with one line. */
 function producerProcess(command: string, ...args: string[]): StepwiseProducer {
   const child = spawn(command, args, { stdio: ['pipe', 'pipe', 'pipe'] });
   const ended = new Promise<void>((resolve) => child.on('close', () => resolve()));
-  const waiting: ((answer: string) => void)[] = [];
+  const waiting: ((response: string) => void)[] = [];
   let errors = '';
   child.stderr.on('data', (chunk) => {
     errors = `${errors}${chunk}`.slice(-10_000);
   });
   createInterface(child.stdout).on('line', (line) => waiting.shift()?.(line));
   void ended.then(() => {
-    for (const answer of waiting.splice(0)) answer(`the producer has ended: ${errors}`);
+    for (const response of waiting.splice(0)) response(`the producer has ended: ${errors}`);
   });
   return {
     async step(...words) {
-      const answer = await new Promise<string>((resolve) => {
+      const response = await new Promise<string>((resolve) => {
         waiting.push(resolve);
         child.stdin.write(`${words.join(' ')}\n`);
       });
-      if (answer !== 'ok') throw new Error(`${words.join(' ')}: ${answer}`);
+      if (response !== 'ok') throw new Error(`${words.join(' ')}: ${response}`);
     },
     async close() {
       child.stdin.end();

@@ -1,7 +1,7 @@
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.hdfs.MiniDFSCluster;
 
-/** HDFS with one name node and one data node, with its data in the folder named: prints the port of WebHDFS, and ends when its input does. */
+/** HDFS with one name node and one data node, with its data in the given directory. Prints the port of WebHDFS, and exits when stdin closes. */
 public class Server {
   public static void main(String[] args) throws Exception {
     var settings = new Configuration();

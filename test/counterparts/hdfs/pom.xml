@@ -1,4 +1,4 @@
-<!-- A small HDFS, for tests alone: nothing of it ships. See ../../compat/kafka-jars.ts. -->
+<!-- A small HDFS, for tests only. Not shipped. See ../../compat/kafka-jars.ts. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>odradek</groupId>

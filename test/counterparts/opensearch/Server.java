@@ -6,7 +6,7 @@ import org.opensearch.node.InternalSettingsPreparer;
 import org.opensearch.node.Node;
 import org.opensearch.transport.Netty4Plugin;
 
-/** A node of OpenSearch with its data below the folder named: prints its port, and ends when its input does. */
+/** A node of OpenSearch with its data in the given directory. Prints its port, and exits when stdin closes. */
 public class Server extends Node {
   Server(Settings settings) {
     super(InternalSettingsPreparer.prepareEnvironment(settings, Map.of(), null, () -> "test"), List.of(Netty4Plugin.class), false);

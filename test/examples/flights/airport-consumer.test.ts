@@ -22,7 +22,7 @@ const flight = (n: number): Flight => ({
   distance: 0,
 });
 
-/** One partition's log and what its group has committed; members come and go, one at a time. */
+/** A fake partition with its committed offset. The group has one member at a time. */
 class FakeGroup {
   committed: PartitionOffset | undefined;
   readonly #records: number;
@@ -35,7 +35,7 @@ class FakeGroup {
     return this.committed?.offset === this.#records;
   }
 
-  /** A member that acts out a script: it ends by itself when it dies or has given its partition up. */
+  /** Returns a fake consumer that follows a script, and stops when it dies or its partition is revoked. */
   member(script: Script, end: AbortController): FlightConsumer {
     const partition = [{ topic: 't', partition: 0 }];
     const turns = [...script];
@@ -102,10 +102,10 @@ test('whenever members die, are fenced or hand over, the committed result is exa
       fc.integer({ min: 1, max: 20 }),
       async (scripts, records) => {
         const group = new FakeGroup(records);
-        // In the end a member that reads it all.
+        // The last member reads all remaining records.
         for (const script of [...scripts, Array.from({ length: 10 }, () => 'poll' as const)]) {
           const end = new AbortController();
-          // A dead member's last commit is refused, which is nobody's concern here.
+          // Ignore the rejection of a dead member's final commit.
           await new AirportConsumer(group.member(script, end)).run('t', end.signal, () => {}).catch(() => {});
           const upTo = new Departures();
           for (let n = 0; n < (group.committed?.offset ?? 0); n++)

@@ -13,7 +13,7 @@ const of = (list: [string, number][]) => {
   return departures;
 };
 
-test('split anywhere, saved as text and merged, the result is that of the whole', () => {
+test('totals are unchanged by splitting, serializing and merging', () => {
   fc.assert(
     fc.property(rows, fc.nat(), (list, cut) => {
       const at = cut % (list.length + 1);
@@ -25,7 +25,7 @@ test('split anywhere, saved as text and merged, the result is that of the whole'
   );
 });
 
-test('a difference is told', () => {
+test('a difference is reported', () => {
   expect(of([['ATL', 5]]).differences(of([['ATL', 6]]))).toHaveLength(1);
   expect(of([['ATL', 5]]).differences(of([]))).toHaveLength(1);
 });

@@ -13,7 +13,7 @@ const rows = ['ATL', 'ORD', 'ATL', 'LAX'].map((origin, n) => ({
 const facts = new FlightFacts();
 for (const row of rows) facts.add(row);
 
-/** Reads rows of the file in an order, each key in a partition of its own. */
+/** Feeds rows to the check in the given order, with one partition per key. */
 function read(
   order: readonly number[],
   change: (row: (typeof rows)[number]) => object = () => ({}),
@@ -32,7 +32,7 @@ test('a log with every row once, each key in order, has no problem', () => {
   expect(read([3, 1, 0, 2])).toEqual([]);
 });
 
-test('each kind of problem is told', () => {
+test('each kind of problem is reported', () => {
   expect(read([0, 1, 2])).toEqual(['1 rows are missing: 3']);
   expect(read([0, 1, 1, 2, 3]).join()).toContain('row 1 is there twice');
   expect(read([2, 1, 0, 3]).join()).toContain('row 0 of ATL comes after its row 2');
@@ -42,7 +42,7 @@ test('each kind of problem is told', () => {
   expect(read([0, 1, 2, 3], ({ n }) => (n === 1 ? { origin: 'ATL' } : {})).join()).toContain('under key ORD');
 });
 
-test('a key in two partitions is told', () => {
+test('a key in two partitions is reported', () => {
   const check = new LogCheck(facts);
   for (const [index, row] of rows.entries()) check.add(row, { partition: index, offset: 0, key: row.origin });
   expect(check.problems()).toEqual(['partition 2 offset 0: ATL is in partition 0 too']);

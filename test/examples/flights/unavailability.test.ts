@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { Unavailability } from '../../../docs/examples/flights/unavailability.ts';
 
-test('the longest time that a partition waited, others or none', () => {
+test('reports the longest wait of any partition, regardless of the others', () => {
   const unavailability = new Unavailability();
   unavailability.sent(0, 10, 100);
   unavailability.sent(1, 10, 100);

@@ -36,7 +36,7 @@ class Draw {
     this.#state = seed;
   }
 
-  /** Mulberry32. */
+  /** Returns a random integer below `bound`, using the Mulberry32 generator. */
   below(bound: number): number {
     this.#state = (this.#state + 0x6d2b_79f5) | 0;
     let mixed = Math.imul(this.#state ^ (this.#state >>> 15), this.#state | 1);

@@ -12,7 +12,7 @@ const LONG = [
   { elementsMax: 30_000, workMax: 5_000_000 },
 ];
 
-/** What a request may cost: a base, and an amount per request byte and per unit of `registry.workMax`. */
+/** The allowed cost of a request: a base, plus an amount per request byte and per unit of `registry.workMax`. */
 const BOUNDS = {
   cpuMs: { base: 1000, perByte: 0.002, perUnit: 0.0006 },
   allocatedBytes: { base: 40e6, perByte: 500, perUnit: 300 },

@@ -20,7 +20,7 @@ const record = (name: string, fields: unknown[]) => ({ type: 'record', name, fie
 const fields = (n: number, type: (i: number) => unknown, prefix = 'f') =>
   times(n, (i) => ({ name: `${prefix}${i}`, type: type(i) }));
 const scalar = (v: number) => (v === 0 ? 'string' : 'boolean');
-/** Types with one short name, so that each is compared with each. */
+/** Generates types that share a short name, which forces pairwise comparison. */
 const namesakes = (n: number, make: (name: string) => unknown) =>
   times(Math.min(n / 4, 250), (i) => make(`n${i}.R`));
 

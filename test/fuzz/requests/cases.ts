@@ -8,24 +8,24 @@ import { encodeKafkaRequest } from '../../../src/protocol/kafka-codec.ts';
 import type { Schema } from '../../../src/protocol/schema.ts';
 import { ZERO_UUID } from '../../../src/protocol/uuid.ts';
 
-/** What the node has before each request. */
+/** The resources that exist on the node before each request. */
 export const EXISTING = { topic: 'orders', partitions: 100, group: 'readers', transactionalId: 'writer' };
 
 export interface Case {
   readonly description: string;
   readonly encoding: 'kafka' | 'websocket';
   readonly parts: readonly Uint8Array[];
-  /** The items of all lists. */
+  /** The total number of items in all lists of the request. */
   readonly entries: number;
 }
 
-export interface Surroundings {
+export interface Environment {
   readonly topicId: string;
   /** A valid record batch. */
   readonly batch: Uint8Array;
 }
 
-/** Mulberry32. */
+/** Returns a seeded random generator (Mulberry32). */
 export function randomOf(seed: number) {
   let state = Math.imul(seed, 0x9e3779b1);
   const float = () => {
@@ -45,7 +45,7 @@ const LONG_STRINGS = {
 };
 const STRING_BYTES_MAX = 2_000_000;
 
-/** The values that make a field meaningful, by its name. */
+/** Realistic values for fields, by field name. */
 const PLAUSIBLE: readonly (readonly [RegExp, readonly unknown[]])[] = [
   [/^maxWaitMs$/, [0]],
   [/^replicaId$/, [-1]],
@@ -100,7 +100,7 @@ function pathsIn(schema: Schema<unknown>, version: number | undefined, path = ''
 }
 
 /** Draws a request with up to about `size` entries. */
-export function caseOf(api: AnyApi, seed: number, size: number, { topicId, batch }: Surroundings): Case {
+export function caseOf(api: AnyApi, seed: number, size: number, { topicId, batch }: Environment): Case {
   const { float, pick } = randomOf(seed);
   const [min = 0, max = 0] = api.kafka?.served ?? [];
   const version =
@@ -110,7 +110,7 @@ export function caseOf(api: AnyApi, seed: number, size: number, { topicId, batch
     paths.filter((each) => each[1] === kind).map(([path]) => path),
   );
   const long = [...new Set(Array.from({ length: pick([1, 1, 2, 3]) }, () => pick(lists)))].filter(Boolean);
-  // Lists within each other share the entries, while lists beside each other get them all.
+  // Nested lists divide the entry budget, while sibling lists each get all of it.
   const isNested = (a: string, b: string) => a.startsWith(`${b}[]`) || b.startsWith(`${a}[]`);
   const lengthOf = (path: string) =>
     long.includes(path)
@@ -125,7 +125,7 @@ export function caseOf(api: AnyApi, seed: number, size: number, { topicId, batch
   const longLength = Math.floor(Math.min(pick([240, 9000, 32_000]), STRING_BYTES_MAX / copies));
   const usesIds = version === undefined ? float() < 0.3 : true;
 
-  // All items of a list get the same choices, as they would from somebody who knows the handler.
+  // All items of a list use the same values, as in a request crafted to hit one expensive path.
   const choices = new Map<string, unknown>();
   const choose = (path: string, values: readonly unknown[]) => {
     if (!choices.has(path)) choices.set(path, pick(values));
@@ -133,7 +133,7 @@ export function caseOf(api: AnyApi, seed: number, size: number, { topicId, batch
   };
   const wanted = longString ? [...long, longString] : long;
   let entries = 0;
-  /** `index` is the place in the innermost list whose items differ. */
+  /** Generates a value. `index` is the position in the innermost list whose items differ. */
   const draw = ({ shape, marks }: Schema<unknown>, path: string, index?: number): unknown => {
     const { name, known } = fieldAt(path);
     const isWanted = wanted.some((each) => each.startsWith(path));

@@ -14,8 +14,8 @@ const APIS = [ApiVersions, ...Object.values(apis).map(({ api }) => api), ...RAFT
 const MB = 1_000_000;
 
 /**
- * Each cost is at most a constant, plus so much for each entry of the request, for each of its bytes, and for each
- * object that it creates. An entry takes at least a byte. Work that is quadratic in 20,000 entries is far beyond these.
+ * Each cost is bounded by a constant plus an amount per list entry, per request byte and per created object.
+ * An entry is at least one byte. Work that is quadratic in 20,000 entries far exceeds these bounds.
  */
 const BOUNDS = {
   cpuMs: { constant: 750, entry: 0.04, byte: 0.0002, created: 1.5 },
@@ -63,7 +63,7 @@ async function run(seed: number): Promise<string[]> {
 let seed = firstSeed;
 for (; seed < firstSeed + count && performance.now() < endMs; seed++) {
   let findings = await run(seed);
-  // Compiling, or collecting the garbage of earlier cases, takes CPU time too, but not twice in a row.
+  // JIT compilation or garbage from earlier cases can inflate CPU time, so confirm with a second run.
   if (findings.length > 0 && findings.every((finding) => finding.includes(': cpuMs ')))
     findings = await run(seed);
   for (const finding of findings) console.log(`FINDING ${JSON.stringify(finding)}`);

@@ -1,4 +1,4 @@
-/** A node in this process, with some data, and the measurement of what one request costs it. */
+/** Runs an in-process node with some data, and measures the cost of single requests. */
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { GCProfiler, getHeapStatistics } from 'node:v8';
@@ -66,7 +66,7 @@ export class Target {
     const line = (isError: boolean) => (fields: object, message: string) => {
       const { err } = fields as { err?: Error };
       this.#log.bytes += JSON.stringify(fields).length + message.length + (err?.message?.length ?? 0);
-      // A request that was encoded from its declaration breaks no protocol, so its response did.
+      // Generated requests are well-formed, so a `ProtocolError` means that the response was not.
       if (isError || err?.name === 'ProtocolError')
         this.#log.bugs.push(`${message}: ${err?.stack?.slice(0, 500)}`);
     };
@@ -123,7 +123,7 @@ export class Target {
     let allocatedBytes = -getHeapStatistics().used_heap_size;
     const startMs = cpuMs();
     connection.send(message);
-    // Some requests wait for other clients, and some work goes on after the response.
+    // Some requests wait for other clients, and some work continues after the response.
     for (let idle = 0, lastMs = startMs; idle < (connection.isOver() ? 1 : 20); lastMs = cpuMs()) {
       await new Promise((resolve) => setTimeout(resolve, 10));
       idle = cpuMs() - lastMs < 3 ? idle + 1 : 0;
@@ -172,7 +172,7 @@ export class Target {
   }
 }
 
-/** Unlike the time on the clock, this hardly depends on what else the machine does. */
+/** Returns the process's CPU time, which is less sensitive to machine load than wall-clock time. */
 function cpuMs(): number {
   const { user, system } = process.cpuUsage();
   return (user + system) / 1000;

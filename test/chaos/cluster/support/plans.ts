@@ -3,10 +3,13 @@ import { resolve } from 'node:path';
 import { bundleWith } from '../../../../chaos/planted/bundle.ts';
 import { runBundle } from '../../../../chaos/sim/run-bundle.ts';
 
-// Within node_modules, so that the packages which the bundle leaves outside are found.
+// Bundles are written under node_modules so that their external imports resolve.
 const CACHE = resolve('node_modules/.cache/odradek');
 
-/** Runs plans twice each, as `make sim SIM_FLAGS=--twice` does. @throws Error that ends with the command for the plan that failed */
+/**
+ * Runs each plan twice, like `make sim SIM_FLAGS=--twice`.
+ * @throws Error with the command that reproduces the failure.
+ */
 export async function runPlansTwice(base: number, plans: number): Promise<void> {
   await mkdir(CACHE, { recursive: true });
   const bundle = `${CACHE}/plans-${base}.mjs`;

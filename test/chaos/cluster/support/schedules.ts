@@ -2,12 +2,12 @@ import * as fc from 'fast-check';
 import { RunFailure, runPlan } from '../../../../chaos/cluster/run.ts';
 import type { Plan } from '../../../../chaos/plans/plan.ts';
 
-/** With a failing plan at hand, so long is spent on shrinking it. */
+/** The time limit for shrinking a failing plan. */
 const SHRINK_TIME_MAX_MS = 120_000;
-/** Far beyond what the plans take, so that a busy machine fails nothing. */
+/** Generous, so that the tests pass on a busy machine. */
 export const TIMEOUT_MS = 900_000;
 
-/** Runs that many plans, always the same ones (`make sim` draws others), and shrinks the first that fails. */
+/** Runs `numRuns` plans from a fixed seed and shrinks the first failure. */
 export async function checkSchedules(
   plans: fc.Arbitrary<Plan>,
   seed: number,
@@ -15,7 +15,7 @@ export async function checkSchedules(
 ): Promise<void> {
   let shrinkUntilMs = Number.POSITIVE_INFINITY;
   const check = async (plan: Plan) => {
-    // Whatever is tried from here on counts as passed, which ends the shrinking.
+    // After the deadline every candidate passes, which stops the shrinking.
     if (performance.now() > shrinkUntilMs) return;
     try {
       await runPlan(plan);
