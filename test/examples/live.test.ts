@@ -35,7 +35,7 @@ test.skipIf(!chromium)(
     expect(complaints).toEqual([]);
 
     process.kill(Number(/(\d+) \(node 2\)/.exec(output)?.[1]), 'SIGKILL');
-    await eventually(() => page.textContent('#partitions')).not.toMatch(/node 2|nobody/);
+    await eventually(() => page.textContent('#partitions')).not.toMatch(/node 2|no leader/);
     const before = await number('#departed');
     await eventually(() => number('#departed')).toBeGreaterThan(before + 300);
     // The browser logs the refused WebSocket connection, but the page itself must log no errors.
