@@ -9,12 +9,19 @@ import type { OdradekOptions } from './options.ts';
 export * from './index.ts';
 
 /**
- * After failed connections a browser delays new WebSockets by up to 5 s (Chromium's WebSocketThrottler). With
- * a shorter timeout, a page that was offline for long would give up each attempt before it began.
+ * After failed connections, a browser delays new WebSockets by up to 5 s (Chromium's WebSocketThrottler).
+ * With a shorter timeout, a page that had been offline for a long time would abandon each attempt before it
+ * started.
  */
 const CONNECT_TIMEOUT_MS = 7_000;
 
-/** `new Odradek({ bootstrap: 'ws://127.0.0.1:7001' })` */
+/**
+ * The client for browsers. It creates producers, consumers and admin clients, which share its connections.
+ *
+ * ```ts
+ * const client = new Odradek({ bootstrap: 'ws://127.0.0.1:7001' });
+ * ```
+ */
 export class Odradek extends OdradekClient {
   constructor(options: OdradekOptions) {
     super(

@@ -8,24 +8,24 @@ import type { TopicPartition } from './topic-partition.ts';
  * synchronously, and promises that they return are not awaited.
  */
 export type ClientEvents = {
-  /** A new connection to a node works: the node has answered on it. */
+  /** A node sent its first response on a new connection. */
   readonly connected: { readonly node: string };
-  /** A connection ended, or could not be made; it is made again when it is needed. */
+  /** A connection closed or could not be established. The client reconnects when it next needs the node. */
   readonly disconnected: { readonly node: string; readonly reason: string };
   /**
-   * The cluster was restored from a copy (`restored`), or set up again under another id (`replaced`). Records that
-   * were acknowledged before may be missing. Producers and consumers recover by themselves.
+   * The cluster was restored from a backup or replaced by a new cluster. Previously acknowledged records may
+   * be missing. Producers and consumers recover automatically.
    */
   readonly clusterReset: { readonly reason: 'restored' | 'replaced'; readonly clusterId: string };
-  /** A partition's leader changed. `from` and `to` are undefined where there is no leader. */
+  /** The leader of a partition changed. */
   readonly leaderMoved: TopicPartition & {
     readonly from: number | undefined;
     readonly to: number | undefined;
     readonly leaderEpoch: number;
   };
-  /** A broker delayed an answer by `throttleTimeMs`, to slow this client down. */
+  /** A broker throttled this client because it exceeded a quota. */
   readonly throttled: { readonly node: string; readonly api: string; readonly throttleTimeMs: number };
-  /** Something failed and will be tried again. */
+  /** An operation failed and will be retried. */
   readonly retry: {
     readonly what: 'produce' | 'fetch' | 'offset' | 'metadata' | 'heartbeat' | 'call';
     readonly error: Error;
@@ -35,43 +35,48 @@ export type ClientEvents = {
     readonly attempts: number;
   };
   /**
-   * Records of a producer wait, because their topic does not exist or because no acknowledgement came for
-   * some seconds. The event is repeated each time that they have waited four times as long. The producer
-   * still tries to send them until their time is up.
+   * A producer's records are delayed, because their topic or partition is unknown or because they have not
+   * been acknowledged for 3 seconds. The event repeats each time the delay quadruples. The producer keeps
+   * retrying until `maxBlockMs` or `deliveryTimeoutMs` expires.
    */
   readonly waiting: {
     readonly topic: string;
-    /** Undefined where the topic is not known. */
+    /** The partition index, or undefined if the topic is unknown. */
     readonly partition?: number;
     readonly records: number;
-    /** The time that the first of them has waited. */
+    /** The time that the oldest record has waited, in milliseconds. */
     readonly waitedMs: number;
-    /** The reason: the last refusal, a node that does not answer, or a partition without a leader. */
+    /** The cause of the delay: the last broker error, an unresponsive node, or a partition without a leader. */
     readonly error: Error;
   };
-  /** Records of a producer were given up. */
+  /** A producer failed to deliver a batch and has stopped retrying it. */
   readonly deliveryFailed: TopicPartition & { readonly records: number; readonly error: DeliveryError };
-  /** A batch was too large for the topic, so it is sent in two halves (KIP-126). */
+  /**
+   * A batch exceeded the topic's size limit, so the producer split it in two and resends both halves
+   * (KIP-126).
+   */
   readonly batchSplit: TopicPartition & { readonly records: number; readonly bytes: number };
-  /** The group gave this consumer a different set of partitions, and the consumer has taken them up. */
+  /** A rebalance completed and changed this consumer's assignment. */
   readonly rebalance: {
     readonly group: string;
     readonly memberEpoch: number;
     readonly partitions: readonly TopicPartition[];
   };
-  /** Partitions came to this consumer, which reads them from now on. */
+  /** The group assigned additional partitions to this consumer. */
   readonly assigned: { readonly partitions: readonly TopicPartition[] };
-  /** The consumer is giving partitions back to the group. If commits are automatic, it commits next. */
+  /**
+   * The group is revoking partitions from this consumer. The automatic commit, if enabled, follows this
+   * event.
+   */
   readonly revoked: { readonly partitions: readonly TopicPartition[] };
   /**
-   * The log of a partition lost records before `offset`, which this consumer or its group had read (KIP-320).
-   * It goes on from `divergentOffset`, where the logs part, or from where `autoOffsetReset` says if that is
-   * unknown.
+   * A partition was truncated and lost records that this consumer or its group had already read (KIP-320).
+   * The consumer resumes at `divergentOffset`, or applies `autoOffsetReset` if that offset is unknown.
    */
   readonly truncated: TopicPartition & {
     readonly offset: number;
     readonly divergentOffset: number | undefined;
   };
-  /** The consumer lost partitions, which may belong to another member already. */
+  /** The consumer lost its group membership, and its partitions may already belong to another member. */
   readonly lost: { readonly partitions: readonly TopicPartition[] };
 };

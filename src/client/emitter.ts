@@ -1,4 +1,4 @@
-/** Typed events that need neither Node.js nor a browser, so that the client can use them in both. */
+/** A typed event emitter that works in both Node.js and browsers. */
 
 import type { Logger } from '../platform/ports.ts';
 

@@ -1,13 +1,13 @@
 /**
- * The errors that a client reports. Those of brokers and connections are `KafkaError`s, and often the `cause`
- * of one of these.
+ * The errors that originate in the client. Broker and connection errors are `KafkaError`s, and often appear
+ * as the `cause` of these errors.
  */
 
 import { asError } from '../platform/as-error.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import type { RecordHeader } from '../protocol/record-batch-builder.ts';
 
-/** Codes that only a client has; a broker's own codes are those of `KafkaError`. */
+/** The codes of `ClientError`. Errors from brokers are `KafkaError`s and use Kafka's error names. */
 export type ClientErrorCode =
   | 'ABORTED'
   | 'BUFFER_EXHAUSTED'
@@ -31,46 +31,43 @@ export type ClientErrorCode =
 
 /** The advice for each code, which errors carry as `advice`. */
 export const CLIENT_ADVICE: Readonly<Record<ClientErrorCode, string>> = {
-  ABORTED: 'Nothing, if that was meant. What was under way may have happened.',
-  BUFFER_EXHAUSTED: 'Await each send, or ready() before it; or raise bufferBytesMax or maxBlockMs.',
-  CLOSED: 'Make a new one; close only once all calls have settled.',
+  ABORTED: 'No action is needed if the abort was intended. Requests that were already sent may still take effect.',
+  BUFFER_EXHAUSTED: 'Await each send(), or await ready() before each one. Alternatively, raise bufferBytesMax or maxBlockMs.',
+  CLOSED: 'Create a new instance. Call close() only after all other calls have settled.',
   COMMIT_FAILED:
-    'Poll again: the consumer rejoins, and reads what was not committed. Finish batches sooner, or raise maxPollIntervalMs.',
-  DELIVERY_FAILED: 'See the cause and its advice; maybeWritten tells whether the record may be in the log.',
+    'Poll again to rejoin the group and resume from the committed offsets. Process records faster, or raise maxPollIntervalMs.',
+  DELIVERY_FAILED: 'See the cause and its advice. If maybeWritten is true, the record may be in the log.',
   DELIVERY_TIMEOUT:
-    'Check that the partition has a leader and enough replicas in sync. Sending again may write a duplicate where maybeWritten is true.',
-  END_OFFSET_CHANGED: 'Somebody else was first: read on, and decide anew.',
+    'Check that the partition has a leader and enough in-sync replicas. If maybeWritten is true, resending may write a duplicate.',
+  END_OFFSET_CHANGED: 'Another producer wrote to the partition first. Read the new records, then retry with the new end offset.',
   INVALID_CONFIG: 'Correct the option that the message names.',
   INVALID_RECORD: 'Correct the record, or add partitions to the topic.',
   INVALID_STATE: 'Correct the call, or the order of the calls, as the message says.',
-  LOG_TRUNCATED: 'Seek to divergentOffset, or to where you can go on; the log lost what was read behind it.',
+  LOG_TRUNCATED: 'The log lost records that were already consumed. Seek to divergentOffset or another valid offset.',
   MAX_POLL_INTERVAL_EXCEEDED:
-    'Raise maxPollIntervalMs, or take fewer records at a time (pollRecordsMax). Poll again to join the group anew.',
+    'Raise maxPollIntervalMs or lower pollRecordsMax. Poll again to rejoin the group.',
   NO_OFFSET: 'Seek, or set autoOffsetReset to earliest or latest.',
   OFFSET_OUT_OF_RANGE: 'Seek, or set autoOffsetReset to earliest or latest.',
   SERIALIZATION_FAILED:
-    'See the cause. A consumer stays at the record: seek to nextOffset of the error, or set onDeserializationError.',
+    'See the cause. To skip the record in a consumer, seek to nextOffset of the error or set onDeserializationError.',
   TIMED_OUT: 'Check the addresses and that brokers are up; try again, or allow more time.',
   TRANSACTION_FAILED:
-    'Abort the transaction, as transaction() does by itself, and run it again. See the cause.',
+    'See the cause. Abort the transaction and retry it; transaction() aborts automatically.',
   TRANSACTION_FENCED:
-    'Close this producer and make a new one; read again from the committed offsets. Give each running instance a transactionalId of its own.',
-  TRANSACTION_UNFINISHED: 'Call commit() or abort() again, whichever it was, until there is an answer.',
+    'Close this producer, create a new one and resume from the committed offsets. Give each running instance its own transactionalId.',
+  TRANSACTION_UNFINISHED: 'The outcome is unknown. Repeat the same commit() or abort() call until the coordinator responds.',
 };
 
-/**
- * An expected failure of a client. `code` is stable; `retriable` says whether the same call may succeed
- * later, `advice` what to do, `cause` what lies behind it.
- */
+/** An error raised by the client. Use `code` to handle it. `cause` holds the underlying error, if any. */
 export class ClientError extends Error {
   override readonly name: string = 'ClientError';
-  /** Names the kind of failure. Codes are stable, so programs can decide by them. */
+  /** The kind of failure. Codes are stable across releases, unlike messages. */
   readonly code: ClientErrorCode;
   /** True if the same call may succeed later. */
   readonly retriable: boolean;
   /**
-   * Says in a sentence or two what to do about it. It is not part of the message, because Node.js prints the
-   * properties of uncaught errors as well.
+   * The suggested remedy. It is not repeated in the message, because Node.js prints the properties of
+   * uncaught errors.
    */
   readonly advice: string;
 
@@ -82,17 +79,14 @@ export class ClientError extends Error {
   }
 }
 
-/**
- * A record was not written, or may not have been. The `cause` is the last error of a broker or a connection
- * about it.
- */
+/** A record was not written, or its outcome is unknown. `cause` holds the last broker or connection error. */
 export class DeliveryError extends ClientError {
   override readonly name = 'DeliveryError';
   readonly topic: string;
   readonly partition: number;
   /**
-   * False if the record is surely not in the log. True if an answer was lost, so that the record may be there
-   * or not.
+   * True if the record may be in the log, for example because a response was lost. False if it was definitely
+   * not written.
    */
   readonly maybeWritten: boolean;
 
@@ -109,16 +103,16 @@ export class DeliveryError extends ClientError {
 }
 
 /**
- * The log lost records that this consumer (or its group) had read already (KIP-320), and `autoOffsetReset` is
- * `none`. The partition stays where it is until `seek` says where to go on; `divergentOffset` is the first
- * offset at which the logs differ, when known.
+ * Thrown by `poll` when `autoOffsetReset` is `none` and the log has lost records that this consumer or its
+ * group had already read (KIP-320). The partition returns no records until you call `seek`. The code is
+ * `LOG_TRUNCATED`.
  */
 export class LogTruncationError extends ClientError {
   override readonly name = 'LogTruncationError';
   readonly topic: string;
   readonly partition: number;
   readonly offset: number;
-  /** The first offset at which the logs differ; undefined when that is not known. */
+  /** The first offset at which the log differs from the consumed records, or undefined if unknown. */
   readonly divergentOffset: number | undefined;
 
   constructor(topic: string, partition: number, offset: number, divergentOffset: number | undefined) {
@@ -132,8 +126,8 @@ export class LogTruncationError extends ClientError {
 }
 
 /**
- * The consumer has no position to start from (`NO_OFFSET`), or the log does not have that position
- * (`OFFSET_OUT_OF_RANGE`), and `autoOffsetReset` is `none`.
+ * Thrown by `poll` when `autoOffsetReset` is `none` and a partition has no committed offset (`NO_OFFSET`) or
+ * its position is outside the log (`OFFSET_OUT_OF_RANGE`). Call `seek` to continue.
  */
 export class OffsetResetError extends ClientError {
   override readonly name = 'OffsetResetError';
@@ -147,7 +141,7 @@ export class OffsetResetError extends ClientError {
   }
 }
 
-/** What a `DeserializationError` holds of the data that could not be read. */
+/** The fields of a `DeserializationError` that describe the unreadable record or batch. */
 export type UnreadableData = Pick<
   DeserializationError,
   | 'topic'
@@ -163,9 +157,9 @@ export type UnreadableData = Pick<
 >;
 
 /**
- * A consumer cannot read a record: a deserializer threw `cause`, or the whole record batch is malformed or exceeds a
- * limit. The partition stays at `offset`. The error is `retriable` if the record itself may be valid, as when its
- * schema could not be loaded.
+ * A consumer cannot read a record, because a deserializer threw `cause` or because the batch is malformed or
+ * exceeds a limit. The position stays at `offset`. The error is `retriable` if the record itself may be
+ * valid, for example if its schema could not be loaded. The code is `SERIALIZATION_FAILED`.
  */
 export class DeserializationError extends ClientError {
   override readonly name = 'DeserializationError';
@@ -175,9 +169,9 @@ export class DeserializationError extends ClientError {
   /** Seek to this offset to skip the record, or all records of a batch. */
   readonly nextOffset: number;
   readonly part: 'key' | 'value' | 'batch';
-  /** For a batch, its largest timestamp. */
+  /** The record's timestamp or the batch's largest timestamp, in milliseconds since the epoch. */
   readonly timestamp: number;
-  /** The bytes of the key and of the value. Both are null for a batch. */
+  /** The raw key. Null if the record has no key or `part` is `batch`. */
   readonly key: Uint8Array | null;
   readonly value: Uint8Array | null;
   readonly headers: readonly RecordHeader[];
@@ -220,8 +214,8 @@ export function isRetriable(error: unknown): boolean {
 }
 
 /**
- * Returns whether the group has gone on without this member. Its next heartbeat is refused for that too, and
- * it joins again.
+ * Returns true if the error means that the member was removed from its group. It rejoins when its next
+ * heartbeat fails with the same error.
  */
 export function mustRejoin(error: unknown): boolean {
   return error instanceof KafkaError && error.action === 'rejoin';

@@ -1,4 +1,4 @@
-/** Adds a value to the list under a key, to group partitions by their topic or by the node to ask. */
+/** Appends a value to the list stored under `key`, creating the list if necessary. */
 export function addTo<K, V>(lists: Map<K, V[]>, key: K, value: V): void {
   const list = lists.get(key);
   if (list === undefined) lists.set(key, [value]);

@@ -1,4 +1,4 @@
-/** Checks numeric options when a client, producer or consumer is made; the error says what to change. */
+/** Validates the numeric options of clients, producers and consumers. */
 
 import { ClientError } from './errors.ts';
 
@@ -12,8 +12,8 @@ export const shown = (value: unknown): string =>
   typeof value === 'string' ? JSON.stringify(value) : String(value);
 
 /**
- * Merges the given numbers into the defaults. Throws `INVALID_CONFIG` for one that is no integer within its
- * range (at least 1, unless `ranges` says otherwise).
+ * Merges numeric options into their defaults. Throws `INVALID_CONFIG` if a value is not an integer within its
+ * range. The default range is 1 or more.
  */
 export function withLimits<T extends Readonly<Record<string, number>>>(
   what: string,

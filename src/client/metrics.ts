@@ -1,10 +1,10 @@
-/** Counts what a client does, cheaply enough to be always on. Snapshots are plain objects. */
+/** Client metrics. They are cheap enough to be always enabled, and snapshots are plain objects. */
 
 import type { TopicPartition } from './topic-partition.ts';
 
 /**
- * Sums up the values of a quantity since the start. Quantiles are right to within a tenth. Every field is
- * zero while there are no values.
+ * A summary of all values observed so far. Percentiles are accurate to within 10 %. All fields are 0 until
+ * the first observation.
  */
 export interface Distribution {
   readonly count: number;
@@ -15,9 +15,7 @@ export interface Distribution {
   readonly p99: number;
 }
 
-/**
- * Each bucket is wider than the one before by this factor, so its values are within a tenth of its middle.
- */
+/** The ratio between consecutive bucket bounds. It keeps every value within 10 % of its bucket's midpoint. */
 const GROWTH = 1.2;
 const LOG_GROWTH = Math.log(GROWTH);
 /** Values up to this one count as zero in the quantiles. */
@@ -54,35 +52,35 @@ export class Histogram {
   }
 }
 
-/** A client's connections and requests, those of its producers and consumers included. */
+/** Connection and request metrics since the client was created, including its producers and consumers. */
 export interface ClientMetrics {
-  /** Connections that are open now. */
+  /** The number of currently open connections. */
   readonly connections: number;
   readonly connects: number;
   readonly disconnects: number;
-  /** All requests since the start, whatever came of them; `requestsFailed` counts those without an answer. */
+  /** The number of requests sent, including failed ones. */
   readonly requests: number;
   readonly requestsFailed: number;
   readonly requestsInFlight: number;
-  /** Includes long polls. */
+  /** The request latency in milliseconds, including the wait time of long-polling fetches. */
   readonly requestLatencyMs: Distribution;
-  /** The sum of all delays by which brokers slowed this client down. */
+  /** The total throttle time that brokers have imposed, in milliseconds. */
   readonly throttleTimeMs: number;
   readonly metadataRefreshes: number;
   readonly leadersMoved: number;
-  /** Counts everything that was tried again, by producers and consumers too. */
+  /** The number of retries of all kinds, including those of producers and consumers. */
   readonly retries: number;
 }
 
-/** A producer's numbers since it was made. */
+/** The metrics of a producer since it was created. */
 export interface ProducerMetrics {
-  /** Records that were acknowledged as `acks` asks. */
+  /** The number of records delivered successfully, as defined by `acks`. */
   readonly recordsSent: number;
-  /** Records that were given up: their promises were rejected. */
+  /** The number of buffered records whose delivery failed. */
   readonly recordsFailed: number;
-  /** Bytes of the acknowledged batches, as they went over the wire. */
+  /** The total size of acknowledged batches after compression, in bytes. */
   readonly bytesSent: number;
-  /** Bytes of each acknowledged batch, as it went over the wire. */
+  /** The size of each acknowledged batch after compression, in bytes. */
   readonly batchBytes: Distribution;
   readonly recordsPerBatch: Distribution;
   /**
@@ -90,40 +88,40 @@ export interface ProducerMetrics {
    * and before the first batch.
    */
   readonly compressionRatio: number;
-  /** Batches sent again. */
+  /** The number of batch retries. */
   readonly retries: number;
-  /** Batches that were too large for their topic and went in halves (KIP-126). */
+  /** The number of batches that were split because they exceeded the topic's size limit (KIP-126). */
   readonly batchesSplit: number;
   readonly requestsInFlight: number;
   readonly requestLatencyMs: Distribution;
-  /** The time from the first record of a batch to its acknowledgement. */
+  /** The time from the creation of a batch to its acknowledgement, in milliseconds. */
   readonly deliveryLatencyMs: Distribution;
-  /** Bytes of records that wait to be sent or acknowledged. */
+  /** The current size of records waiting to be sent or acknowledged, in bytes. */
   readonly bufferedBytes: number;
 }
 
-/** A consumer's numbers since it was made, and how far it is behind. */
+/** The metrics of a consumer since it was created, and its current lag. */
 export interface ConsumerMetrics {
-  /** Records that were handed out to the application. */
+  /** The number of records returned to the application. */
   readonly recordsConsumed: number;
-  /** Records that `onDeserializationError` skipped. A batch counts with all its offsets. */
+  /** The number of records skipped by `onDeserializationError`. A skipped batch counts once per offset. */
   readonly recordsSkipped: number;
-  /** Bytes of keys and values that were handed out. */
+  /** The total size of the keys and values returned to the application, in bytes. */
   readonly bytesConsumed: number;
-  /** Bytes of batches as they came over the wire. */
+  /** The total size of fetched batches before decompression, in bytes. */
   readonly bytesFetched: number;
   readonly fetches: number;
   readonly fetchesInFlight: number;
-  /** Includes long polls: the fetches of an idle consumer take as long as `fetchWaitMs`. */
+  /**
+   * The fetch latency in milliseconds. It includes long polling, so it is about `fetchWaitMs` for an idle
+   * consumer.
+   */
   readonly fetchLatencyMs: Distribution;
-  /** Bytes that were fetched ahead of the application. */
+  /** The current size of prefetched batches, in bytes. */
   readonly bufferedBytes: number;
   readonly retries: number;
-  /** Counts how often the group changed this consumer's partitions. */
+  /** The number of rebalances that changed this consumer's assignment. */
   readonly rebalances: number;
-  /**
-   * For each partition the number of records beyond the position, as of the last fetch; undefined before the
-   * first.
-   */
+  /** The consumer lag of each assigned partition. */
   readonly lag: readonly (TopicPartition & { readonly lag: number | undefined })[];
 }

@@ -16,9 +16,21 @@ export * from './index.ts';
 
 let triedNativeCrc32c = false;
 
-/** `new Odradek({ bootstrap: 'ws://127.0.0.1:7001' })` */
+/**
+ * The entry point of the client. It creates producers, consumers and admin clients, which share its
+ * connections.
+ *
+ * ```ts
+ * const client = new Odradek({ bootstrap: 'ws://127.0.0.1:7001' });
+ * ```
+ */
 export class Odradek extends OdradekClient {
-  /** `ports` replace those of Node.js, for programs that bring their own timers or connections. */
+  /**
+   * Creates a client, which connects on its first request. `ports` overrides platform services such as timers
+   * or the WebSocket dialer.
+   *
+   * @throws ClientError `INVALID_CONFIG` if an option is invalid
+   */
   constructor(options: OdradekOptions, ports: Partial<ClientPorts> = {}) {
     if (!triedNativeCrc32c) {
       triedNativeCrc32c = true;

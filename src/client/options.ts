@@ -4,33 +4,46 @@ import type { ClusterLimits } from './cluster/cluster.ts';
 export interface SaslOptions {
   readonly username: string;
   readonly password: string;
-  /** By default, the user is one of the cluster's. The other mechanism is for whoever has the nodes' own secret. */
+  /**
+   * The SASL mechanism (Kafka: `sasl.mechanism`). `ODRADEK-CLUSTER-SECRET` authenticates with the secret that
+   * the nodes share. Default `SCRAM-SHA-256`.
+   */
   readonly mechanism?: 'SCRAM-SHA-256' | 'ODRADEK-CLUSTER-SECRET';
 }
 
 export interface SaslTokenOptions {
-  /** Returns a token (a JWT) of an issuer whom the cluster trusts. It is called for each login, and before one ends. */
+  /**
+   * Returns a JWT from an issuer that the cluster trusts. It is called for each authentication, including
+   * reauthentication before a session expires.
+   */
   readonly token: () => Promise<string> | string;
 }
 
-/** The options of every client, wherever it runs. */
+/** The connection options of a client, in both Node.js and browsers. */
 export interface ClientOptions extends Partial<ClusterLimits> {
-  /** Addresses of one or more nodes, `ws://host:port`, as a list or separated by commas. */
+  /**
+   * The URLs of one or more nodes, as an array or a comma-separated string (Kafka: `bootstrap.servers`). Use
+   * `ws://host:port`, or `wss://host:port` for TLS.
+   */
   readonly bootstrap: string | readonly string[];
   /**
-   * Sends everything to the one bootstrap address, where each node passes on what is for another. For clients that do not
-   * reach the nodes themselves, such as pages behind a proxy or a load balancer. Where the address is that of a node, the
-   * others are tried at theirs while it fails. Default false.
+   * Opens all connections to the single bootstrap address, where the receiving node proxies them to the
+   * target node. Use it when the nodes are not directly reachable, for example behind a reverse proxy or load
+   * balancer. If the address belongs to a node, the client tries the other nodes directly while that node is
+   * down. Default false.
    */
   readonly oneAddress?: boolean;
-  /** Names this client in the brokers' logs. Default `odradek-client`. */
+  /** The name that identifies this client in broker logs (Kafka: `client.id`). Default `odradek-client`. */
   readonly clientId?: string;
   /**
-   * The user to log in as, and the password, which is proved and never sent; or a function that returns a token. Unset,
-   * the client is anonymous.
+   * The credentials for SASL authentication: a username and password (SCRAM) or a token provider
+   * (OAUTHBEARER). By default the client does not use SASL.
    */
   readonly sasl?: SaslOptions | SaslTokenOptions;
-  /** A connection has to be made within this time, in milliseconds. Default 2,000; 7,000 in browsers. */
+  /**
+   * The timeout for establishing a connection, in milliseconds (Kafka: `socket.connection.setup.timeout.ms`).
+   * Default 2,000, or 7,000 in browsers.
+   */
   readonly connectTimeoutMs?: number;
   /** The largest response that the client accepts, in bytes. Default 128 MiB. */
   readonly responseBytesMax?: number;
@@ -39,9 +52,8 @@ export interface ClientOptions extends Partial<ClusterLimits> {
 /** The options of `new Odradek`, in Node.js and in browsers. */
 export interface OdradekOptions extends ClientOptions {
   /**
-   * Receives what the client logs, such as failures and retries. By default only warnings that somebody must
-   * see to are logged, on the console: an option that does nothing, or records that wait while nobody listens
-   * for `waiting` events.
+   * A logger, such as pino, for failures and retries. By default only important warnings are printed to the
+   * console, such as an unknown option, or delayed records when there is no `waiting` listener.
    */
   readonly logger?: Logger;
 }

@@ -1,10 +1,13 @@
-/** Names that people know from other clients, mostly kafkajs, with what to write here instead. */
+/**
+ * Maps option and method names of other clients, mostly KafkaJS, to their equivalents for use in error
+ * messages.
+ */
 
 import { ClientError } from './errors.ts';
 
 const RETRY = 'retryBackoffMs of the client';
 
-/** Only options whose names differ much: for similar ones, `unknownOptions` suggests the nearest name. */
+/** Options whose equivalent has a very different name. `unknownOptions` finds similar names by itself. */
 export const OTHER_OPTIONS = {
   client: {
     brokers: 'bootstrap',
@@ -32,7 +35,7 @@ export const OTHER_OPTIONS = {
   record: {},
 };
 
-const CONNECT = 'leave it out, connections are made when they are needed';
+const CONNECT = 'remove the call, because the client connects on demand';
 
 const OTHER_METHODS = {
   producer: {
@@ -48,12 +51,12 @@ const OTHER_METHODS = {
     stop: 'write close()',
     commitOffsets: 'write commitSync()',
   },
-  admin: { connect: CONNECT, disconnect: 'leave it out, an admin holds nothing' },
+  admin: { connect: CONNECT, disconnect: 'remove the call, because an admin client holds no resources' },
 };
 
 /**
- * Adds the methods of other clients to a class; they throw an error that says what to write instead. The type
- * of the class does not have them, so the compiler refuses them already.
+ * Adds stubs for KafkaJS methods to a class. Each throws an error that names the equivalent. The stubs help
+ * JavaScript users and are not part of the class's type.
  */
 export function answerOtherMethods(
   what: keyof typeof OTHER_METHODS,

@@ -1,20 +1,20 @@
 /**
- * A clock and timers that stand still while the event loop is blocked. A blocked program neither sends its requests
- * nor reads their responses, so that time must not count against the timeouts of nodes and calls.
+ * A clock and timers that pause while the event loop is blocked. A blocked process can neither send requests
+ * nor read responses, so that time must not count towards timeouts.
  */
 
 import type { Clock, Timer, Timers } from '../platform/ports.ts';
 import type { Time } from './cluster/rpc.ts';
 
 const TICK_MS = 200;
-/** The most time that counts between two ticks. */
+/** Any time between two ticks beyond this limit is treated as blocked time. */
 const GAP_MS_MAX = 2 * TICK_MS;
 
 export class RunningTime implements Time {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly #real: Time;
-  /** Maps the timers that were handed out to the real ones. */
+  /** Maps each timer returned by `set` to the real timer that currently backs it. */
   readonly #pending = new Map<Timer, Timer>();
   #ticker: Timer | undefined;
   #tickedAtMs = 0;
@@ -31,7 +31,7 @@ export class RunningTime implements Time {
     };
   }
 
-  /** Stops the ticks, which would keep the process alive. From now on all time counts. */
+  /** Stops the ticker, which would keep the process alive. The clock no longer pauses afterwards. */
   close(): void {
     this.#isClosed = true;
     if (this.#ticker !== undefined) this.#real.timers.clear(this.#ticker);

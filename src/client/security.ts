@@ -1,6 +1,6 @@
 /**
- * What it takes to log in, and to look after users and permissions. Most pages do neither, so this is loaded when it is
- * needed, as one piece.
+ * The code for SASL authentication and for managing users and ACLs. Most browser applications need neither,
+ * so it is loaded on demand as one chunk.
  */
 
 export { javascriptDigests } from '../platform/crypto/sha256.ts';

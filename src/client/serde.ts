@@ -6,9 +6,12 @@ import { writeUtf8 } from '../protocol/utf8.ts';
 /** Converts a value to bytes. If it throws, `send` rejects with `SERIALIZATION_FAILED`. */
 export interface Serializer<T> {
   serialize(value: T, topic: string): Uint8Array;
-  /** Loads what `serialize` needs for a topic, such as its schema; undefined when nothing is missing. Records wait for it. */
+  /**
+   * Loads anything that `serialize` needs for a topic, such as a schema. Returns a promise that the producer
+   * awaits, or undefined if the serializer is ready.
+   */
   prepare?(topic: string): Promise<void> | undefined;
-  /** Returns the headers to write, given those of the record: for a serializer that has a word in them. */
+  /** Receives the record's headers and returns the headers to write, so that a serializer can add its own. */
   headersFor?(topic: string, headers: readonly RecordHeader[]): readonly RecordHeader[];
 }
 
@@ -19,24 +22,26 @@ export interface Serializer<T> {
 export interface Deserializer<T> {
   deserialize(bytes: Uint8Array, topic: string, headers?: readonly RecordHeader[]): T;
   /**
-   * Loads what `deserialize` needs for these bytes, such as their schema; undefined when nothing is missing. A record
-   * is never skipped because this rejects, unless the error has `retriable: false`.
+   * Loads anything that `deserialize` needs for these bytes, such as a schema. Returns a promise that the
+   * consumer awaits, or undefined if the deserializer is ready. If the promise rejects,
+   * `onDeserializationError` applies only to an error with `retriable: false`.
    */
   prepareFor?(bytes: Uint8Array, topic: string, headers?: readonly RecordHeader[]): Promise<void> | undefined;
 }
 
-/** Converts in both directions. Any object of this shape will do: there is nothing to register. */
+/** A combined serializer and deserializer. Any object with these methods works without registration. */
 export interface Serde<T> extends Serializer<T>, Deserializer<T> {}
 
 /**
- * For the `serialize` of some serializers, makes one that writes every value to the same buffer. It suits the producer, which copies
- * each value into a batch before the next. It goes by the function: an object may have all of a serializer but its `serialize`.
+ * Maps a `serialize` function to a factory for a variant that reuses one output buffer. The producer can use
+ * that variant because it copies each value before serializing the next. The key is the function because an
+ * application may copy a serializer object and override `serialize`.
  */
 export const reusing = new WeakMap<object, () => Serializer<never>['serialize']>();
 
 const encoder = new TextEncoder();
 
-/** Short texts share buffers of this size: one allocation for each would cost more than the encoding. */
+/** Short strings share buffers of this size, because a separate allocation would cost more than the encoding. */
 const SLAB_BYTES = 16_384;
 const SHARED_BYTES_MAX = 1_024;
 let slab = new Uint8Array(SLAB_BYTES);
@@ -58,17 +63,16 @@ function encodeText(text: string): Uint8Array {
 // With `fatal`, bytes that are not UTF-8 are an error instead of turning into replacement characters.
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-/** UTF-8 text. */
+/** The serde for UTF-8 strings. Deserializing invalid UTF-8 throws a `TypeError`. */
 export const string: Serde<string> = {
   serialize: encodeText,
   deserialize: (bytes) => decoder.decode(bytes),
 };
 
 /**
- * Decodes the text of a key, a value or a header, which a consumer without deserializers hands out as bytes:
- * `console.log(text(record.value))`. Null stays null, and undefined stays undefined.
+ * Decodes a raw key, value or header as UTF-8, as in `console.log(text(record.value))`.
  *
- * @throws TypeError where the bytes are not UTF-8
+ * @throws TypeError if the bytes are not valid UTF-8
  */
 export function text(bytes: Uint8Array): string;
 export function text<Missing extends null | undefined>(bytes: Uint8Array | Missing): string | Missing;
@@ -77,7 +81,10 @@ export function text(bytes: Uint8Array | null | undefined): string | null | unde
   return bytes === null || bytes === undefined ? bytes : decoder.decode(bytes);
 }
 
-/** Leaves bytes as they are. A consumer gets a view of the fetched batch: copy it to keep it for long. */
+/**
+ * The serde for raw bytes. A consumer receives a view of the fetched batch, so copy any that you keep for a
+ * long time.
+ */
 export const bytes: Serde<Uint8Array> = {
   serialize: (value) => value,
   deserialize: (value) => value,
@@ -85,16 +92,19 @@ export const bytes: Serde<Uint8Array> = {
 
 export const tagOf = (value: unknown): string => Object.prototype.toString.call(value);
 
-/** JSON. Nothing checks that what a consumer reads is a `T`. */
+/**
+ * Creates a JSON serde. Deserialized values are not validated against `T`. Serialization throws a `TypeError`
+ * for a value that JSON cannot represent, such as a function, `Map` or `Promise`.
+ */
 export function json<T = unknown>(): Serde<T> {
   return {
     serialize(value) {
       const text = JSON.stringify(value);
-      // JSON.stringify answers undefined for a function or undefined itself, against its declared type.
+      // Despite its declared type, JSON.stringify returns undefined for a function or for undefined.
       if (typeof text !== 'string') throw new TypeError(`a ${typeof value} has no JSON form`);
-      // A Map, an Error or a Promise that nobody awaited turns into `{}`, which loses what it held.
+      // A Map, Error or Promise is stringified as `{}`, which would silently lose its contents.
       if (text === '{}' && tagOf(value) !== '[object Object]')
-        throw new TypeError(`of ${tagOf(value)}, JSON keeps nothing; make an object or a list of it`);
+        throw new TypeError(`${tagOf(value)} would be serialized as {}; convert it to a plain object or an array`);
       return encodeText(text);
     },
     deserialize: (value) => JSON.parse(decoder.decode(value)) as T,

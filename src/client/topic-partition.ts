@@ -9,5 +9,5 @@ export const keyOf = (topic: string, partition: number): string => `${topic}:${p
 /** Reduces a partition to the two fields that the application sees. */
 export const placeOf = ({ topic, partition }: TopicPartition): TopicPartition => ({ topic, partition });
 
-/** `flights-3`, as Kafka's tools and logs name a partition. */
+/** Formats a partition as Kafka's tools and logs do, for example `flights-3`. */
 export const partitionName = ({ topic, partition }: TopicPartition): string => `${topic}-${partition}`;

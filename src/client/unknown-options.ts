@@ -57,7 +57,7 @@ const topic: Names<NewTopic> = {
   configs: 0,
   ifNotExists: 0,
 };
-/** Includes the fields of a consumed record, which may be sent on as it is. */
+/** Includes the fields of a consumed record, so that one can be passed directly to `send`. */
 const record: Names<ProducerRecord<never, never> & ConsumerRecord<never, never>> = {
   topic: 0,
   key: 0,
@@ -71,7 +71,7 @@ const record: Names<ProducerRecord<never, never> & ConsumerRecord<never, never>>
 };
 const NAMES = { client, producer, consumer, admin, topic, record };
 
-/** Returns a sentence for each unknown name in `given`, with the name to write instead. */
+/** Returns a warning with a suggested replacement for each unknown option in `given`. */
 export function unknownOptions(what: keyof typeof NAMES, given: object): string[] {
   const names = NAMES[what];
   const others: Readonly<Record<string, string>> = OTHER_OPTIONS[what];

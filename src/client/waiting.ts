@@ -1,4 +1,4 @@
-/** Waits for a time, for a change, or for a promise, and ends early when a signal or a deadline says so. */
+/** Helpers for delays, deadlines and cancellation. */
 
 import type { Timer, Timers } from '../platform/ports.ts';
 import type { Time } from './cluster/rpc.ts';
@@ -11,8 +11,8 @@ export function delay(timers: Timers, delayMs: number): Promise<void> {
 }
 
 /**
- * Settles as `promise` does, but resolves at the deadline (monotonic) at the latest. The work then goes on,
- * and nobody waits for it.
+ * Waits for `promise`, but resolves at the deadline (monotonic) if it is still pending. The underlying work
+ * is not cancelled.
  */
 export async function atMostUntil(
   { clock, timers }: Time,
@@ -34,9 +34,12 @@ export function abortedError(signal: AbortSignal | undefined): ClientError {
   return new ClientError('ABORTED', 'the operation was aborted', { cause: signal?.reason });
 }
 
-/** The options of calls that can be ended early. */
+/** The options of a call that can be cancelled. */
 export interface Abortable {
-  /** Ends the call with `ABORTED`. Requests that were already sent may still take effect. */
+  /**
+   * Cancels the call, which then rejects with `ABORTED`. Requests that were already sent may still take
+   * effect.
+   */
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -56,7 +59,7 @@ export async function abortable<T>(promise: Promise<T>, signal: AbortSignal | un
   }
 }
 
-/** A single timer: setting it again moves it. */
+/** A reschedulable timer. Setting it again replaces the previous time. */
 export class Alarm {
   readonly #runtime: Time;
   readonly #ring: () => void;
@@ -68,7 +71,7 @@ export class Alarm {
     this.#ring = ring;
   }
 
-  /** Rings at `atMs` of the monotonic clock; never, when infinite. */
+  /** Schedules the callback for `atMs` on the monotonic clock. Infinity cancels it. */
   set(atMs: number): void {
     if (atMs === this.#atMs) return;
     if (this.#timer !== undefined) this.#runtime.timers.clear(this.#timer);
@@ -88,7 +91,7 @@ export class Alarm {
   }
 }
 
-/** Lets the application's calls wait until something happens to a consumer. */
+/** A condition variable on which `poll` and `position` wait for changes in the consumer's state. */
 export class ChangeSignal {
   readonly #runtime: Time;
   readonly #waiters = new Set<() => void>();
@@ -97,14 +100,12 @@ export class ChangeSignal {
     this.#runtime = runtime;
   }
 
-  /** Wakes every call that waits, because something happened. */
+  /** Wakes all waiting calls. */
   notify(): void {
     for (const wakeUp of [...this.#waiters]) wakeUp();
   }
 
-  /**
-   * Resolves when something happens, at the deadline (monotonic; infinite: never), or when the signal fires.
-   */
+  /** Resolves on the next `notify`, at the deadline (monotonic, may be infinite), or when the signal fires. */
   async next(deadlineMs: number, signal?: AbortSignal): Promise<void> {
     const { timers, clock } = this.#runtime;
     await new Promise<void>((resolve) => {

@@ -15,47 +15,50 @@ import { type HeldPort, holdPorts } from './node-sockets.ts';
 import type { NodeStorage } from './node-storage.ts';
 import { waitUntil } from './wait.ts';
 
-/** `failed`: the node ended itself, as it does when its disk fails. */
+/**
+ * The lifecycle state of a test node. `failed` means that it crashed by itself, for example after a disk
+ * error.
+ */
 export type NodeState = 'running' | 'paused' | 'stopping' | 'stopped' | 'killed' | 'failed';
 
 /** The options of `kill`. */
 export interface KillOptions {
   /**
-   * Decides about data that was not synced: it is `kept` (the default), as when a process is killed, or
-   * `lost`, as when the machine loses its power. `lost` needs a cluster in memory.
+   * Whether data that was not fsynced is `kept`, as when a process is killed, or `lost`, as in a power
+   * failure. `lost` requires `storage: 'memory'`. Default `kept`.
    */
   readonly unsynced?: 'kept' | 'lost';
 }
 
 export interface ClusterNodeOptions {
   readonly config: NodeConfig;
-  /** The held ports for the config's `port` and `kafka.port`. The node keeps these numbers for good. */
+  /** The ports reserved for the config's `port` and `kafka.port`. The node keeps them across restarts. */
   readonly ports: readonly HeldPort[];
   readonly storage: NodeStorage;
   readonly logger: Logger;
   readonly startTimeoutMs: number;
 }
 
-/** One node of the cluster. It keeps its address and its data when it is started again. */
+/** A node of a test cluster. It keeps its address and data across restarts. */
 export class ClusterNode {
-  /** Ids begin at 1. */
+  /** The node id, starting at 1. */
   readonly id: number;
-  /** `ws://127.0.0.1:port` */
+  /** The address for Odradek clients, `ws://127.0.0.1:port`. */
   readonly url: string;
-  /** `127.0.0.1:port`, for Kafka's own clients. */
+  /** The address for Kafka clients, `127.0.0.1:port`. */
   readonly kafkaAddress: string;
-  /** The folder of the node's data, which exists until the cluster stops; undefined when it is in memory. */
+  /** The node's data directory, which exists until the cluster stops. Undefined with in-memory storage. */
   readonly dataDir: string | undefined;
-  /** @internal Changes count from the next start on. */
+  /** @internal The node's configuration. Changes take effect at the next start. */
   config: NodeConfig;
   readonly #options: ClusterNodeOptions;
-  /** The ports that are held before the first start, and only for it. */
+  /** The ports reserved for the first start. Empty afterwards. */
   #held: readonly HeldPort[];
   #state: NodeState = 'stopped';
   #life: Life | undefined;
   #node: OdradekNode | undefined;
   #failure: Error | undefined;
-  /** Resolves once the last life has been cleared away. */
+  /** Resolves once the previous run's sockets and files have been closed. */
   #ending: Promise<void> = Promise.resolve();
 
   /** @internal Nodes are made by `startCluster`. */
@@ -70,17 +73,17 @@ export class ClusterNode {
     this.kafkaAddress = addressText(host, kafka.port ?? 0);
   }
 
-  /** The state of the node. A node that is `running` may not serve yet: see `waitingFor`. */
+  /** The state of the node. A `running` node may not be ready to serve requests yet: see `waitingFor`. */
   get state(): NodeState {
     return this.#state;
   }
 
-  /** The error that made the node `failed`. */
+  /** The error that crashed the node, or undefined unless its state is `failed`. */
   get failure(): Error | undefined {
     return this.#failure;
   }
 
-  /** The next thing that the node waits for before it serves, or undefined once it serves. */
+  /** A description of what the node needs before it can serve requests, or undefined once it is ready. */
   get waitingFor(): string | undefined {
     if (this.#state === 'paused') return 'resume()';
     if (this.#state !== 'running') return `start(): it is ${this.#state}`;
@@ -98,8 +101,10 @@ export class ClusterNode {
   }
 
   /**
-   * Ends the node as SIGKILL would: at once, and without notice to anybody. Its port refuses connections from
-   * then on. Resolves once its files are closed, too. Does nothing when the node is not running.
+   * Kills the node immediately, like SIGKILL. Its ports then refuse connections. Resolves once its files are
+   * closed. Does nothing if the node is not running.
+   *
+   * @throws Error if `unsynced` is `lost` and the storage is not in memory
    */
   async kill({ unsynced = 'kept' }: KillOptions = {}): Promise<void> {
     const { powerLoss } = this.#options.storage;
@@ -111,9 +116,10 @@ export class ClusterNode {
   }
 
   /**
-   * Freezes the node as SIGSTOP would: it does nothing and answers nothing, but its clock goes on, and its
-   * connections stay open. Others lead its partitions after `limits.brokerSessionTimeoutMs` (1.8 s by
-   * default).
+   * Freezes the node, like SIGSTOP. It stops responding, but its clock keeps running and its connections stay
+   * open. Its partitions fail over after `limits.brokerSessionTimeoutMs` (default 1.8 s).
+   *
+   * @throws Error if the node is not running
    */
   pause(): void {
     if (this.#state !== 'running') throw new Error(`node ${this.id} cannot be paused: it is ${this.#state}`);
@@ -121,7 +127,11 @@ export class ClusterNode {
     this.#life?.pause();
   }
 
-  /** Lets a paused node go on, as SIGCONT would. It then handles everything that reached it meanwhile. */
+  /**
+   * Resumes a paused node, like SIGCONT. It then handles the requests that arrived during the pause.
+   *
+   * @throws Error if the node is not paused
+   */
   resume(): void {
     if (this.#state !== 'paused') throw new Error(`node ${this.id} cannot be resumed: it is ${this.#state}`);
     this.#state = 'running';
@@ -129,8 +139,8 @@ export class ClusterNode {
   }
 
   /**
-   * Stops the node as SIGTERM would: other nodes first take over as leaders of its partitions. Does nothing
-   * when the node is not running.
+   * Shuts the node down gracefully, like SIGTERM, after transferring its partition leaderships. Does nothing
+   * if the node is not running.
    */
   async stop(): Promise<void> {
     const life = this.#life;
@@ -145,24 +155,29 @@ export class ClusterNode {
     if (this.#life === life) await this.#end('stopped');
   }
 
-  /** Starts a node that is not running, on its old port and with its old data. Resolves once it serves. */
+  /**
+   * Starts the node with its previous ports and data. Resolves once it is ready to serve requests.
+   *
+   * @throws Error if the node is already running, or is not ready within `startTimeoutMs`
+   */
   async start(): Promise<void> {
     await this.launch();
     await this.untilReady();
   }
 
-  /** Stops the node if it is running, and starts it again. Resolves once it serves. */
+  /** Calls `stop` and then `start`. Resolves once the node is ready to serve requests. */
   async restart(): Promise<void> {
     await this.stop();
     await this.start();
   }
 
   /**
-   * Resolves once the node serves.
-   * @throws Error after `startTimeoutMs`, with what the node still waits for
+   * Resolves once the node is ready to serve requests.
+   *
+   * @throws Error if the node is down, or is not ready within `startTimeoutMs`
    */
   untilReady(): Promise<void> {
-    return waitUntil(`node ${this.id} does not serve`, this.#options.startTimeoutMs, () => {
+    return waitUntil(`node ${this.id} is not ready`, this.#options.startTimeoutMs, () => {
       if (this.#state !== 'running' && this.#state !== 'paused') throw this.#ended();
       return this.waitingFor && `it waits for ${this.waitingFor}`;
     });
@@ -195,7 +210,7 @@ export class ClusterNode {
     if (this.#life !== life) throw this.#ended();
   }
 
-  /** @internal Ends the node for good and frees its ports. */
+  /** @internal Kills the node permanently and releases its ports. */
   async dispose(): Promise<void> {
     for (const { server } of this.#held) server.close();
     this.#held = [];

@@ -18,27 +18,28 @@ type OwnKeys =
   | 'logLevel'
   | 'logPretty';
 
-/** The options of `startCluster`. All of them may be left out. */
+/** The options of `startCluster`. All are optional. */
 export interface ClusterOptions {
-  /** One node (the default) starts fastest; three replicate, and survive the loss of one. */
+  /** The number of nodes. One node starts fastest; three replicate data and tolerate one failure. Default 1. */
   readonly nodes?: 1 | 3;
   /**
-   * The place of the data: in memory (the default), or in a folder where the system keeps temporary files.
-   * Either way, the data is removed at the end.
+   * Stores data in `memory` or in a temporary directory (`folder`). The data is deleted when the cluster
+   * stops. Default `memory`.
    */
   readonly storage?: 'memory' | 'folder';
-  /** The topics to create before the cluster is handed over: names, or what `admin.createTopic` takes. */
+  /** The topics to create before `startCluster` resolves, as names or `NewTopic` objects. None by default. */
   readonly topics?: readonly (string | NewTopic)[];
   /**
-   * Keys of the nodes' config (docs/configuration.md). Unless set here, a topic has as many replicas as there
-   * are nodes, and in a cluster of three, two of them must have a write. Every other default is that of
-   * production.
+   * Configuration for all nodes (see docs/reference/configuration.md). The replication factor defaults to the
+   * number of nodes, and `minInsyncReplicas` to 2 with three nodes. With in-memory storage,
+   * `limits.diskFreeBytesMin` defaults to 0. All other defaults are the same as in production.
    */
   readonly config?: Omit<NodeConfigInput, OwnKeys>;
   /**
-   * The nodes' log: none by default, `pretty` for people on the standard output, or a logger such as pino's.
+   * The destination of node logs: `pretty` for readable lines on standard output, or a logger such as pino.
+   * Logs are discarded by default.
    */
   readonly logger?: 'pretty' | Logger;
-  /** The time that nodes may take until they serve, also after a restart. Default 10,000 ms. */
+  /** The maximum time for a node to become ready after a start or restart, in milliseconds. Default 10,000. */
   readonly startTimeoutMs?: number;
 }

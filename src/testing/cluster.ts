@@ -7,13 +7,13 @@ import { TrackedTimers } from './tracked-timers.ts';
 import { atMost, waitUntil } from './wait.ts';
 
 /**
- * The time that `stop` gives the clients that the cluster made. When a node is down it gives them none,
- * because they may be unable to finish.
+ * The time that `stop` allows the cluster's clients to close. It does not wait if a node is down, because
+ * they may be unable to finish.
  */
 const CLIENTS_TIMEOUT_MS = 1000;
 const HEALTHY_TIMEOUT_MS = 30_000;
 
-/** A cluster that runs in this process until `stop`. `startCluster` makes one. */
+/** A cluster that runs in the current process until `stop` is called. Create one with `startCluster`. */
 export class TestCluster {
   /** The nodes in the order of their ids: node 1 is `nodes[0]`. */
   readonly nodes: readonly ClusterNode[];
@@ -36,7 +36,8 @@ export class TestCluster {
 
   /**
    * Returns the node with this id.
-   * @throws Error naming the ids that there are
+   *
+   * @throws Error if there is no such node
    */
   node(id: number): ClusterNode {
     const node = this.nodes.find((each) => each.id === id);
@@ -44,7 +45,11 @@ export class TestCluster {
     return node;
   }
 
-  /** Makes a client of this cluster, which is closed together with it. */
+  /**
+   * Creates a client for this cluster. It is closed automatically when the cluster stops.
+   *
+   * @throws Error if the cluster is stopped
+   */
   client(options: Omit<OdradekOptions, 'bootstrap'> = {}): Odradek {
     if (this.#stopping) throw new Error('the cluster is stopped');
     const client = new Odradek({ ...options, bootstrap: this.bootstrap }, { timers: this.#timers });
@@ -53,8 +58,9 @@ export class TestCluster {
   }
 
   /**
-   * The node that leads the metadata quorum, and so decides about topics, leaders and groups.
-   * @throws Error when there is none
+   * The active controller, which leads the metadata quorum and manages topics, partition leaders and groups.
+   *
+   * @throws Error if there is no active controller
    */
   get controller(): ClusterNode {
     const controller = this.nodes.find((node) => node.isController);
@@ -76,15 +82,20 @@ export class TestCluster {
     return this.node(found.leader);
   }
 
-  /** Resolves once every node serves. @throws Error after `startTimeoutMs`, or when a node is down */
+  /**
+   * Resolves once every node is ready to serve requests.
+   *
+   * @throws Error if a node is down, or is not ready within `startTimeoutMs`
+   */
   async untilReady(): Promise<void> {
     await Promise.all(this.nodes.map((node) => node.untilReady()));
   }
 
   /**
-   * Resolves once the cluster is healthy: every node serves, and every partition has a leader and has all of
-   * its replicas in sync.
-   * @throws Error after `timeoutMs` (30,000 by default), with what is missing
+   * Resolves once every node is ready, a controller is active, and every partition has a leader and all
+   * replicas in sync.
+   *
+   * @throws Error after `timeoutMs`, naming the unmet condition
    */
   async untilHealthy({
     timeoutMs = HEALTHY_TIMEOUT_MS,
@@ -95,9 +106,10 @@ export class TestCluster {
   }
 
   /**
-   * Ends everything and removes the data. The clients that the cluster made are closed. The nodes end without
-   * handing over their partitions, because nobody needs them any more. Nothing is left in the process.
-   * @throws Error when a node had failed before
+   * Closes the clients created by `client`, kills all nodes and deletes their data. No sockets, timers or
+   * files stay open. Repeated calls return the same promise.
+   *
+   * @throws AggregateError if a node is in the `failed` state
    */
   stop(): Promise<void> {
     this.#stopping ??= this.#stop();
@@ -112,7 +124,7 @@ export class TestCluster {
     const isUp = this.nodes.every(({ waitingFor }) => waitingFor === undefined);
     const timeoutMs = isUp ? CLIENTS_TIMEOUT_MS : 0;
     const closing = Promise.allSettled([...this.#clients].map((client) => client.close({ timeoutMs })));
-    // A request to a node that does not answer ends only together with that node.
+    // Limit the wait, because a request to an unresponsive node stays pending until that node is killed.
     await atMost(timeoutMs, closing);
     const failures = this.nodes.flatMap(({ failure }) => failure ?? []);
     await Promise.all(this.nodes.map((node) => node.dispose()));

@@ -1,10 +1,9 @@
 /**
- * `odradek/testing`: a real cluster inside the process of a test. Its nodes are those of `server/`, over real
- * sockets. Each runs in a `Life` (`life.ts`), which takes the place of a process of its own, so a node can be
- * killed or paused beside others in one process. May import `client/`, `server/`, `transport/`, `metadata/`,
- * `protocol/`, `platform/` and Node.js itself.
+ * `odradek/testing` runs a real cluster inside a test process, using the nodes of `server/` and real sockets.
+ * Each node runs in a `VirtualProcess`, so it can be killed or paused independently. This directory may
+ * import `client/`, `server/`, `transport/`, `metadata/`, `protocol/`, `platform/` and Node.js modules.
  *
- * Begin with `start-cluster.ts`. A test works with the classes of `cluster.ts` and `cluster-node.ts`.
+ * Start reading at `start-cluster.ts`. Tests use the classes in `cluster.ts` and `cluster-node.ts`.
  */
 
 export type { TestCluster } from './cluster.ts';

@@ -1,8 +1,8 @@
 import type { Disk, DiskFile, DiskSpace, OpenOptions } from '../platform/ports.ts';
 
 /**
- * The disk as one life of a node sees it. When the node is ended, the operations that it had begun are
- * finished, as the kernel would do, but the node does not learn of it. No file stays open afterwards.
+ * The disk of one `VirtualProcess`. When the node is killed, in-flight operations complete, as they would in
+ * the kernel, but the node never sees their results. All its files are then closed.
  */
 export class LifeDisk implements Disk {
   readonly #disk: Disk;
@@ -11,13 +11,13 @@ export class LifeDisk implements Disk {
   readonly #underWay = new Set<Promise<unknown>>();
   #isOver = false;
 
-  /** `enter` runs the next step of the node, once the node may run. */
+  /** `enter` runs a completion callback, deferring it while the node is paused. */
   constructor(disk: Disk, enter: (fn: () => void) => void) {
     this.#disk = disk;
     this.#enter = enter;
   }
 
-  /** Begins no more operations. Resolves once those under way are done and every file is closed. */
+  /** Stops accepting operations. Resolves once in-flight operations have completed and all files are closed. */
   async end(): Promise<void> {
     this.#isOver = true;
     await Promise.allSettled(this.#underWay);
@@ -82,7 +82,7 @@ export class LifeDisk implements Disk {
   }
 
   #run<T>(operation: () => Promise<T>): Promise<T> {
-    // The node has ended, so it never gets an answer.
+    // The node has been killed, so the promise never settles.
     if (this.#isOver) return new Promise(() => {});
     const done = operation();
     this.#underWay.add(done);

@@ -18,7 +18,7 @@ import { LifeDisk } from './life-disk.ts';
 import { type HeldPort, NodeSockets } from './node-sockets.ts';
 import { TrackedTimers } from './tracked-timers.ts';
 
-/** Thrown out of `Platform.crash`, so that a node that ended itself runs no further. */
+/** Thrown by `Platform.crash` to unwind the stack of the crashed node. */
 class NodeCrash extends Error {
   override readonly name = 'NodeCrash';
 }
@@ -30,14 +30,13 @@ export interface LifeOptions {
   readonly disk: Disk;
   readonly logger: Logger;
   readonly meter: Meter;
-  /** Called when the node ends itself, because its disk failed or an invariant is broken. */
+  /** Called when the node crashes after a disk failure or a violated invariant. */
   onCrash(error: Error): void;
 }
 
 /**
- * One life of a node, from its start to its end. It takes the place of a process of the node's own: timers,
- * sockets and the disk reach the node only through it. So the node can be frozen, which it does not notice,
- * and it can be ended at any point, after which nothing of it runs and nothing is left.
+ * Emulates an operating system process for one run of a node. All timer, socket and disk callbacks pass
+ * through it, so the node can be paused transparently or killed at any point without leaking resources.
  */
 export class Life {
   readonly platform: Platform;
@@ -53,7 +52,7 @@ export class Life {
   #takingPorts: Promise<void> = Promise.resolve();
   #ending: Promise<void> | undefined;
   #announceOver: () => void = () => {};
-  /** Resolves when this life is over, whether the node ended itself or was ended. */
+  /** Resolves when the node has stopped, crashed or been killed. */
   readonly over = new Promise<void>((resolve) => {
     this.#announceOver = resolve;
   });
@@ -71,14 +70,14 @@ export class Life {
     return this.#takingPorts;
   }
 
-  /** Acts as SIGSTOP: the node does nothing and answers nothing, and its sockets stay open. */
+  /** Emulates SIGSTOP: none of the node's callbacks run, and its sockets stay open. */
   pause(): void {
     if (this.#state !== 'running') return;
     this.#state = 'paused';
     this.#sockets.freeze();
   }
 
-  /** Acts as SIGCONT. */
+  /** Emulates SIGCONT: runs the callbacks that were deferred during the pause. */
   resume(): void {
     if (this.#state !== 'paused') return;
     this.#state = 'running';
@@ -88,7 +87,7 @@ export class Life {
     this.#sockets.thaw();
   }
 
-  /** Acts as SIGKILL, at once. Resolves when nothing of the node is left: no socket, timer or open file. */
+  /** Emulates SIGKILL. Resolves once all of the node's sockets, timers and files are closed. */
   end(): Promise<void> {
     this.#ending ??= this.#end();
     return this.#ending;
@@ -106,7 +105,10 @@ export class Life {
     await this.#disk.end();
   }
 
-  /** Runs a callback of the node: now, later when the node is paused, or never when its life is over. */
+  /**
+   * Runs a callback of the node. The callback is deferred if the node is paused, and dropped if it has
+   * exited.
+   */
   #enter(fn: () => void): void {
     if (this.#state === 'over') return;
     if (this.#state === 'paused') {
@@ -178,10 +180,10 @@ export class Life {
 
   #crash(error: Error): never {
     if (this.#state !== 'over') {
-      this.#logger.error({ err: error }, 'The node ends itself');
+      this.#logger.error({ err: error }, 'The node is exiting after a fatal error');
       this.#onCrash(asError(error));
       void this.end();
     }
-    throw new NodeCrash(`the node ended itself: ${error.message}`, { cause: error });
+    throw new NodeCrash(`the node crashed: ${error.message}`, { cause: error });
   }
 }

@@ -4,8 +4,8 @@ import type { ListenAddress, Sockets } from '../transport/sockets.ts';
 import { pause } from './wait.ts';
 
 /**
- * Ports are drawn from below the range that systems use for sockets that name no port. So no such socket
- * takes the port of a node that is down and is to return there.
+ * Ports are chosen below the ephemeral range, so that an outgoing connection cannot take the port of a
+ * stopped node before it restarts.
  */
 const PORT_MIN = 10_000;
 const PORT_MAX = 32_000;
@@ -21,9 +21,9 @@ export interface HeldPort {
 }
 
 /**
- * Binds to a free port and holds it until a listener takes it over. So the address of every node is known
- * before the first one starts, and nobody else can take a port in between.
- * @throws Error when no free port is found
+ * Reserves a free port by binding to it until a listener takes over. This fixes every node's address before
+ * the first node starts.
+ * @throws Error if no free port is found
  */
 export async function holdFreePort(host: string): Promise<HeldPort> {
   for (let draw = 1; ; draw += 1) {
@@ -37,8 +37,8 @@ export async function holdFreePort(host: string): Promise<HeldPort> {
 }
 
 /**
- * Binds to the ports that a node had before, and holds them in the same way.
- * @throws Error when one of them stays in use
+ * Reserves a node's previous ports for its restart.
+ * @throws Error if a port stays in use
  */
 export async function holdPorts(host: string, ports: readonly number[]): Promise<HeldPort[]> {
   const held: HeldPort[] = [];
@@ -75,7 +75,8 @@ function bind(host: string, port: number): Promise<HeldPort> {
 }
 
 /**
- * The sockets of one node in this process, treated as the kernel treats those of a killed or stopped process.
+ * Tracks the sockets of one node, so that they can be frozen or closed as if its process were stopped or
+ * killed.
  */
 export class NodeSockets implements Sockets {
   readonly #held = new Map<number, Server>();
@@ -125,7 +126,7 @@ export class NodeSockets implements Sockets {
     for (const accept of this.#accepts.splice(0)) accept();
   }
 
-  /** Ends every socket without notice to the other side, and frees the ports that are still held. */
+  /** Destroys every socket without a closing handshake, and releases the reserved ports. */
   destroy(): void {
     this.#state = 'gone';
     this.#frozen.clear();

@@ -5,13 +5,13 @@ import { MemoryDisk } from '../platform/disk/memory-disk.ts';
 import { nodeDisk } from '../platform/disk/node-disk.ts';
 import type { Disk } from '../platform/ports.ts';
 
-/** The storage of one node, which outlives each of its lives. */
+/** The storage of one node, which persists across restarts. */
 export interface NodeStorage {
   readonly disk: Disk;
   readonly dir: string;
-  /** True when `dir` is a folder on this machine. */
+  /** True if `dir` is a real directory rather than a path on an in-memory disk. */
   readonly isFolder: boolean;
-  /** Takes back data that was not synced. Undefined when the storage cannot tell such data apart. */
+  /** Discards data that was not fsynced. Undefined if the storage cannot simulate a power failure. */
   readonly powerLoss: (() => void) | undefined;
 }
 
@@ -24,7 +24,7 @@ export interface ClusterStorage {
 export async function openStorage(kind: 'memory' | 'folder'): Promise<ClusterStorage> {
   if (kind === 'memory') return { of: memory, remove: async () => {} };
   if (kind !== 'folder')
-    throw new Error(`storage: the data here is in 'memory' or a 'folder', not '${kind}'`);
+    throw new Error(`storage must be 'memory' or 'folder', not '${kind}'`);
   const folder = await mkdtemp(join(tmpdir(), 'odradek-testing-'));
   return {
     of: (nodeId) => ({

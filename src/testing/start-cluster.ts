@@ -22,13 +22,15 @@ interface NodePorts {
 }
 
 /**
- * Starts a cluster in this process, on free ports. Resolves once every node serves.
+ * Starts a cluster in the current process on free loopback ports. Resolves once every node is ready.
  *
- *     await using cluster = await startCluster({ nodes: 3, topics: ['orders'] });
- *     await cluster.client().producer().send({ topic: 'orders', value: 'one' });
+ * ```ts
+ * await using cluster = await startCluster({ nodes: 3, topics: ['orders'] });
+ * await cluster.client().producer().send({ topic: 'orders', value: 'one' });
+ * ```
  *
- * @throws Error when the cluster does not serve in time; nothing is left behind then
- * @throws ConfigError when the config is invalid
+ * @throws Error if an option is invalid or the cluster is not ready in time; all resources are then released
+ * @throws ConfigError if `config` is invalid
  */
 export async function startCluster(options: ClusterOptions = {}): Promise<TestCluster> {
   const { storage: kind = 'memory', topics = [] } = options;
@@ -51,7 +53,7 @@ export async function startCluster(options: ClusterOptions = {}): Promise<TestCl
 }
 
 /**
- * Refuses unknown options. In JavaScript no compiler reports a misspelt one, which would quietly do nothing.
+ * Rejects unknown options, because a misspelt option in plain JavaScript would otherwise be silently ignored.
  */
 function checkNames(options: ClusterOptions): void {
   const known: Record<keyof ClusterOptions, true> = {
@@ -64,13 +66,13 @@ function checkNames(options: ClusterOptions): void {
   };
   for (const name of Object.keys(options)) {
     if (!Object.hasOwn(known, name))
-      throw new Error(`startCluster takes no ${name}, only ${Object.keys(known).join(', ')}`);
+      throw new Error(`startCluster has no option ${name}; the options are ${Object.keys(known).join(', ')}`);
   }
 }
 
 async function createNodes(options: ClusterOptions, storage: ClusterStorage): Promise<ClusterNode[]> {
   const { nodes: count = 1, startTimeoutMs = START_TIMEOUT_MS } = options;
-  if (count !== 1 && count !== 3) throw new Error(`nodes: a cluster here has 1 or 3, not ${count}`);
+  if (count !== 1 && count !== 3) throw new Error(`nodes must be 1 or 3, not ${count}`);
   const logger = await loggerOf(options.logger);
   const held: NodePorts[] = [];
   try {
@@ -93,7 +95,8 @@ function configOf(
   dataDir: string,
   { config, storage }: ClusterOptions,
 ): NodeConfig {
-  // The room in memory is what the machine has free at the moment, which is often little.
+  // An in-memory disk reports the machine's free memory as its free space, which is often below the default
+  // minimum.
   const limits = storage === 'folder' ? {} : { diskFreeBytesMin: 0 };
   return nodeConfig({
     ...config,

@@ -4,8 +4,8 @@ import { nodeTimers } from '../platform/time/timers.ts';
 const POLL_MS = 2;
 
 /**
- * Waits until `missing` returns undefined, because nothing is missing any more.
- * @throws Error after `timeoutMs`, with what is missing
+ * Polls `missing`, which describes an unmet condition, until it returns undefined.
+ * @throws Error after `timeoutMs`, with the last description
  */
 export async function waitUntil(
   what: string,

@@ -1,7 +1,4 @@
-/**
- * Calculates the pause before a retry. It grows exponentially, so that a cluster in trouble is left in peace,
- * and has jitter.
- */
+/** Exponential retry backoff with jitter, which keeps clients from overloading a cluster that is recovering. */
 
 import type { Random } from '../../platform/ports.ts';
 
@@ -10,13 +7,10 @@ export interface BackoffLimits {
   readonly retryBackoffMaxMs: number;
 }
 
-/**
- * Spreads clients that failed together: each delay is within 20 % of the nominal one, as Kafka's is
- * (KIP-580).
- */
+/** Each delay varies randomly by up to 20 %, as in Kafka (KIP-580), so that clients do not retry in lockstep. */
 const JITTER = 0.2;
 
-/** Returns the pause after `attempt` failures, in milliseconds; 0 counts as 1. */
+/** Returns the backoff after `attempt` failures, in milliseconds. An `attempt` of 0 is treated as 1. */
 export function backoffMs(limits: BackoffLimits, attempt: number, random: Random): number {
   const exponent = Math.min(Math.max(attempt - 1, 0), 30);
   const nominal = Math.min(limits.retryBackoffMs * 2 ** exponent, limits.retryBackoffMaxMs);

@@ -1,7 +1,7 @@
 /**
- * The client's view of the cluster. It bootstraps from any node, keeps metadata fresh, and sends to a given
- * node, to any node, or to a group's coordinator. A dead node never blocks a request that any node can
- * answer: after a moment the next node is asked too.
+ * The client's view of the cluster. It bootstraps from any node, refreshes metadata, and sends requests to a
+ * specific node, to any node, or to a group coordinator. Requests that any node can serve are hedged, so a
+ * dead node does not block them.
  */
 
 import { asError } from '../../platform/as-error.ts';
@@ -23,24 +23,31 @@ import type { ClientRuntime, SendOptions } from './rpc.ts';
 import { ClientStats } from './stats.ts';
 
 export type ClusterLimits = {
-  /** A request fails after this time without an answer, in milliseconds. Default 15,000. */
+  /**
+   * The time to wait for a response, in milliseconds (Kafka: `request.timeout.ms`). Producers and consumers
+   * have their own option for Produce and Fetch requests. Default 15,000.
+   */
   readonly requestTimeoutMs: number;
-  /** The pause before the first retry, in milliseconds; it doubles each time. Default 50. */
+  /**
+   * The backoff before the first retry, in milliseconds (Kafka: `retry.backoff.ms`). It doubles with each
+   * retry. Default 50.
+   */
   readonly retryBackoffMs: number;
-  /** The longest pause between retries, in milliseconds. Default 1,000. */
+  /** The maximum backoff between retries, in milliseconds (Kafka: `retry.backoff.max.ms`). Default 1,000. */
   readonly retryBackoffMaxMs: number;
   /**
-   * Metadata is refreshed at least this often, in milliseconds, to learn of new partitions. Default 300,000.
+   * The maximum time between metadata refreshes, in milliseconds (Kafka: `metadata.max.age.ms`). Periodic
+   * refreshes discover new partitions. Default 300,000.
    */
   readonly metadataMaxAgeMs: number;
   /**
-   * A request that any node can answer is sent to one more node after this time without an answer, in
-   * milliseconds. Default 250.
+   * If a request that any node can serve gets no response within this many milliseconds, the client also
+   * sends it to another node. Default 250.
    */
   readonly hedgeMs: number;
   /**
-   * The client checks whether the leader has moved after this time without an answer, in milliseconds.
-   * Default 1,000.
+   * If a request gets no response within this many milliseconds, the client checks whether the leader or
+   * coordinator has moved. Default 1,000.
    */
   readonly slowRequestMs: number;
 };
@@ -91,15 +98,15 @@ export class Cluster {
   }
 
   /**
-   * Calls `listener` when the cluster was restored or replaced, until the returned function is called. The listener
-   * must drop whatever the cluster had given out: positions, epochs, producer ids.
+   * Calls `listener` when the cluster has been restored or replaced, until the returned function is called.
+   * The listener must discard all state that came from the old cluster: positions, epochs and producer ids.
    */
   onReset(listener: () => void): () => void {
     this.#resetListeners.add(listener);
     return () => this.#resetListeners.delete(listener);
   }
 
-  /** Tells everybody of the reset that the last metadata response showed, if it showed one. */
+  /** Notifies listeners if the last Metadata response revealed that the cluster was restored or replaced. */
   announceReset(): void {
     const reason = this.metadata.takeReset();
     if (reason === undefined || this.#closed) return;
@@ -108,7 +115,7 @@ export class Cluster {
     const { logger, warnings } = this.runtime;
     (this.events.emit('clusterReset', event) ? logger : warnings).warn(
       event,
-      'The cluster was restored from a copy or set up again; records that it acknowledged before may be missing',
+      'The cluster was restored from a backup or replaced; previously acknowledged records may be missing',
     );
     this.#refresh.hurry();
     this.requestUpdate();
@@ -120,22 +127,22 @@ export class Cluster {
   }
 
   /**
-   * Asks for the metadata of a topic of which only the id is known. Each call asks again, because a node that
-   * has just started may not know the topic.
+   * Requests the metadata of a topic by id. Every call triggers a refresh, because a node that has just
+   * started may not know the topic yet.
    */
   addInterestById(topicId: string): void {
     this.#refresh.addInterestById(topicId);
   }
 
-  /**
-   * Asks for fresh metadata soon: at once after a quiet time, after a backoff when the last refresh is
-   * recent.
-   */
+  /** Schedules a metadata refresh: immediately, or after a backoff if the last refresh was recent. */
   requestUpdate(): void {
     this.#refresh.request();
   }
 
-  /** Applies the new leader that a broker named. If that is no news, the metadata is refreshed instead. */
+  /**
+   * Applies the leader hint of an error response (KIP-951). Refreshes the metadata if the hint cannot be
+   * used.
+   */
   leaderHint(topicId: string, partition: number, leaderId: number, leaderEpoch: number): void {
     if (this.metadata.applyLeaderHint(topicId, partition, leaderId, leaderEpoch))
       this.#refresh.announceSoon();
@@ -174,7 +181,7 @@ export class Cluster {
     return lastError === undefined ? '' : `: ${asError(lastError).message}`;
   }
 
-  /** Returns an error that says why no node takes records for a partition. */
+  /** Returns an error that explains why a partition has no known leader. */
   whyNoLeader(topic: string, partition: number): Error {
     if (this.metadata.topic(topic) === undefined) return unknownTopic(topic, this.metadata.topicError(topic));
     const { offlineReplicas = [] } = this.metadata.partition(topic, partition) ?? {};
@@ -183,8 +190,8 @@ export class Cluster {
   }
 
   /**
-   * Returns a topic's metadata, and asks for it until the deadline (monotonic): a topic that was just created
-   * is soon known.
+   * Returns a topic's metadata. Retries until the deadline (monotonic), because a new topic takes a moment to
+   * reach all brokers.
    */
   async topic(name: string, deadlineMs: number): Promise<TopicMetadata> {
     this.addInterest(name);
@@ -202,7 +209,7 @@ export class Cluster {
     }
   }
 
-  /** Like `topic`, but waits for the partition too, because one that was just added is soon known. */
+  /** Like `topic`, but also waits for the partition, which may have just been added. */
   topicWithPartition(name: string, partition: number, deadlineMs: number): Promise<TopicMetadata> {
     return this.retry(deadlineMs, async (attempt) => {
       if (attempt > 0) await this.#nextUpdate(deadlineMs);
@@ -213,14 +220,14 @@ export class Cluster {
     });
   }
 
-  /** Warns of a mistake in the program, once per message. */
+  /** Logs a warning about incorrect use of the client, once per distinct message. */
   warnOnce(message: string): void {
     if (this.#warned.has(message)) return;
     this.#warned.add(message);
     this.runtime.warnings.warn({}, message);
   }
 
-  /** Counts and reports something that failed and will be tried again. */
+  /** Counts a retry and emits the `retry` event. */
   noteRetry(
     what: ClientEvents['retry']['what'],
     error: unknown,
@@ -240,7 +247,7 @@ export class Cluster {
   }
 
   /**
-   * Sends to one node. After a lost connection or a long silence, the client also refreshes its metadata,
+   * Sends a request to one node. A lost connection or a slow response also triggers a metadata refresh,
    * because leaders may have moved.
    */
   async send<Request, Response>(
@@ -262,8 +269,9 @@ export class Cluster {
   }
 
   /**
-   * Sends to one node after the other until one answers, without waiting for each to fail. This is only for
-   * requests that may be carried out twice. Rejects with the last error when all have failed.
+   * Sends a hedged request: tries one more node after each failure or `hedgeMs`, and returns the first
+   * response. Use it only for requests that are safe to execute twice. Rejects with the last error if all
+   * nodes fail.
    */
   askAny<Request, Response>(api: Api<Request, Response>, request: Request): Promise<Response> {
     const candidates = this.#links.candidates(this.metadata.brokers);
@@ -302,8 +310,8 @@ export class Cluster {
   }
 
   /**
-   * Sends to one node, no matter which, and prefers those that have not failed lately. `attempt` counts from
-   * 0, and picks another node each time.
+   * Sends a request to a single node, preferring nodes that have not failed recently. `attempt` counts from 0
+   * and selects among the candidates.
    */
   sendAny<Request, Response>(
     api: Api<Request, Response>,

@@ -1,4 +1,4 @@
-/** Finds the coordinator of each group by asking any node, remembers it, and follows it when it moves. */
+/** Discovers and caches the coordinator of each group, and rediscovers it when it moves. */
 
 import type { Timer } from '../../platform/ports.ts';
 import type { Api } from '../../protocol/api.ts';
@@ -33,8 +33,8 @@ export class Coordinators {
   }
 
   /**
-   * Sends to a group's coordinator. `errorOf` returns the error code of a response, which may say that the
-   * coordinator has moved.
+   * Sends a request to a group's coordinator. `errorOf` extracts the error code of the response, which shows
+   * whether the coordinator has moved.
    */
   async send<Request, Response>(
     groupId: string,
@@ -71,7 +71,8 @@ export class Coordinators {
     const { metadata } = this.#nodes;
     const response = await this.#nodes.askAny(FindCoordinator, {
       keyType: GROUP_KEY_TYPE,
-      // One node coordinates all groups and transactions, and to ask for one takes a right to it.
+      // One node coordinates all groups and transactions. Naming a specific one would require authorization
+      // for it.
       coordinatorKeys: [ANY_COORDINATOR],
     });
     const [found] = response.coordinators;
@@ -84,8 +85,8 @@ export class Coordinators {
   }
 
   /**
-   * While a coordinator is silent, asks any node now and then whether the group has moved to another one.
-   * `moved` rejects if it has.
+   * Repeats FindCoordinator periodically while a request is pending. `moved` rejects if the coordinator has
+   * changed.
    */
   #watch(groupId: string, nodeId: number): { moved: Promise<never>; stop: () => void } {
     const { timers } = this.#nodes.runtime;

@@ -1,10 +1,11 @@
 /**
- * Detects that the nodes no longer continue the metadata log that this client has seen: the cluster was restored
- * from a copy, or set up again. Pure.
+ * Detects that the cluster was restored from a backup or replaced, so that its metadata log has diverged from
+ * the one this client has seen. This module does no I/O.
  *
- * Offsets and epochs cannot show a restore. A node that lags reports old ones too, and a restored cluster soon
- * reaches the same numbers again. But every process of a broker registers under a random id, at an index of the log.
- * Two responses that name different registrations for the same part of the log come from different logs.
+ * Offsets and epochs cannot reveal a restore: a lagging node also reports old values, and a restored cluster
+ * soon reaches the same values again. However, every broker process registers in the metadata log with a
+ * random incarnation id. Two responses that report different registrations for the same range of offsets must
+ * come from different logs.
  */
 
 import type { MetadataResponse } from '../../protocol/messages/metadata.ts';
@@ -16,7 +17,7 @@ type Registration = NonNullable<MetadataResponse['registrations']>[number];
 
 /** The newest state of the metadata log that the client has seen. */
 export interface History {
-  /** The number of resets before it. */
+  /** The number of cluster restores and replacements that the client has detected. */
   readonly resets: number;
   readonly clusterId: string | null;
   readonly offset: number;
@@ -27,8 +28,8 @@ export interface History {
 export const NO_HISTORY: History = { resets: 0, clusterId: null, offset: -1, registrations: [] };
 
 /**
- * Compares a response with what the client knew when it sent the request. `undecided`: the node has just started, and
- * has not applied enough of its log yet.
+ * Compares a Metadata response with the history that the client knew when it sent the request. Returns
+ * `undecided` if the node has just started and has not yet applied enough of its metadata log.
  */
 export function compareHistory(
   known: History,
@@ -40,7 +41,8 @@ export function compareHistory(
     const seen = known.registrations.find((each) => each.nodeId === nodeId);
     if (seen === undefined || seen.incarnationId === incarnationId || brokerEpoch > known.offset)
       return false;
-    // A node that lags may name an earlier process of a broker, but that process does not respond any more.
+    // A lagging node may report an earlier incarnation of a broker, but that incarnation cannot be the
+    // responder.
     return isResponder || metadataOffset >= seen.brokerEpoch;
   };
   if (registrations.some(contradicts)) return 'restored';
@@ -48,7 +50,7 @@ export function compareHistory(
   return registrations.some(({ isResponder }) => isResponder) ? 'same' : 'undecided';
 }
 
-/** Returns the history that includes a response of the same cluster. */
+/** Returns the history updated with a Metadata response from the same cluster. */
 export function extendHistory(
   known: History,
   { clusterId, metadataOffset = -1, registrations = [] }: MetadataResponse,

@@ -1,10 +1,9 @@
 /**
- * The metadata that the client has: brokers, and the topics that it asked about. It does no I/O; `cluster.ts`
- * feeds it.
+ * Caches the metadata of brokers and of the topics that the client uses. It does no I/O.
  *
- * A broker that lags behind may still name a deposed leader, or the old topic where one was deleted and
- * created again. The cache ignores such news. Otherwise a producer would be told, wrongly, that its records
- * were never written, or that they are written although they were deleted with the old topic.
+ * A lagging broker may still report a former leader, or the old id of a recreated topic. The cache ignores
+ * such stale metadata. Otherwise a producer could report written records as failed, or report records as
+ * written although they were deleted with the old topic.
  */
 
 import { ERROR_CODE } from '../../protocol/errors.ts';
@@ -20,7 +19,7 @@ export interface BrokerAddress {
 
 export interface PartitionMetadata {
   readonly partition: number;
-  /** Undefined while an election is under way. */
+  /** Undefined while the partition has no leader, for example during an election. */
   readonly leaderId: number | undefined;
   readonly leaderEpoch: number;
   readonly replicas: readonly number[];
@@ -37,7 +36,7 @@ export interface TopicMetadata {
   readonly partitions: readonly PartitionMetadata[];
 }
 
-/** A partition that is led by another broker than before. */
+/** A change of a partition's leader. */
 export interface LeaderMove {
   readonly topic: string;
   readonly partition: number;
@@ -52,12 +51,12 @@ export class MetadataCache {
   #brokers = new Map<number, BrokerAddress>();
   readonly #topics = new Map<string, TopicMetadata>();
   /**
-   * Error codes of topics that were asked for and have no metadata. Their old metadata stays in `#topics`,
-   * because its leader epochs are still needed.
+   * Error codes of topics whose last metadata lookup failed. Their old metadata stays in `#topics`, because
+   * its leader epochs are still needed.
    */
   readonly #errors = new Map<string, number>();
   readonly #namesById = new Map<string, string>();
-  /** For each topic, its last description, and how far that broker had read the metadata log (an offset). */
+  /** The last reported metadata of each topic, with the metadata log offset of the broker that reported it. */
   readonly #told = new Map<string, { readonly offset: number; readonly topic: WireTopic }>();
   #history = NO_HISTORY;
   #reset: ResetReason | undefined;
@@ -90,12 +89,12 @@ export class MetadataCache {
     return name === undefined ? undefined : this.topic(name);
   }
 
-  /** The error code that the last answer about a topic carried; 0 when it was fine or nobody asked. */
+  /** Returns the topic's error code from the last Metadata response, or 0 if there was none. */
   topicError(name: string): number {
     return this.#errors.get(name) ?? ERROR_CODE.NONE;
   }
 
-  /** The leaders that moved since the last call. */
+  /** Returns and clears the leader changes recorded since the last call. */
   takeMoves(): readonly LeaderMove[] {
     const moves = this.#moves;
     this.#moves = [];
@@ -106,7 +105,7 @@ export class MetadataCache {
     return this.topic(topic)?.partitions[partition];
   }
 
-  /** Like `partition`, but by the topic's id. Returns undefined once another topic has the name. */
+  /** Looks up a partition by topic id. Returns undefined if the topic has been recreated with a new id. */
   partitionById({
     topicId,
     partition,
@@ -146,7 +145,10 @@ export class MetadataCache {
     this.#told.clear();
   }
 
-  /** Epochs never decrease along one log. This finds a restore that the registrations no longer show. */
+  /**
+   * Leader epochs never decrease within one metadata log, so a decrease reveals a restore even if the broker
+   * registrations do not.
+   */
   #hasOlderEpochs({ topics, metadataOffset = -1 }: MetadataResponse): boolean {
     return topics.some(({ name, topicId, partitions }) => {
       const told = this.#told.get(name ?? '');
@@ -167,7 +169,7 @@ export class MetadataCache {
     const { metadataOffset = -1 } = response;
     for (const topic of response.topics) {
       const { name } = topic;
-      // Brokers of older releases do not send their offset, so their answers are always applied.
+      // Older brokers do not report their metadata offset, so their responses are always applied.
       if (name === null || (metadataOffset >= 0 && metadataOffset < (this.#told.get(name)?.offset ?? -1)))
         continue;
       this.#told.set(name, { offset: metadataOffset, topic });
@@ -175,7 +177,7 @@ export class MetadataCache {
     }
   }
 
-  /** Applies the new leader that a broker named in its refusal (KIP-951). Returns whether that was news. */
+  /** Applies the leader hint of an error response (KIP-951). Returns true if the cache changed. */
   applyLeaderHint(topicId: string, partition: number, leaderId: number, leaderEpoch: number): boolean {
     const topic = this.topicById(topicId);
     const known = topic?.partitions[partition];
@@ -189,7 +191,7 @@ export class MetadataCache {
     return true;
   }
 
-  /** Adds the broker of a coordinator that no metadata has named yet. */
+  /** Adds a broker that FindCoordinator returned but no Metadata response has listed yet. */
   addBroker(address: BrokerAddress): void {
     this.#brokers.set(address.id, address);
   }

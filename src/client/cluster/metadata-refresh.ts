@@ -1,6 +1,6 @@
 /**
- * Keeps the client's metadata fresh. A refresh begins when something is missing or a leader may have moved, and at least every
- * `metadataMaxAgeMs`.
+ * Refreshes the client's metadata when a topic or leader is unknown, when a leader may have moved, and at
+ * least every `metadataMaxAgeMs`.
  */
 
 import type { Api } from '../../protocol/api.ts';
@@ -29,16 +29,17 @@ interface RefreshedCluster {
 }
 
 /**
- * The number of refreshes in a row that keep the shortest pause; they take some 5 s. A leader that is down
- * has a successor by then, and what is still missing may be gone for good.
+ * The number of consecutive refreshes that use the minimum backoff, about 5 s in total. A failover completes
+ * within that time, so a topic or leader that is still missing may be gone permanently.
  */
 const QUICK_REFRESHES = 100;
 /**
- * A refresh of thousands of partitions keeps a node busy for a good part of the shortest pause. So the pause is a millisecond
- * longer per so many partitions, or clients would hold up the election that they wait for.
+ * The backoff grows by 1 ms for each multiple of this many partitions. Describing thousands of partitions is
+ * expensive for a node, and frequent refreshes would delay the leader election that the clients are waiting
+ * for.
  */
 const PARTITIONS_PER_PAUSE_MS = 100;
-/** No node closes a connection because of a shorter silence. */
+/** An event loop stall shorter than this never causes a node to close the connection. */
 const BLOCKED_MS_MIN = 1_000;
 
 export class MetadataRefresh {
@@ -53,7 +54,7 @@ export class MetadataRefresh {
   #failures = 0;
   /** The total time for which the event loop had been blocked when the last refresh failed. */
   #blockedMsAtFailure = 0;
-  /** Refreshes that followed one another without a quiet time, and without news of a failed node or a new leader. */
+  /** The number of back-to-back refreshes. An idle period, a new node failure or a leader change resets it. */
   #inARow = 0;
   #hasHints = false;
 
@@ -89,14 +90,19 @@ export class MetadataRefresh {
     this.#refreshAfterPause();
   }
 
-  /** Goes back to the shortest pause: a new fail-over must not wait because of what has been missing for long. */
+  /**
+   * Resets the backoff, so that a long-missing topic or leader does not slow the detection of a new failover.
+   */
   hurry(): void {
     const wasSlow = this.#inARow > QUICK_REFRESHES;
     this.#inARow = 0;
     if (wasSlow && this.#state === 'pausing' && !this.#cluster.closed) this.#refreshAfterPause();
   }
 
-  /** Announces the leaders that brokers named at the end of this turn: one answer may name thousands. */
+  /**
+   * Notifies listeners of leader hints in a single microtask, because one response may contain thousands of
+   * hints.
+   */
   announceSoon(): void {
     if (this.#hasHints) return;
     this.#hasHints = true;
@@ -106,7 +112,7 @@ export class MetadataRefresh {
     });
   }
 
-  /** Tells the listeners that the client is closed. */
+  /** Stops refreshing and calls the listeners one last time, so that they notice that the client is closed. */
   close(): void {
     this.#alarm.clear();
     this.#notify();
@@ -140,20 +146,21 @@ export class MetadataRefresh {
     } catch (error) {
       this.#failures++;
       if (!this.#cluster.closed) this.#cluster.noteRetry('metadata', error, this.#failures);
-      // A node closes the connections of a program that is blocked. So it takes two failures without a block between them.
+      // Nodes disconnect a client whose event loop is blocked, so warn only after two failures with no stall
+      // between them.
       const blockedMs = runtime.realTime.clock.monotonicMs() - clock.monotonicMs();
       const isNodesFault = this.#failures > 1 && blockedMs - this.#blockedMsAtFailure < BLOCKED_MS_MIN;
       this.#blockedMsAtFailure = blockedMs;
       if (!this.#cluster.closed && isNodesFault)
-        logger.warn({ err: error }, 'No node answered the metadata request');
+        logger.warn({ err: error }, 'No node responded to the metadata request');
     }
     if (this.#cluster.closed) return;
     this.#alarm.set(
       clock.monotonicMs() + (isFresh ? limits.metadataMaxAgeMs : backoffMs(limits, this.#failures, random)),
     );
-    // Cleared before the listeners run, because one that still misses something requests another refresh.
+    // Reset the state before the listeners run, because a listener may request another refresh.
     this.#state = 'idle';
-    // Outside the `try`, because an error of a listener is no failed refresh, and must not stop the next one.
+    // Listeners run outside the `try`, so that their exceptions are not counted as failed refreshes.
     if (!isFresh) return;
     this.#cluster.announceReset();
     this.#notify();

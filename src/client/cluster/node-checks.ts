@@ -1,7 +1,7 @@
 /**
- * After a connection was lost, checks that a node still belongs to the history that the client knows, before anything
- * else is sent to it. Otherwise a fetch, a commit or a transaction could act on a restored cluster with positions and
- * epochs from before the restore. The check costs one round trip per new connection.
+ * Checks after a disconnect that the cluster has not been restored or replaced, before any other request is
+ * sent to the node. Otherwise a fetch, commit or transaction could use positions and epochs from before the
+ * restore. The check costs one round trip per new connection.
  */
 
 import { KafkaError } from '../../protocol/errors.ts';
@@ -17,7 +17,7 @@ interface CheckedCluster {
 
 export class NodeChecks {
   readonly #cluster: CheckedCluster;
-  /** The addresses that have passed since they last lost a connection. */
+  /** The addresses that have passed the check since their last disconnect. */
   readonly #passed = new Set<string>();
   readonly #pending = new Map<string, Promise<void>>();
   #hasDisconnected = false;
@@ -53,7 +53,7 @@ export class NodeChecks {
     const { metadata } = this.#cluster;
     const known = metadata.history;
     const response = await ask().catch((cause: Error) => {
-      // The request that waits was not sent, which its caller must be able to tell from a lost response.
+      // Use BROKER_NOT_AVAILABLE, so that the caller knows that its own request was never sent.
       throw isRetriable(cause) ? new KafkaError('BROKER_NOT_AVAILABLE', cause.message, { cause }) : cause;
     });
     const isDecided = metadata.observe(response, known);
@@ -64,6 +64,6 @@ export class NodeChecks {
   }
 }
 
-/** The error of a request that was built before a reset. The next attempt builds it again. */
+/** The retriable error for a request that was built before the cluster was restored or replaced. */
 export const notSentError = (): KafkaError =>
   new KafkaError('BROKER_NOT_AVAILABLE', 'the cluster was restored or replaced');

@@ -1,7 +1,7 @@
 /**
- * Keeps the client's connections, which are opened at the first request, and remembers which addresses have
- * failed lately. Each address has one link for fetches and one for everything else: a connection carries only
- * so many requests at a time, and the long polls of many consumers would hold up heartbeats and records.
+ * Opens the client's connections on demand and tracks which addresses have failed recently. Each address has
+ * one connection for fetches and one for all other requests. A connection limits its in-flight requests, so
+ * the long polls of many consumers would otherwise delay heartbeats and Produce requests.
  */
 
 import type { Clock, Dialer, Timers } from '../../platform/ports.ts';
@@ -22,12 +22,10 @@ import type { BrokerAddress } from './metadata-cache.ts';
 import type { ClientRuntime, NodeLink, SendOptions } from './rpc.ts';
 import type { ClientStats } from './stats.ts';
 
-/** Tells the sender when an answer is late, or does not come. */
+/** Notifies the caller when a request is slow or fails. */
 interface Watch {
   readonly slowMs: number;
-  /**
-   * Called after `slowMs` without an answer, from then on twice as often, and when the request has failed.
-   */
+  /** Called after `slowMs` without a response, then every `slowMs / 2`, and when the request fails. */
   readonly onTrouble: () => void;
 }
 
@@ -36,21 +34,27 @@ export class NodeLinks {
   readonly #runtime: ClientRuntime;
   readonly #events: Emitter<ClientEvents>;
   readonly #stats: ClientStats;
-  /** Called when a request fails at an address whose last one did not. */
+  /** Called on the first failure of a previously healthy address. */
   readonly #onNewFailure: () => void;
   readonly #links = new Map<string, NodeLink>();
-  /** Links on which the node has answered since the connection was made. */
+  /** The links that have received a response on their current connection. */
   readonly #connected = new Set<string>();
-  /** The ends of the waits that nodes have asked for, by API and address: the next request waits for them (KIP-219). */
+  /**
+   * Client-side throttling (KIP-219), keyed by API and address. Requests wait until the throttle time has
+   * passed.
+   */
   readonly #throttled = new Map<string, Pause>();
-  /** Deadlines after which an answer counts as late. */
+  /** The deadlines after which requests are reported as slow. */
   readonly #deadlines: Deadlines;
   /** The time (monotonic) at which each address last failed; `candidates` puts the others first. */
   readonly #failedAtMs = new Map<string, number>();
-  /** An address that leads to all nodes may be that of one of them. While it fails, the others are reached at theirs. */
+  /**
+   * True if the bootstrap address belongs to a node. With `oneAddress`, the client then connects directly to
+   * the other nodes while that address is down.
+   */
   #isOneOfNodes = false;
   #closed = false;
-  /** The last error of any node, for the messages of timeouts. */
+  /** The last error from any node, which is included in timeout messages. */
   lastError: unknown;
 
   constructor(
@@ -69,8 +73,8 @@ export class NodeLinks {
   }
 
   /**
-   * Metadata names only host and port, so every node is reached by the scheme (`ws:` or `wss:`) and the path of
-   * the bootstrap list.
+   * Returns the URL of a broker. Metadata contains only host and port, so the scheme (`ws:` or `wss:`) and
+   * path come from the first bootstrap address.
    */
   urlOf({ id, host, port }: BrokerAddress): string {
     const [address = ''] = this.#bootstrap;
@@ -80,7 +84,10 @@ export class NodeLinks {
     return this.#isOneOfNodes && this.#failedAt(passedOn) > this.#failedAt(own) ? own : passedOn;
   }
 
-  /** Looks for the bootstrap address among those of the nodes. All may have the same: that of a load balancer. */
+  /**
+   * Detects whether the bootstrap address belongs to a node. An address that all nodes advertise is a load
+   * balancer.
+   */
   learn(brokers: readonly BrokerAddress[]): void {
     const [address = ''] = this.#bootstrap;
     const same = brokers.filter(({ host, port }) => leadsTo(address, host, port)).length;
@@ -88,8 +95,7 @@ export class NodeLinks {
   }
 
   /**
-   * Returns every known address. Those that have not failed lately come first, in random order; the others
-   * follow, the oldest failure first.
+   * Returns all known addresses: healthy ones first, in random order, then failed ones, oldest failure first.
    */
   candidates(brokers: readonly BrokerAddress[]): string[] {
     const { random } = this.#runtime;
@@ -106,7 +112,7 @@ export class NodeLinks {
     return this.#failedAtMs.get(url) ?? Number.NEGATIVE_INFINITY;
   }
 
-  /** Sends to one address, and remembers whether that went well. */
+  /** Sends a request to one address and records its success or failure. */
   async send<Request, Response>(
     url: string,
     api: Api<Request, Response>,
@@ -208,7 +214,7 @@ interface RpcLinkOptions {
   readonly onDisconnected: (reason: string) => void;
 }
 
-/** A response was too large, and ended its connection. Other requests on that connection fail with it. */
+/** A response exceeded `responseBytesMax`, so the connection was closed and all its pending requests failed. */
 export class ResponseLimitError extends KafkaError {
   override readonly advice = 'Raise responseBytesMax of the client, or lower fetchBytesMax of the consumer.';
 
@@ -218,7 +224,7 @@ export class ResponseLimitError extends KafkaError {
   }
 }
 
-/** A link over the transport's `RpcClient`: its failures become the `KafkaError`s that the client knows. */
+/** A link that uses the transport's `RpcClient` and converts its errors to `KafkaError`s. */
 export class RpcLink implements NodeLink {
   readonly #options: RpcLinkOptions;
   #client: RpcClient;
@@ -263,7 +269,7 @@ export class RpcLink implements NodeLink {
     if (client !== this.#client || this.#closed) return;
     this.#client = this.#open();
     client.close();
-    this.#options.onDisconnected('it was silent for too long');
+    this.#options.onDisconnected('no response within the request timeout');
   }
 
   #open(): RpcClient {

@@ -1,19 +1,17 @@
-/** The interfaces to what lies below the client: links to nodes, clock, timers. */
+/** The interfaces through which the client uses connections, clocks and timers. */
 
 import type { Clock, Logger, Random, Timers } from '../../platform/ports.ts';
 import type { Api } from '../../protocol/api.ts';
 
 export interface SendOptions {
   readonly timeoutMs: number;
-  /**
-   * The node sends no answer (produce with acks 0), so the promise settles once the request was handed over.
-   */
+  /** The request has no response (Produce with `acks=0`), so the promise resolves once it has been sent. */
   readonly oneWay?: boolean;
 }
 
 /**
- * A link to one node. It connects by itself at the first request. When it cannot, requests fail with
- * retriable `KafkaError`s.
+ * A connection to one node, opened on the first request. If it cannot connect, requests fail with retriable
+ * `KafkaError`s.
  */
 export interface NodeLink {
   send<Request, Response>(
@@ -24,9 +22,7 @@ export interface NodeLink {
   close(): void;
 }
 
-/**
- * Opens a link to a WebSocket URL. `onClose` is called when its connection fails or ends, except by `close`.
- */
+/** Opens a link to a WebSocket URL. `onClose` is called on every disconnect that `close` did not cause. */
 type OpenLink = (url: string, onClose: (reason: string) => void) => NodeLink;
 
 export interface Time {
@@ -35,22 +31,22 @@ export interface Time {
 }
 
 /**
- * The code in this folder reaches time, random numbers and sockets only through these. `clock` and `timers` are for
- * timeouts, and may stand still while the program is blocked (see `running-time.ts`).
+ * The client's only source of time, random numbers and connections. `clock` and `timers` measure timeouts and
+ * may pause while the event loop is blocked (see `running-time.ts`).
  */
 export interface ClientRuntime extends Time {
   readonly openLink: OpenLink;
-  /** Every node is reached by the bootstrap address. */
+  /** If true, connections to all nodes are proxied through the bootstrap address. */
   readonly oneAddress?: boolean;
-  /** Never stands still. For what others measure too, such as the session of a group member. */
+  /** A clock that never pauses, for timeouts that brokers also measure, such as the group session timeout. */
   readonly realTime: Time;
   readonly random: Random;
   readonly logger: Logger;
-  /** Receives what somebody must see even where no logger was configured. */
+  /** The logger for important warnings. It writes to the console if the application configured no logger. */
   readonly warnings: Logger;
 }
 
-/** The logger of clients that are given none. */
+/** The default logger, which discards everything. */
 export const silentLogger: Logger = {
   debug: () => {},
   info: () => {},

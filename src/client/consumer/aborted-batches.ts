@@ -1,6 +1,6 @@
 /**
- * Tells which batches of an answer belong to aborted transactions, so that `read_committed` skips them (KIP-98).
- * The broker names the transactions; each ends with the next control batch of its producer.
+ * Identifies the batches of a Fetch response that belong to aborted transactions, which `read_committed`
+ * skips (KIP-98). The broker lists these transactions, and each ends at its producer's next control batch.
  */
 
 import { ATTRIBUTE, lastOffsetOf, type RecordBatchHeader } from '../../protocol/record-batch.ts';
@@ -11,7 +11,7 @@ interface AbortedTransaction {
 }
 
 export class AbortedBatches {
-  /** In the order of their first offsets. */
+  /** The aborted transactions, sorted by first offset. */
   readonly #transactions: readonly AbortedTransaction[];
   #begun = 0;
   readonly #producers = new Set<number>();
@@ -20,7 +20,7 @@ export class AbortedBatches {
     this.#transactions = transactions;
   }
 
-  /** Call it for every batch of the answer, in order. */
+  /** Returns true if the batch was aborted. Must be called for every batch of the response, in order. */
   has(header: RecordBatchHeader): boolean {
     const { producerId, attributes } = header;
     const lastOffset = lastOffsetOf(header);

@@ -1,4 +1,4 @@
-/** Makes a consumer's commits: those that the application asks for, and the automatic ones. */
+/** Performs a consumer's manual and automatic offset commits. */
 
 import { KafkaError } from '../../protocol/errors.ts';
 import type { Cluster } from '../cluster/cluster.ts';
@@ -18,8 +18,8 @@ import type { ConsumerSettings, PartitionOffset } from './options.ts';
 import type { PartitionState } from './partition-state.ts';
 
 /**
- * Positions are committed again after this time even if they have not changed, because a group without
- * members forgets offsets some time after their last commit.
+ * Unchanged offsets are committed again at this interval, because the offsets of a group without members
+ * expire some time after their last commit.
  */
 const RENEWAL_MS = 3_600_000;
 
@@ -51,7 +51,7 @@ export class ConsumerCommits {
     this.#alarm = new Alarm(cluster.runtime.realTime, () => this.#onAlarm());
   }
 
-  /** Commits these offsets; by default the position behind every record handed out so far. */
+  /** Commits the given offsets or, by default, the current position of each assigned partition. */
   async commit(offsets: readonly PartitionOffset[] | undefined, deadlineMs: number): Promise<void> {
     if (this.#isClosed) throw closedError('consumer');
     if (this.#committer === undefined)
@@ -66,7 +66,7 @@ export class ConsumerCommits {
     await this.#committer.commit(commits, deadlineMs, offsets !== undefined);
   }
 
-  /** The positions behind every record handed out so far, for a transaction to commit. */
+  /** Returns the current positions and the member's identity, for a transactional offset commit. */
   consumed(): Consumed {
     const { group: groupId, autoCommit } = this.#settings;
     if (this.#isClosed) throw closedError('consumer');
@@ -76,7 +76,7 @@ export class ConsumerCommits {
         'sendOffsets needs a consumer with a group and autoCommit: false',
       );
     const commits = this.#handedOut();
-    // A consumer that is still about to join its group has handed out nothing.
+    // A consumer that has not joined its group yet has nothing to commit and needs no member id.
     const identity = commits.length === 0 ? NO_MEMBER : this.#identity();
     if (identity === undefined) throw notMemberError(groupId);
     return { groupId, identity, commits };
@@ -92,7 +92,8 @@ export class ConsumerCommits {
       () => undefined,
       (error: Error) => error,
     );
-    // A commit that was replaced by a later one is settled after it.
+    // Chain the callbacks to keep them in order: a superseded commit settles after the commit that replaced
+    // it.
     this.#called = this.#called.then(async () => this.#call(callback, await outcome));
   }
 
@@ -106,14 +107,14 @@ export class ConsumerCommits {
     try {
       callback(error);
     } catch (err) {
-      // The callbacks of later commits must be called nevertheless.
+      // Only log the error, so that the callbacks of later commits still run.
       logger.error({ group, err }, 'The callback of an offset commit failed');
     }
   }
 
   /**
-   * Commits what the application is done with, if commits are automatic. A failure is only logged: those
-   * records are read again at worst.
+   * Commits the offsets of processed records if `autoCommit` is on. A failure is only logged, because at
+   * worst the records are consumed again.
    */
   async commitDone(states: readonly PartitionState[], deadlineMs = this.#deadline()): Promise<void> {
     if (!this.#settings.autoCommit) return;
@@ -127,8 +128,8 @@ export class ConsumerCommits {
       metadata: null,
     }));
     if (this.#committer === undefined || commits.length === 0) return;
-    // Until the answer is there, every offset counts as new, because the application may go back to the one
-    // that was committed before.
+    // Treat the committed offset as unknown until the response arrives. The application may seek back to the
+    // previously committed offset, which would then have to be committed again.
     for (const state of news) state.committed = -1;
     try {
       const committed = this.#committer.commit(commits, deadlineMs, false);
@@ -145,9 +146,7 @@ export class ConsumerCommits {
     }
   }
 
-  /**
-   * Resolves once every commit so far, whoever asked for it, has been answered or given up, and callbacks know.
-   */
+  /** Resolves once all pending commits have succeeded or failed and their callbacks have run. */
   async settled(): Promise<void> {
     await this.#committer?.settled;
     await this.#called;
@@ -159,7 +158,7 @@ export class ConsumerCommits {
     this.#setAlarm();
   }
 
-  /** Stops the automatic commits. The listener may still commit what it gives up. */
+  /** Stops periodic commits. The rebalance listener can still commit manually. */
   stopSchedule(): void {
     this.#isScheduled = false;
     this.#alarm.clear();

@@ -1,10 +1,10 @@
 /**
- * The consumer: a shell around `group-member.ts` and `fetch-positions.ts`. Heartbeats and fetches run in the
- * background. What changes the application's view (partitions granted and revoked, positions, errors) happens
- * only within `poll`, or between two records of `for await`.
+ * The consumer, built around `member-state-machine.ts` and `fetch-positions.ts`. Heartbeats and fetches run
+ * in the background. Assignment changes, position changes and errors reach the application only during
+ * `poll`, or between two iterations of `for await`.
  *
- * An application that asks for more records is done with the earlier ones, and automatic commits cover only
- * records that it is done with.
+ * Requesting more records marks the previous ones as processed. Automatic commits cover only processed
+ * records.
  */
 
 import type { ClientEvents } from '../client-events.ts';
@@ -41,13 +41,17 @@ import { readUntilEnd } from './until-end.ts';
 export type PollOptions = Abortable;
 
 /**
- * Reads records, as a member of a group (`subscribe`) or on its own (`assign`). Made by `client.consumer()`:
- *     const consumer = client.consumer({ group: 'readers', value: json<Order>(), autoOffsetReset: 'earliest' });
- *     consumer.subscribe('orders');
- *     for await (const { key, value, offset } of consumer) await handle(value);
+ * Reads records as a member of a consumer group (`subscribe`) or from manually assigned partitions
+ * (`assign`). Create one with `client.consumer()`.
  *
- * After `close`, calls such as `poll`, `seek` and `commitSync` fail with `CLOSED`. For a partition that is
- * not assigned, calls such as `seek` and `pause` fail with `INVALID_STATE`.
+ * ```ts
+ * const consumer = client.consumer({ group: 'readers', value: json<Order>(), autoOffsetReset: 'earliest' });
+ * consumer.subscribe('orders');
+ * for await (const { value } of consumer) await handle(value);
+ * ```
+ *
+ * After `close`, methods such as `poll`, `seek` and `commitSync` fail with `CLOSED`. Methods such as `seek`
+ * and `pause` fail with `INVALID_STATE` for a partition that is not assigned.
  */
 export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<ConsumerRecord<K, V>> {
   readonly #cluster: Cluster;
@@ -115,7 +119,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     return this.#subscription.isClosed;
   }
 
-  /** Calls `listener` for each event of this name until the returned function is called. */
+  /** Adds a listener for an event of this consumer (see `ClientEvents`). Returns a function that removes it. */
   on<N extends 'retry' | 'rebalance' | 'assigned' | 'revoked' | 'lost' | 'truncated'>(
     name: N,
     listener: (event: ClientEvents[N]) => void,
@@ -123,16 +127,21 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     return this.#watch.events.on(name, listener);
   }
 
-  /** Returns this consumer's numbers since it was made, and how far it is behind. */
+  /** Returns a snapshot of this consumer's metrics, including its lag. */
   metrics(): ConsumerMetrics {
     return this.#watch.stats.snapshot(this.#positions);
   }
 
   /**
-   * Joins the group and lets its coordinator assign partitions of these topics. Replaces an earlier
-   * subscription. With a RegExp such as `/^orders-/`, those are all topics with a match in their name, also
-   * ones that are created later. The coordinator looks for them, in the syntax of RE2, which has no
-   * backreferences and nothing that looks ahead or behind. A RegExp never matches `__consumer_offsets`.
+   * Joins the consumer group and subscribes to topics, replacing any previous subscription. `listener` is
+   * called when partitions are assigned, revoked or lost.
+   *
+   * A RegExp such as `/^orders-/` subscribes to all topics whose name contains a match, including topics
+   * created later, but never to `__consumer_offsets`. The coordinator evaluates it as RE2, which supports
+   * neither backreferences nor lookaround.
+   *
+   * @throws ClientError `INVALID_STATE` without the `group` option or after `assign`, or `INVALID_CONFIG` if
+   * `topics` has the wrong type
    */
   subscribe(topics: readonly string[] | string | RegExp, listener: RebalanceListener = {}): void {
     const { group } = this.#settings;
@@ -142,52 +151,59 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
   }
 
   /**
-   * Leaves the group or gives up what was assigned, as `close` does, within `timeoutMs` (10,000 by default).
-   * Then the consumer may subscribe or assign anew.
+   * Releases all partitions and leaves the group, committing offsets as `close` does. The consumer can then
+   * call `subscribe` or `assign` again.
    */
   unsubscribe({ timeoutMs = 10_000 }: { readonly timeoutMs?: number } = {}): Promise<void> {
     return this.#subscription.unsubscribe(this.#nowMs() + timeoutMs);
   }
 
   /**
-   * Reads exactly these partitions, or all that a topic has now, without a group's help. Replaces an earlier
-   * assignment, and commits (if automatic) what was handed out of the partitions that are given up. Waits for a
-   * topic that does not exist yet for up to `apiTimeoutMs`, and for a partition, which may have been added a
-   * moment ago, for up to 5,000 ms.
+   * Manually assigns a list of partitions, or all current partitions of a topic, replacing any previous
+   * assignment. With `autoCommit`, it first commits the offsets of the partitions that are removed. It waits
+   * up to `apiTimeoutMs` for an unknown topic and up to 5,000 ms for an unknown partition.
    *
-   * @throws ClientError `INVALID_STATE` after `subscribe`, or where there is no such partition
-   * @throws KafkaError `UNKNOWN_TOPIC_OR_PARTITION` when the topic did not appear in time
+   * @throws ClientError `INVALID_STATE` after `subscribe`, or if a partition does not exist
+   * @throws KafkaError `UNKNOWN_TOPIC_OR_PARTITION` if the topic does not exist
    */
   assign(of: readonly TopicPartition[] | string, { signal }: Abortable = {}): Promise<void> {
     return this.#subscription.assign(of, this.#deadline(), signal);
   }
 
-  /** The partitions that this consumer reads now. */
+  /** Returns the partitions currently assigned to this consumer. */
   assignment(): TopicPartition[] {
     return [...this.#positions.all()].map(placeOf);
   }
 
   /**
-   * Returns the next records as soon as there are any, or none after `timeoutMs` (1,000 by default). Throws
-   * what went wrong in the background: a `LogTruncationError`, an `OffsetResetError`, a refusal by a broker.
-   * Throws a `DeserializationError` at a record that cannot be read, unless `onDeserializationError` skips it.
+   * Returns up to `pollRecordsMax` records as soon as any are available, or an empty array after `timeoutMs`
+   * (default 1,000). Calling it marks the records of the previous call as processed.
+   *
+   * @throws DeserializationError for an unreadable record, unless `onDeserializationError` skips it
+   * @throws OffsetResetError or LogTruncationError if `autoOffsetReset` is `none` and a position is invalid
+   * @throws ClientError `MAX_POLL_INTERVAL_EXCEEDED`, or `INVALID_STATE` before `subscribe` or `assign` and
+   * during another `poll`
+   * @throws KafkaError if a fetch or heartbeat failed with a non-retriable error
    */
   poll(timeoutMs = 1_000, { signal }: PollOptions = {}): Promise<ConsumerRecord<K, V>[]> {
     return this.#loop.poll(timeoutMs, signal);
   }
 
   /**
-   * Returns records one by one, until you leave the loop or close the consumer. Asking for the next record
-   * means that the application is done with the last one.
+   * Yields records one at a time until the loop exits or the consumer is closed. Requesting the next record
+   * marks the previous one as processed. Throws the same errors as `poll`.
    */
   [Symbol.asyncIterator](): AsyncIterator<ConsumerRecord<K, V>> {
     return { next: () => this.#loop.next() };
   }
 
   /**
-   * Returns records one by one, as a loop over the consumer does, and ends where the log ends now: to load a table,
-   * or to check what was written. The next loop goes on from there. Without `from: 'earliest'`, a consumer begins at
-   * the end, and there is nothing to read. Needs `assign`, because a group may move partitions meanwhile.
+   * Yields records up to the current end offsets and then stops, for example to load a table. A later loop
+   * resumes from there. Set `from: 'earliest'` to read existing records, because a consumer without committed
+   * offsets starts at the end by default.
+   *
+   * @throws ClientError `INVALID_STATE` unless `assign` was used, because a group could reassign partitions
+   * during the loop
    */
   untilEnd(): AsyncGenerator<ConsumerRecord<K, V>, void, undefined> {
     return readUntilEnd(this.#positions, this.#loop, (partitions) => {
@@ -198,7 +214,12 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     });
   }
 
-  /** Moves to an offset: the next record handed out is the first one at or after it. */
+  /**
+   * Sets the position of a partition. The next record returned is the first one at or after the offset.
+   *
+   * @throws ClientError `INVALID_STATE` if the partition is not assigned or the offset is not a non-negative
+   * integer
+   */
   seek(to: PartitionOffset): void {
     const state = this.#state(to);
     if (!Number.isSafeInteger(to.offset) || to.offset < 0) {
@@ -209,7 +230,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
   }
 
   /**
-   * Moves to the first record that the log still has, in all assigned partitions by default. The offsets are
+   * Seeks to the log start offset of the given partitions (default: all assigned partitions). The offsets are
    * looked up in the background.
    */
   seekToBeginning(partitions: readonly TopicPartition[] = this.assignment()): void {
@@ -217,16 +238,17 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
   }
 
   /**
-   * Moves to the high watermark, behind the last record that can be read, in all assigned partitions by
-   * default. The offsets are looked up in the background.
+   * Seeks to the end of the given partitions (default: all assigned partitions): the high watermark, or the
+   * last stable offset with `read_committed`. The offsets are looked up in the background.
    */
   seekToEnd(partitions: readonly TopicPartition[] = this.assignment()): void {
     this.#seekToEnd(partitions, 'latest');
   }
 
   /**
-   * Moves to the first record at or after a time (milliseconds since the epoch), or to the end if there is
-   * none. Resolves once all partitions have moved; they do so together.
+   * Seeks to the first record at or after a timestamp (milliseconds since the epoch), or to the end if there
+   * is none. Applies to all assigned partitions by default. The positions change together, after all lookups
+   * have completed.
    */
   async seekToTimestamp(
     timestampMs: number,
@@ -244,8 +266,11 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
   }
 
   /**
-   * Finds for each partition the first record at or after a time (milliseconds since the epoch), or undefined
-   * if there is none. The results are in the order of the partitions, which need not be assigned.
+   * Returns, for each partition, the offset of the first record at or after a timestamp (milliseconds since
+   * the epoch), or undefined if there is none. Results are in the order of `partitions`, which need not be
+   * assigned.
+   *
+   * @throws ClientError `INVALID_STATE` if a timestamp is not a non-negative integer
    */
   offsetsForTimes(
     partitions: readonly (TopicPartition & { readonly timestamp: number })[],
@@ -254,7 +279,11 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     return this.#lookups.offsetsForTimes(partitions, this.#deadline(), signal);
   }
 
-  /** Returns the offset of the next record to be handed out, and waits for it if it is not known yet. */
+  /**
+   * Returns the offset of the next record to be consumed, waiting for its lookup if necessary.
+   *
+   * @throws ClientError `TIMED_OUT` after `apiTimeoutMs`
+   */
   async position(partition: TopicPartition, { signal }: Abortable = {}): Promise<number> {
     const deadlineMs = this.#deadline();
     for (;;) {
@@ -271,7 +300,10 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
   }
 
   /**
-   * Returns the group's committed offsets in the order of the partitions, with undefined where there is none.
+   * Returns the group's committed offsets in the order of `partitions`, with undefined for a partition that
+   * has none.
+   *
+   * @throws ClientError `INVALID_STATE` without the `group` option
    */
   committed(
     partitions: readonly TopicPartition[],
@@ -280,48 +312,55 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     return this.#lookups.committed(partitions, this.#deadline(), signal);
   }
 
-  /** This consumer's membership; undefined while it is in no group. */
+  /** Returns the group id, member id and member epoch, or undefined while the consumer is not a group member. */
   groupMetadata(): GroupMetadata | undefined {
     return this.#subscription.membership?.metadata;
   }
 
-  /** Fetches nothing more of these partitions, and hands out nothing, until `resume`. */
+  /** Stops fetching and returning records from these partitions until `resume` is called. They stay assigned. */
   pause(partitions: readonly TopicPartition[]): void {
     for (const partition of partitions) this.#state(partition).paused = true;
   }
 
-  /** Continues with partitions that were paused. */
+  /** Resumes consuming from partitions that were paused with `pause`. */
   resume(partitions: readonly TopicPartition[]): void {
     for (const partition of partitions) this.#state(partition).paused = false;
     this.#onChange();
   }
 
-  /** The partitions that are paused now. */
+  /** Returns the partitions that are currently paused. */
   paused(): TopicPartition[] {
     return [...this.#positions.all()].filter(({ paused }) => paused).map(placeOf);
   }
 
-  /** @internal The id of the topic that this consumer reads by its name; another one may have the name by now. */
+  /** @internal Returns the id of the topic being consumed, even if the topic has since been recreated. */
   topicId(partition: TopicPartition): string {
     return this.#state(partition).topicId;
   }
 
-  /** Returns how many records follow the position, as of the last fetch; undefined before the first. */
+  /**
+   * Returns the consumer lag of a partition (end offset minus position) as of the last fetch, or undefined
+   * before the first fetch.
+   */
   lag(partition: TopicPartition): number | undefined {
     return this.#state(partition).lag;
   }
 
   /**
-   * Commits these offsets, and resolves once that is done. By default it commits the position behind every
-   * record handed out so far.
+   * Commits offsets and resolves once the coordinator has stored them. By default it commits the position
+   * after the last returned record of each assigned partition. Retries for up to `apiTimeoutMs`.
+   *
+   * @throws ClientError `COMMIT_FAILED` if the consumer is no longer a group member, or `INVALID_STATE`
+   * without the `group` option
+   * @throws KafkaError if the coordinator rejects an offset or stays unavailable
    */
   commitSync(offsets?: readonly PartitionOffset[], { signal }: Abortable = {}): Promise<void> {
     return abortable(this.#commits.commit(offsets, this.#deadline()), signal);
   }
 
   /**
-   * Commits without waiting. `callback` is called with the error, or with undefined if all went well. Commits
-   * never overtake each other.
+   * Commits like `commitSync`, but in the background. `callback` receives the error, or undefined on success.
+   * Without a callback, failures are logged. Commits are applied in the order of the calls.
    */
   commitAsync(offsets?: readonly PartitionOffset[], callback?: (error: Error | undefined) => void): void {
     this.#commits.commitAsync(offsets, this.#deadline(), callback);
@@ -333,10 +372,9 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
   }
 
   /**
-   * Closes the consumer: commits (if automatic) what was handed out, tells the listener, waits for commits
-   * that are under way, and leaves the group, all within `timeoutMs` (10,000 by default). A record that
-   * `for await` is at, or was left at, counts as not done. A second call waits for the first. Throws what the
-   * listener threw.
+   * Closes the consumer gracefully: commits offsets if `autoCommit` is on, calls `onRevoked`, waits for
+   * pending commits and leaves the group. The record that a `for await` loop is processing, or exited on, is
+   * not committed. Repeated calls return the same promise. Rejects if `onRevoked` throws.
    */
   close({ timeoutMs = 10_000 }: { readonly timeoutMs?: number } = {}): Promise<void> {
     this.#closing ??= this.#close(timeoutMs);
@@ -396,7 +434,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     const { reset } = this.#settings;
     this.#cluster.runtime.logger.warn(
       { group: this.#settings.group, topic, partition, offset, divergentOffset, reset: reset.place },
-      'A log lost records that were read',
+      'The partition was truncated and lost records that had already been consumed',
     );
     this.#watch.events.emit('truncated', { topic, partition, offset, divergentOffset });
   }

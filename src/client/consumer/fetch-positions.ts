@@ -1,10 +1,10 @@
 /**
- * Keeps a consumer's position in each of its partitions, and the batches that it has fetched ahead. It does
- * no I/O; `fetcher.ts` and `offset-resolver.ts` send the requests.
+ * Tracks a consumer's position and prefetched batches for each assigned partition. It does no I/O;
+ * `fetcher.ts` and `offset-resolver.ts` send the requests.
  *
- * Each partition has three offsets, `done` <= `next` <= `fetch`. The application is done with the records
- * before `done` (it has asked for more), those before `next` were handed out, and those before `fetch` were
- * fetched. Automatic commits use `done`; a commit by the application uses `next`.
+ * Each partition has three offsets, `done` <= `next` <= `fetch`. Records before `done` have been processed,
+ * records before `next` have been returned to the application, and records before `fetch` have been fetched.
+ * Automatic commits use `done`, and manual commits use `next`.
  */
 
 import { COMPRESSION, codecOf } from '../../protocol/compression.ts';
@@ -40,18 +40,18 @@ export class FetchPositions {
   readonly #partitions = new Map<string, PartitionState>();
   /** Partitions whose `next` has moved since the last `markDone`. */
   readonly #touched = new Set<PartitionState>();
-  /** Partitions with an error that the application has not been told of. */
+  /** Partitions with an error that has not yet been thrown to the application. */
   readonly #failed = new Set<PartitionState>();
   #reported: Error | undefined;
-  /** The index in `#rotation` of the partition that hands out next. */
+  /** The index in `#rotation` of the partition whose records are returned next. */
   #turn = 0;
   #rotation: PartitionState[] = [];
   #bufferedBytes = 0;
   #clock = 0;
 
   /**
-   * `reset` is the place to go on from without a valid offset; with `none`, the application is told.
-   * `onTruncation` is called for every log that has lost records which were read.
+   * `reset` is the `autoOffsetReset` strategy. `onTruncation` is called whenever a log has lost records that
+   * were already consumed.
    */
   constructor(
     reset: Place | 'none',
@@ -75,7 +75,7 @@ export class FetchPositions {
     return this.#partitions.get(keyOf(topic, partition));
   }
 
-  /** See `PartitionState` for `isMadeAgain` and `insteadOfLatest`. */
+  /** Adds a newly assigned partition. See `PartitionState` for `isRecreated` and `insteadOfLatest`. */
   add(
     topic: string,
     partition: number,
@@ -93,7 +93,7 @@ export class FetchPositions {
   }
 
   remove(state: PartitionState): void {
-    // The state may have been removed before, and the partition assigned anew since.
+    // This state may already have been removed and replaced by a new assignment of the same partition.
     if (this.get(state) !== state) return;
     this.#restart(state);
     this.#touched.delete(state);
@@ -101,7 +101,7 @@ export class FetchPositions {
     this.#restartRotation();
   }
 
-  /** Marks all records handed out so far as done, because the application came back for more or leaves. */
+  /** Marks all records returned so far as processed, which makes them eligible for automatic commits. */
   markDone(): void {
     for (const state of this.#touched) state.done = state.next;
     this.#touched.clear();
@@ -118,7 +118,7 @@ export class FetchPositions {
     state.phase = place;
   }
 
-  /** Stops handing out and fetching; the position stays, to be committed. */
+  /** Stops fetching and returning a partition's records, but keeps its position for the final commit. */
   suspend(state: PartitionState): void {
     state.suspended = true;
     this.#dropBuffer(state);
@@ -129,13 +129,13 @@ export class FetchPositions {
     for (const state of this.all()) if (state.paused && state.bufferedBytes > 0) this.#fetchAgain(state);
   }
 
-  /** The group's committed offset arrived (-1: there is none). */
+  /** Applies the group's committed offset, or the reset strategy if there is none (offset -1). */
   onCommitted(state: PartitionState, committed: OffsetAndEpoch): void {
     if (committed.offset >= 0) {
       this.#place(state, committed);
       state.committed = committed.offset;
     } else if (this.#reset === 'none') {
-      const why = state.isMadeAgain ? 'was deleted and made again' : 'has no committed offset';
+      const why = state.isMadeAgain ? 'was deleted and recreated' : 'has no committed offset';
       const message = `${name(state)} ${why}, and autoOffsetReset is 'none'`;
       this.fail(state, new OffsetResetError('NO_OFFSET', state.topic, state.partition, message));
     } else if (state.isMadeAgain) this.#place(state, { offset: 0, leaderEpoch: -1 });
@@ -143,7 +143,10 @@ export class FetchPositions {
     else state.phase = state.insteadOfLatest === 'earliest' ? 'earliest' : 'duration';
   }
 
-  /** Offsets and epochs mean something else in a restored cluster, so every position is looked up again. */
+  /**
+   * Revalidates every position, because the same offset and epoch may refer to a different record after a
+   * restore.
+   */
   onClusterReset(): void {
     for (const state of this.all()) {
       const { next, phase } = state;
@@ -156,7 +159,7 @@ export class FetchPositions {
     }
   }
 
-  /** Applies the offset up to which the restored log holds what this consumer may have read. */
+  /** Applies the offset at which the restored records end. A position beyond it is handled as log truncation. */
   onRestoredEnd(state: PartitionState, endOffset: number): void {
     const { fetch } = state;
     if (endOffset < fetch.offset)
@@ -164,13 +167,16 @@ export class FetchPositions {
     else this.#place(state, fetch);
   }
 
-  /** Applies the offset of the place that `phase` asked for; -1 if there is no record since that time. */
+  /**
+   * Applies a ListOffsets result. An offset of -1 means that no record exists at or after the requested
+   * timestamp.
+   */
   onListed(state: PartitionState, offset: number): void {
     if (offset < 0) state.phase = 'latest';
     else this.#place(state, { offset, leaderEpoch: -1 });
   }
 
-  /** The position is not within the leader's log, which begins at `logStartOffset`. */
+  /** Handles OFFSET_OUT_OF_RANGE. `logStartOffset` is the start of the leader's log. */
   onOutOfRange(state: PartitionState, logStartOffset: number): void {
     const { fetch, next, soughtByHand } = state;
     if (fetch.offset > next.offset) this.#fetchAgain(state);
@@ -180,25 +186,23 @@ export class FetchPositions {
   }
 
   /**
-   * A partition has a (newer) leader. Positions whose epoch is known are compared with its log before going
-   * on.
+   * Handles a new leader epoch. A position with a known epoch is validated against the new leader's log
+   * before fetching resumes (KIP-320).
    */
   onLeaderEpoch(state: PartitionState, leaderEpoch: number): void {
     if (leaderEpoch <= state.validatedEpoch) return;
-    // The pause was meant to spare the previous leader.
+    // The retry backoff applied only to the previous leader.
     state.retryAtMs = 0;
     state.failures = 0;
     if (state.phase === 'fetching' && state.fetch.leaderEpoch >= 0 && state.validatedEpoch >= 0) {
       state.phase = 'validating';
-      // A fetch under way may bring records from the old leader that the new one lacks: ignore its answer.
+      // Ignore any in-flight fetch: the old leader may return records that the new leader does not have.
       state.generation++;
       state.busy = false;
     } else state.validatedEpoch = leaderEpoch;
   }
 
-  /**
-   * Goes on with the topics that have the names now. One that was deleted and created again has a new log.
-   */
+  /** Switches partitions of recreated topics to the new topic id and resets their positions. */
   followNames(idOf: (topic: string) => string | undefined): void {
     for (const state of this.all()) {
       const topicId = idOf(state.topic) ?? state.topicId;
@@ -212,7 +216,8 @@ export class FetchPositions {
   }
 
   /**
-   * Applies the end of `fetch.leaderEpoch` in the leader's log: -1 if it does not know that epoch (any more).
+   * Applies an OffsetForLeaderEpoch result: the end offset of `fetch.leaderEpoch`, or -1 if the leader does
+   * not know that epoch.
    */
   onEpochEnd(state: PartitionState, end: OffsetAndEpoch, leaderEpoch: number): void {
     state.validatedEpoch = leaderEpoch;
@@ -221,8 +226,8 @@ export class FetchPositions {
   }
 
   /**
-   * The leader's log differs from what was fetched. `end` has the leader's newest epoch up to the fetched
-   * one, and the offset at which that epoch ends.
+   * Handles divergence between the fetched records and the leader's log. `end` holds the leader's largest
+   * epoch that is not above the last fetched epoch, and that epoch's end offset.
    */
   onDiverged(state: PartitionState, end: OffsetAndEpoch): void {
     const divergence = state.epochs.divergence(end);
@@ -230,10 +235,11 @@ export class FetchPositions {
     else this.#onTruncated(state, divergence);
   }
 
-  /** Batches arrived for the fetch position. */
+  /** Buffers fetched batches and advances the fetch position. */
   onFetched(state: PartitionState, runs: readonly Uint8Array[], aborted = new AbortedBatches([])): void {
     state.failures = 0;
-    // A partition that got nothing, because others had filled the answer, keeps its place in line.
+    // A partition that received no records, perhaps because the response was full, keeps its priority for the
+    // next fetch.
     if (runs.length > 0) state.fetchedAt = ++this.#clock;
     for (const run of runs) {
       for (const batch of splitBatches(run)) {
@@ -259,7 +265,7 @@ export class FetchPositions {
     state.generation++;
   }
 
-  /** Tells the application of an error that stops no partition. */
+  /** Queues an error for the next `poll` without stopping any partition. */
   report(error: Error): void {
     this.#reported = error;
   }
@@ -268,7 +274,7 @@ export class FetchPositions {
     return this.#failed.size > 0 || this.#reported !== undefined;
   }
 
-  /** The next failure that the application has not been told of. */
+  /** Removes and returns the next error to throw to the application. */
   takeError(): Error | undefined {
     for (const state of this.#failed) {
       this.#failed.delete(state);
@@ -279,7 +285,10 @@ export class FetchPositions {
     return reported;
   }
 
-  /** The partition that hands out next, if any: it keeps its turn until its current batch is used up. */
+  /**
+   * Returns the next partition with a record available. Partitions are served round-robin, one batch at a
+   * time.
+   */
   nextWithRecords(): PartitionState | undefined {
     for (let i = 0; i < this.#rotation.length; i++) {
       const state = this.#rotation[this.#turn] as PartitionState;
@@ -290,17 +299,17 @@ export class FetchPositions {
     return undefined;
   }
 
-  /** True once everything before each `untilOffset` was handed out, but for partitions that are paused. */
+  /** True once every partition that is not paused has reached its `untilOffset`. */
   get isAtEnd(): boolean {
     return [...this.all()].every(({ paused, next, untilOffset }) => paused || next.offset >= untilOffset);
   }
 
-  /** The record that `handOut` would hand out. */
+  /** Returns the partition's next record without advancing the position. */
   peek(state: PartitionState): RecordData {
     return state.records[state.recordsAt] as RecordData;
   }
 
-  /** Moves past the record. */
+  /** Advances the position past the partition's next record. */
   handOut(state: PartitionState): void {
     const record = this.peek(state);
     state.recordsAt++;
@@ -313,7 +322,9 @@ export class FetchPositions {
     }
   }
 
-  /** Moves past the record or batch of an error. Returns false if the position has moved since. */
+  /**
+   * Skips the record or batch that caused `error`. Returns false if the position has changed in the meantime.
+   */
   skip(error: DeserializationError): boolean {
     const state = this.get(error);
     if (state?.unreadable === error) {
@@ -339,7 +350,7 @@ export class FetchPositions {
     this.#turn = 0;
   }
 
-  /** Opens the next batch that has anything to hand out. */
+  /** Decodes buffered batches until a record is available. Returns false if there is none. */
   #open(state: PartitionState): boolean {
     while (state.recordsAt >= state.records.length) {
       if (state.unreadable !== undefined) {
@@ -359,7 +370,7 @@ export class FetchPositions {
       state.records = first < 0 ? [] : records;
       state.recordsAt = Math.max(first, 0);
       if (first < 0 && state.unreadable === undefined) {
-        // The batch has nothing to hand out (control records, aborted, or compacted away), but the position moves on.
+        // Advance past a batch without visible records (control, aborted or fully compacted).
         this.#advance(state, lastOffsetOf(header) + 1, header.partitionLeaderEpoch);
       }
     }
@@ -370,19 +381,23 @@ export class FetchPositions {
     try {
       const header = verifyBatch(batch);
       const compression = header.attributes & ATTRIBUTE.compressionMask;
-      // A codec that failed to load is no fault of the batch, and the next fetch loads it again.
+      // Throw here if the codec failed to load. The batch itself is valid, and refetching it retries the
+      // load.
       if (compression !== COMPRESSION.none && compression <= COMPRESSION.zstd) codecOf(compression);
       return header;
     } catch (cause) {
-      // The next `poll` fetches from here again. Damage from the network is gone then; damage on a disk is
-      // reported each time.
+      // Refetch the batch. This recovers from corruption in transit, while corruption on disk is reported on
+      // every `poll`.
       this.#fetchAgain(state);
       if (cause instanceof KafkaError) throw cause;
       throw new KafkaError('CORRUPT_MESSAGE', `${name(state)} from offset ${state.next.offset}`, { cause });
     }
   }
 
-  /** The checksum is valid, so a batch that cannot be decoded was written that way. */
+  /**
+   * Decodes a batch whose checksum is valid. Refetching cannot fix a failure here, so the batch is marked
+   * unreadable.
+   */
   #decode(state: PartitionState, batch: Uint8Array, header: RecordBatchHeader): RecordData[] {
     if (state.aborted.delete(batch) || (header.attributes & ATTRIBUTE.control) !== 0) return [];
     try {
@@ -405,7 +420,7 @@ export class FetchPositions {
     }
   }
 
-  /** Drops what was fetched ahead, which the application has not seen, and fetches it again. */
+  /** Discards a partition's prefetched records, so that they are fetched again. */
   #fetchAgain(state: PartitionState): void {
     this.#dropBuffer(state);
     state.fetch = state.next;
@@ -428,7 +443,10 @@ export class FetchPositions {
     this.fail(state, new OffsetResetError('OFFSET_OUT_OF_RANGE', state.topic, state.partition, message));
   }
 
-  /** The log lost records that were handed out. `divergence` is where it and those records part, if known. */
+  /**
+   * Handles the truncation of records that were already consumed. `divergence` is the first diverging offset,
+   * if known.
+   */
   #onTruncated(
     state: PartitionState,
     divergence: OffsetAndEpoch | undefined,
@@ -456,7 +474,7 @@ export class FetchPositions {
     state.failures = 0;
     state.retryAtMs = 0;
     state.phase = 'fetching';
-    // If the epoch is known and the leader has a newer one, the position is compared with its log first.
+    // If the leader's epoch is newer than this one, the position is validated before the first fetch.
     state.validatedEpoch = at.leaderEpoch;
   }
 

@@ -1,6 +1,6 @@
 /**
- * Fetches a consumer's partitions from their leaders, or from followers in its rack, ahead of the application and within
- * a limit of bytes.
+ * Prefetches records, up to `prefetchBytesMax`, from partition leaders or from followers in the consumer's
+ * rack.
  */
 
 import { hasCodec, loadCodec } from '../../protocol/compression.ts';
@@ -18,7 +18,7 @@ import type { PartitionState } from './partition-state.ts';
 import { retryOrFail } from './position-retry.ts';
 import type { ConsumerWatch } from './stats.ts';
 
-/** A partition in a fetch under way, and the generation of its position that was asked for. */
+/** A partition in an in-flight fetch, with its `generation` at the time of the request. */
 interface Asked {
   readonly state: PartitionState;
   readonly generation: number;
@@ -26,7 +26,9 @@ interface Asked {
 
 type PartitionResponse = FetchResponse['responses'][number]['partitions'][number];
 
-/** Two, so that a partition that becomes ready during a long poll of the others need not wait for its end. */
+/**
+ * A second fetch lets a partition that becomes fetchable proceed while the first fetch is still long polling.
+ */
 const FETCHES_PER_NODE_MAX = 2;
 const CONSUMER = { replicaId: -1, replicaEpoch: -1 };
 
@@ -37,7 +39,7 @@ export class Fetcher {
   readonly #limits: ConsumerLimits;
   readonly #rackId: string;
   readonly #isolationLevel: number;
-  /** Called when something arrived or failed, so that the consumer looks again. */
+  /** Called after each fetch completes or fails, to wake the consumer. */
   readonly #onChange: () => void;
   readonly #underWay = new Map<number, number>();
   #reservedBytes = 0;
@@ -59,8 +61,7 @@ export class Fetcher {
   }
 
   /**
-   * Starts the fetches that are possible now. Returns when to try again (monotonic) if nothing happens
-   * before.
+   * Starts all fetches that are possible now. Returns the time (monotonic) at which the next backoff expires.
    */
   pump(nowMs: number): number {
     let wakeAtMs = Number.POSITIVE_INFINITY;
@@ -83,15 +84,18 @@ export class Fetcher {
     return wakeAtMs;
   }
 
-  /** False once the leader has to be asked again for the replica to read from. */
+  /**
+   * Returns true if the partition has a preferred read replica that is still in sync and has not expired
+   * (KIP-392).
+   */
   #isNear({ follower }: PartitionState, { leaderEpoch, isr }: PartitionMetadata, nowMs: number): boolean {
     if (follower === undefined || follower.leaderEpoch !== leaderEpoch) return false;
     return nowMs < follower.untilMs && isr.includes(follower.id);
   }
 
   /**
-   * Gives up waiting for leaders that have been replaced, so that the new ones are asked instead, and for followers that
-   * are out of sync.
+   * Abandons in-flight requests to former leaders and out-of-sync followers, so that they can be sent to the
+   * current leader.
    */
   onLeadersChanged(): void {
     for (const state of this.#positions.all()) {
@@ -120,9 +124,10 @@ export class Fetcher {
     if (underWay >= FETCHES_PER_NODE_MAX) return;
     if (this.#roomBytes <= 0) this.#positions.dropPaused();
     if (this.#roomBytes <= 0) return;
-    // Half at most, so that there is room for the other brokers too, however many of them wait for records.
+    // Reserve at most half of the free buffer, so that long polls to idle brokers leave room for fetches from
+    // others.
     const maxBytes = Math.min(this.#limits.fetchBytesMax, Math.ceil(this.#roomBytes / 2));
-    // The one served longest ago comes first: a broker fills its answer in the order of the request.
+    // List the least recently served partition first, because a broker fills its response in request order.
     states.sort((a, b) => a.fetchedAt - b.fetchedAt);
     const asked = states.map((state) => ({ state, generation: state.generation }));
     for (const { state } of asked) {
@@ -157,7 +162,7 @@ export class Fetcher {
         for (const answer of partitions) answers.set(`${topicId}:${answer.partitionIndex}`, answer);
       }
       const missing = missingCodecs([...answers.values()]);
-      // A codec that cannot be loaded is reported when the application comes to a batch that needs it.
+      // A codec that fails to load is reported when the application reaches a batch that needs it.
       if (missing.length > 0) await Promise.allSettled(missing.map(loadCodec));
       for (const { state, generation } of asked) {
         if (state.generation !== generation) continue;
@@ -166,7 +171,8 @@ export class Fetcher {
         if (answer !== undefined) this.#onResponse(state, answer);
       }
     } catch (error) {
-      // The fetch is repeated, because the response may have been another consumer's. But that may never succeed.
+      // The oversized response may belong to another consumer, so the fetch is retried. Report the error too,
+      // because the retries may never succeed.
       if (error instanceof ResponseLimitError) this.#positions.report(error);
       for (const { state, generation } of asked) {
         if (state.generation === generation) this.#onFailure(state, error as Error);
@@ -190,7 +196,8 @@ export class Fetcher {
     }
     if (errorCode !== ERROR_CODE.NONE) {
       this.#onFailure(state, errorFor(errorCode));
-      // This comes last: it may ask the new leader at once, and the failure above is not that request's.
+      // Apply the hint last: it may start a fetch from the new leader, which must not inherit the failure
+      // recorded above.
       const { leaderId, leaderEpoch } = currentLeader;
       if (leaderId >= 0) this.#cluster.leaderHint(state.topicId, state.partition, leaderId, leaderEpoch);
       return;
@@ -208,7 +215,7 @@ export class Fetcher {
   }
 
   #onFailure(state: PartitionState, error: Error): void {
-    // The leader knows whether there is another replica to read from.
+    // Fall back to the leader, which may select another read replica.
     state.follower = undefined;
     retryOrFail(this.#cluster, this.#positions, this.#watch, state, error);
   }
@@ -239,7 +246,7 @@ export class Fetcher {
   }
 }
 
-/** Returns the compressions in these answers that cannot be read yet. */
+/** Returns the ids of the compression codecs that these responses use and that are not loaded yet. */
 function missingCodecs(answers: readonly PartitionResponse[]): number[] {
   const missing = new Set<number>();
   for (const { records } of answers) {

@@ -1,10 +1,11 @@
 /**
- * A member of a consumer group, in the manner of KIP-848: the coordinator assigns, the member reconciles. It
- * does no I/O; `group-session.ts` sends its heartbeats, and `rebalancer.ts` carries out its steps.
+ * The state machine of a consumer group member (KIP-848): the coordinator computes the assignment and the
+ * member reconciles it. It does no I/O; `heartbeat-sender.ts` sends its heartbeats and `rebalancer.ts`
+ * executes its reconciliation steps.
  *
- * The coordinator grants a partition only once its last owner has given it up, and it takes a heartbeat's
- * list of owned partitions as the proof. So a partition leaves `owned` only when the consumer has stopped
- * using it (`completed`), and enters it only after the coordinator granted it.
+ * The coordinator reassigns a partition only after the previous owner has omitted it from the owned
+ * partitions in a heartbeat. A partition therefore leaves `owned` only after the consumer has stopped using
+ * it (`completed`), and enters `owned` only after the coordinator has assigned it.
  */
 
 import { asError } from '../../platform/as-error.ts';
@@ -24,24 +25,21 @@ export interface GroupMemberOptions {
   readonly rebalanceTimeoutMs: number;
   /** The requested session timeout. The coordinator's response has the one that applies. */
   readonly sessionTimeoutMs: number;
-  /** A member whose application asks for no records for this long leaves. */
+  /** The member leaves the group if the application does not poll for this long. */
   readonly maxPollIntervalMs: number;
   readonly serverAssignor: string | null;
 }
 
-/** The topics that a member asks for: by their names, or by a pattern in the syntax of RE2. */
+/** The subscribed topics, given as names or as an RE2 pattern. */
 export type Subscription = { readonly names: readonly string[]; readonly pattern?: string };
 
-/** A partition by its topic's id, because another topic may get the name. */
+/** Identifies a partition by topic id, because a topic name can be reused after deletion. */
 export interface PartitionId {
   readonly topicId: string;
   readonly partition: number;
 }
 
-/**
- * The next thing that the consumer has to do about its partitions: give some up, forget those it lost, or
- * take new ones.
- */
+/** One step towards the target assignment: revoke partitions, drop lost partitions, or add new ones. */
 export interface ReconciliationStep {
   readonly kind: 'revoke' | 'lost' | 'assign';
   readonly partitions: readonly PartitionId[];
@@ -50,17 +48,15 @@ export interface ReconciliationStep {
 const JOIN_EPOCH = 0;
 const LEAVE_EPOCH = -1;
 const LEAVE_STATIC_EPOCH = -2;
-/** The time between heartbeats until the coordinator says how often it wants them. */
+/** The heartbeat interval to use until the coordinator has returned one. */
 const FIRST_INTERVAL_MS = 1_000;
-/** The shortest session that a coordinator grants. */
+/** The minimum session timeout that a coordinator allows. */
 export const SESSION_TIMEOUT_MS_MIN = 6_000;
-/**
- * This many heartbeats may go unanswered, each over a new connection if need be, within the shortest session.
- */
+/** The number of heartbeat attempts that must fit into the minimum session timeout. */
 const HEARTBEATS_PER_SESSION = 3;
 /**
- * A process that crashed keeps its static name until the coordinator is sure of its end. So the next one asks
- * for a session and this much longer before it takes the other for alive.
+ * A crashed static member holds its instance id until the coordinator detects the crash. Its successor
+ * therefore retries for the session timeout plus this margin before it fails with UNRELEASED_INSTANCE_ID.
  */
 const SUCCESSION_MARGIN_MS = 9_000;
 
@@ -68,7 +64,7 @@ type Phase = 'idle' | 'joining' | 'member' | 'fenced' | 'failed' | 'stalled' | '
 
 export class GroupMember {
   readonly #options: GroupMemberOptions;
-  /** Each join makes a new object, by which work of an earlier membership is recognized. */
+  /** A token that is replaced on every join, used to detect commits started in an earlier membership. */
   membership = {};
   /** The reason why the partitions were last lost, for the warning. */
   lossReason = '';
@@ -78,36 +74,38 @@ export class GroupMember {
   #subscription: Subscription = { names: [] };
   readonly #owned = new Map<string, PartitionId>();
   /**
-   * Granted partitions that are being taken up. Heartbeats list them as owned, because the coordinator would
-   * otherwise count them as given up.
+   * Partitions that the current step is adding. Heartbeats list them as owned, because the coordinator would
+   * otherwise consider them released.
    */
   #takingUp: readonly PartitionId[] = [];
   #target = new Map<string, PartitionId>();
   #inFlight = false;
-  /** The heartbeat under way belongs to a membership that was given up since, so its answer is ignored. */
+  /** True if the in-flight heartbeat belongs to a membership that has since ended. */
   #ignoreAnswer = false;
   #nextHeartbeatMs = Number.POSITIVE_INFINITY;
-  /**
-   * The next heartbeat carries everything, because the coordinator may not know (or may have forgotten) it.
-   */
+  /** True if the next heartbeat must include all fields, because the coordinator may not have their values. */
   #sendAll = true;
   #sendOwned = false;
   #sendSubscription = false;
   #failure: KafkaError | undefined;
   #joinedAtMs = 0;
-  /** The time since which another process has this member's static name. */
+  /** The time of the first UNRELEASED_INSTANCE_ID error since the join started. */
   #nameTakenSinceMs: number | undefined;
-  /** Owned and granted partitions may differ. */
+  /** True if the owned partitions may differ from the target assignment. */
   #maybeStep = false;
-  /** The consumer is carrying out a step, so what it holds is about to change. */
+  /** True while the consumer is executing a reconciliation step. */
   #stepping = false;
-  /** The times when the last answered heartbeat, and the one under way, were sent. */
+  /** The send times of the last successful heartbeat and of the in-flight heartbeat. */
   #answeredSentMs = 0;
   #sentMs = 0;
-  /** The last heartbeat failed, so the connection may have ended at any time since the one before. */
+  /**
+   * True if the last heartbeat failed. The connection may then have closed at any time since the last
+   * successful one.
+   */
   #isCutOff = false;
   /**
-   * The times after which the coordinator removes a member that is silent, and one whose connection ended.
+   * The coordinator's timeouts for removing a member that stops sending heartbeats and a member that
+   * disconnects.
    */
   #sessionTimeoutMs = Number.POSITIVE_INFINITY;
   #disconnectGraceMs = Number.POSITIVE_INFINITY;
@@ -120,12 +118,12 @@ export class GroupMember {
     return this.#options.memberId;
   }
 
-  /** -1 while this is not a member; `OffsetCommitter` then refuses to commit. */
+  /** The member epoch, or -1 while the consumer is not a member and therefore cannot commit. */
   get epoch(): number {
     return this.#phase === 'member' ? this.#epoch : -1;
   }
 
-  /** The error that ended the membership for good, if one did. */
+  /** The fatal error that ended the membership, if any. */
   get failure(): KafkaError | undefined {
     return this.#failure;
   }
@@ -134,17 +132,15 @@ export class GroupMember {
     return [...this.#owned.values()];
   }
 
-  /**
-   * The time (monotonic) of the next heartbeat; infinite while an answer is due or there is no membership.
-   */
+  /** The time (monotonic) of the next heartbeat. Infinite while one is in flight or the member is inactive. */
   get nextHeartbeatMs(): number {
     const speaks = this.#phase === 'joining' || this.#phase === 'member';
     return speaks && !this.#inFlight ? this.#nextHeartbeatMs : Number.POSITIVE_INFINITY;
   }
 
   /**
-   * The time to wait for the answer to a heartbeat, since a connection may be half-open. A join has no limit
-   * here: it has no session to lose, and each repetition would be another rebalance.
+   * The request timeout for a heartbeat, kept short to detect half-open connections. It does not apply to a
+   * join, which has no session to lose and would trigger another rebalance on each retry.
    */
   get answerTimeoutMs(): number {
     return this.#phase === 'member'
@@ -153,9 +149,10 @@ export class GroupMember {
   }
 
   /**
-   * The time (monotonic) until which records may be handed out. After it, the member waits for the response to a
-   * heartbeat. So a handler that blocks the event loop begins each record with most of the session still ahead. The
-   * time is earlier for a member that may have lost its connection, which shortens its session.
+   * The time (monotonic) until which records may be returned without another successful heartbeat. This lease
+   * is at most half the session timeout, so a handler that blocks the event loop starts each record with most
+   * of the session remaining. The lease is shorter after a failed heartbeat, because the coordinator removes
+   * disconnected members sooner.
    */
   get ownsUntilMs(): number {
     if (this.#phase !== 'member') return Number.POSITIVE_INFINITY;
@@ -163,10 +160,7 @@ export class GroupMember {
     return this.#answeredSentMs + (this.#isCutOff ? Math.min(this.#disconnectGraceMs, leaseMs) : leaseMs);
   }
 
-  /**
-   * The time (monotonic) when the coordinator has surely removed this member, because it heard nothing of it
-   * for a session.
-   */
+  /** The time (monotonic) at which the member considers its session expired and its partitions lost. */
   get lostAtMs(): number {
     if (this.#phase !== 'member' || (this.#owned.size === 0 && !this.#stepping))
       return Number.POSITIVE_INFINITY;
@@ -174,8 +168,8 @@ export class GroupMember {
   }
 
   /**
-   * Gives up all partitions if `lostAtMs` has come, and returns whether it did. The member joins again once
-   * the consumer has let go of them.
+   * Marks all partitions as lost and returns true if the session has expired. The member rejoins after the
+   * consumer has released them.
    */
   expire(nowMs: number): boolean {
     if (nowMs < this.lostAtMs) return false;
@@ -187,7 +181,8 @@ export class GroupMember {
   }
 
   subscribe({ names, pattern }: Subscription, nowMs: number): void {
-    // An empty pattern takes back the one before. Brokers of older releases know none at all.
+    // An empty pattern clears the previous one. It is sent only when needed, because older brokers do not
+    // support patterns.
     const none = this.#subscription.pattern === undefined ? {} : { pattern: '' };
     this.#subscription = { names, ...(pattern === undefined ? none : { pattern }) };
     this.#sendSubscription = true;
@@ -196,9 +191,9 @@ export class GroupMember {
   }
 
   /**
-   * Returns the heartbeat that is due now, if one is. Its answer must be reported before there is another.
-   * `polledAtMs` is the time when the application last asked for records. If that is too long ago, the member
-   * says that it leaves, so that others can have its partitions.
+   * Returns the heartbeat that is due, if any. The caller must report its outcome before the next one is
+   * issued. If the last poll (`polledAtMs`) was more than `maxPollIntervalMs` ago, returns a leave request
+   * instead.
    */
   heartbeat(nowMs: number, polledAtMs = nowMs): ConsumerGroupHeartbeatRequest | undefined {
     if (nowMs < this.nextHeartbeatMs) return undefined;
@@ -226,8 +221,8 @@ export class GroupMember {
       topicPartitions: all || this.#sendOwned ? this.#ownedByTopic() : null,
       sessionTimeoutMs: this.#options.sessionTimeoutMs,
     };
-    // The coordinator may give partitions to others that this list leaves out. So the member forgets grants
-    // that it has not begun to take up, unless the answer grants them again.
+    // The coordinator may reassign any partition that this list omits. Drop such partitions from the target
+    // assignment until a response assigns them again.
     if (request.topicPartitions !== null) this.#forgetGrants();
     this.#sendAll = false;
     this.#sendOwned = false;
@@ -236,8 +231,8 @@ export class GroupMember {
   }
 
   /**
-   * Notes that the application asks for records. Returns true if the member had left because of its silence;
-   * it joins again once the consumer has let go of its partitions.
+   * Handles a poll. Returns true if the member had left the group after exceeding `maxPollIntervalMs`. It
+   * rejoins after the consumer has released its partitions.
    */
   wake(nowMs: number): boolean {
     if (this.#phase !== 'stalled') return false;
@@ -245,7 +240,7 @@ export class GroupMember {
     return true;
   }
 
-  /** Gives up all partitions and joins again, because the group has other members and offsets now. */
+  /** Marks all partitions as lost and rejoins, because a restored cluster has different members and offsets. */
   onClusterReset(nowMs: number): void {
     if (this.#phase !== 'joining' && this.#phase !== 'member') return;
     this.lossReason = 'the cluster was restored or replaced';
@@ -263,24 +258,25 @@ export class GroupMember {
     if (response.disconnectGraceMs > 0) this.#disconnectGraceMs = response.disconnectGraceMs;
     this.#intervalMs = response.heartbeatIntervalMs > 0 ? response.heartbeatIntervalMs : this.#intervalMs;
     const hasNews = this.#sendOwned || this.#sendSubscription || this.#sendAll;
-    // A response that was read late, after the event loop was blocked, does not extend `ownsUntilMs` far enough.
+    // Send the next heartbeat immediately if this response was read late, because `ownsUntilMs` counts from
+    // the send time.
     const isLate = nowMs - this.#sentMs >= this.#intervalMs;
     this.#nextHeartbeatMs = hasNews || isLate ? nowMs : nowMs + this.#intervalMs;
     if (response.assignment === null) return;
     this.#target = new Map();
     this.#maybeStep = true;
-    // The list is sent even when nothing changes here. If the answer with a grant was lost, only a list
-    // without that partition gives it back.
+    // Report the owned partitions even if they are unchanged. If an earlier response that assigned a
+    // partition was lost, the coordinator frees that partition only after seeing a list without it.
     this.#sendOwned = true;
     for (const { topicId, partitions } of response.assignment.topicPartitions) {
       for (const partition of partitions) this.#target.set(keyOf(topicId, partition), { topicId, partition });
     }
   }
 
-  /** The heartbeat was refused or got no answer. */
+  /** Handles a heartbeat that was rejected or received no response. */
   onFailure(error: unknown, nowMs: number, retryAtMs: number): void {
     this.#inFlight = false;
-    // The coordinator may or may not have read it, so the next one repeats everything.
+    // The coordinator may not have processed the heartbeat, so the next one includes all fields.
     this.#sendAll = true;
     if (this.#isIgnored()) return;
     if (this.#phase !== 'joining' && this.#phase !== 'member') return;
@@ -317,8 +313,8 @@ export class GroupMember {
   }
 
   /**
-   * Ends a membership whose partitions may be somebody else's by now. The member joins again once the
-   * consumer has let go of them.
+   * Ends a membership whose partitions may have been reassigned. The member rejoins after the consumer has
+   * released them.
    */
   #lose(nowMs: number): void {
     this.#ignoreAnswer = this.#inFlight;
@@ -328,12 +324,12 @@ export class GroupMember {
     else this.#join(nowMs);
   }
 
-  /** True if there may be a step to take. This is checked for each record, so it must be cheap. */
+  /** True if a reconciliation step may be pending. This is checked for every record, so it must be cheap. */
   get hasStep(): boolean {
     return this.#maybeStep && !this.#stepping;
   }
 
-  /** Begins the next step, if there is one; `completed` must follow before there is another. */
+  /** Starts and returns the next reconciliation step, if any. Call `completed` before starting another. */
   begin(): ReconciliationStep | undefined {
     const step = this.#step();
     this.#maybeStep = step !== undefined;
@@ -343,8 +339,8 @@ export class GroupMember {
   }
 
   /**
-   * The consumer has carried a step out (or, for new partitions, as much of it as it could). What has changed
-   * since it began is left to the next step.
+   * Records a finished reconciliation step. An `assign` step may cover only some of its partitions.
+   * Assignment changes that arrived in the meantime are handled by the next step.
    */
   completed({ kind, partitions }: ReconciliationStep, nowMs: number): void {
     this.#stepping = false;
@@ -372,9 +368,7 @@ export class GroupMember {
     return added.length > 0 ? { kind: 'assign', partitions: added } : undefined;
   }
 
-  /**
-   * Ends the membership; returns the last heartbeat, or nothing when the coordinator knows no such member.
-   */
+  /** Ends the membership. Returns the leave request to send, or undefined if the member is not in the group. */
   leave(): ConsumerGroupHeartbeatRequest | undefined {
     const known = this.#phase === 'member' || this.#phase === 'joining';
     this.#phase = 'left';
@@ -385,7 +379,7 @@ export class GroupMember {
     return known ? this.#farewell() : undefined;
   }
 
-  /** The last heartbeat. The partitions of a static member wait for it to come back. */
+  /** Builds the heartbeat that leaves the group. A static member leaves temporarily and keeps its assignment. */
   #farewell(): ConsumerGroupHeartbeatRequest {
     const { groupId, memberId, instanceId } = this.#options;
     return {

@@ -1,5 +1,6 @@
 /**
- * A subscribed consumer's membership in its group: the member, its heartbeats, and the steps that they bring.
+ * A consumer's group subscription. It connects the member state machine, the heartbeat sender and the
+ * rebalancer.
  */
 
 import { uuidFrom } from '../../protocol/uuid.ts';
@@ -87,15 +88,14 @@ export class GroupMembership {
   }
 
   /**
-   * Takes every step that can be taken now, and tells the coordinator of each. The application asks for
-   * records by this.
+   * Executes all pending reconciliation steps and acknowledges each to the coordinator. Called on every poll.
    */
   async reconcile(): Promise<void> {
     const wasStalled = this.member.wake(this.#cluster.runtime.realTime.clock.monotonicMs());
     await this.#rebalancer.reconcile(() => this.#session.pump());
     if (!wasStalled) return;
     this.#session.pump();
-    const message = `no records were asked for in ${this.#maxPollIntervalMs} ms, so this consumer left its group`;
+    const message = `the consumer left its group because it did not poll within ${this.#maxPollIntervalMs} ms`;
     throw new ClientError('MAX_POLL_INTERVAL_EXCEEDED', message, { retriable: true });
   }
 
@@ -105,12 +105,12 @@ export class GroupMembership {
     this.#session.pump();
   }
 
-  /** Tells the listener that these partitions are about to be given up for good. */
+  /** Calls the rebalance listener's `onRevoked` before the consumer leaves the group. */
   async revokeAll(partitions: readonly TopicPartition[]): Promise<void> {
     await this.#rebalancer.listener.onRevoked?.(partitions);
   }
 
-  /** Tells the coordinator that this member leaves. */
+  /** Sends the leave request to the coordinator. */
   leave(deadlineMs: number): Promise<void> {
     this.#newPartitions.unsubscribe();
     return this.#session.leave(deadlineMs);

@@ -19,9 +19,9 @@ export class GroupSession {
   readonly #groupId: string;
   readonly #member: GroupMember;
   readonly #watch: ConsumerWatch;
-  /** Returns the time when the application last asked for records. */
+  /** Returns the time of the application's last poll. */
   readonly #polledAtMs: () => number;
-  /** Called when the member may have a step to take. */
+  /** Called when a reconciliation step may be pending. */
   readonly #onChange: () => void;
   readonly #alarm: Alarm;
   #failures = 0;
@@ -45,7 +45,7 @@ export class GroupSession {
     this.#alarm = new Alarm(cluster.runtime.realTime, () => this.pump());
   }
 
-  /** Sends the heartbeat that is due, if one is, and sets the alarm for the next. */
+  /** Sends a heartbeat if one is due, and schedules the next one. */
   pump(): void {
     if (this.#closed) return;
     const { realTime, logger } = this.#cluster.runtime;
@@ -54,20 +54,20 @@ export class GroupSession {
     const request = this.#member.heartbeat(nowMs, this.#polledAtMs());
     if (request !== undefined) this.#underWay = this.#send(request);
     if (request !== undefined && request.memberEpoch < 0)
-      logger.warn({ group: this.#groupId }, 'The application asks for no more records: leaving the group');
+      logger.warn({ group: this.#groupId }, 'Leaving the group: no poll within maxPollIntervalMs');
     this.#alarm.set(Math.min(this.#member.nextHeartbeatMs, this.#member.lostAtMs));
   }
 
   /**
-   * Tells the coordinator that the member leaves. Gives up at the deadline, because the session then expires
-   * by itself.
+   * Sends the leave request, retrying until the deadline. If that fails, the session timeout removes the
+   * member.
    */
   async leave(deadlineMs: number): Promise<void> {
     this.#closed = true;
     this.#alarm.clear();
     const request = this.#member.leave();
     if (request === undefined) return;
-    // A join that is still under way could otherwise arrive after the farewell.
+    // Wait for an in-flight join, which could otherwise arrive after the leave request.
     await this.#underWay;
     const { logger } = this.#cluster.runtime;
     await this.#cluster
@@ -77,7 +77,7 @@ export class GroupSession {
         if (error.retriable) throw error;
       })
       .catch((error: unknown) => {
-        logger.info({ group: this.#groupId, err: error }, 'The group was not told that its member left');
+        logger.info({ group: this.#groupId, err: error }, 'The request to leave the group failed');
       });
   }
 
@@ -91,7 +91,7 @@ export class GroupSession {
       this.#failures = 0;
       this.#member.onResponse(response, clock.monotonicMs());
     } catch (error) {
-      logger.info({ group: this.#groupId, err: error }, 'A heartbeat failed and is tried again');
+      logger.info({ group: this.#groupId, err: error }, 'A heartbeat failed and will be retried');
       this.#member.onFailure(error, clock.monotonicMs(), retryAtMs());
       this.#watch.stats.retries++;
       this.#cluster.noteRetry('heartbeat', error, this.#failures, {}, this.#watch.events);

@@ -1,4 +1,3 @@
-/** Waits for a partition that the application names: a broker may not know one yet that was just added. */
 
 import { asError } from '../../platform/as-error.ts';
 import type { Cluster } from '../cluster/cluster.ts';
@@ -6,7 +5,10 @@ import type { TopicMetadata } from '../cluster/metadata-cache.ts';
 import { ClientError } from '../errors.ts';
 import type { TopicPartition } from '../topic-partition.ts';
 
-/** The longest wait for a partition that its topic does not have, as far as the brokers say. */
+/**
+ * The maximum wait for an unknown partition, which may have been added too recently for all brokers to know
+ * it.
+ */
 const PARTITION_WAIT_MS = 5_000;
 
 /**

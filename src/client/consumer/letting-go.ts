@@ -1,4 +1,3 @@
-/** Gives up a consumer's partitions and its membership, when it closes or unsubscribes. */
 
 import type { ClientRuntime } from '../cluster/rpc.ts';
 import { placeOf } from '../topic-partition.ts';
@@ -7,7 +6,7 @@ import type { ConsumerCommits } from './commits.ts';
 import type { FetchPositions } from './fetch-positions.ts';
 import type { GroupMembership } from './group-membership.ts';
 
-/** The parts of a consumer that hold something to give up. */
+/** The parts of a consumer that `releaseAssignment` shuts down. */
 export interface Holdings {
   readonly positions: FetchPositions;
   readonly commits: ConsumerCommits;
@@ -15,9 +14,9 @@ export interface Holdings {
 }
 
 /**
- * Commits (if automatic) what is done, tells the listener, drops all partitions and leaves the group. Every
- * step is taken, but none is waited for beyond the deadline (monotonic): brokers may be out of reach, and
- * answer much later or never.
+ * Commits processed offsets (with `autoCommit`), calls `onRevoked`, drops all partitions and leaves the
+ * group. Every step is started, but none is awaited past the deadline (monotonic), because brokers may be
+ * unreachable.
  */
 export async function letGo(
   runtime: ClientRuntime,
@@ -26,7 +25,7 @@ export async function letGo(
 ): Promise<void> {
   const inTime = (step: Promise<void>) => atMostUntil(runtime, deadlineMs, step);
   const owned = [...positions.all()];
-  // A `poll` under way must not hand out more of their records, because the next reader gets them too.
+  // Stop a concurrent `poll` from returning more records, which the next owner would consume again.
   for (const state of owned) positions.suspend(state);
   try {
     await inTime(commits.commitDone(owned, deadlineMs));

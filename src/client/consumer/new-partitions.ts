@@ -1,6 +1,6 @@
 /**
- * Knows which partitions were created after a consumer subscribed. All their records are newer than the subscription,
- * so a consumer that starts at `latest` must read them from the beginning, although it gets them a moment later.
+ * Tracks which partitions were created after a consumer subscribed. All their records are newer than the
+ * subscription, so even a consumer that starts at `latest` must read them from the beginning.
  */
 
 import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
@@ -23,7 +23,7 @@ export class NewPartitions {
   #subscription: Subscription | undefined;
   /** The topics as they were at the time of the subscription. */
   #layouts = new Map<string, Layout>();
-  /** `#layouts` has every topic that existed then. */
+  /** True if `#layouts` covers every topic that existed at the time of the subscription. */
   #isComplete = false;
   readonly #taken = new Set<string>();
 
@@ -31,7 +31,7 @@ export class NewPartitions {
     this.#cluster = cluster;
   }
 
-  /** Asks for the present topics, because the cached metadata may be minutes old. */
+  /** Records the current partition counts. It requests fresh metadata, because the cache may be minutes old. */
   async subscribe(subscription: Subscription): Promise<void> {
     const { names, pattern } = subscription;
     const before = new Set(this.#subscription?.names);
@@ -47,7 +47,7 @@ export class NewPartitions {
         if (!isCaughtUp(response)) throw new KafkaError('BROKER_NOT_AVAILABLE', 'the node is still starting');
         if (this.#subscription === subscription) this.#learn(response, topics === null);
       })
-      // The same error ends the heartbeats, which report it.
+      // Heartbeats fail with the same error and report it to the application.
       .catch(() => {});
   }
 
@@ -70,7 +70,7 @@ export class NewPartitions {
     for (const { name, errorCode, topicId, partitions } of topics) {
       const isKnown = errorCode === ERROR_CODE.NONE || errorCode === ERROR_CODE.UNKNOWN_TOPIC_OR_PARTITION;
       if (name === null || !isKnown || this.#layouts.has(name)) continue;
-      // The node may lag behind one that has told this client of the topic or of more partitions.
+      // The responding node may lag, so prefer the cached metadata if it shows the topic or more partitions.
       const cached = this.#cluster.metadata.topic(name);
       const isAhead = cached !== undefined && (errorCode !== ERROR_CODE.NONE || cached.topicId === topicId);
       this.#layouts.set(name, {
@@ -81,7 +81,10 @@ export class NewPartitions {
   }
 }
 
-/** A node that has just started may not know old topics, whose whole history would then count as new. */
+/**
+ * Returns false for a node that is still loading metadata. Topics missing from its response would be mistaken
+ * for new ones.
+ */
 function isCaughtUp({ brokers, registrations = [] }: MetadataResponse): boolean {
   return registrations.length === 0
     ? brokers.length > 0

@@ -1,7 +1,4 @@
-/**
- * Commits offsets, one request at a time: a late answer or a retry of an old commit can never undo a newer
- * one.
- */
+/** Commits offsets one request at a time, so that a delayed or retried commit cannot overwrite a newer one. */
 
 import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
 import {
@@ -29,7 +26,7 @@ export interface CommitIdentity {
   readonly memberId: string;
   readonly epoch: number;
   readonly instanceId: string | null;
-  /** Identifies one membership, from a join to its end. It is only compared. */
+  /** An opaque token that changes each time the member rejoins. */
   readonly membership: object;
 }
 
@@ -40,23 +37,23 @@ export interface Consumed {
   readonly commits: readonly Commit[];
 }
 
-/** A commit that waits for its turn. */
+/** A queued commit. */
 interface Waiting {
   readonly madeIn: object | undefined;
-  /** The number of times that the cluster had been restored or replaced by then. */
+  /** The number of cluster restores and replacements detected when the commit was queued. */
   readonly resets: number;
   readonly isNamed: boolean;
-  /** The partitions that it is for, once their topic ids are known. */
+  /** A key that lists the commit's partitions, set once their topic ids are known. */
   partitions?: string;
   outcome?: Promise<void>;
 }
 
-/** Used by an administrator, and by a consumer that does not subscribe (`assign`). */
+/** The identity for commits from outside the group: by the admin client, or by a consumer that uses `assign`. */
 export const NO_MEMBER: CommitIdentity = { memberId: '', epoch: -1, instanceId: null, membership: {} };
 
 /**
- * Turns offsets by topic names into commits by topic ids. A topic that the consumer reads (`positions`) keeps
- * its id, although another topic may have the name by now.
+ * Resolves the topic names in `offsets` to topic ids. An assigned partition uses the id in `positions`, even
+ * if its topic has since been recreated.
  */
 export async function commitsOf(
   cluster: Cluster,
@@ -89,10 +86,9 @@ export class OffsetCommitter {
   }
 
   /**
-   * Commits after all earlier commits, and retries until the deadline (monotonic). If a later commit for the
-   * same partitions is waiting by then, only that one is sent, and it settles both: commits may come faster
-   * than they are answered. A deleted topic is an error only if the application named it (`isNamed`), and if
-   * no new topic has taken its name: then the consumer goes on with that one.
+   * Queues a commit and retries it until the deadline (monotonic). Queued commits for the same partitions are
+   * coalesced: only the newest is sent, and its result settles all of them. A deleted topic is an error only
+   * if the application passed explicit offsets (`isExplicit`) and the topic has not been recreated.
    */
   commit(
     commits: readonly Commit[] | Promise<readonly Commit[]>,
@@ -108,12 +104,15 @@ export class OffsetCommitter {
     return mine.outcome;
   }
 
-  /** Resolves once every commit so far has been answered or given up. */
+  /** Resolves once all queued commits have succeeded or failed. */
   get settled(): Promise<unknown> {
     return this.#last;
   }
 
-  /** Returns the later commit that replaces this one, if there is one. */
+  /**
+   * Waits for earlier commits and sends this one. If a newer commit supersedes it, returns that commit
+   * instead.
+   */
   async #inTurn(
     mine: Waiting,
     before: Promise<unknown>,
@@ -142,10 +141,10 @@ export class OffsetCommitter {
         'COMMIT_FAILED',
         'the cluster was restored or replaced since these records were read',
       );
-    // Read anew at each attempt: the member's epoch may have been raised meanwhile (STALE_MEMBER_EPOCH).
+    // Read the identity on every attempt, because the member epoch may have changed (STALE_MEMBER_EPOCH).
     const identity = this.#identity();
-    // The partitions that it owned before it joined again may belong to another member, which may have
-    // committed more.
+    // If the member has rejoined since, another member may have owned these partitions and committed later
+    // offsets.
     if (identity === undefined || identity.membership !== madeIn) {
       throw notMemberError(this.#group);
     }
@@ -160,7 +159,7 @@ export class OffsetCommitter {
     if (refused === undefined) return;
     const error = errorFor(refused.errorCode);
     if (!mustRejoin(error)) throw explained(error, commits, refused);
-    const message = `group ${this.#group} has gone on without this member: ${error.message}`;
+    const message = `this consumer was removed from group ${this.#group}: ${error.message}`;
     throw new ClientError('COMMIT_FAILED', message, { cause: error });
   }
 
@@ -194,7 +193,7 @@ export class OffsetCommitter {
 }
 
 export const notMemberError = (group: string): ClientError =>
-  new ClientError('COMMIT_FAILED', `this consumer is not (yet, or any more) in group ${group}`);
+  new ClientError('COMMIT_FAILED', `this consumer is not currently a member of group ${group}`);
 
 interface Refused {
   readonly topicId: string;
@@ -203,8 +202,8 @@ interface Refused {
 }
 
 /**
- * The first partition whose offset was refused. The coordinator knows every topic there is, so an unknown one was
- * deleted, and usually needs no offsets any more.
+ * Returns the first partition whose commit was rejected. UNKNOWN_TOPIC_ID means that the topic was deleted,
+ * and counts as an error only if `isRequired` returns true.
  */
 function refusedIn(
   { topics }: OffsetCommitResponse,
@@ -224,5 +223,5 @@ function explained({ code, message }: KafkaError, commits: readonly Commit[], re
   const { topicId, partitionIndex } = refused;
   const topic = commits.find((commit) => commit.topicId === topicId)?.topic;
   const why = code === 'UNKNOWN_TOPIC_ID' ? 'the topic was deleted' : message;
-  return new KafkaError(code, `the offset of ${topic}-${partitionIndex} was refused: ${why}`);
+  return new KafkaError(code, `the offset commit for ${topic}-${partitionIndex} was rejected: ${why}`);
 }

@@ -1,4 +1,4 @@
-/** Looks up the offsets that the application asks for: committed ones, and those of a time. */
+/** Looks up committed offsets, end offsets and offsets by timestamp for the application. */
 
 import type { Cluster } from '../cluster/cluster.ts';
 import { ClientError } from '../errors.ts';
@@ -7,12 +7,12 @@ import type { FetchPositions } from './fetch-positions.ts';
 import { fetchCommitted, LATEST_TIMESTAMP, listOffset } from './offset-resolver.ts';
 import type { ConsumerSettings, PartitionOffset } from './options.ts';
 
-/** The first record at or after a time. */
+/** A result of `offsetsForTimes`: the first record at or after the requested timestamp. */
 export interface OffsetAndTimestamp extends TopicPartition {
   readonly offset: number;
-  /** The time of that record, in milliseconds since the epoch. */
+  /** The record's timestamp, in milliseconds since the epoch. */
   readonly timestamp: number;
-  /** The epoch of the leader that wrote it; -1 when unknown. */
+  /** The leader epoch in which the record was written, or -1 if unknown. */
   readonly leaderEpoch: number;
 }
 
@@ -42,7 +42,7 @@ export class OffsetLookups {
     const ids: { readonly topicId: string; readonly partition: number }[] = [];
     const attempt = async () => {
       for (const each of partitions.slice(ids.length)) {
-        // Another topic may have the name of the one that is read by now.
+        // Prefer the assigned topic id, because the topic may have been recreated under the same name.
         const known = this.#positions.get(each) ?? (await this.#cluster.topic(each.topic, deadlineMs));
         ids.push({ topicId: known.topicId, partition: each.partition });
       }
@@ -67,7 +67,7 @@ export class OffsetLookups {
     return this.#offsetsAt(partitions, deadlineMs, signal);
   }
 
-  /** The offsets behind the last records that this consumer may read now. */
+  /** Returns the end offsets of the partitions at this consumer's isolation level. */
   async ends(partitions: readonly TopicPartition[], deadlineMs: number): Promise<number[]> {
     const latest = partitions.map(({ topic, partition }) => ({
       topic,
@@ -106,7 +106,7 @@ export class OffsetLookups {
       const listed = await listOffset(this.#cluster, topic, of, timestamp, this.#settings.isolationLevel);
       return listed.offset < 0 ? undefined : { topic, partition, ...listed };
     } catch (error) {
-      // The leader may have moved; the next attempt asks the one that is known then.
+      // The leader may have moved, so refresh the metadata before the retry.
       this.#cluster.requestUpdate();
       throw error;
     }

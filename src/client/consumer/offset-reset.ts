@@ -1,12 +1,11 @@
-/** The consumer's option `autoOffsetReset`. */
 
 import { parseDuration } from '../../platform/time/duration.ts';
 import { ClientError } from '../errors.ts';
 import type { Place } from './partition-state.ts';
 
 /**
- * The position to go on from without a valid offset. A duration, in milliseconds or as Kafka writes it
- * (`by_duration:PT1H`, KIP-1106), means the first record of that last time.
+ * The strategy for a partition without a valid offset. A duration, in milliseconds or in Kafka's notation
+ * (`by_duration:PT1H`, KIP-1106), seeks to the first record that is no older than that duration.
  */
 export type OffsetReset =
   | 'earliest'
@@ -15,16 +14,16 @@ export type OffsetReset =
   | { readonly durationMs: number }
   | `by_duration:${string}`;
 
-/** The same, checked. */
+/** The validated form of `autoOffsetReset`. */
 export interface ResetPolicy {
   readonly place: Place | 'none';
-  /** For the place `duration`, else 0. */
+  /** The look-back time of the `duration` strategy, or 0 for other strategies. */
   readonly durationMs: number;
 }
 
 const BY_DURATION = 'by_duration:';
 
-/** @throws ClientError `INVALID_CONFIG` for anything else */
+/** Parses `autoOffsetReset`. Throws `INVALID_CONFIG` for an invalid value. */
 export function resetPolicy(reset: OffsetReset): ResetPolicy {
   if (reset === 'earliest' || reset === 'latest' || reset === 'none') return { place: reset, durationMs: 0 };
   const durationMs = durationOf(reset);

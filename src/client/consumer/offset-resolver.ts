@@ -1,6 +1,6 @@
 /**
- * Looks up positions: committed offsets at the coordinator, the ends of the log and of its epochs at the
- * leaders. `FetchPositions` decides what the answers mean.
+ * Resolves fetch positions with OffsetFetch, ListOffsets and OffsetForLeaderEpoch requests, and passes the
+ * results to `FetchPositions`.
  */
 
 import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
@@ -47,7 +47,7 @@ export class OffsetResolver {
     this.#onChange = onChange;
   }
 
-  /** Sends the lookups that are due. Returns the time (monotonic) to try again if nothing happens before. */
+  /** Sends the lookups that are due. Returns the time (monotonic) at which the next backoff expires. */
   pump(nowMs: number): number {
     let wakeAtMs = Number.POSITIVE_INFINITY;
     const uncommitted: PartitionState[] = [];
@@ -79,7 +79,7 @@ export class OffsetResolver {
     }
   }
 
-  /** Waits for an answer and applies it, unless the position moved elsewhere meanwhile. */
+  /** Applies the result of a lookup when it arrives, unless a seek or reset has made it obsolete. */
   #ask(state: PartitionState, answer: Promise<() => void>): void {
     const { generation } = state;
     state.busy = true;
@@ -121,8 +121,9 @@ export class OffsetResolver {
   }
 
   /**
-   * A restored log may have grown past the position again, under the same leader epochs. The new records are
-   * recognized by their timestamps, which are later than all that this consumer has read.
+   * Returns the offset at which the restored records end. The log may have grown past the consumer's position
+   * again with the same leader epochs, so new records are identified by timestamps later than any already
+   * consumed.
    */
   async #restoredEnd(state: PartitionState, partition: PartitionMetadata): Promise<number> {
     const { topic, newestTimestamp, fetchedWallMs } = state;
@@ -162,7 +163,7 @@ export class OffsetResolver {
   }
 }
 
-/** Asks a partition's leader for the offset at a timestamp, or at an end of the log. */
+/** Sends ListOffsets for one partition to its leader. */
 export async function listOffset(
   cluster: Cluster,
   topic: string,
@@ -237,7 +238,7 @@ function errorOfOffsetFetch({ groups }: OffsetFetchResponse): number {
   const [group] = groups;
   if (group === undefined) return ERROR_CODE.COORDINATOR_NOT_AVAILABLE;
   if (group.errorCode !== ERROR_CODE.NONE) return group.errorCode;
-  // A topic that is gone has no offsets, and does not hold up those of the others.
+  // Ignore deleted topics, so that they do not block the lookup for other topics.
   const isError = (code: number) => code !== ERROR_CODE.NONE && code !== ERROR_CODE.UNKNOWN_TOPIC_ID;
   const answers = group.topics.flatMap(({ partitions }) => partitions);
   return answers.find(({ errorCode }) => isError(errorCode))?.errorCode ?? ERROR_CODE.NONE;

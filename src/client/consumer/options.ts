@@ -13,25 +13,25 @@ export type { TopicPartition } from '../topic-partition.ts';
 export type { OffsetReset } from './offset-reset.ts';
 
 /**
- * A record as a consumer hands it out; its bytes are views of what was fetched, so copy what you keep for
- * long.
+ * A consumed record. Its byte arrays are views of the fetch buffer, so copy any that you keep for a long
+ * time.
  */
 export interface ConsumerRecord<K, V> {
   readonly topic: string;
   readonly partition: number;
   readonly offset: number;
   /**
-   * In milliseconds since the epoch: the time of the record, or of its append where the topic is configured
-   * so (`message.timestamp.type`).
+   * The timestamp in milliseconds since the epoch: the create time or the log append time, depending on the
+   * topic's `message.timestamp.type`.
    */
   readonly timestamp: number;
-  /** Null if the record has no key. */
+  /** The deserialized key, or null if the record has none. */
   readonly key: K | null;
-  /** Null is a tombstone. */
+  /** The deserialized value, or null for a tombstone. */
   readonly value: V | null;
-  /** The headers in their order. Keys may repeat, and values are bytes or null. */
+  /** The headers, in the order in which they were written. Keys may repeat, and values are bytes or null. */
   readonly headers: readonly RecordHeader[];
-  /** The epoch of the leader that wrote it. */
+  /** The leader epoch in which the record was written. */
   readonly leaderEpoch: number;
 }
 
@@ -39,11 +39,11 @@ export interface ConsumerRecord<K, V> {
 export interface PartitionOffset extends TopicPartition {
   readonly offset: number;
   /**
-   * The leader epoch of the record before it (`ConsumerRecord.leaderEpoch`), by which the consumer can notice
-   * that the log was truncated.
+   * The leader epoch of the last consumed record (`ConsumerRecord.leaderEpoch`), used to detect log
+   * truncation. Default -1 (unknown).
    */
   readonly leaderEpoch?: number;
-  /** Free text, kept beside the offset. */
+  /** An arbitrary string that is stored with a committed offset. Default null. */
   readonly metadata?: string | null;
 }
 
@@ -51,24 +51,33 @@ export interface PartitionOffset extends TopicPartition {
 export interface GroupMetadata {
   readonly groupId: string;
   readonly memberId: string;
-  /** Raised by the coordinator at each rebalance; a commit with an older one is refused. */
+  /**
+   * The member epoch (KIP-848). The coordinator increases it in rebalances and uses it to reject stale
+   * commits.
+   */
   readonly memberEpoch: number;
 }
 
 /**
- * Callbacks for partitions that come and go. They are called within `poll` (or between two records of
- * `for await`), `onRevoked` also at `close` and `unsubscribe`, and are awaited.
+ * Callbacks for assignment changes (Kafka: `ConsumerRebalanceListener`). The consumer calls and awaits them
+ * during `poll` or between iterations of `for await`. It also calls `onRevoked` during `close` and
+ * `unsubscribe`.
  */
 export interface RebalanceListener {
-  /** The consumer owns these partitions now, and has handed out none of their records: the time to `seek`. */
+  /** Called with newly assigned partitions before any of their records are returned. Use it to `seek`. */
   onAssigned?(partitions: readonly TopicPartition[]): void | Promise<void>;
-  /** The consumer still owns these partitions: the time to finish and commit. */
+  /**
+   * Called before partitions are revoked, while the consumer still owns them. Use it to finish work and
+   * commit.
+   */
   onRevoked?(partitions: readonly TopicPartition[]): void | Promise<void>;
-  /** These partitions may belong to another member already, so it is too late to commit. */
+  /**
+   * Called when partitions were lost. They may already belong to another member, so it is too late to commit.
+   */
   onLost?(partitions: readonly TopicPartition[]): void | Promise<void>;
 }
 
-/** The position to begin at: the group's committed offset, or an end of the log whatever was committed. */
+/** The start position: the group's committed offset, or the start or end of the log regardless of commits. */
 export type StartFrom = 'committed' | 'earliest' | 'latest';
 
 export type DeserializationPolicy = 'throw' | 'skip' | ((error: DeserializationError) => unknown);
@@ -76,125 +85,150 @@ export type DeserializationPolicy = 'throw' | 'skip' | ((error: DeserializationE
 /** Kafka's codes of the isolation levels. */
 export const ISOLATION = { read_uncommitted: 0, read_committed: 1 } as const;
 
-/** Defaults of the limits, each with its unit in its name. */
+/** The defaults of the numeric options. */
 const CONSUMER_DEFAULTS = {
   /**
-   * The most records that one `poll` returns (`max.poll.records`). Default 500. It returns fewer where
-   * handling them keeps the event loop busy, since the group would otherwise take this member for dead.
+   * The maximum number of records that one `poll` returns (Kafka: `max.poll.records`). The consumer returns
+   * fewer if processing them blocks the event loop, which would delay heartbeats. Default 500.
    */
   pollRecordsMax: 500,
   /**
-   * The longest that a broker waits for `fetchBytesMin`, in milliseconds (`fetch.max.wait.ms`). Default 500.
+   * The maximum time that a broker waits for `fetchBytesMin` bytes, in milliseconds (Kafka:
+   * `fetch.max.wait.ms`). Default 500.
    */
   fetchWaitMs: 500,
-  /** A broker answers a fetch as soon as it has this many bytes (`fetch.min.bytes`). Default 1. */
+  /**
+   * The number of bytes that a broker waits for before it responds to a fetch (Kafka: `fetch.min.bytes`).
+   * Default 1.
+   */
   fetchBytesMin: 1,
-  /** The most bytes that one fetch may return (`fetch.max.bytes`). Default 16 MiB. */
+  /** The maximum number of bytes to request in one fetch (Kafka: `fetch.max.bytes`). Default 16 MiB. */
   fetchBytesMax: 16_777_216,
   /**
-   * The most bytes that one fetch may return of one partition (`max.partition.fetch.bytes`). Default 1 MiB.
+   * The maximum number of bytes to request per partition in one fetch (Kafka: `max.partition.fetch.bytes`).
+   * Default 1 MiB.
    */
   maxPartitionFetchBytes: 1_048_576,
   /**
-   * The most bytes that are fetched ahead of the application, over all partitions and including fetches under
-   * way. Default 64 MiB.
+   * The maximum number of bytes to prefetch across all partitions, including in-flight fetches. Default 64
+   * MiB.
    */
   prefetchBytesMax: 67_108_864,
-  /** The most records that are decoded from one batch; a larger one is a `DeserializationError`. Default 1,000,000. */
+  /**
+   * The maximum number of records in one batch. A larger batch causes a `DeserializationError`. Default
+   * 1,000,000.
+   */
   batchRecordsMax: DEFAULT_DECODE_LIMITS.batchRecordsMax,
-  /** The same for the headers of all records of a batch. Default 1,000,000. */
+  /**
+   * The maximum total number of headers in one batch. More cause a `DeserializationError`. Default 1,000,000.
+   */
   batchHeadersMax: DEFAULT_DECODE_LIMITS.batchHeadersMax,
-  /** The time between automatic commits, in milliseconds (`auto.commit.interval.ms`). Default 5,000. */
+  /**
+   * The interval between automatic commits, in milliseconds (Kafka: `auto.commit.interval.ms`). Default
+   * 5,000.
+   */
   autoCommitIntervalMs: 5_000,
   /**
-   * The group removes this member after this long without a heartbeat, in milliseconds (`session.timeout.ms`).
-   * No heartbeat is sent while a handler blocks the event loop: it may do so for 6 s less than this at a time, and
-   * for at least half of it. The partitions of a frozen or unreachable process move after this time, and those of a
-   * killed one within seconds. Default 45,000, or a shorter `maxPollIntervalMs` or `rebalanceTimeoutMs`;
-   * at least 6,000.
+   * The time without a heartbeat after which the coordinator removes this member, in milliseconds (Kafka:
+   * `session.timeout.ms`). Default 45,000, or `maxPollIntervalMs` or `rebalanceTimeoutMs` if either is lower.
+   * Minimum 6,000.
+   *
+   * No heartbeats are sent while the event loop is blocked. A handler can safely block it for this timeout
+   * minus 6 s, or half this timeout, whichever is longer. The partitions of a frozen or unreachable process
+   * are reassigned after this timeout, and those of a killed process within seconds.
    */
   sessionTimeoutMs: 45_000,
   /**
-   * The longest time between two polls, in milliseconds (`max.poll.interval.ms`). Heartbeats go on while the
-   * application handles records, so only this tells that it hangs: its partitions then go to other members,
-   * and the next poll fails with `MAX_POLL_INTERVAL_EXCEEDED`. Default 300,000, or `rebalanceTimeoutMs` if
-   * that is longer.
+   * The maximum time between two polls, in milliseconds (Kafka: `max.poll.interval.ms`). It detects an
+   * application that hangs while heartbeats continue. The consumer then leaves the group, and the next poll
+   * fails with `MAX_POLL_INTERVAL_EXCEEDED`. Default 300,000, or `rebalanceTimeoutMs` if that is higher.
    */
   maxPollIntervalMs: 300_000,
   /**
-   * The longest that the group waits for this member to give up partitions, in milliseconds. The member does
-   * so within `poll`. Default `maxPollIntervalMs`.
+   * The maximum time that the coordinator waits for this member to release revoked partitions, in
+   * milliseconds. The member releases them during `poll`. Default `maxPollIntervalMs`.
    */
   rebalanceTimeoutMs: 300_000,
   /**
-   * Lookups and commits are tried again for this long, in milliseconds (`default.api.timeout.ms`). Default
-   * 60,000.
+   * The time for which offset lookups and commits are retried, in milliseconds (Kafka:
+   * `default.api.timeout.ms`). Default 60,000.
    */
   apiTimeoutMs: 60_000,
-  /** A fetch fails when its answer is this much later than `fetchWaitMs`, in milliseconds. Default 15,000. */
+  /**
+   * The time to wait for a Fetch response in addition to `fetchWaitMs`, in milliseconds (Kafka:
+   * `request.timeout.ms`). Default 15,000.
+   */
   requestTimeoutMs: 15_000,
 };
 
 /** The numeric options of a consumer. */
 export type ConsumerLimits = typeof CONSUMER_DEFAULTS;
 
-/** Lets a deserializer be left out for keys or values that are bytes, and requires one for any other type. */
+/** The key and value deserializers. Each is optional for `Uint8Array` and required for any other type. */
 type Deserializers<K, V> = (Uint8Array extends K
   ? { readonly key?: Deserializer<K> }
   : { readonly key: Deserializer<K> }) &
   (Uint8Array extends V ? { readonly value?: Deserializer<V> } : { readonly value: Deserializer<V> });
 
-/** The options of `client.consumer()`. A deserializer may be left out only where bytes will do. */
+/** The options of `client.consumer()`. Without deserializers, keys and values are returned as bytes. */
 export type ConsumerOptions<K = Uint8Array, V = Uint8Array> = GeneralOptions & Deserializers<K, V>;
 
 interface GeneralOptions extends Partial<ConsumerLimits> {
-  /** The group to join, or (with `assign`) to commit for. */
+  /** The consumer group id (Kafka: `group.id`). Required for `subscribe` and for committing offsets. */
   readonly group?: string;
   /**
-   * The position to begin at. Default `committed` with a group, and without one what `autoOffsetReset` says.
+   * The position at which each newly assigned partition starts. Default `committed`, which falls back to
+   * `autoOffsetReset` if there is no group or no committed offset.
    */
   readonly from?: StartFrom;
   /**
-   * The position to go on from where there is no committed offset, or where the log no longer has it:
-   * `earliest`, `latest` (default), the first record of the last `{ durationMs }`, or `none`, with which `poll`
-   * throws an `OffsetResetError`. If a topic is deleted and created again while it is read, all but `none` go on
-   * from the start of the new one, because all of it is new. If a log lost records that were read, they go on
-   * from where the logs part, and the event `truncated` tells of it; with `none`, `poll` throws a
-   * `LogTruncationError`.
+   * The position to use when there is no committed offset or the offset is out of range (Kafka:
+   * `auto.offset.reset`): `earliest`, `latest`, a duration such as `{ durationMs }`, or `none`. With `none`,
+   * `poll` throws an `OffsetResetError`. Default `latest`.
+   *
+   * If a topic is recreated while it is being consumed, every strategy except `none` reads the new topic from
+   * the beginning. If consumed records are truncated from the log, the consumer emits `truncated` and resumes
+   * at the first diverging offset; with `none`, `poll` throws a `LogTruncationError`.
    */
   readonly autoOffsetReset?: OffsetReset;
   /**
-   * `read_committed` hands out the records of a transaction only once it is committed, and skips those of aborted
-   * ones. Records behind an open transaction wait until it ends. Default `read_uncommitted`.
+   * The visibility of transactional records (Kafka: `isolation.level`). `read_committed` skips aborted
+   * records and reads only up to the first open transaction. Default `read_uncommitted`.
    */
   readonly isolationLevel?: keyof typeof ISOLATION;
   /**
-   * What happens at a record that cannot be deserialized, and at a batch that cannot be decoded. `throw` (default):
-   * `poll` throws a `DeserializationError` until you `seek` past it. `skip`: the consumer goes on behind it. A function
-   * is called with the error and awaited, for example to write to a dead-letter topic; then the record is skipped. If
-   * the function throws, `poll` throws that error and the consumer stays at the record.
+   * The handling of a record that cannot be deserialized or a batch that cannot be decoded. Default `throw`.
+   *
+   * - `throw`: `poll` throws a `DeserializationError` until you `seek` past the record.
+   * - `skip`: the consumer skips the record.
+   * - A function: the consumer calls it with the error, awaits it and then skips the record. Use this to
+   *   write to a dead letter topic. If the function throws, `poll` throws that error and the position does
+   *   not advance.
    */
   readonly onDeserializationError?: DeserializationPolicy;
   /**
-   * Commits automatically what was handed out before the latest `poll`: every `autoCommitIntervalMs`, at
-   * rebalances and at `close`. On by default with a group.
+   * Commits the offsets of processed records every `autoCommitIntervalMs`, on revocation and on `close`
+   * (Kafka: `enable.auto.commit`). A record counts as processed once the application requests more records.
+   * Default true if `group` is set.
    */
   readonly autoCommit?: boolean;
   /**
-   * A name for this member that outlives its process (static membership, `group.instance.id`). After `close`
-   * or a crash, its partitions wait for 45 seconds or a longer `sessionTimeoutMs`: the next process with this name goes on with them, and
-   * nothing moves in the group. Only one process at a time has the name. While it lives, `poll` of a second
-   * one fails with `UNRELEASED_INSTANCE_ID`; one that was replaced gets `FENCED_INSTANCE_ID`.
+   * Enables static membership with this instance id (Kafka: `group.instance.id`). After `close` or a crash,
+   * the member's partitions stay reserved for 45 seconds, or `sessionTimeoutMs` if that is longer. A new
+   * process with the same id takes them over without a rebalance. While the id is in use, `poll` in a second
+   * process fails with `UNRELEASED_INSTANCE_ID`. A replaced member fails with `FENCED_INSTANCE_ID`. Unset by
+   * default.
    */
   readonly groupInstanceId?: string;
   /**
-   * The rack of this consumer (`client.rack`). It then reads from followers in that rack (a node's `rack`), and from the
-   * leader where none is in sync. Its group is told as well, but the assignors `uniform` and `range` do not use it.
+   * The rack of this consumer (Kafka: `client.rack`). The consumer fetches from an in-sync replica whose node
+   * has the same `rack`, or from the leader if there is none. The rack is also sent to the coordinator, but
+   * the `uniform` and `range` assignors ignore it. Unset by default.
    */
   readonly rackId?: string;
   /**
-   * The assignor that this member asks for: `uniform` (default) or `range`. The group uses the one that most
-   * of its members ask for.
+   * The preferred server-side assignor, `uniform` or `range` (Kafka: `group.remote.assignor`). The group uses
+   * the assignor that most members prefer. Default `uniform`.
    */
   readonly assignor?: string;
 }
@@ -217,7 +251,7 @@ export function consumerSettings(options: GeneralOptions): ConsumerSettings {
   const { group } = options;
   if (group === '') throw new ClientError('INVALID_CONFIG', 'consumer: group must not be empty');
   const reset = resetPolicy(options.autoOffsetReset ?? 'latest');
-  // Without a group there is no committed offset, and the policy decides.
+  // Without a group there is no committed offset, so `committed` falls back to `autoOffsetReset`.
   const from = options.from ?? 'committed';
   if (!['committed', 'earliest', 'latest'].includes(from)) {
     throw new ClientError(
@@ -268,9 +302,9 @@ export function consumerSettings(options: GeneralOptions): ConsumerSettings {
 }
 
 /**
- * Returns the subscription that an application asks for.
+ * Converts the argument of `subscribe` to a subscription.
  *
- * @throws ClientError `INVALID_CONFIG` for anything but names and a RegExp, such as kafkajs' `{ topic }`
+ * @throws ClientError `INVALID_CONFIG` if it is not a name, an array of names or a RegExp
  */
 export function subscriptionTo(topics: unknown): Subscription {
   if (topics instanceof RegExp) {
@@ -281,9 +315,9 @@ export function subscriptionTo(topics: unknown): Subscription {
   const names: readonly unknown[] = Array.isArray(topics) ? topics : [topics];
   if (names.every((name) => typeof name === 'string')) return { names };
   const advice = "write subscribe('orders') or subscribe(['orders', 'returns'])";
-  const start = "; where a new group begins is the consumer's option autoOffsetReset";
+  const start = '; set the start position of a new group with the consumer option autoOffsetReset';
   throw new ClientError(
     'INVALID_CONFIG',
-    `subscribe takes the names of topics, or a RegExp: ${advice}${start}`,
+    `subscribe expects topic names or a RegExp: ${advice}${start}`,
   );
 }

@@ -1,6 +1,6 @@
 /**
- * A consumer's position in one partition, and the batches that it holds of it. Only `fetch-positions.ts`
- * changes those; other fields, such as `busy` and `paused`, are also set elsewhere.
+ * A consumer's state for one partition. Only `fetch-positions.ts` changes the position and the buffered
+ * batches. Other fields, such as `busy` and `paused`, are also set elsewhere.
  */
 
 import type { RecordData } from '../../protocol/record-decoder.ts';
@@ -13,35 +13,42 @@ export interface OffsetAndEpoch {
   readonly leaderEpoch: number;
 }
 
-/** A place in the log that its leader is asked for; `duration` is the first record since some time ago. */
+/** A position that is resolved with ListOffsets. `duration` is the first record within a look-back time. */
 export type Place = 'earliest' | 'latest' | 'duration';
 
 /**
- * Says what has to be done next. `committed`: look up the group's offset. `earliest`, `latest`, `duration`: look
- * up that place in the log. `validating`: compare the logs, because the leader changed (KIP-320). `fetching`: only
- * fetch. `restored`: compare the position with the log of a restored cluster. `failed`: wait for a `seek` by the application, which was told of the error.
+ * The next action for a partition:
+ * - `committed`: look up the group's committed offset.
+ * - `earliest`, `latest`, `duration`: look up the offset with ListOffsets.
+ * - `validating`: check for log truncation after a leader change (KIP-320).
+ * - `restored`: check the position against the log of a restored cluster.
+ * - `fetching`: fetch records.
+ * - `failed`: wait for the application to handle the error with `seek`.
  */
 type Phase = 'committed' | Place | 'validating' | 'restored' | 'fetching' | 'failed';
 
 export const UNKNOWN: OffsetAndEpoch = { offset: -1, leaderEpoch: -1 };
 
-/** The most leader epochs that a position remembers. */
+/** The maximum number of leader epochs to keep per partition. */
 const EPOCHS_MAX = 100;
 
 /**
- * The leader epochs of the records that were read, by which a consumer finds the place where its records and the
- * log part, as a follower does (KIP-101).
+ * The leader epochs of consumed records. The consumer uses them to find where the log has diverged, as a
+ * follower does (KIP-101).
  */
 export class EpochsRead {
-  /** Ascending. An offset of -1 is unknown: reading began somewhere within that epoch. */
+  /**
+   * The start offset of each epoch, in ascending order. The offset is -1 if consumption began within that
+   * epoch.
+   */
   readonly #starts: OffsetAndEpoch[] = [];
 
-  /** Begins at a position behind a record of `leaderEpoch` (-1: unknown). */
+  /** `leaderEpoch` is the epoch of the record before the initial position, or -1 if unknown. */
   constructor(leaderEpoch = -1) {
     if (leaderEpoch >= 0) this.#starts.push({ offset: -1, leaderEpoch });
   }
 
-  /** Notes that records from `offset` on are of another epoch. */
+  /** Records that a new leader epoch starts at `offset`. */
   begin(offset: number, leaderEpoch: number): void {
     this.#starts.push({ offset, leaderEpoch });
     if (this.#starts.length <= EPOCHS_MAX) return;
@@ -50,8 +57,8 @@ export class EpochsRead {
   }
 
   /**
-   * Returns the first offset at which the logs differ, and the epoch of the record before it; undefined when
-   * that is unknown. `end` has the leader's newest epoch up to the one it was asked for, and the end of it.
+   * Returns the first diverging offset and the epoch of the record before it, or undefined if it cannot be
+   * determined. `end` is the epoch and end offset that the leader reported.
    */
   divergence(end: OffsetAndEpoch): OffsetAndEpoch | undefined {
     const lost = this.#starts.find(({ leaderEpoch }) => leaderEpoch > end.leaderEpoch);
@@ -66,57 +73,62 @@ export class PartitionState implements TopicPartition {
   readonly partition: number;
   topicId: string;
   phase: Phase;
-  /** Raised by each seek and reset, so that answers to older requests are ignored. */
+  /** Incremented on every seek and reset, so that responses to earlier requests are ignored. */
   generation = 0;
   fetch: OffsetAndEpoch = UNKNOWN;
   next: OffsetAndEpoch = UNKNOWN;
   done: OffsetAndEpoch = UNKNOWN;
   /** The leader epochs of the records before `next`, and where each began. */
   epochs = new EpochsRead();
-  /** The newest leader epoch that the position was compared with. */
+  /** The latest leader epoch against which the position was validated. */
   validatedEpoch = -1;
   /**
-   * The topic was deleted and created again while this consumer read it. The consumer was to read everything
-   * that came, so it reads the new topic from its start.
+   * True if the topic was recreated during consumption. The consumer then reads the new topic from the
+   * beginning, so that it misses no records.
    */
   isMadeAgain = false;
   /**
-   * Without a committed offset, `latest` would skip records that were written while the consumer was subscribed. It
-   * then starts at the beginning of a new partition, or at the first record since a time (wall clock).
+   * Overrides `latest` where it would skip records written after the consumer subscribed. The value is
+   * `earliest` for a new partition, or the subscription's wall-clock time after a cluster restore.
    */
   insteadOfLatest: 'earliest' | number | undefined;
   /** The largest timestamp of the records that were read since the last seek; -1 if there are none. */
   newestTimestamp = -1;
   /** The time (wall clock) of the last successful fetch; -1 before the first. */
   fetchedWallMs = -1;
-  /** The application chose this position itself: being out of range is then no sign of a truncated log. */
+  /**
+   * True if the application set the position with `seek`. An out-of-range offset then does not imply
+   * truncation.
+   */
   soughtByHand = false;
   paused = false;
-  /** The partition is being given up, so nothing more of it is handed out. */
+  /** True while the partition is being revoked. No more of its records are returned. */
   suspended = false;
-  /** Nothing from this offset on is handed out: `untilEnd` stops there. */
+  /** The offset (exclusive) at which `untilEnd` stops returning records. */
   untilOffset = Number.POSITIVE_INFINITY;
-  /** A request about the partition is under way. */
+  /** True while a fetch or offset lookup for the partition is in flight. */
   busy = false;
-  /**
-   * The leader epoch at the time of that request. Once there is a newer one, the new leader is asked instead.
-   */
+  /** The leader epoch when the in-flight request was sent. The request is abandoned if the epoch increases. */
   askedEpoch = -1;
-  /** A follower in the consumer's rack to which the leader of this epoch sent it (KIP-392), until that time. */
+  /** The preferred read replica (KIP-392), valid for this leader epoch until `untilMs`. */
   follower: { readonly id: number; readonly leaderEpoch: number; readonly untilMs: number } | undefined;
   retryAtMs = 0;
   failures = 0;
-  /** The end of what this consumer may read, as of the last fetch; -1 before the first. */
+  /**
+   * The high watermark (last stable offset with `read_committed`) from the last fetch, or -1 before the first
+   * fetch.
+   */
   endOffset = -1;
   bufferedBytes = 0;
   fetchedAt = 0;
   error: Error | undefined;
   /**
-   * The group's committed offset, as far as it is known (else -1). The same offset is not committed again.
+   * The group's committed offset, or -1 if unknown. Automatic commits skip a partition whose offset is
+   * unchanged.
    */
   committed = -1;
   readonly batches: Uint8Array[] = [];
-  /** Those of `batches` whose transaction was aborted, if only committed records are read. */
+  /** The entries of `batches` that belong to aborted transactions. Used only with `read_committed`. */
   readonly aborted = new Set<Uint8Array>();
   /** A batch that cannot be decoded. It comes before `batches`, and stays until it is skipped. */
   unreadable: DeserializationError | undefined;
@@ -131,7 +143,7 @@ export class PartitionState implements TopicPartition {
     this.phase = phase;
   }
 
-  /** The number of records beyond the position, as of the last fetch; undefined before the first. */
+  /** The end offset minus the position as of the last fetch, or undefined before the first fetch. */
   get lag(): number | undefined {
     const { endOffset, next } = this;
     return endOffset < 0 || next.offset < 0 ? undefined : Math.max(0, endOffset - next.offset);

@@ -1,4 +1,4 @@
-/** Decides after a failed request about a partition whether to ask again later or to tell the application. */
+/** Handles a failed fetch or offset lookup: schedules a retry, or fails the partition if the error is fatal. */
 
 import { backoffMs } from '../cluster/backoff.ts';
 import type { Cluster } from '../cluster/cluster.ts';
@@ -28,7 +28,7 @@ export function retryOrFail(
   cluster.noteRetry(phase === 'fetching' ? 'fetch' : 'offset', error, failures, { topic, partition }, events);
   logger.info(
     { topic, partition, phase, failures, err: error },
-    'A fetch or lookup failed and is tried again',
+    'A fetch or offset lookup failed and will be retried',
   );
   cluster.requestUpdate();
 }

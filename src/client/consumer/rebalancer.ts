@@ -1,4 +1,4 @@
-/** Carries out what the group asks of a consumer: gives up partitions, takes others, tells the listener. */
+/** Applies assignment changes to a consumer: revokes and adds partitions, and calls the rebalance listener. */
 
 import type { Cluster } from '../cluster/cluster.ts';
 import { keyOf, placeOf } from '../topic-partition.ts';
@@ -19,11 +19,11 @@ export class Rebalancer {
   readonly #commits: ConsumerCommits;
   readonly #group: string;
   readonly #watch: ConsumerWatch;
-  /** For each topic name, the id of the topic that this member was given last. */
+  /** The most recently assigned topic id for each topic name, used to detect recreated topics. */
   readonly #topicIds = new Map<string, string>();
   readonly #newPartitions: NewPartitions;
   readonly #subscribedWallMs: number;
-  /** Partitions that were lost in a reset of the cluster, and have not been assigned again. */
+  /** Partitions that were lost when the cluster was restored or replaced, and have not been reassigned yet. */
   readonly #lostInReset = new Set<string>();
   #hasChanged = false;
   listener: RebalanceListener = {};
@@ -49,12 +49,15 @@ export class Rebalancer {
     this.#commits = commits;
   }
 
-  /** Takes every step that can be taken. `onStep` is called after each, to tell the waiting coordinator. */
+  /**
+   * Executes all pending reconciliation steps. `onStep` runs after each one, to acknowledge it to the
+   * coordinator.
+   */
   async reconcile(onStep: () => void): Promise<void> {
     while (this.#member.hasStep) {
       const step = this.#member.begin();
       if (step === undefined) return this.#onSettled();
-      // New partitions wait until metadata names their topics; those to give up are found by their ids.
+      // A partition can be added only once its topic name is known. Revocation needs only the topic id.
       const named = step.kind === 'assign' ? this.#named(step.partitions) : [];
       const done = step.kind === 'assign' ? { ...step, partitions: named } : step;
       try {
@@ -68,7 +71,7 @@ export class Rebalancer {
     }
   }
 
-  /** Stops reading until the group has assigned partitions again, with the offsets that the cluster has now. */
+  /** Suspends all partitions until the restored cluster reassigns them with its own committed offsets. */
   onClusterReset(): void {
     for (const state of this.#positions.all()) {
       this.#positions.suspend(state);
@@ -76,7 +79,7 @@ export class Rebalancer {
     }
   }
 
-  /** Reports a rebalance once all steps are taken, if there were any. */
+  /** Emits the `rebalance` event after the last reconciliation step, if the assignment changed. */
   #onSettled(): void {
     if (!this.#hasChanged) return;
     this.#hasChanged = false;
@@ -101,7 +104,8 @@ export class Rebalancer {
   async #takeUp(partitions: readonly NamedPartition[]): Promise<void> {
     for (const named of partitions) {
       const { topic, topicId, partition } = named;
-      // A copy that has no offset for the partition is older than the group's first commit.
+      // The backup may predate the group's first commit. Without an offset, resume from the time of the
+      // subscription.
       const sinceMs = this.#lostInReset.delete(keyOf(topicId, partition))
         ? this.#subscribedWallMs
         : undefined;
@@ -140,7 +144,7 @@ export class Rebalancer {
       } else {
         await this.#commits.commitDone(states);
         await this.listener.onRevoked?.(named);
-        // A commit that is still under way could undo what the next owner commits.
+        // Wait for in-flight commits, which could otherwise overwrite the next owner's commits.
         await this.#commits.settled();
       }
     } finally {

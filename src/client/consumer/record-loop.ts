@@ -1,6 +1,6 @@
 /**
- * Hands records to the application, with keys and values in its types: in lists by `poll`, one by one by
- * `for await`, to one reader at a time.
+ * Deserializes records and returns them to the application, in arrays for `poll` and one at a time for `for
+ * await`. Only one call may be active at a time.
  */
 
 import type { RecordData } from '../../protocol/record-decoder.ts';
@@ -22,16 +22,17 @@ interface LoopHost {
   readonly onDeserializationError: DeserializationPolicy;
   mode(): ConsumerMode;
   membership(): GroupMembership | undefined;
-  /** Applies what the group, or the cluster, has changed about the partitions. */
+  /** Applies pending assignment changes and detects recreated topics. */
   reconcile(): Promise<void>;
   /** Starts the fetches and lookups that are due. */
   work(): void;
 }
 
-/** Buffered records are handed out for this long before the event loop has its turn. */
+/** The maximum time spent returning buffered records before yielding to the event loop. */
 const TURN_MS = 50;
 /**
- * The records of one `poll` may keep the event loop busy for about this long, judging by the previous ones.
+ * The target limit on how long processing one `poll` result blocks the event loop, estimated from the
+ * previous poll.
  */
 const BUSY_MS_MAX = 250;
 
@@ -50,8 +51,8 @@ export class RecordLoop<K, V> {
   #turnEndsAtMs = 0;
   #recordsMax = Number.POSITIVE_INFINITY;
   /**
-   * True while `for await` is at a record, and after its loop was left at one: the application may not be
-   * done with that record.
+   * True while a `for await` loop is processing a record, or after it exited early. That record must not be
+   * marked as processed.
    */
   isInside = false;
 
@@ -70,7 +71,7 @@ export class RecordLoop<K, V> {
     }
     this.#cluster = cluster;
     this.#positions = positions;
-    // The type of the options lets a deserializer be left out only where bytes will do.
+    // The casts are safe: the options type allows omitting a deserializer only for `Uint8Array`.
     this.#key = key ?? (bytes as Deserializer<unknown> as Deserializer<K>);
     this.#value = value ?? (bytes as Deserializer<unknown> as Deserializer<V>);
     this.#stats = stats;
@@ -78,7 +79,7 @@ export class RecordLoop<K, V> {
     this.#host = host;
   }
 
-  /** The time when the application last asked for records: now, while it waits for some. */
+  /** The time of the last poll, or the current time while a poll is in progress. */
   get polledAtMs(): number {
     return this.#polling ? this.#nowMs() : this.#polledAtMs;
   }
@@ -101,7 +102,8 @@ export class RecordLoop<K, V> {
           this.#watch(records.length);
           return records;
         }
-        // The event loop gets its turn before the next `poll`, which may come at once and not wait either.
+        // Make the next `poll` yield to the event loop, so that a tight loop of empty polls cannot starve
+        // I/O.
         this.#turnEndsAtMs = 0;
         if (this.#host.mode() === 'none' || this.#nowMs() >= deadlineMs) return records;
         await this.#changes.next(deadlineMs, signal);
@@ -109,9 +111,12 @@ export class RecordLoop<K, V> {
     });
   }
 
-  /** With `isUntilEnd`, the end of the partitions is the end of the records. */
+  /**
+   * Returns the next record. With `isUntilEnd`, iteration stops when all partitions reach their
+   * `untilOffset`.
+   */
   async next(isUntilEnd = false): Promise<IteratorResult<ConsumerRecord<K, V>, undefined>> {
-    // The fast path: a record is at hand, and there is neither a rebalance nor an error to handle.
+    // Fast path: a record is buffered, and no rebalance or error is pending.
     const mode = this.#host.mode();
     if (mode === 'closed') return END;
     const isQuiet = !this.#host.membership()?.member.hasStep && !this.#positions.hasError;
@@ -128,7 +133,7 @@ export class RecordLoop<K, V> {
           return { done: false, value };
         }
       } catch (error) {
-        // The slow path comes to the same record, and applies `onDeserializationError`.
+        // The slow path retries the same record and applies `onDeserializationError`.
         if (!(error instanceof DeserializationError)) throw error;
       }
     }
@@ -151,9 +156,9 @@ export class RecordLoop<K, V> {
   }
 
   /**
-   * Lets the event loop have its turn now and then. Buffered records come without a wait, and an application
-   * that handles them without one would block heartbeats and commits: the group would take it for dead, and
-   * none of its work would be committed.
+   * Periodically yields to the event loop, then applies assignment changes. Without yielding, an application
+   * that processes buffered records synchronously would starve heartbeats and commits and be removed from its
+   * group.
    */
   async #reconcile(): Promise<void> {
     if (this.#nowMs() >= this.#turnEndsAtMs) {
@@ -164,8 +169,8 @@ export class RecordLoop<K, V> {
   }
 
   /**
-   * Measures how long the application keeps the event loop busy with these records. If that is too long,
-   * later polls return fewer, so that the member is not silent for long.
+   * Measures how long processing these records blocks the event loop, and limits the size of later polls so
+   * that heartbeats are not delayed.
    */
   #watch(records: number): void {
     const sinceMs = this.#nowMs();
@@ -174,12 +179,12 @@ export class RecordLoop<K, V> {
     });
   }
 
-  /** Allows one reader at a time, since two would mark each other's records as done. */
+  /** Rejects concurrent polls, which would mark each other's records as processed. */
   async #exclusively<T>(run: () => Promise<T>): Promise<T> {
     const mode = this.#host.mode();
     if (mode === 'closed') throw closedError('consumer');
     if (mode === 'none') throw new ClientError('INVALID_STATE', 'subscribe or assign first');
-    if (this.#polling) throw new ClientError('INVALID_STATE', 'another poll of this consumer is under way');
+    if (this.#polling) throw new ClientError('INVALID_STATE', 'another poll of this consumer is in progress');
     this.#polling = true;
     try {
       return await run();
@@ -195,8 +200,8 @@ export class RecordLoop<K, V> {
   }
 
   /**
-   * Waits until the first record that is at hand can be deserialized, which may take its schema. Returns `skipped` if
-   * it cannot be, and the consumer has moved past it.
+   * Returns buffered records, first waiting for the deserializer to load a schema if necessary. Returns
+   * `skipped` if the first record was unreadable and has been skipped.
    */
   async #takeReady(recordsMax: number): Promise<ConsumerRecord<K, V>[] | 'skipped'> {
     try {
@@ -224,12 +229,16 @@ export class RecordLoop<K, V> {
       );
     } else await policy(error);
     if (!this.#positions.skip(error)) return;
-    // The application was done with all earlier records when it asked for more.
+    // The skipped record can be committed, because this poll has already marked all earlier records as
+    // processed.
     this.#positions.markDone();
     this.#stats.recordsSkipped += nextOffset - offset;
   }
 
-  /** Undefined when the next record of a partition can be deserialized at once. */
+  /**
+   * Returns a promise to await before the partition's next record can be deserialized, or undefined if it is
+   * ready.
+   */
   #preparation(state: PartitionState): Promise<unknown> | undefined {
     if (!this.#key.prepareFor && !this.#value.prepareFor) return undefined;
     return this.#prepare(state, 'key', this.#key) ?? this.#prepare(state, 'value', this.#value);
@@ -250,14 +259,14 @@ export class RecordLoop<K, V> {
           const isRetriable = (cause as { readonly retriable?: unknown } | undefined)?.retriable !== false;
           throw undeserializable(state, record, part, cause, isRetriable);
         });
-      preparing?.catch(() => {}); // the poll that needs it asks once more, and tells why it failed
+      preparing?.catch(() => {}); // The poll that reaches the record retries and reports the error.
       return preparing;
     } catch (cause) {
       throw undeserializable(state, record, part, cause);
     }
   }
 
-  /** Returns the records that are at hand, up to `recordsMax`. */
+  /** Returns up to `recordsMax` buffered records. */
   #take(recordsMax: number): ConsumerRecord<K, V>[] {
     const records: ConsumerRecord<K, V>[] = [];
     if (!this.#isOwner) return records;
@@ -267,7 +276,7 @@ export class RecordLoop<K, V> {
         if (state === undefined || this.#preparation(state) !== undefined) break;
         records.push(this.#handOut(state));
       } catch (error) {
-        // The records before the bad one are handed out first; the next poll meets the bad one again.
+        // Return the records before the unreadable one. The next poll reports the error.
         if (records.length > 0) break;
         throw error;
       }
@@ -275,7 +284,7 @@ export class RecordLoop<K, V> {
     return records;
   }
 
-  /** Returns the next record of a partition that has one. The position stays if it cannot be deserialized. */
+  /** Deserializes the partition's next record, and advances the position only if that succeeds. */
   #handOut(state: PartitionState): ConsumerRecord<K, V> {
     const { topic, partition, recordsEpoch } = state;
     const data = this.#positions.peek(state);
@@ -304,7 +313,7 @@ export class RecordLoop<K, V> {
     return record;
   }
 
-  /** False if the coordinator was out of reach for so long that the partitions may be another member's. */
+  /** False if no heartbeat has succeeded recently, so that the partitions may have been reassigned. */
   get #isOwner(): boolean {
     const member = this.#host.membership()?.member;
     return member === undefined || this.#nowMs() < member.ownsUntilMs;

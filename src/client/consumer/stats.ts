@@ -5,7 +5,7 @@ import type { Emitter } from '../emitter.ts';
 import { type ConsumerMetrics, Histogram } from '../metrics.ts';
 import type { FetchPositions } from './fetch-positions.ts';
 
-/** Collects what the parts of a consumer report. */
+/** The event emitter and counters that the parts of a consumer share. */
 export interface ConsumerWatch {
   readonly events: Emitter<ClientEvents>;
   readonly stats: ConsumerStats;

@@ -1,6 +1,6 @@
 /**
- * The partitions that a consumer reads: those that its group assigns, or those that the application names. One consumer
- * does either, until it gives up what it has.
+ * Manages a consumer's group subscription or manual assignment. The two modes are mutually exclusive until
+ * the consumer unsubscribes.
  */
 
 import type { Cluster } from '../cluster/cluster.ts';
@@ -35,8 +35,8 @@ export class SubscriptionState {
   #mode: ConsumerMode = 'none';
   #membership: GroupMembership | undefined;
   /**
-   * Identifies the latest call of `assign`. An earlier call that still waits, for a topic for example, ends
-   * when it sees that it was replaced.
+   * A token for the latest `assign` call. An earlier call that is still pending returns when it sees a
+   * different token.
    */
   #assigning: object | undefined;
 
@@ -57,7 +57,7 @@ export class SubscriptionState {
     return this.#membership;
   }
 
-  /** The identity with which this consumer commits; undefined while its group has not taken it in. */
+  /** The identity used for commits, or undefined while a subscribed consumer is not a group member. */
   get identity(): CommitIdentity | undefined {
     return this.#membership === undefined ? NO_MEMBER : this.#membership.identity;
   }
@@ -109,7 +109,7 @@ export class SubscriptionState {
     onChange();
   }
 
-  /** Leaves the group or gives up what was assigned. Then the consumer may begin anew. */
+  /** Releases all partitions and leaves the group. The consumer can then subscribe or assign again. */
   async unsubscribe(deadlineMs: number): Promise<void> {
     if (this.#mode === 'closed') throw closedError('consumer');
     if (this.#mode === 'none') return;
@@ -123,7 +123,10 @@ export class SubscriptionState {
     }
   }
 
-  /** Gives up everything for good, as far as that is possible by the deadline (monotonic). */
+  /**
+   * Releases all partitions and leaves the group permanently, waiting no longer than the deadline
+   * (monotonic).
+   */
   async close(deadlineMs: number): Promise<void> {
     this.#mode = 'closed';
     this.#stopReading();
@@ -131,10 +134,11 @@ export class SubscriptionState {
     await this.#letGo(deadlineMs);
   }
 
-  /** Applies what the group, or the cluster, has changed about the partitions. */
+  /** Applies pending assignment changes and detects recreated topics. */
   async reconcile(): Promise<void> {
     const { cluster, positions } = this.#parts;
-    // Only `assign` names topics, and a name may stand for a new topic by now. Coordinators assign by id.
+    // Manual assignment is by topic name, so it must follow recreated topics. Group assignment is by topic
+    // id.
     if (this.#mode === 'assigned') positions.followNames((topic) => cluster.metadata.topic(topic)?.topicId);
     await this.#membership?.reconcile();
   }
@@ -158,7 +162,7 @@ export class SubscriptionState {
     return letGo(cluster.runtime, deadlineMs, { positions, commits, membership: this.#membership });
   }
 
-  /** The application is done with all records so far, unless it is at one. */
+  /** Marks all returned records as processed, unless a `for await` loop is still processing one. */
   #markDone(): void {
     if (!this.#parts.loop.isInside) this.#parts.positions.markDone();
   }

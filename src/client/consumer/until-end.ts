@@ -3,7 +3,7 @@ import type { FetchPositions } from './fetch-positions.ts';
 import type { ConsumerRecord } from './options.ts';
 import type { RecordLoop } from './record-loop.ts';
 
-/** Hands out the records before the ends that the partitions have now. What was fetched beyond them is kept. */
+/** Yields records up to the current end offsets. Records prefetched beyond them stay buffered. */
 export async function* readUntilEnd<K, V>(
   positions: FetchPositions,
   loop: RecordLoop<K, V>,

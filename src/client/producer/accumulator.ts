@@ -1,6 +1,6 @@
 /**
- * Gathers records into batches, per partition. Pure: `sender.ts` decides when each batch is sent, and
- * `produce-exchanges.ts` sends it.
+ * Accumulates records into per-partition batches. It does no I/O: `sender.ts` decides when a batch is sent,
+ * and `sender-loop.ts` sends it.
  */
 
 import { COMPRESSION } from '../../protocol/compression.ts';
@@ -14,28 +14,35 @@ import { decodeRecords, type RecordData } from '../../protocol/record-decoder.ts
 import { CompressionRatio } from './compression-ratio.ts';
 import type { ProducerRecord } from './record.ts';
 
-/** Receives the outcome of records. `tag` tells apart the records of one delivery. */
+/** Receives the results of one `send` or `sendMany` call. `tag` is the index of a record within the call. */
 export interface Delivery {
-  /** Called just before the record goes into a batch. Returns false when nobody wants it sent any more. */
+  /** Called just before the record is appended to a batch. Returns false if the send has been aborted. */
   begin?(tag: number): boolean;
   /**
-   * `offset` is -1 when unknown, as always with acks 0. `appendTimeMs` is -1 unless the topic stamps records
-   * with the time of their append.
+   * Reports a successful write. `offset` is -1 if unknown, as with `acks=0`. `appendTimeMs` is -1 unless the
+   * topic uses `LogAppendTime`.
    */
   delivered(tag: number, topic: string, partition: number, offset: number, appendTimeMs: number): void;
   failed(tag: number, error: Error): void;
 }
 
 /**
- * `waiting`: not sent yet; the last such batch of a partition still takes records. `sent`: sent, but not
- * answered. `retry`: to be sent again. `done`: settled. `split`: replaced by smaller batches.
+ * The lifecycle of a batch:
+ * - `waiting`: not sent yet. A partition's last waiting batch still accepts records.
+ * - `sent`: awaiting a response.
+ * - `retry`: waiting to be resent.
+ * - `done`: settled, that is, acknowledged or failed.
+ * - `split`: replaced by two smaller batches.
  */
 type BatchState = 'waiting' | 'sent' | 'retry' | 'done' | 'split';
 
-/** `named`: the application named the partition. Otherwise the record as a custom partitioner gets it. */
+/**
+ * The input for repartitioning a record: `named` if its partition was explicit, or the original record for a
+ * custom partitioner.
+ */
 export type Origin = 'named' | ProducerRecord<unknown, unknown>;
 
-/** The producer has these records in memory already. */
+/** Decode limits guard against untrusted input, so they do not apply to the producer's own batches. */
 const NO_DECODE_LIMITS = {
   batchRecordsMax: Number.POSITIVE_INFINITY,
   batchHeadersMax: Number.POSITIVE_INFINITY,
@@ -48,32 +55,43 @@ export class ProducerBatch {
   readonly topic: string;
   readonly partition: number;
   readonly createdAtMs: number;
-  /** The running number of its first record, for `flush`. */
+  /**
+   * The producer-wide number of the batch's first record. `flush` uses it to decide which batches to wait
+   * for.
+   */
   readonly firstRecordNumber: number;
   readonly deliveries: Delivery[] = [];
   readonly tags: number[] = [];
-  /** What is needed to partition a record again, at its index. Nothing for the default partitioner. */
+  /**
+   * The input for repartitioning each record, by index. Records that used the default partitioner have no
+   * entry.
+   */
   origins: (Origin | undefined)[] = [];
-  /** The part of the producer's buffer that its records take. */
+  /** The bytes that this batch's records occupy in the producer's buffer. */
   bufferBytes = 0;
   state: BatchState = 'waiting';
   closed = false;
-  /** Where the log must end for it to be written; -1: anywhere. */
+  /** The log end offset that a conditional write requires, or -1 for an unconditional write. */
   expectedEndOffset = -1;
   attempts = 0;
-  /** The number of latest attempts in a row that went to the same node, `sentTo`. */
+  /** The number of consecutive attempts sent to the node `sentTo`. */
   attemptsThere = 0;
-  /** An attempt may have been written although no answer said so. */
+  /** True if an attempt may have been written without being acknowledged. */
   maybeWritten = false;
-  /** Its records have failed, but the batch keeps its place in the sequence (rule 4 of `sender.ts`). */
+  /** True if delivery timed out but the batch keeps its sequence numbers (rule 4 in `sender.ts`). */
   expired = false;
-  /** No earlier batch was unsettled when this one was last sent, so a broker's verdict on it is final. */
+  /**
+   * True if no earlier batch was in flight when this one was last sent, so a sequence error cannot be due to
+   * one.
+   */
   sentAsFirst = false;
   sentTo = -1;
   sentAtMs = -1;
   requestId = -1;
   baseSequence = -1;
-  /** Counts the batches of a partition in the order of their sequence numbers, without wrapping. */
+  /**
+   * The index of the batch within its partition, in sequence order. Unlike a sequence number, it never wraps.
+   */
   ordinal = -1;
   lastError: Error | undefined;
   readonly #builder: RecordBatchBuilder;
@@ -99,7 +117,7 @@ export class ProducerBatch {
     return this.#builder.count;
   }
 
-  /** The size before compression, until `bytes` has made the batch final; then the size as it is sent. */
+  /** The encoded size once the batch is sealed, and the uncompressed size until then. */
   get sizeBytes(): number {
     return this.#bytes?.length ?? this.#builder.sizeBytes;
   }
@@ -121,7 +139,7 @@ export class ProducerBatch {
     return this.#bytes !== undefined;
   }
 
-  /** Returns the finished batch, which takes no more records. */
+  /** Seals the batch and returns its encoded bytes. */
   bytes(): Uint8Array {
     this.closed = true;
     this.#bytes ??= this.#builder.build();
@@ -145,10 +163,7 @@ export class ProducerBatch {
   }
 }
 
-/**
- * Returns the records of a sealed batch, in order, as two batches of about the same number, which are not
- * numbered yet.
- */
+/** Splits a sealed batch into two halves, preserving record order. The halves have no sequence numbers yet. */
 export function halvesOf(batch: ProducerBatch, format?: BatchFormat): [ProducerBatch, ProducerBatch] {
   const { topic, partition, createdAtMs, firstRecordNumber, bufferBytes, deliveries, tags, lastError } =
     batch;
@@ -181,31 +196,34 @@ export function halvesOf(batch: ProducerBatch, format?: BatchFormat): [ProducerB
   return halves;
 }
 
-/** The unsettled batches of one partition, and the producer's identity there. */
+/** The pending batches of one partition, with the producer id, epoch and sequence number used for it. */
 export class PartitionQueue {
   readonly topic: string;
   readonly partition: number;
-  /** Not sent yet, oldest first. */
+  /** The batches that have not been sent yet, oldest first. */
   readonly waiting: ProducerBatch[] = [];
-  /** Sent and not settled, in the order of their sequence numbers. */
+  /** The batches that were sent and are not yet acknowledged or failed, in sequence order. */
   readonly inFlight: ProducerBatch[] = [];
   /** After a failure, nothing is sent to `blockedNode` before this time. */
   blockedUntilMs = 0;
-  /** The size of its last batch before compression. The next one is expected to be about as large. */
+  /** The uncompressed size of the previous batch, used as the size hint for the next one. */
   lastPlainBytes = 0;
   blockedNode = -1;
-  /** Once its oldest batch has waited this long, the reason is reported (see `long-waits.ts`). 0 until the first look. */
+  /** The age of the oldest batch at which the next `waiting` event is emitted, or 0 before the first check. */
   patienceMs = 0;
-  /** The failure of `blockedNode` suggests that another node leads soon, if not already. */
+  /**
+   * True if the error from `blockedNode` suggests a leader change, so metadata is refreshed during the
+   * backoff.
+   */
   seeksLeader = false;
-  /** -1 until the first batch is numbered. */
+  /** The producer id, or -1 until the first batch gets a sequence number. */
   producerId = -1;
   producerEpoch = -1;
   nextSequence = 0;
   nextOrdinal = 0;
   /** The highest ordinal that was acknowledged. */
   ackedOrdinal = -1;
-  /** The sequence has a hole, so a new epoch begins once every request is answered. */
+  /** True if the sequence has a gap. The epoch is bumped once no request for the partition is in flight. */
   mustBumpEpoch = false;
 
   constructor(topic: string, partition: number) {
@@ -249,7 +267,7 @@ export class Accumulator {
     return open.plainBytes >= this.plainBytesMax(topic) ? 'filled' : 'appended';
   }
 
-  /** Begins a new batch with a record that `append` refused. */
+  /** Starts a new batch with a record that `append` could not add. */
   appendToNew(
     topic: string,
     partition: number,
@@ -273,7 +291,7 @@ export class Accumulator {
       this.#format,
       last?.plainBytes ?? queue.lastPlainBytes,
     );
-    if (!batch.tryAppend(record, delivery, tag, bufferBytes)) throw new Error('a new batch refused a record');
+    if (!batch.tryAppend(record, delivery, tag, bufferBytes)) throw new Error('an empty batch rejected a record');
     batch.expectedEndOffset = expectedEndOffset;
     batch.closed = expectedEndOffset >= 0;
     queue.waiting.push(batch);
@@ -287,8 +305,8 @@ export class Accumulator {
   }
 
   /**
-   * Removes the partitions of a topic with their sequence numbers, and returns the batches whose records are not
-   * settled, oldest first. Responses about those batches are ignored from now on.
+   * Removes a topic's queues and sequence state, and returns its pending batches, oldest first. Later
+   * responses for those batches are ignored.
    */
   takeTopic(topic: string): ProducerBatch[] {
     const batches = (this.#queues.get(topic) ?? []).flatMap((queue) => {
@@ -311,7 +329,7 @@ export class Accumulator {
     return batch.closed || batch.plainBytes >= this.plainBytesMax(batch.topic);
   }
 
-  /** Ends a batch, compresses it, and learns from that how far the next one can be filled. */
+  /** Closes and compresses a batch, and updates the topic's compression ratio estimate. */
   seal(batch: ProducerBatch): void {
     if (batch.isSealed) return;
     const { length } = batch.bytes();

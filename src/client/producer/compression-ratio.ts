@@ -1,16 +1,18 @@
 /**
- * Guesses how well a topic's records compress, from the batches made so far, as Kafka's producer does. A bad
- * batch worsens the guess at once, and good ones improve it slowly, because a batch that turns out too large
- * costs more than a small one.
+ * Estimates the compression ratio of each topic from previous batches, as Kafka's producer does. The estimate
+ * worsens quickly and improves slowly, because an oversized batch costs more than a small one.
  */
 
 import { OPENED_BYTES_MAX } from '../../protocol/compression.ts';
 
 const GAIN = 0.005;
 const LOSS = 0.05;
-/** Batches are filled a little less than the guess allows. */
+/** A safety factor that fills batches slightly less than the estimate allows. */
 const MARGIN = 1.05;
-/** A batch is never filled beyond this multiple, however well it compresses: somebody has to open it. */
+/**
+ * Limits the uncompressed size to this multiple of `batchBytes`, because readers must decompress the whole
+ * batch.
+ */
 const FILL_MAX = 16;
 
 export class CompressionRatio {
@@ -23,7 +25,7 @@ export class CompressionRatio {
     return Math.min(OPENED_BYTES_MAX, Math.floor(batchBytes * fill));
   }
 
-  /** Learns from a finished batch: `ratio` is its size divided by the size of its records. */
+  /** Updates the estimate. `ratio` is a batch's compressed size divided by its uncompressed size. */
   observe(topic: string, ratio: number): void {
     const guess = this.#ratios.get(topic) ?? 1;
     const next = ratio > guess ? Math.max(guess + LOSS, ratio) : Math.max(guess - GAIN, ratio);

@@ -1,10 +1,10 @@
-/** Settles the promises that `send` and `sendMany` returned, once the fate of their batches is known. */
+/** Settles the promises returned by `send` and `sendMany` when their batches are acknowledged or fail. */
 
 import { ClientError, DeliveryError, isRetriable } from '../errors.ts';
 import type { Delivery } from './accumulator.ts';
 import type { RecordMetadata } from './record.ts';
 
-/** The delivery of one record, with a promise of its own. */
+/** Settles the promise of one `send` call. */
 export class SendDelivery implements Delivery {
   readonly #timestamp: number;
   readonly #resolve: (metadata: RecordMetadata) => void;
@@ -35,12 +35,12 @@ export class SendDelivery implements Delivery {
 }
 
 /**
- * Some records of a `sendMany` were not delivered. `results` has, in their order, a place or an error for
- * each.
+ * At least one record of a `sendMany` call was not delivered. The code is `DELIVERY_FAILED`, and `cause` is
+ * the first error.
  */
 export class SendManyError extends ClientError {
   override readonly name = 'SendManyError';
-  /** One result for each record, in their order. */
+  /** The metadata or error of each record, in the order in which the records were passed. */
   readonly results: readonly (RecordMetadata | Error)[];
 
   constructor(results: readonly (RecordMetadata | Error)[], first: Error) {
@@ -54,7 +54,7 @@ export class SendManyError extends ClientError {
   }
 }
 
-/** The delivery of many records, with one promise for all. The tag is the record's place in the list. */
+/** Settles the single promise of a `sendMany` call. A record's tag is its index in the array. */
 export class ManyDelivery implements Delivery {
   readonly promise: Promise<RecordMetadata[]>;
   readonly #timestamps: readonly number[];
@@ -109,8 +109,8 @@ export function abortableDelivery(
 }
 
 /**
- * Fails the pending records of a `send` when its signal fires. Records that are in no batch yet are then left
- * out, so they are surely not written.
+ * Fails pending records when the abort signal fires. Records that are not yet in a batch are dropped and
+ * never written.
  */
 class AbortableDelivery implements Delivery {
   readonly #inner: Delivery;
@@ -119,7 +119,7 @@ class AbortableDelivery implements Delivery {
   readonly #pending = new Set<number>();
   readonly #begun = new Set<number>();
 
-  /** `topics` has the topic of each record at the index that is its tag. */
+  /** `topics` holds the topic of each record, indexed by tag. */
   constructor(inner: Delivery, topics: readonly string[], signal: AbortSignal) {
     this.#inner = inner;
     this.#signal = signal;

@@ -11,17 +11,19 @@ import type { LeaderView } from './sender-types.ts';
 type Wait = ClientEvents['waiting'];
 
 const LOOK_INTERVAL_MS = 1_000;
-/** A wait is reported after `PATIENCE_MS`, and again whenever it is `PATIENCE_GROWTH` times as long. */
+/**
+ * A delay is first reported after `REPORT_AFTER_MS`, and again each time it grows by `REPORT_BACKOFF_FACTOR`.
+ */
 const PATIENCE_MS = 3_000;
 export const PATIENCE_GROWTH = 4;
 
-/** Returns the reason why a batch is not acknowledged yet, or its last failure; undefined without one. */
+/** Returns an error that explains why a batch is not yet acknowledged, or undefined if no cause is known. */
 export function rejectionOf(batch: ProducerBatch, leaders: LeaderView, nowMs: number): Error | undefined {
   const { topic, partition, state, sentTo, sentAtMs, lastError } = batch;
   if (leaders.leaderOf(topic, partition) === undefined) return leaders.whyNone(topic, partition);
   const silentMs = Math.round(nowMs - sentAtMs);
   if (state !== 'sent' || silentMs < PATIENCE_MS) return lastError;
-  const message = `node ${sentTo} has not answered for ${silentMs} ms; it may wait for other replicas in sync`;
+  const message = `node ${sentTo} has not responded for ${silentMs} ms; it may be waiting for in-sync replicas`;
   return new KafkaError('REQUEST_TIMED_OUT', message);
 }
 
@@ -41,7 +43,7 @@ function longWaits(queues: Iterable<PartitionQueue>, leaders: LeaderView, nowMs:
   return waits;
 }
 
-/** Looks for long waits every second, for as long as anything is unacknowledged. */
+/** Checks for delayed batches every second while any batch is unacknowledged. */
 export class LongWaits {
   readonly #runtime: ClientRuntime;
   readonly #events: Emitter<ClientEvents>;
@@ -63,7 +65,7 @@ export class LongWaits {
     this.#alarm = new Alarm(runtime, () => this.#look());
   }
 
-  /** Starts to look, unless it does so already. Call it when something was sent. */
+  /** Schedules the next check unless one is already scheduled. Call it after sending. */
   watch(): void {
     if (this.#isWatching || this.#queues.size === 0) return;
     this.#isWatching = true;
@@ -74,7 +76,7 @@ export class LongWaits {
     this.#alarm.clear();
   }
 
-  /** The reason why the buffer does not empty, if one is known. */
+  /** The reason why pending batches are not being acknowledged, if known. */
   get refusal(): Error | undefined {
     const nowMs = this.#runtime.clock.monotonicMs();
     for (const { oldest } of this.#queues) {
@@ -84,7 +86,7 @@ export class LongWaits {
     return undefined;
   }
 
-  /** Reports every wait to listeners, but writes only one line to the log, which stands for all. */
+  /** Emits a `waiting` event for each delayed partition, and logs a single warning for all of them. */
   tell(waits: readonly Wait[]): void {
     const { logger, warnings } = this.#runtime;
     const heard = waits.map((wait) => this.#events.emit('waiting', wait));
@@ -98,7 +100,7 @@ export class LongWaits {
       error: error.message,
       ...(advice && { advice }),
     };
-    (heard.includes(true) ? logger : warnings).warn(fields, 'Records wait to be written');
+    (heard.includes(true) ? logger : warnings).warn(fields, 'Records are waiting to be written');
   }
 
   #look(): void {

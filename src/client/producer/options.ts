@@ -7,48 +7,62 @@ import type { Serializer, TextOrBytes } from '../serde.ts';
 import type { Partitioner } from './partitioning.ts';
 
 /**
- * `all`: every in-sync replica has the record, and has synced it unless the topic's `flush` is `os`. 1: the
- * leader has written it. 0: it was handed to the network.
+ * The acknowledgement level of a write:
+ * - `all`: every in-sync replica has the record, and has fsynced it unless the topic's `flush` is `os`.
+ * - `1`: the leader has written the record.
+ * - `0`: the record was sent, and the broker does not respond.
  */
 export type Acks = 'all' | 1 | 0;
 
 /** The default limits. Each name contains its unit. */
 const PRODUCER_DEFAULTS = {
   /**
-   * The time that a record may wait for others to share its batch, in milliseconds (`linger.ms`). Default 5;
-   * with 0, it does not wait.
+   * The time to wait for more records before sending a batch that is not full, in milliseconds (Kafka:
+   * `linger.ms`). 0 disables the wait. Default 5.
    */
   lingerMs: 5,
   /**
-   * A batch is sent once it has about this size, compressed (`batch.size`). Default 65,536; at most 16 MiB.
+   * The target size of a batch after compression, in bytes (Kafka: `batch.size`). Default 65,536. Maximum 16
+   * MiB.
    */
   batchBytes: 65_536,
-  /** The bytes of batches that one request may carry (`max.request.size`). Default 1 MiB; at most 64 MiB. */
+  /**
+   * The maximum total size of the batches in one request, in bytes (Kafka: `max.request.size`). A single
+   * larger batch is sent alone. Default 1 MiB. Maximum 64 MiB.
+   */
   requestBytesMax: 1_048_576,
-  /** The bytes of records that may wait to be sent and acknowledged (`buffer.memory`). Default 64 MiB. */
+  /**
+   * The size of the buffer for unacknowledged records, in bytes (Kafka: `buffer.memory`). When it is full, up
+   * to the same amount can queue for space, and further sends fail with `BUFFER_EXHAUSTED`. Default 64 MiB.
+   */
   bufferBytesMax: 67_108_864,
   /**
-   * The time that a record may wait for buffer space, its topic or its partition, and a transaction for its
-   * coordinator, in milliseconds (`max.block.ms`). Default 60,000.
+   * The maximum time that a record waits for buffer space or metadata, and that a transaction waits for its
+   * coordinator, in milliseconds (Kafka: `max.block.ms`). Default 60,000.
    */
   maxBlockMs: 60_000,
   /**
-   * The time from a batch's first record to its acknowledgement, retries included, in milliseconds
-   * (`delivery.timeout.ms`). Default 120,000. After that the records fail with `DELIVERY_TIMEOUT`. A batch
-   * that may have been written (`maybeWritten`) is still sent again while later ones that were sent behind it
-   * wait, so that none of its late requests can cause those to be written twice.
+   * The maximum time from the creation of a batch to its acknowledgement, including retries, in milliseconds
+   * (Kafka: `delivery.timeout.ms`). Its records then fail with `DELIVERY_TIMEOUT`. Default 120,000.
+   *
+   * An expired batch that may have been written (`maybeWritten`) is still retried while later batches are in
+   * flight, which prevents duplicates of those batches.
    */
   deliveryTimeoutMs: 120_000,
-  /** The time that one request may go unanswered, in milliseconds (`request.timeout.ms`). Default 15,000. */
+  /**
+   * The time to wait for the response to one request, in milliseconds (Kafka: `request.timeout.ms`). Default
+   * 15,000.
+   */
   requestTimeoutMs: 15_000,
   /**
-   * The time that a transaction may stay open, in milliseconds (`transaction.timeout.ms`). Default 60,000; the
-   * brokers have a limit. After that they abort it and fence its producer.
+   * The maximum time that a transaction can stay open, in milliseconds (Kafka: `transaction.timeout.ms`). The
+   * coordinator then aborts it and fences the producer. Brokers enforce an upper limit. Default 60,000.
    */
   transactionTimeoutMs: 60_000,
   /**
-   * The number of unanswered requests per node (`max.in.flight.requests.per.connection`). Default and maximum
-   * 5: brokers remember that many batches per partition, so order and idempotence hold.
+   * The maximum number of in-flight Produce requests per node (Kafka:
+   * `max.in.flight.requests.per.connection`). Default and maximum 5, the number of batches per partition that
+   * brokers track for deduplication.
    */
   requestsInFlightMax: 5,
 };
@@ -56,34 +70,45 @@ const PRODUCER_DEFAULTS = {
 /** The numeric options of a producer. */
 export type ProducerLimits = typeof PRODUCER_DEFAULTS;
 
-/** Text and bytes need no serializer. Any other type needs one, which turns it into bytes. */
+/** The key and value serializers. Each is optional for strings and bytes, and required for any other type. */
 type Serializers<K, V> = ([K] extends [TextOrBytes]
   ? { readonly key?: Serializer<K> }
   : { readonly key: Serializer<K> }) &
   ([V] extends [TextOrBytes] ? { readonly value?: Serializer<V> } : { readonly value: Serializer<V> });
 
-/** The options of `client.producer()`. A serializer may be left out only when text or bytes are sent. */
+/** The options of `client.producer()`. Without serializers, keys and values must be strings or bytes. */
 export type ProducerOptions<K = TextOrBytes, V = TextOrBytes> = GeneralOptions &
   Serializers<K, V> & {
-    /** Chooses partitions, instead of the hash of the key and the sticky partitioner: see `Partitioner`. */
+    /**
+     * A custom partitioner (Kafka: `partitioner.class`). By default, records are partitioned by the murmur2
+     * hash of their key, and records without a key use the sticky partitioner.
+     */
     readonly partitioner?: Partitioner<K, V>;
   };
 
 interface GeneralOptions extends Partial<ProducerLimits> {
-  /** Decides when a record counts as sent. Default `all`. */
+  /** The acknowledgement that a write requires (Kafka: `acks`). Default `all`. */
   readonly acks?: Acks;
-  /** Keeps retries from duplicating or reordering records. Needs acks `all`, and is on by default with it. */
+  /**
+   * Prevents retries from duplicating or reordering records (Kafka: `enable.idempotence`). Requires `acks:
+   * 'all'`, and defaults to true with that setting.
+   */
   readonly idempotent?: boolean;
   /**
-   * Makes a producer for transactions. The name stands for one running instance: a new producer with the same
-   * name fences the one before, and aborts what it left open.
+   * Makes the producer transactional (Kafka: `transactional.id`). Each running instance needs its own id: a
+   * new producer with the same id fences the previous one and aborts its open transaction. Requires
+   * `idempotent`. Unset by default.
    */
   readonly transactionalId?: string;
-  /** The compression of batches. Every client and the brokers understand all of these. Default `none`. */
+  /**
+   * The compression codec: `none`, `gzip`, `snappy`, `lz4` or `zstd` (Kafka: `compression.type`). Default
+   * `none`.
+   */
   readonly compression?: CompressionName;
   /**
-   * The level of gzip (1 to 9, default 6) or zstd (1 to 22, default 3): a higher one compresses more, but
-   * takes longer. The others have no levels.
+   * The compression level for gzip (1 to 9, default 6) or zstd (1 to 22, default 3). Higher levels are slower
+   * and compress better (Kafka: `compression.gzip.level`, `compression.zstd.level`). Invalid with other
+   * codecs.
    */
   readonly compressionLevel?: number;
 }
@@ -108,7 +133,7 @@ export function producerSettings(options: ProducerOptions<never, never>): Produc
   }
   const { partitioner, transactionalId = null } = options;
   if (transactionalId !== null && (typeof transactionalId !== 'string' || transactionalId === '')) {
-    const message = `producer: transactionalId must be a text that is not empty, not ${shown(transactionalId)}`;
+    const message = `producer: transactionalId must be a non-empty string, not ${shown(transactionalId)}`;
     throw new ClientError('INVALID_CONFIG', message);
   }
   if (transactionalId !== null && !idempotent) {

@@ -1,4 +1,4 @@
-/** Chooses partitions for records that do not name one: by the key's hash, in turn, or one batch at a time. */
+/** The partitioners for records without an explicit partition: key hash, round-robin and sticky. */
 
 import type { Random } from '../../platform/ports.ts';
 import type { TopicMetadata } from '../cluster/metadata-cache.ts';
@@ -8,25 +8,28 @@ import type { ProducerRecord } from './record.ts';
 const MURMUR2_SEED = 0x9747b28c;
 const MURMUR2_FACTOR = 0x5bd1e995;
 
-/** The facts from which a partitioner decides. */
+/** The argument of a custom partitioner. */
 export interface PartitionerInput<K, V> {
   readonly record: ProducerRecord<K, V>;
-  /** The key as it is written, or null when there is none. */
+  /** The serialized key, or null if the record has none. */
   readonly keyBytes: Uint8Array | null;
-  /** The topic's present number of partitions. */
+  /** The current number of partitions in the topic. */
   readonly partitionCount: number;
-  /** True when the partition has a leader now. A record for a partition without one waits. */
+  /**
+   * Returns true if the partition currently has a leader. Records for a leaderless partition wait for an
+   * election.
+   */
   hasLeader(partition: number): boolean;
 }
 
 /**
- * Chooses a partition, from 0 to `partitionCount` - 1. Undefined leaves the choice to the default: the hash
- * of the key as in Java (murmur2) or, without a key, one partition for a batch's worth of records and then
- * another (KIP-480, KIP-794).
+ * Returns a record's partition, from 0 to `partitionCount` - 1, or undefined to use the default partitioner.
+ * The default hashes the key with murmur2, as the Java client does, and uses sticky partitioning for records
+ * without a key (KIP-480, KIP-794). If the function throws, the send fails with `INVALID_RECORD`.
  */
 export type Partitioner<K, V> = (input: PartitionerInput<K, V>) => number | undefined;
 
-/** Makes a partitioner that takes partitions in turn, whatever the key, and skips those without a leader. */
+/** Creates a round-robin partitioner that ignores keys and skips partitions without a leader. */
 export function roundRobin<K = TextOrBytes, V = TextOrBytes>(): Partitioner<K, V> {
   const turns = new Map<string, number>();
   return ({ record: { topic }, partitionCount, hasLeader }) => {
@@ -72,7 +75,7 @@ export function murmur2(data: Uint8Array): number {
   return h ^ (h >>> 15);
 }
 
-/** The facts besides the topic from which the sticky partition is chosen. */
+/** The producer state that the sticky partitioner needs. */
 export interface StickyView {
   readonly random: Random;
   /** The size of a batch. After this many bytes, another partition is chosen. */
@@ -82,9 +85,9 @@ export interface StickyView {
 }
 
 /**
- * Stays with one partition for a batch's worth of bytes, so that batches fill, and then draws another at
- * random. Short queues make a partition likelier, so a slow broker gets less (KIP-794). Partitions without a
- * leader are left out.
+ * The sticky partitioner. It uses one partition until a batch is full, then picks the next at random.
+ * Partitions with shorter queues are more likely, so slow brokers receive less (KIP-794). Leaderless
+ * partitions are skipped.
  */
 export class StickyPartition {
   #partition = -1;

@@ -1,6 +1,3 @@
-/**
- * Carries the sender's produce requests to the brokers and the answers back, and obtains its producer ids.
- */
 
 import { ERROR_CODE, errorDefinition, errorFor } from '../../protocol/errors.ts';
 import { InitProducerId } from '../../protocol/messages/init-producer-id.ts';
@@ -22,11 +19,10 @@ type Answer = ProduceResponse['responses'][number]['partitionResponses'][number]
 
 interface ProduceExchange {
   readonly request: ProduceRequest;
-  /** The id that each topic had in the request. The name may mean another topic by the time of the answer. */
+  /** The topic ids used in the request, by name. A topic may be recreated before the response arrives. */
   readonly topicIds: ReadonlyMap<string, string>;
 }
 
-/** The listeners and the statistics that learn how requests go. */
 interface Watch {
   readonly events: Emitter<ClientEvents>;
   readonly stats: ProducerStats;
@@ -63,7 +59,7 @@ export class ProduceExchanges {
     this.#onChange = onChange;
   }
 
-  /** Sends one request and tells the sender the outcome. */
+  /** Sends one Produce request and reports the outcome to the core. */
   async carryOut(work: ProduceWork): Promise<void> {
     const { acks, limits } = this.#settings;
     const topicIdOf = (topic: string) => this.#cluster.metadata.topic(topic)?.topicId ?? ZERO_UUID;
@@ -85,7 +81,7 @@ export class ProduceExchanges {
       for (const batch of work.batches) this.#note(batch, error as Error);
       this.#cluster.runtime.logger.info(
         { node: work.nodeId, batches: work.batches.length, err: error },
-        'A produce request failed and is tried again',
+        'A produce request failed and will be retried',
       );
     }
     stats.requestsInFlight--;
@@ -93,7 +89,10 @@ export class ProduceExchanges {
     this.#onChange();
   }
 
-  /** Obtains a producer id, however long that takes. The batches that wait for it have their own deadline. */
+  /**
+   * Requests a producer id, retrying indefinitely. Batches that wait for it expire by their own delivery
+   * timeout.
+   */
   async initialize(): Promise<void> {
     if (this.#initializing) return;
     this.#initializing = true;
@@ -131,7 +130,7 @@ export class ProduceExchanges {
       const { topic, partition, attempts } = batch;
       this.#cluster.runtime.logger.info(
         { topic, partition, attempts, error: name },
-        'A broker refused a record batch',
+        'A broker rejected a record batch',
       );
       this.#note(batch, errorFor(answer.errorCode, answer.errorMessage));
       const { leaderId, leaderEpoch } = answer.currentLeader;
@@ -140,7 +139,7 @@ export class ProduceExchanges {
     }
   }
 
-  /** Counts and announces the split or the retry of a batch that failed. */
+  /** Updates the metrics and emits an event if a failed batch was split or will be retried. */
   #note(batch: ProducerBatch, error: Error): void {
     const { events, stats } = this.#watch;
     const { topic, partition, attempts, count, sizeBytes } = batch;
@@ -160,14 +159,14 @@ export class ProduceExchanges {
 
   #retryAtMs(work: ProduceWork): number {
     const { clock, random } = this.#cluster.runtime;
-    // Only attempts at the same node count. So a new leader that is not quite ready is soon asked again,
-    // however often the one before it failed (KIP-951).
+    // Count only attempts on the same node, so that a new leader does not inherit the old leader's backoff
+    // (KIP-951).
     const attempts = Math.max(...work.batches.map((batch) => batch.attemptsThere));
     return clock.monotonicMs() + backoffMs(this.#cluster.limits, attempts, random);
   }
 }
 
-/** Makes the produce request for some batches. */
+/** Builds the Produce request for a set of batches. */
 function produceExchange(
   work: ProduceWork,
   topicIdOf: (topic: string) => string,
@@ -189,7 +188,10 @@ function produceExchange(
   return { request: { transactionalId, acks, timeoutMs, topicData: [...topics.values()] }, topicIds };
 }
 
-/** Returns one answer for each batch. If the broker left a batch out, it may or may not have been written. */
+/**
+ * Pairs each batch with its partition response. A missing response is treated as a timeout, with unknown
+ * outcome.
+ */
 function answersOf(
   work: ProduceWork,
   { topicIds }: ProduceExchange,
@@ -213,6 +215,6 @@ const missing = (index: number): Answer => ({
   baseOffset: -1,
   logAppendTimeMs: -1,
   logStartOffset: -1,
-  errorMessage: 'no answer for this partition',
+  errorMessage: 'the response omitted this partition',
   currentLeader: { leaderId: -1, leaderEpoch: -1 },
 });

@@ -1,11 +1,9 @@
 /**
- * The producer: it serializes and partitions records and keeps the buffer within its bound; `sender-loop.ts`
- * sends them.
+ * The producer serializes, buffers and partitions records. `sender-loop.ts` sends them.
  *
- * Back-pressure: up to `bufferBytesMax`, a record is taken at once. Beyond that, `send` still returns a
- * promise, and the record waits in line for space, first come first served, for at most `maxBlockMs`. The
- * line is bounded by the same number of bytes, and records beyond that fail with BUFFER_EXHAUSTED. So await
- * each `send` or, to have many under way, await `ready()` before each.
+ * Backpressure: records are accepted immediately up to `bufferBytesMax`. Further records wait for space in a
+ * FIFO queue for at most `maxBlockMs`. The queue has the same size limit, and records beyond it fail with
+ * BUFFER_EXHAUSTED. Applications should await each `send`, or await `ready()` before each one.
  */
 
 import { asError } from '../../platform/as-error.ts';
@@ -32,13 +30,16 @@ import type { ProducerIdentity } from './transaction-core.ts';
 const READY = Promise.resolve();
 
 /**
- * Sends records. `client.producer()` makes one. A single producer serves a whole application, and puts
- * records from all of its parts into common batches.
+ * Writes records to topics. Create one with `client.producer()` and share it across the application, so that
+ * records are batched together.
  *
- *     const producer = client.producer({ value: json<Order>(), compression: 'zstd' });
- *     const { partition, offset } = await producer.send({ topic: 'orders', key: 'ada', value: order });
+ * ```ts
+ * const producer = client.producer({ value: json<Order>(), compression: 'zstd' });
+ * const { partition, offset } = await producer.send({ topic: 'orders', key: 'ada', value: order });
+ * ```
  *
- * It retries by itself, in order and without duplicates, until `deliveryTimeoutMs`.
+ * The producer retries until `deliveryTimeoutMs` expires. It is idempotent by default, so retries neither
+ * reorder nor duplicate records.
  */
 export class Producer<K = TextOrBytes, V = TextOrBytes> {
   readonly #cluster: Cluster;
@@ -91,7 +92,7 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
     ];
   }
 
-  /** Calls `listener` for each such event of this producer, until the returned function is called. */
+  /** Adds a listener for an event of this producer (see `ClientEvents`). Returns a function that removes it. */
   on<N extends 'retry' | 'waiting' | 'deliveryFailed' | 'batchSplit'>(
     name: N,
     listener: (event: ClientEvents[N]) => void,
@@ -99,30 +100,31 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
     return this.#events.on(name, listener);
   }
 
-  /** Returns the metrics of this producer, counted since it was made. */
+  /** Returns a snapshot of this producer's metrics. */
   metrics(): ProducerMetrics {
     return this.#stats.snapshot(this.bufferedBytes);
   }
 
-  /** True once `close` is done. */
+  /** True once `close` has completed. */
   get closed(): boolean {
     return this.#state === 'closed';
   }
 
-  /** The bytes of the records that wait to be sent or acknowledged. */
+  /** The current size of records waiting to be sent or acknowledged, in bytes. */
   get bufferedBytes(): number {
     return this.#buffer.bytes;
   }
 
   /**
-   * Sends a record. Resolves with its place in the log once it is acknowledged as `acks` asks. Rejects with a
-   * `DeliveryError` when that did not happen within `deliveryTimeoutMs`, or cannot happen.
+   * Sends a record, and resolves with its partition and offset once it is acknowledged according to `acks`.
    *
-   * A signal that fires ends the wait with `ABORTED`. A record that is in no batch yet is then left out;
-   * `maybeWritten` of the error is false in that case, and true otherwise.
+   * Aborting `signal` rejects the promise with `ABORTED`. The record is dropped if it is not yet in a batch;
+   * otherwise the error's `maybeWritten` is true.
    *
-   * Other errors are `SERIALIZATION_FAILED`, `BUFFER_EXHAUSTED`, `INVALID_RECORD`, `CLOSED`, and a
-   * `KafkaError` for a topic that is still unknown after `maxBlockMs`.
+   * @throws DeliveryError after a non-retriable broker error or `deliveryTimeoutMs`
+   * @throws ClientError `SERIALIZATION_FAILED`, `BUFFER_EXHAUSTED`, `INVALID_RECORD`, `CLOSED`, or
+   * `TIMED_OUT` if no metadata arrives within `maxBlockMs`
+   * @throws KafkaError if the topic is still unknown after `maxBlockMs`
    */
   send(record: ProducerRecord<K, V>, { signal }: Abortable = {}): Promise<RecordMetadata> {
     const error = recordError(record);
@@ -135,8 +137,10 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
   }
 
   /**
-   * Sends many records with a single promise, which is cheaper than one for each. Rejects with a
-   * `SendManyError` that tells which records failed.
+   * Sends several records with a single promise, which is cheaper than calling `send` for each. Resolves with
+   * their metadata in the same order. The write is not atomic.
+   *
+   * @throws SendManyError if any record fails; its `results` has the outcome of each record
    */
   sendMany(records: readonly ProducerRecord<K, V>[], { signal }: Abortable = {}): Promise<RecordMetadata[]> {
     const listError = recordsError(records);
@@ -153,15 +157,18 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
     return many.promise;
   }
 
-  /** Resolves as soon as the buffer has room. Await it before each `send` to have many records under way. */
+  /**
+   * Resolves when the buffer has free space. For backpressure, await it before each `send` that you do not
+   * await.
+   */
   ready({ signal }: Abortable = {}): Promise<void> {
     if (this.#state !== 'open' || this.#buffer.hasRoom) return READY;
     return abortable(this.#buffer.ready(), signal);
   }
 
   /**
-   * Sends waiting records without lingering. Resolves when every record sent before is acknowledged or has
-   * failed. A signal that fires ends only the wait.
+   * Sends buffered records without waiting for `lingerMs`, and resolves once all previously sent records are
+   * acknowledged or have failed. Aborting `signal` cancels only the wait.
    */
   flush({ signal }: Abortable = {}): Promise<void> {
     return abortable(this.#flush(), signal);
@@ -182,9 +189,9 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
   }
 
   /**
-   * Flushes for at most `timeoutMs` (by default `deliveryTimeoutMs`), then fails the remaining records with
-   * `CLOSED`. Records whose topic or partition does not exist fail at once. A second call waits for the
-   * first.
+   * Flushes and closes the producer. Records still pending after `timeoutMs` fail, with `CLOSED` as the
+   * error's code or cause. Records for a topic or partition that does not exist fail immediately. Repeated
+   * calls return the same promise.
    */
   close(options: { readonly timeoutMs?: number } = {}): Promise<void> {
     this.#closing ??= this.#close(options.timeoutMs ?? this.#settings.limits.deliveryTimeoutMs);
@@ -230,14 +237,14 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
     this.#sender.core.setProducerId(producerId, producerEpoch);
   }
 
-  /** Takes a record as soon as it can be serialized, behind those that were sent before it. */
+  /** Accepts a record once its serializers are ready, preserving the order of `send` calls. */
   #accept(record: ProducerRecord<K, V>, timestamp: number, delivery: Delivery, tag: number): void {
     if (this.#state !== 'open') {
       delivery.failed(tag, closedError('producer'));
       return;
     }
     if (record.expectedEndOffset !== undefined && !this.#settings.idempotent) {
-      // Sent again after a lost answer, it would take itself for somebody else.
+      // Without idempotence, a retry after a lost response would conflict with its own first write.
       const message = 'a record with an expectedEndOffset needs an idempotent producer';
       delivery.failed(tag, new ClientError('INVALID_RECORD', message));
       return;
@@ -250,7 +257,7 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
   #acceptLater(record: ProducerRecord<K, V>, timestamp: number, delivery: Delivery, tag: number): void {
     const before = this.#preparing ?? READY;
     const prepare = async () => {
-      // The application may use the record again once `send` has returned.
+      // Copy the record, because the application may modify it after `send` returns.
       const kept = copied(record);
       await before;
       for (let left = this.#serializer.prepare(kept.topic); left; left = this.#serializer.prepare(kept.topic))
@@ -298,7 +305,7 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
     }
     const accumulator = this.#accumulator;
     const { expectedEndOffset } = source;
-    // A condition holds for the whole batch, so such a record has one of its own.
+    // `expectedEndOffset` applies to a whole batch, so a conditional record gets its own batch.
     const outcome =
       expectedEndOffset === undefined
         ? accumulator.append(topic, partition, record, delivery, tag, bufferBytes)
@@ -314,7 +321,8 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
   }
 
   #takeBack(topic: string): Entry<K, V>[] {
-    // A batch cannot be opened before its codec is loaded, which takes only the producer's first milliseconds.
+    // Batches cannot be decoded until the codec has loaded, which happens within milliseconds of the
+    // producer's creation.
     if (!hasCompressor(this.#settings.compression)) return [];
     return this.#accumulator.takeTopic(topic).flatMap((batch) => entriesOf<K, V>(batch));
   }
@@ -326,7 +334,7 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
       this.#stats.recordsFailed++;
       delivery.failed(tag, error);
     }
-    // The sender must not run now, because this may be called while the line advances.
+    // Only schedule the sender: this may run inside `RecordBuffer.advance`, which is not reentrant.
     this.#sender.wake();
   }
 

@@ -1,4 +1,7 @@
-/** The producer's buffer. The line for room in it is first come, first served, and bounded in bytes and in time. */
+/**
+ * Accounts for the producer's buffer memory. Records wait for space in a FIFO queue with size and time
+ * limits.
+ */
 
 import type { RecordInput } from '../../protocol/record-batch-builder.ts';
 import type { ClientRuntime } from '../cluster/rpc.ts';
@@ -8,29 +11,30 @@ import type { Delivery, ProducerBatch } from './accumulator.ts';
 import type { ProducerLimits } from './options.ts';
 import type { ProducerRecord } from './record.ts';
 
-/** The cost of a record besides its bytes: its promise and its place in the batch. */
+/** The estimated memory overhead of a record: its promise and its bookkeeping in the batch. */
 const RECORD_OVERHEAD_BYTES = 64;
 
 /**
- * A record on its way into the buffer. Most leave at once. As an object literal they would be made among V8's old objects
- * as soon as many had to wait in a row, and each would keep its record from the quick collections of young ones.
+ * A serialized record that is not yet in a batch. Most entries are short-lived. This is a class because V8
+ * would pretenure an object literal once many entries had waited, which would keep their records alive
+ * through minor garbage collections.
  */
 export class Entry<K, V> {
   readonly topic: string;
   /** When this is undefined, the partitioner chooses. */
   readonly partition: number | undefined;
-  /** The record as the application gave it. */
+  /** The record as passed to `send`. */
   source: ProducerRecord<K, V>;
-  /** The record as it is written. */
+  /** The serialized record. */
   record: RecordInput;
-  /** True once `source` and `record` belong to the entry, and no longer to the application: see `keep`. */
+  /** True once `copyRecord` has replaced `source` and `record` with private copies. */
   isKept = false;
   readonly delivery: Delivery;
   readonly tag: number;
   readonly bufferBytes: number;
-  /** Counts all records of this producer, for `flush`. */
+  /** The position of this record among all records of the producer, used by `flush`. */
   readonly number: number;
-  /** The end of its time in line (monotonic), or 0 while it is not in line. */
+  /** The deadline (monotonic) for getting buffer space, or 0 if the record was never queued. */
   waitUntilMs = 0;
 
   constructor(
@@ -75,7 +79,7 @@ export function entriesOf<K, V>(batch: ProducerBatch): Entry<K, V>[] {
 
 /** The parts of the producer that the buffer uses. */
 interface BufferOwner<K, V> {
-  /** Takes a record for which the line has found room. */
+  /** Called when a queued record has been given buffer space. */
   admit(entry: Entry<K, V>): void;
   onExpired(): void;
   /** Returns the reason why the buffer stays full, if one is known. */
@@ -90,7 +94,7 @@ export class RecordBuffer<K, V> {
   readonly #line: Entry<K, V>[] = [];
   readonly #alarm: Alarm;
   #readyWaiters: (() => void)[] = [];
-  /** The bytes of the records that were let in, and those of the records in line. */
+  /** The total sizes of the admitted records and of the records queued for space. */
   #usedBytes = 0;
   #lineBytes = 0;
 
@@ -121,19 +125,22 @@ export class RecordBuffer<K, V> {
     });
   }
 
-  /** The running number of the first record in line, or infinity when the line is empty. */
+  /** The `number` of the first queued record, or infinity if the queue is empty. */
   get firstNumber(): number {
     return this.#line[0]?.number ?? Number.POSITIVE_INFINITY;
   }
 
-  /** Lets a record in and returns true, or else puts it in line. When the line is full, it is refused at once. */
+  /**
+   * Reserves space for a record and returns true. Otherwise queues the record, or fails it if the queue is
+   * full.
+   */
   take(entry: Entry<K, V>): boolean {
     if (this.#line.length === 0 && this.#fits(entry)) {
       this.#usedBytes += entry.bufferBytes;
       return true;
     }
     if (this.#lineBytes + entry.bufferBytes > this.#bytesMax && this.#line.length > 0) {
-      refuse(entry, `${this.#bytesMax} bytes are buffered and as many wait: await ready() before send()`);
+      refuse(entry, `the buffer of ${this.#bytesMax} bytes and its wait queue are full: await ready() before send()`);
       return false;
     }
     keep(entry);
@@ -144,12 +151,12 @@ export class RecordBuffer<K, V> {
     return false;
   }
 
-  /** Frees the bytes of records that were let in. The line waits for `advance`. */
+  /** Frees buffer space. Queued records are not admitted until `advance` is called. */
   release(bufferBytes: number): void {
     this.#usedBytes -= bufferBytes;
   }
 
-  /** Lets in as many records as there is room for. */
+  /** Admits queued records, in order, while they fit. */
   advance(): void {
     let admitted = 0;
     for (const entry of this.#line) {
@@ -167,17 +174,14 @@ export class RecordBuffer<K, V> {
       for (const resolve of this.#readyWaiters.splice(0)) resolve();
   }
 
-  /** Removes the records that wait in line and returns them. */
+  /** Removes and returns all queued records. */
   clear(): Entry<K, V>[] {
     this.#alarm.clear();
     this.#lineBytes = 0;
     return this.#line.splice(0);
   }
 
-  /**
-   * A record larger than the whole buffer is let in alone: a broker, not the buffer, decides what is too
-   * large.
-   */
+  /** An empty buffer admits a record of any size, because the broker enforces the record size limit. */
   #fits({ bufferBytes }: Entry<K, V>): boolean {
     return this.#usedBytes === 0 || this.#usedBytes + bufferBytes <= this.#bytesMax;
   }
@@ -201,8 +205,8 @@ export class RecordBuffer<K, V> {
 }
 
 /**
- * Copies a record that does not go into a batch before `send` returns. From then on the application may reuse
- * its buffers, and only a batch has copies of its own.
+ * Copies a record that cannot be appended to a batch before `send` returns, because the application may then
+ * reuse its buffers.
  */
 export function keep<K, V>(entry: Entry<K, V>): void {
   if (entry.isKept) return;
@@ -229,7 +233,7 @@ function refuse(
   );
 }
 
-/** Returns the bytes that a record takes of the producer's buffer. */
+/** Returns the number of bytes that a record occupies in the producer's buffer. */
 export function bufferBytesOf({ key, value, headers }: RecordInput): number {
   let bytes = RECORD_OVERHEAD_BYTES + (key?.length ?? 0) + (value?.length ?? 0);
   for (const header of headers ?? []) bytes += header.key.length * 3 + (header.value?.length ?? 0);

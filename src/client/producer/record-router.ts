@@ -1,6 +1,6 @@
 /**
- * Brings records to their partitions. A record whose topic or partition is not known yet waits here for at
- * most `maxBlockMs`, and the reason is soon reported. Records for other partitions do not wait for it.
+ * Routes records to partitions. A record whose topic or partition is unknown waits here for at most
+ * `maxBlockMs`, and the delay is reported. It does not block records for other partitions.
  */
 
 import { asError } from '../../platform/as-error.ts';
@@ -19,7 +19,7 @@ import { type Entry, keep } from './record-buffer.ts';
 export interface RouterSink<K, V> {
   append(topic: string, partition: number, entry: Entry<K, V>): void;
   drop(entries: readonly Entry<K, V>[], error: Error): void;
-  /** Takes the records of a topic that are not settled out of their batches. */
+  /** Removes a topic's pending records from their batches, so that they can be repartitioned. */
   takeBack(topic: string): readonly Entry<K, V>[];
   /** Called when a record begins to wait for its topic. */
   prepare(): void;
@@ -29,13 +29,13 @@ export interface RouterSink<K, V> {
   tell(waiting: ClientEvents['waiting']): void;
 }
 
-/** Every node knows a new topic by this time, so one that is still unknown does not exist. */
+/** A new topic reaches every node within this time, so a topic that is still unknown is reported as missing. */
 const MISSING_AFTER_MS = 700;
 
 /** Records that wait for their topic or their partition. */
 interface Wait<K, V> {
   readonly entries: Entry<K, V>[];
-  /** The error, once the cluster has answered that the topic or the partition does not exist. */
+  /** Set once the cluster has reported that the topic or partition does not exist. */
   missing?: Error;
 }
 
@@ -43,11 +43,14 @@ interface Route<K, V> {
   readonly topic: string;
   /** The records that wait for the topic. */
   readonly pending: Wait<K, V>;
-  /** The records that wait for a partition beyond the last one. */
+  /** The records that wait for a partition that is not in the metadata yet. */
   readonly byPartition: Map<number, Wait<K, V>>;
   readonly sticky: StickyPartition;
   readonly view: StickyView;
-  /** The topic for which the records in batches were partitioned. Its id is undefined after a reset of the cluster. */
+  /**
+   * The topic id and partition count used to partition the batched records. The id is cleared after a cluster
+   * restore.
+   */
   layout?: { readonly topicId: string | undefined; readonly partitions: number };
 }
 
@@ -89,8 +92,9 @@ export class RecordRouter<K, V> {
   }
 
   /**
-   * Partitions the unsettled records of a topic again if it was recreated with another number of partitions. They
-   * would otherwise wait for a partition that is gone, or be written to another than later records with their key.
+   * Repartitions a topic's pending records if it was recreated with a different partition count. Otherwise
+   * they could wait for a partition that no longer exists, or land in a different partition than later
+   * records with the same key.
    */
   onMetadata(): void {
     for (const route of this.#routes.values()) {
@@ -110,7 +114,7 @@ export class RecordRouter<K, V> {
       if (route.layout) route.layout = { topicId: undefined, partitions: route.layout.partitions };
   }
 
-  /** Returns the running number of the oldest record that waits here, or infinity when none does. */
+  /** Returns the `number` of the oldest record that is waiting for metadata, or infinity if there is none. */
   oldestRecordNumber(): number {
     let oldest = Number.POSITIVE_INFINITY;
     for (const { entries } of this.#waits()) oldest = Math.min(oldest, entries[0]?.number ?? oldest);
@@ -118,8 +122,8 @@ export class RecordRouter<K, V> {
   }
 
   /**
-   * Prepares for the end of the producer: records may still wait for a topic or partition that may exist, but
-   * not for one that is known to be missing.
+   * Starts closing: fails records whose topic or partition is known not to exist. Other records keep waiting
+   * for metadata.
    */
   close(): void {
     this.#isClosing = true;
@@ -164,10 +168,12 @@ export class RecordRouter<K, V> {
       const pending = { entries: [] };
       route = { topic, pending, byPartition: new Map(), sticky: new StickyPartition(), view };
       this.#routes.set(topic, route);
-      // A logger may send records itself, whose values take the place of this one's in the buffer of the serializer.
+      // Copy the record before logging: a logger may itself produce records and overwrite the serializer's
+      // buffer.
       keep(entry);
       this.#cluster.addInterest(topic);
-      // Only the first record of each topic is checked: the same lines of a program make the later ones.
+      // Check only the first record of each topic for unknown fields, because later ones usually come from
+      // the same code.
       for (const problem of unknownOptions('record', source)) this.#cluster.warnOnce(problem);
     }
     return route;
@@ -185,7 +191,7 @@ export class RecordRouter<K, V> {
     }
   }
 
-  /** Looks for a topic or a partition until the records' time is up, and reports meanwhile why they wait. */
+  /** Waits up to `maxBlockMs` for the metadata of a topic or partition, and periodically reports the delay. */
   async #find(
     wait: Wait<K, V>,
     at: Pick<ClientEvents['waiting'], 'topic' | 'partition'>,
@@ -203,9 +209,9 @@ export class RecordRouter<K, V> {
       } catch (thrown) {
         const error = expected(thrown);
         if (wait.entries.length === 0 || untilMs === deadlineMs || !isRetriable(error)) throw error;
-        // If no node answers, the topic or the partition may exist.
+        // A timeout does not show that the topic or partition is missing.
         if (error.code !== 'TIMED_OUT') wait.missing = error;
-        // A silence as short as the first one may be that of a program that was busy itself.
+        // Do not report the first, short timeout, which a busy application can cause by itself.
         else if (patienceMs === MISSING_AFTER_MS) continue;
         const waitedMs = Math.round(clock.monotonicMs() - sinceMs);
         this.#sink.tell({ ...at, records: wait.entries.length, waitedMs, error });
@@ -227,9 +233,9 @@ export class RecordRouter<K, V> {
     if (!Number.isInteger(partition) || partition < 0)
       this.#sink.drop(
         [entry],
-        new ClientError('INVALID_RECORD', `partition: ${shown(partition)} is not the number of one`),
+        new ClientError('INVALID_RECORD', `partition must be a non-negative integer, not ${shown(partition)}`),
       );
-    // The record goes behind those that still wait, because records of one partition keep their order.
+    // Queue the record after any that are already waiting for this partition, to preserve their order.
     else if (route.byPartition.has(partition) || topic.partitions[partition] === undefined)
       this.#await(route, partition, entry);
     else this.#sink.append(topic.name, partition, entry);

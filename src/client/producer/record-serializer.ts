@@ -1,4 +1,4 @@
-/** Turns what an application gave to `send` into the record to write, or says what to give instead. */
+/** Validates and serializes the records passed to `send`. */
 
 import type { RecordHeader, RecordInput } from '../../protocol/record-batch-builder.ts';
 import { ClientError } from '../errors.ts';
@@ -10,11 +10,11 @@ import type { HeadersInput, ProducerRecord } from './record.ts';
 const NO_HEADERS: readonly RecordHeader[] = [];
 const SHAPE = '{ topic, key, value }';
 
-/** Returns the reason why a record cannot be written, whatever its serializers do, or undefined. */
+/** Validates the shape of a record. Returns an `INVALID_RECORD` error, or undefined if the record is valid. */
 export function recordError(record: unknown): ClientError | undefined {
   if (typeof record !== 'object' || record === null)
-    return invalid(`a record is an object, ${SHAPE}, not ${String(record)}`);
-  if (Array.isArray(record)) return invalid('send takes one record: write sendMany for a list');
+    return invalid(`a record must be an object, ${SHAPE}, not ${String(record)}`);
+  if (Array.isArray(record)) return invalid('send expects one record: use sendMany for an array');
   const { topic, value, partition, expectedEndOffset } = record as Partial<ProducerRecord<unknown, unknown>>;
   if (typeof topic !== 'string' || topic === '')
     return invalid(`a record needs the name of its topic, ${SHAPE}, not ${String(topic)}`);
@@ -22,7 +22,7 @@ export function recordError(record: unknown): ClientError | undefined {
     if (!Number.isSafeInteger(expectedEndOffset) || expectedEndOffset < 0)
       return invalid(`expectedEndOffset: ${shown(expectedEndOffset)} is not an offset`);
     if (partition === undefined)
-      return invalid('a record with an expectedEndOffset names its partition: each has offsets of its own');
+      return invalid('a record with an expectedEndOffset must specify its partition');
   }
   if (value !== undefined) return undefined;
   if ('messages' in record)
@@ -34,7 +34,7 @@ export function recordError(record: unknown): ClientError | undefined {
 
 /** Returns an error when `records` is not a list. */
 export function recordsError(records: unknown): ClientError | undefined {
-  return Array.isArray(records) ? undefined : invalid(`sendMany takes a list of records, [${SHAPE}, ...]`);
+  return Array.isArray(records) ? undefined : invalid(`sendMany expects an array of records, [${SHAPE}, ...]`);
 }
 
 const invalid = (message: string) => new ClientError('INVALID_RECORD', message);
@@ -53,20 +53,25 @@ export class RecordSerializer<K, V> {
     // The casts are safe: the options may only lack a serializer where text or bytes are sent.
     this.#key = key ?? (textOrBytes as Serializer<unknown> as Serializer<K>);
     this.#value = value ?? (textOrBytes as Serializer<unknown> as Serializer<V>);
-    // A partitioner may send other records, before the bytes of this one are in a batch.
+    // Do not reuse the buffer with a custom partitioner, which could call `send` before this record is copied
+    // into a batch.
     const reuse = partitioner === undefined ? reusing.get(this.#value.serialize) : undefined;
     this.#valueWriter = reuse === undefined ? this.#value : { serialize: reuse() };
   }
 
-  /** Undefined when a record for this topic can be serialized at once. */
+  /**
+   * Returns a promise to await before serializing records for this topic, or undefined if the serializers are
+   * ready.
+   */
   prepare(topic: string): Promise<unknown> | undefined {
     const preparing = this.#key.prepare?.(topic) ?? this.#value.prepare?.(topic);
-    preparing?.catch(() => {}); // the record that needs it asks once more, and tells why it failed
+    preparing?.catch(() => {}); // The record that needs the result retries and reports the error.
     return preparing;
   }
 
   /**
-   * The bytes belong to the application or its serializers, which may reuse them once `send` has returned.
+   * Serializes a record. The application or its serializers may reuse the returned buffers after `send`
+   * returns.
    */
   serialize({ topic, key, value, headers }: ProducerRecord<K, V>, timestamp: number): RecordInput {
     if (!Number.isSafeInteger(timestamp) || timestamp < 0)
@@ -99,19 +104,20 @@ function overlap(a: Uint8Array | null, b: Uint8Array | null): boolean {
   return a.byteOffset < b.byteOffset + b.length && b.byteOffset < a.byteOffset + a.length;
 }
 
-/** Returns what a serializer made, if that is bytes. */
+/** Checks that a serializer returned a `Uint8Array`. */
 function bytesOf(what: string, serialized: Uint8Array): Uint8Array {
-  // Test runners that isolate files give each its own classes, so a tag decides, which takes longer to read.
+  // Fall back to the slower tag check, because `instanceof` fails in test runners that give each file its own
+  // realm.
   if (serialized instanceof Uint8Array || tagOf(serialized) === '[object Uint8Array]') return serialized;
   throw new TypeError(
-    `${what}: ${tagOf(serialized)} is not bytes (a Uint8Array); serializers such as string and json() make them`,
+    `${what}: ${tagOf(serialized)} is not bytes (a Uint8Array); use a serializer such as string or json()`,
   );
 }
 
-/** Text becomes UTF-8. A header without a value is written without one. */
+/** Normalizes headers. Strings are encoded as UTF-8, and an undefined value becomes null. */
 function headersOf(input: HeadersInput): RecordHeader[] {
   if (typeof input !== 'object' || input === null)
-    throw new TypeError(`headers are an object, a list or a Map, not ${String(input)}`);
+    throw new TypeError(`headers must be an object, an array or a Map, not ${String(input)}`);
   return Array.from(Symbol.iterator in input ? input : Object.entries(input), (header) => {
     const [key, value] = 'key' in header ? [header.key, header.value] : header;
     if (typeof key !== 'string') throw new TypeError('a header has no name');
@@ -120,7 +126,7 @@ function headersOf(input: HeadersInput): RecordHeader[] {
   });
 }
 
-/** Copies lists, plain objects and bytes, at any depth. Instances of other classes stay what they are. */
+/** Deep-copies arrays, plain objects and byte arrays. Instances of other classes are not copied. */
 export function copied<T>(value: T): T {
   if (Array.isArray(value)) return value.map(copied) as T;
   if (value instanceof Uint8Array) return new Uint8Array(value) as T;

@@ -1,11 +1,11 @@
 /** The record that `send` takes, and the metadata that it returns. */
 
-/** Text is written as UTF-8; a header that has no value is written without one. */
+/** A header value. Strings are encoded as UTF-8, and undefined is written as null. */
 type HeaderValue = Uint8Array | string | null | undefined;
 
 /**
- * Headers as an object or as an iterable: a list, where keys may repeat, a `Map`, or the `Headers` of a
- * request. Each item is `{ key, value }` or `[key, value]`.
+ * Record headers, as a plain object or as an iterable such as an array, a `Map` or a Fetch API `Headers`.
+ * Each item is `{ key, value }` or `[key, value]`. Keys may repeat in an array.
  */
 export type HeadersInput =
   | Iterable<
@@ -16,30 +16,30 @@ export type HeadersInput =
 /** A record to send. */
 export interface ProducerRecord<K, V> {
   readonly topic: string;
-  /** Its hash chooses the partition. Without a key (or with null), the sticky partitioner does. */
+  /** The key, whose hash selects the partition. If it is omitted or null, the sticky partitioner is used. */
   readonly key?: K | null;
-  /** Null writes a tombstone. A record whose value is undefined is refused. */
+  /** The value, or null for a tombstone. An undefined value is rejected with `INVALID_RECORD`. */
   readonly value: V | null;
-  /** Overrides the partitioner. */
+  /** The partition to write to. By default the partitioner chooses it. */
   readonly partition?: number;
   /**
-   * The record is only written if it gets this offset; else its delivery fails with `END_OFFSET_CHANGED`, since
-   * somebody else was first. Needs `partition`, and an idempotent producer.
+   * Makes the write conditional: it succeeds only if the partition's log end offset equals this value, and
+   * otherwise fails with `END_OFFSET_CHANGED`. Requires `partition` and an idempotent producer.
    */
   readonly expectedEndOffset?: number;
-  /** Milliseconds since the epoch. Defaults to the time of `send`. */
+  /** The timestamp, in milliseconds since the epoch. Defaults to the time of the `send` call. */
   readonly timestamp?: number;
-  /** Additional data for the consumers of the record, beside key and value. None by default. */
+  /** The record headers. None by default. */
   readonly headers?: HeadersInput;
 }
 
-/** The place in the log where a record was written. */
+/** The result of a successful `send`. */
 export interface RecordMetadata {
   readonly topic: string;
   readonly partition: number;
   /**
-   * -1 when unknown: always with acks 0, otherwise only when a retried batch turns out to be in the log and
-   * the broker no longer knows where.
+   * The record's offset, or -1 if unknown. It is unknown with `acks: 0`, and when a retried batch had already
+   * been written but the broker no longer has its offset cached.
    */
   readonly offset: number;
   /**

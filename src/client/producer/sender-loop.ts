@@ -1,6 +1,7 @@
 /**
- * The shell around `sender.ts`, as the sender thread is in Kafka's Java producer: whenever something has
- * changed, it lets the core plan, has the requests sent, and tells senders of records what became of them.
+ * Performs the I/O for `sender.ts`, like the sender thread of Kafka's Java producer. It obtains producer ids,
+ * sends the Produce requests that the core plans, passes the responses back, and settles the records'
+ * promises.
  */
 
 import { asError } from '../../platform/as-error.ts';
@@ -69,7 +70,8 @@ export class SenderLoop {
   }
 
   /**
-   * Plans later, and once for all records appended in one go: they are sent together even without lingering.
+   * Schedules the loop in a microtask, so that records appended synchronously are batched even with
+   * `lingerMs: 0`.
    */
   wake(): void {
     if (this.#isScheduled) return;
@@ -80,7 +82,7 @@ export class SenderLoop {
     });
   }
 
-  /** Asks for the producer id that a record will need, while its topic is still being looked for. */
+  /** Requests the producer id early, in parallel with the first metadata lookup. */
   prepare(): void {
     if (this.core.lacksProducerId) void this.#exchanges.initialize();
   }
@@ -90,7 +92,7 @@ export class SenderLoop {
     this.wake();
   }
 
-  /** Settles the promises of the records whose fate is known. */
+  /** Settles the promises of acknowledged and failed records, and frees their buffer space. */
   settle(): void {
     const nowMs = this.#cluster.runtime.clock.monotonicMs();
     for (const settled of this.core.takeSettled()) {
@@ -125,7 +127,7 @@ export class SenderLoop {
     this.settle();
   }
 
-  /** Loads the codec. Nothing is sealed, and so nothing is sent, before it is there. */
+  /** Loads the compression codec. No batch is sealed or sent until it has loaded. */
   async #loadCodec(compression: number): Promise<void> {
     this.#codecState = 'loading';
     try {

@@ -1,4 +1,4 @@
-/** The input and the output of the sender's core, and the groups of broker errors that it tells apart. */
+/** The input and output types of `SenderCore`, and its classification of broker errors. */
 
 import type { ErrorName } from '../../protocol/errors.ts';
 import type { DeliveryError } from '../errors.ts';
@@ -9,12 +9,13 @@ export interface SenderLimits {
   readonly lingerMs: number;
   readonly requestBytesMax: number;
   /**
-   * Limits unanswered requests per node, and unsettled batches per partition: brokers remember five (KIP-98).
+   * Limits in-flight requests per node and in-flight batches per partition. Brokers deduplicate the last five
+   * (KIP-98).
    */
   readonly requestsInFlightMax: number;
   readonly deliveryTimeoutMs: number;
   readonly idempotent: boolean;
-  /** The epoch belongs to a transaction, and is the same in all partitions. */
+  /** If true, the transaction coordinator assigns one producer epoch for all partitions. */
   readonly transactional?: boolean;
   readonly format?: BatchFormat;
 }
@@ -38,7 +39,7 @@ export interface SendPlan {
   /** Some partition has no known leader, or one that cannot be reached. */
   readonly needsMetadata: boolean;
   readonly needsProducerId: boolean;
-  /** The time to plan again if nothing happens before (monotonic); infinite when nothing is waited for. */
+  /** The time (monotonic) of the next linger, backoff or delivery deadline, or infinity if there is none. */
   readonly wakeAtMs: number;
 }
 
@@ -57,16 +58,16 @@ export interface BatchAnswer {
   readonly logAppendTimeMs: number;
 }
 
-/** With these errors a broker says that it cannot place a batch's sequence number. */
+/** Errors that mean that a batch's sequence number or epoch does not match the broker's producer state. */
 export const SEQUENCE_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
   'OUT_OF_ORDER_SEQUENCE_NUMBER',
   'UNKNOWN_PRODUCER_ID',
   'INVALID_PRODUCER_EPOCH',
 ]);
-/** Refusals after which the batch may be in the log nevertheless. */
+/** Errors after which the batch may nevertheless be in the log. */
 export const MAYBE_WRITTEN: ReadonlySet<ErrorName> = new Set<ErrorName>([
-  // A leader that is replaced also answers this for batches that wait for replicas. They are in its log, and
-  // often in the new leader's.
+  // A deposed leader also returns this error for batches that were awaiting replication. They are in its log,
+  // and often in the new leader's log too.
   'NOT_LEADER_OR_FOLLOWER',
   'REQUEST_TIMED_OUT',
   'NETWORK_EXCEPTION',
@@ -74,7 +75,7 @@ export const MAYBE_WRITTEN: ReadonlySet<ErrorName> = new Set<ErrorName>([
   'UNKNOWN_SERVER_ERROR',
 ]);
 
-/** Refusals of a batch because of its size. Its records may be accepted in smaller batches. */
+/** Errors that mean that a batch is too large. Its records may be accepted in smaller batches. */
 export const TOO_LARGE: ReadonlySet<ErrorName> = new Set<ErrorName>([
   'MESSAGE_TOO_LARGE',
   'RECORD_LIST_TOO_LARGE',

@@ -1,30 +1,29 @@
 /**
- * Decides which batches go into which produce request, and what their answers mean. Pure:
- * `produce-exchanges.ts` carries the requests out.
+ * Decides which batches go into each Produce request and handles the responses. It does no I/O;
+ * `sender-loop.ts` sends the requests. A batch is "settled" once it is acknowledged or has failed.
  *
- * Four rules write the records of a partition exactly once and in order (KIP-98, KIP-360):
- * 1. A batch gets its sequence number when it is first sent, and keeps it. After a failure, the batches in
- *    flight are sent again in the order of their numbers, once no later one is unanswered, and before
- *    anything new. The broker remembers a producer's last five batches, and answers a repeated one with its
- *    original offset. So no batch is sent more than four ahead of the oldest unsettled one, even when those
- *    between are settled.
- * 2. OUT_OF_ORDER_SEQUENCE_NUMBER for a batch behind an unsettled one only means that the earlier was not
- *    written.
- * 3. For the first batch in line, it means that the sequence has a hole: an earlier batch failed for good, or
- *    the log lost its end. Then neither this batch nor any behind it is in the log, so the partition begins a
- *    new producer epoch at sequence 0 and sends them again. (Each partition has its own epoch here, because
- *    without transactions nothing links the epochs of different partitions.) But a leader that was replaced
- *    and does not know it gives the same answer for batches that its successor has, and under a new epoch
- *    those would be written twice. So while a batch in flight may have been written, a node is believed only
- *    if it repeats this answer for longer than such a leader goes on serving.
- * 4. A batch whose time is up keeps its place if it may have been written, and is sent again for the sake of
- *    those that were sent behind it. Without it there would be a hole, which one of its late requests could
- *    still fill. Late requests of the batches behind it would then be written in the old epoch, and the same
- *    batches again in the new one. A batch that was never sent does not need that place: once the time of all
- *    in flight is up, it begins a new epoch, which also shuts out their late requests.
+ * Four rules ensure that a partition's records are written exactly once and in order (KIP-98, KIP-360):
  *
- * Within a transaction, only its coordinator raises the epoch (KIP-890). A batch that would need a new one fails
- * instead, and its transaction is aborted: that shuts out late requests too.
+ * 1. A batch keeps the sequence number of its first attempt. After a failure, the producer waits for the
+ * responses to later batches, then retries in sequence order before sending anything new. The broker
+ * deduplicates only the last five batches, so no batch is sent more than four ahead of the oldest unsettled
+ * one.
+ *
+ * 2. If an earlier batch is unsettled, OUT_OF_ORDER_SEQUENCE_NUMBER only means that it was not written yet.
+ *
+ * 3. For the oldest batch, that error means a sequence gap: an earlier batch failed permanently or the log
+ * was truncated. No in-flight batch is then in the log, so the producer bumps the epoch and resends them from
+ * sequence 0. Outside transactions, each partition has its own epoch. However, a stale leader returns the
+ * same error for batches that its successor has, and a new epoch would duplicate them. If any batch may have
+ * been written, the error is therefore trusted only after it has persisted longer than a stale leader can.
+ *
+ * 4. An expired batch that may have been written is still retried while later batches are in flight. Dropping
+ * it would leave a gap that a delayed request could fill, and the later batches could then be written in both
+ * the old and the new epoch. Once all in-flight batches have expired, the next batch bumps the epoch, which
+ * fences their delayed requests.
+ *
+ * In a transaction, only the coordinator bumps the epoch (KIP-890). A batch that would need a new epoch fails
+ * instead, and aborting the transaction fences delayed requests.
  */
 
 import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
@@ -46,25 +45,28 @@ import {
 import { Sequences } from './sequences.ts';
 
 /**
- * A node that gives the answer of rule 3 this many times is believed. With the pauses between them, these
- * attempts take longer than a broker that hears no controller goes on serving (its session and two election
- * timeouts, 3.8 s by default).
+ * The number of attempts on one node after which its sequence error is trusted (rule 3). With backoff, they
+ * take longer than a broker keeps serving without a controller: its session timeout plus two election
+ * timeouts, 3.8 s by default.
  */
 const ATTEMPTS_OF_A_LEADER = 14;
 
 export class SenderCore {
   readonly #limits: SenderLimits;
-  /** Takes the records that are to be sent. */
+  /** Holds the pending batches of each partition. */
   readonly accumulator: Accumulator;
   readonly #inFlightByNode = new Map<number, number>();
-  /** Lowered when a node refuses a request as too large. */
+  /** The current request size limit. It is halved when a node rejects a request as too large. */
   #requestBytesMax: number;
   #settled: Settled[] = [];
   #nextRequestId = 1;
   #rotation = 0;
-  /** Records up to this running number are sent without lingering. */
+  /** Records up to this record number are being flushed and ignore `lingerMs`. */
   #flushUpTo = -1;
-  /** Partitions begin new epochs by themselves (rules 3 and 4). */
+  /**
+   * True if the producer bumps epochs locally (rules 3 and 4), as it does when idempotent but not
+   * transactional.
+   */
   readonly #raisesEpochs: boolean;
   readonly #sequences: Sequences;
 
@@ -80,7 +82,7 @@ export class SenderCore {
     this.#flushUpTo = Math.max(this.#flushUpTo, recordNumber);
   }
 
-  /** Returns the running number of the oldest record that is not settled, or infinity when there is none. */
+  /** Returns the record number of the oldest pending record, or infinity if there is none. */
   oldestRecordNumber(): number {
     let oldest = Number.POSITIVE_INFINITY;
     for (const queue of this.accumulator.active) {
@@ -89,7 +91,7 @@ export class SenderCore {
     return oldest;
   }
 
-  /** True when records of a partition that had none before would wait for a producer id. */
+  /** True if the producer must send InitProducerId before it can write to a new partition. */
   get lacksProducerId(): boolean {
     return this.#raisesEpochs && !this.#sequences.hasProducerId;
   }
@@ -99,8 +101,8 @@ export class SenderCore {
   }
 
   /**
-   * Starts over under a new producer id, because a restored or replaced cluster may give the old one to another
-   * producer. Batches in flight are numbered again: if they were written, it was to a log that is gone.
+   * Discards the producer id, which a restored or replaced cluster may assign to another producer. In-flight
+   * batches get new sequence numbers, because any earlier write went to a log that no longer exists.
    */
   onClusterReset(): void {
     this.#sequences.forgetProducerId();
@@ -110,7 +112,7 @@ export class SenderCore {
     }
   }
 
-  /** No node gives this producer an id: the batches that wait for one keep the error as their reason. */
+  /** Records an InitProducerId failure as the cause of the delay for batches that wait for a producer id. */
   onNoProducerId(error: Error): void {
     for (const { producerId, oldest } of this.accumulator.active)
       if (producerId < 0 && oldest !== undefined) oldest.lastError = error;
@@ -123,7 +125,7 @@ export class SenderCore {
     return settled;
   }
 
-  /** Takes as many batches as may be sent now, in requests that combine all partitions led by one node. */
+  /** Plans the requests to send now, grouping the ready batches by leader. */
   plan(leaders: LeaderView, nowMs: number): SendPlan {
     const byNode = new Map<number, PartitionQueue[]>();
     let wakeAtMs = Number.POSITIVE_INFINITY;
@@ -142,7 +144,7 @@ export class SenderCore {
         needsMetadata = true;
       } else if (queue.blockedNode === nodeId && nowMs < queue.blockedUntilMs) {
         wakeAtMs = Math.min(wakeAtMs, queue.blockedUntilMs);
-        // The backoff spares only this node. Meanwhile others are asked, again and again, who leads instead.
+        // The backoff applies only to this node, so keep refreshing metadata to find a new leader.
         if (queue.seeksLeader) needsMetadata = true;
       } else if (this.#limits.idempotent && !this.#sequences.canNumber(queue)) {
         needsProducerId = true;
@@ -156,7 +158,7 @@ export class SenderCore {
     return { requests, needsMetadata, needsProducerId, wakeAtMs };
   }
 
-  /** Handles the answer about one batch. It is ignored when the batch was settled or sent again meanwhile. */
+  /** Handles the response for one batch, unless the batch has been settled or resent in the meantime. */
   onResponse(work: ProduceWork, batch: ProducerBatch, answer: BatchAnswer, retryAtMs: number): void {
     if (batch.state !== 'sent' || batch.requestId !== work.requestId) return;
     const { errorCode } = answer;
@@ -164,7 +166,7 @@ export class SenderCore {
       const offset = errorCode === ERROR_CODE.NONE ? answer.baseOffset : -1;
       const queue = this.accumulator.queue(batch.topic, batch.partition);
       queue.ackedOrdinal = Math.max(queue.ackedOrdinal, batch.ordinal);
-      // The node takes records again, so the batches behind this one need not wait for its backoff.
+      // The node accepts writes again, so cancel the backoff for the following batches.
       if (queue.blockedNode === work.nodeId) queue.blockedUntilMs = 0;
       this.#settle(batch, offset, answer.logAppendTimeMs, undefined);
     } else {
@@ -172,7 +174,7 @@ export class SenderCore {
     }
   }
 
-  /** Handles the failure of a whole request: no connection, no answer, or too many batches at once. */
+  /** Handles the failure of a whole request: a connection error, a timeout or an oversized request. */
   onRequestFailed(work: ProduceWork, error: Error, retryAtMs: number): void {
     const isTooMany = work.batches.length > 1 && (error as KafkaError).code === 'MESSAGE_TOO_LARGE';
     if (isTooMany) this.#requestBytesMax /= 2;
@@ -191,8 +193,8 @@ export class SenderCore {
   }
 
   /**
-   * Sends batches again at once when another node leads now and the old leader has not answered. Their
-   * sequence numbers keep them from being written twice. Without these, it is better to wait for the answer.
+   * Retries in-flight batches immediately after a leader change, without waiting for the old leader's
+   * response. Only an idempotent producer can do this without risking duplicates.
    */
   onLeadersChanged(leaders: LeaderView): void {
     if (!this.#limits.idempotent) return;
@@ -221,7 +223,7 @@ export class SenderCore {
     for (; inFlight < requestsInFlightMax; inFlight++) {
       const batches: ProducerBatch[] = [];
       let requestBytes = 0;
-      // Another partition comes first each time, so that a full request starves none.
+      // Rotate the starting partition, so that the request size limit starves none of them.
       this.#rotation++;
       for (let i = 0; i < queues.length; i++) {
         const queue = queues[(i + this.#rotation) % queues.length] as PartitionQueue;
@@ -250,7 +252,7 @@ export class SenderCore {
     if (queue.mustBumpEpoch)
       return this.#bumpEpoch(queue) ? this.#nextBatch(queue, nodeId, nowMs) : undefined;
     if (retry !== undefined) {
-      // The split of a batch may have made one more than brokers remember.
+      // Splitting a batch may have put more batches in flight than the broker can deduplicate.
       const isTooFar =
         this.#limits.idempotent &&
         inFlight[0] !== undefined &&
@@ -289,8 +291,8 @@ export class SenderCore {
   }
 
   /**
-   * Begins a new producer epoch (rule 3 above) when nothing of the partition is unanswered. Returns false
-   * when a new producer id is needed first.
+   * Bumps the partition's producer epoch and renumbers its batches (rule 3). No request for the partition may
+   * be in flight. Returns false if a new producer id is needed first.
    */
   #bumpEpoch(queue: PartitionQueue): boolean {
     if (!this.#sequences.beginEpoch(queue)) return false;
@@ -309,13 +311,13 @@ export class SenderCore {
     batch.state = 'retry';
     if (this.#limits.idempotent && code !== undefined && SEQUENCE_ERRORS.has(code)) {
       if (queue.inFlight[0] !== batch || !batch.sentAsFirst) {
-        // The earlier batch may have been written by now, so this one is sent again at once. But the earlier
-        // one may also take as long as a request may, so after the third refusal there is a pause.
+        // Retry immediately, because the earlier batch may have been written by now. Back off from the third
+        // rejection on, because the earlier batch may take a full request timeout.
         if (batch.attemptsThere > 2) this.#block(queue, batch, retryAtMs, false);
         return;
       }
       if (batch.ordinal < queue.ackedOrdinal) {
-        // A later batch was acknowledged, so this one is in the log, although the broker has forgotten where.
+        // A later batch was acknowledged, so this one is in the log, although its offset is unknown.
         this.#settle(batch, -1, -1, undefined);
         return;
       }
@@ -331,7 +333,7 @@ export class SenderCore {
         return;
       }
       queue.mustBumpEpoch = true;
-      // The first new epoch needs no pause. A broker that refuses every epoch must not be asked without one.
+      // Retry immediately at first, but back off if the broker keeps rejecting new epochs.
       this.#block(queue, batch, batch.attempts > 2 ? retryAtMs : 0, false);
     } else if (isRetriable(error)) {
       this.#block(
@@ -348,7 +350,7 @@ export class SenderCore {
     }
   }
 
-  /** Halves a batch that is too large for the topic. The halves take its place and its numbers (KIP-126). */
+  /** Replaces an oversized batch with two halves that reuse its sequence numbers (KIP-126). */
   #split(queue: PartitionQueue, batch: ProducerBatch): void {
     const halves = halvesOf(batch, this.#limits.format);
     if (this.#limits.idempotent) this.#sequences.numberHalves(queue, batch, halves);
@@ -366,8 +368,8 @@ export class SenderCore {
     const { deliveryTimeoutMs } = this.#limits;
     while (true) {
       const { oldest } = queue;
-      // This must be the same sum as in the deadline. A difference may round to just before it, and the
-      // wake-up would repeat for ever.
+      // Use the same expression as `plan` does for the wake-up time. A subtraction could round differently,
+      // and the timer would then fire in an endless loop.
       if (oldest === undefined || nowMs < oldest.createdAtMs + deliveryTimeoutMs) break;
       const refusal = rejectionOf(oldest, leaders, nowMs);
       const reason = `not acknowledged within ${deliveryTimeoutMs} ms${refusal ? `: ${refusal.message}` : ''}`;
@@ -379,10 +381,7 @@ export class SenderCore {
     }
   }
 
-  /**
-   * Returns the time at which the next waiting batch has lingered enough. Infinite when there is no such
-   * batch, or when it is ready but waits for something else.
-   */
+  /** Returns the time at which the next unsent batch stops lingering, or infinity if no batch is lingering. */
   #lingerEndOf(queue: PartitionQueue, nowMs: number): number {
     const batch = queue.waiting[0];
     if (batch === undefined || this.#isReady(batch, nowMs)) return Number.POSITIVE_INFINITY;
@@ -390,7 +389,7 @@ export class SenderCore {
   }
 
   #fail(batch: ProducerBatch, code: ClientErrorCode, reason: string, cause: unknown): void {
-    // A batch that is still unanswered may yet be written.
+    // A batch that is still awaiting its response may yet be written.
     const maybeWritten = batch.maybeWritten || batch.state === 'sent';
     const { topic, partition } = batch;
     const error = new DeliveryError(code, `${topic}-${partition}: ${reason}`, {

@@ -1,4 +1,3 @@
-/** Numbers the batches of a producer, so that brokers write each of them once and in order (KIP-98). */
 
 import type { PartitionQueue, ProducerBatch } from './accumulator.ts';
 
@@ -8,7 +7,7 @@ const SEQUENCES = 0x8000_0000;
 const PRODUCER_EPOCH_MAX = 0x7fff;
 
 export class Sequences {
-  /** The epoch belongs to a transaction. Otherwise partitions begin new ones by themselves. */
+  /** True if all partitions use the transaction's epoch. Otherwise each partition bumps its own. */
   readonly #isEpochShared: boolean;
   #producerId = -1;
   #producerEpoch = -1;
@@ -22,7 +21,7 @@ export class Sequences {
     this.#producerEpoch = producerEpoch;
   }
 
-  /** A transaction's id is replaced by its coordinator, before the next transaction begins. */
+  /** Discards the producer id. A transactional producer keeps it until the coordinator assigns a new one. */
   forgetProducerId(): void {
     if (!this.#isEpochShared) this.#producerId = -1;
   }
@@ -64,7 +63,10 @@ export class Sequences {
     return true;
   }
 
-  /** Gives the halves of a batch in flight its place and its numbers. */
+  /**
+   * Divides the sequence numbers of a split batch between its halves, and shifts the ordinals of later
+   * batches.
+   */
   numberHalves(queue: PartitionQueue, batch: ProducerBatch, [first, second]: BatchHalves): void {
     const { inFlight, producerId, producerEpoch } = queue;
     for (const later of inFlight.slice(inFlight.indexOf(batch) + 1)) later.ordinal++;

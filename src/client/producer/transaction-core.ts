@@ -1,23 +1,23 @@
 /**
- * Decides what a transactional producer may do next, and what the answers of its coordinator mean (KIP-98, in
- * the second version of KIP-890). Pure: `transactional-producer.ts` carries the steps out.
+ * The state machine of a transactional producer (KIP-98, with transaction version 2 of KIP-890). It does no
+ * I/O; `transactional-producer.ts` executes its steps.
  */
 
 import { type ErrorName, KafkaError } from '../../protocol/errors.ts';
 import { ClientError, isRetriable } from '../errors.ts';
 
-/** A producer as its record batches name it. Each transaction has its own epoch. */
+/** The producer id and epoch written to record batches. Each transaction has its own epoch. */
 export interface ProducerIdentity {
   readonly producerId: number;
   readonly producerEpoch: number;
 }
 
-/** The next thing to carry out for the call that is under way. */
+/** The next action needed to complete a `begin`, `commit` or `abort` call. */
 export type TransactionStep = 'initialize' | 'flush' | 'commit' | 'abort';
 
 /**
- * `failed`: it can only be aborted. `commitUnknown` and `abortUnknown`: the coordinator did not answer in time, so
- * only a repeated request tells the outcome. `fenced`: another producer took over, for good.
+ * The transaction state. In `failed`, the transaction can only be aborted. In `commitUnknown` and
+ * `abortUnknown`, EndTxn timed out and must be repeated to learn the outcome. `fenced` is permanent.
  */
 type Phase =
   | 'idle'
@@ -41,7 +41,7 @@ const LEGAL = {
 /** The calls that lead to another phase. */
 const CALLS = ['begin', 'commit', 'abort'] as const;
 
-/** By these a broker says that another producer has this one's place. */
+/** Errors that mean that this producer has been fenced. */
 const FENCED: ReadonlySet<ErrorName> = new Set<ErrorName>([
   'PRODUCER_FENCED',
   'INVALID_PRODUCER_EPOCH',
@@ -52,10 +52,10 @@ export class TransactionCore {
   readonly #transactionalId: string;
   #phase: Phase = 'idle';
   #producer: ProducerIdentity | undefined;
-  /** Records or offsets were sent, so there is something for the coordinator to end. */
+  /** True if records or offsets were sent. An empty transaction needs no EndTxn request. */
   #hasContent = false;
   #cause: unknown;
-  /** The identity is from before the cluster was restored or replaced. */
+  /** True if the producer id and epoch were issued before the cluster was restored or replaced. */
   #isStale = false;
 
   constructor(transactionalId: string) {
@@ -77,7 +77,10 @@ export class TransactionCore {
     this.#phase = 'beginning';
   }
 
-  /** Checks that records and offsets may be added to the transaction now. `isEmpty`: there are none to add. */
+  /**
+   * Checks that records or offsets may be added now, and marks the transaction as non-empty unless `isEmpty`
+   * is set.
+   */
   add(isEmpty = false): void {
     this.#check('send');
     this.#hasContent ||= !isEmpty;
@@ -93,12 +96,15 @@ export class TransactionCore {
     this.#phase = 'aborting';
   }
 
-  /** Returns the next step of the call under way, or undefined once it is done. Throws when it cannot be. */
+  /**
+   * Returns the next step of the current call, or undefined once it is complete. Throws if the transaction
+   * has failed or the producer is fenced.
+   */
   next(): TransactionStep | undefined {
     switch (this.#phase) {
       case 'beginning':
         if (this.#producer === undefined || this.#isStale) return 'initialize';
-        // The abort of the last transaction had no answer.
+        // The previous transaction's abort got no response, so repeat it first.
         if (this.#hasContent) return 'abort';
         this.#phase = 'open';
         return undefined;
@@ -106,7 +112,7 @@ export class TransactionCore {
         return 'flush';
       case 'committing':
       case 'aborting':
-        // The new identity aborts whatever the restored cluster has open.
+        // InitProducerId aborts any transaction that is open in the restored cluster.
         if (this.#isStale) return 'initialize';
         if (this.#hasContent) return this.#phase === 'committing' ? 'commit' : 'abort';
         this.#phase = 'idle';
@@ -119,7 +125,10 @@ export class TransactionCore {
     }
   }
 
-  /** A step was carried out. The coordinator's answers name the producer that goes on. */
+  /**
+   * Records a completed step. `producer` is the id and epoch that the coordinator returned for the next
+   * transaction.
+   */
   done(step: TransactionStep, producer: ProducerIdentity | undefined): void {
     if (step === 'flush') {
       if (this.#phase === 'flushing') this.#phase = 'committing';
@@ -131,8 +140,8 @@ export class TransactionCore {
   }
 
   /**
-   * The cluster was restored or replaced, so it may lack some records of the transaction, which can only be aborted.
-   * Unlike a fenced producer, this one may go on under a new identity.
+   * Fails the open transaction, because a restored or replaced cluster may lack some of its records. After
+   * aborting, the producer can continue with a new id and epoch.
    */
   onClusterReset(error: Error): void {
     this.#isStale = true;
@@ -145,7 +154,7 @@ export class TransactionCore {
     return this.#isStale;
   }
 
-  /** The coordinator refused a step or did not answer in time. Returns the error for the application. */
+  /** Handles a step that was rejected or timed out. Returns the error to throw to the application. */
   refused(step: TransactionStep, error: unknown): unknown {
     if (step === 'initialize') {
       this.#phase = 'idle';
@@ -153,7 +162,7 @@ export class TransactionCore {
     }
     if (!(error instanceof KafkaError) || isRetriable(error)) {
       this.#phase = step === 'commit' ? 'commitUnknown' : 'abortUnknown';
-      const message = `${this.#name}: the ${step} has no answer`;
+      const message = `${this.#name}: the ${step} was not confirmed by the coordinator`;
       return new ClientError('TRANSACTION_UNFINISHED', message, { cause: error, retriable: true });
     }
     const isAbortable = error.code === 'TRANSACTION_ABORTABLE' || error.code === 'INVALID_TXN_STATE';
@@ -162,10 +171,7 @@ export class TransactionCore {
     return this.#illegal();
   }
 
-  /**
-   * A record or offsets of the transaction failed. Returns true if that is news: the transaction can only be
-   * aborted from now on.
-   */
+  /** Fails the transaction after a failed send or offset commit. Returns true if this changed its state. */
   fail(error: unknown): boolean {
     if (this.#phase !== 'open' && this.#phase !== 'flushing') return false;
     this.#phase = isFenced(error) ? 'fenced' : 'failed';
@@ -187,11 +193,11 @@ export class TransactionCore {
     if (this.#phase === 'failed')
       return new ClientError('TRANSACTION_FAILED', `${this.#name} must be aborted${why}`, { cause });
     if (this.#phase === 'fenced')
-      return new ClientError('TRANSACTION_FENCED', `${this.#name} is out of this producer's hands${why}`, {
+      return new ClientError('TRANSACTION_FENCED', `${this.#name} cannot continue because the producer was fenced${why}`, {
         cause,
       });
     const legal = CALLS.filter((call) => this.allows(call)).join('() or ');
-    const next = legal === '' ? 'await the call under way' : `call ${legal}()`;
+    const next = legal === '' ? 'await the pending call' : `call ${legal}()`;
     return new ClientError('INVALID_STATE', `${this.#name} is ${this.#phase}: ${next} first`);
   }
 }

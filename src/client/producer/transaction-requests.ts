@@ -1,4 +1,4 @@
-/** Sends the requests of a transactional producer to its coordinator, until `maxBlockMs` is over. */
+/** Sends a transactional producer's requests to the coordinator, retrying for up to `maxBlockMs`. */
 
 import type { Api } from '../../protocol/api.ts';
 import { ERROR_CODE } from '../../protocol/errors.ts';
@@ -28,7 +28,10 @@ export class TransactionRequests {
     this.#limits = limits;
   }
 
-  /** Takes the place of the last producer with this transactional id, whose transaction is aborted. */
+  /**
+   * Obtains a producer id and epoch. This fences any previous producer with the same transactional id and
+   * aborts its transaction.
+   */
   initialize(): Promise<ProducerIdentity> {
     const { transactionTimeoutMs } = this.#limits;
     const request = {
@@ -40,14 +43,17 @@ export class TransactionRequests {
     return this.#ask(InitProducerId, request, errorCodeOf);
   }
 
-  /** Ends the transaction. Returns the identity for the next one. A repeated request gets the same answer. */
+  /**
+   * Commits or aborts the transaction and returns the id and epoch for the next one. The request is
+   * idempotent.
+   */
   end(producer: ProducerIdentity, committed: boolean): Promise<ProducerIdentity> {
     const { producerId, producerEpoch } = producer;
     const request = { transactionalId: this.#transactionalId, producerId, producerEpoch, committed };
     return this.#ask(EndTxn, request, errorCodeOf);
   }
 
-  /** Stores offsets that count once the transaction commits. Their group joins it by that (KIP-890). */
+  /** Sends TxnOffsetCommit, which implicitly adds the group to the transaction (KIP-890). */
   async commitOffsets(producer: ProducerIdentity, { groupId, identity, commits }: Consumed): Promise<void> {
     const topics = new Map<string, PartitionCommit[]>();
     for (const { topic, partition, offset, leaderEpoch, metadata } of commits)
@@ -70,7 +76,7 @@ export class TransactionRequests {
     await this.#ask(TxnOffsetCommit, request, firstErrorOf);
   }
 
-  /** Returns the answer once it has no error. All of these requests may be repeated. */
+  /** Sends a request to the coordinator with retries. All transaction requests are safe to repeat. */
   #ask<Request, Response>(
     api: Api<Request, Response>,
     request: Request,
@@ -81,7 +87,7 @@ export class TransactionRequests {
     const deadlineMs = runtime.clock.monotonicMs() + maxBlockMs;
     const { resets } = metadata.history;
     return retryChange(this.#cluster, deadlineMs, undefined, async () => {
-      // All other requests name an identity that the cluster gave out.
+      // Every request except InitProducerId carries a producer id, which a cluster restore invalidates.
       if (api.key !== InitProducerId.key && metadata.history.resets !== resets) throw clusterResetError();
       const leftMs = Math.max(1, deadlineMs - runtime.clock.monotonicMs());
       const timeoutMs = Math.min(requestTimeoutMs, leftMs);
@@ -99,7 +105,7 @@ const errorCodeOf = ({ errorCode }: { readonly errorCode: number }): number => e
 
 type PartitionCommit = TxnOffsetCommitRequest['topics'][number]['partitions'][number];
 
-/** The first error among the answers for the partitions. */
+/** Returns the first partition error code in the response, or 0 if there is none. */
 const firstErrorOf = ({ topics }: TxnOffsetCommitResponse): number =>
   topics.flatMap(({ partitions }) => partitions).find(({ errorCode }) => errorCode !== ERROR_CODE.NONE)
     ?.errorCode ?? ERROR_CODE.NONE;

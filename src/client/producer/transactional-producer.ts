@@ -1,4 +1,4 @@
-/** The producer of transactions: a shell around `transaction-core.ts`. */
+/** The transactional producer, which performs the I/O for the state machine in `transaction-core.ts`. */
 
 import { asError } from '../../platform/as-error.ts';
 import type { Cluster } from '../cluster/cluster.ts';
@@ -12,23 +12,25 @@ import type { ProducerRecord, RecordMetadata } from './record.ts';
 import { type ProducerIdentity, TransactionCore, type TransactionStep } from './transaction-core.ts';
 import { clusterResetError, TransactionRequests } from './transaction-requests.ts';
 
-/** The part of a producer that may be used within `transaction`. */
+/** The producer methods available to the callback of `transaction`. */
 export type Transaction<K = TextOrBytes, V = TextOrBytes> = Pick<
   TransactionalProducer<K, V>,
   'ready' | 'send' | 'sendMany' | 'sendOffsets'
 >;
 
 /**
- * Sends records that count together or not at all, with the positions of the consumer that they came from.
- * `client.producer({ transactionalId })` makes one, which has one transaction at a time:
+ * A producer that writes records and consumer offsets atomically, for exactly-once processing. Create one
+ * with `client.producer({ transactionalId })`. It runs one transaction at a time.
  *
- *     await producer.transaction(async (tx) => {
- *       await tx.send({ topic: 'payments', value: payment });
- *       await tx.sendOffsets(consumer);
- *     });
+ * ```ts
+ * await producer.transaction(async (tx) => {
+ *   await tx.send({ topic: 'payments', value: payment });
+ *   await tx.sendOffsets(consumer);
+ * });
+ * ```
  *
- * Errors say what to do: `TRANSACTION_FAILED` to abort, `TRANSACTION_UNFINISHED` to repeat the call, and
- * `TRANSACTION_FENCED` to start anew with another producer.
+ * After `TRANSACTION_FAILED`, abort the transaction. After `TRANSACTION_UNFINISHED`, repeat the call. After
+ * `TRANSACTION_FENCED`, create a new producer.
  */
 export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Producer<K, V> {
   readonly #cluster: Cluster;
@@ -53,8 +55,9 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
   }
 
   /**
-   * Runs `run` in a transaction and commits it, then returns what `run` returned. When anything fails, also a send
-   * that was not awaited, it aborts and throws the error.
+   * Calls `run` in a new transaction, commits, and returns the result of `run`. If `run` throws or any send
+   * fails, even one that was not awaited, it aborts the transaction and throws. It also throws the errors of
+   * `begin` and `commit`.
    */
   async transaction<T>(run: (tx: Transaction<K, V>) => T | Promise<T>): Promise<T> {
     await this.begin();
@@ -63,15 +66,17 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
       await this.commit();
       return result;
     } catch (error) {
-      // If the abort has no answer, the next transaction repeats it first. The first error is the one to tell.
+      // Throw the original error even if the abort fails. The next transaction repeats an unconfirmed abort.
       if (this.#core.allows('abort')) await this.abort().catch(() => {});
       throw error;
     }
   }
 
   /**
-   * Begins a transaction. The first one takes the place of an earlier producer with the same `transactionalId`, and
-   * aborts what that left open.
+   * Begins a transaction (Kafka: `initTransactions` and `beginTransaction`). The first call fences any
+   * previous producer with the same `transactionalId` and aborts its open transaction.
+   *
+   * @throws ClientError `INVALID_STATE` if a transaction is in progress, `TRANSACTION_FENCED` or `CLOSED`
    */
   async begin(): Promise<void> {
     if (this.#isClosing) throw closedError('producer');
@@ -80,15 +85,22 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
   }
 
   /**
-   * Commits the transaction once all of its records are written. Fails with `TRANSACTION_FAILED` when one of them was
-   * not.
+   * Flushes the transaction's records and commits it (Kafka: `commitTransaction`).
+   *
+   * @throws ClientError `TRANSACTION_FAILED` if a send failed, `TRANSACTION_UNFINISHED` if the outcome is
+   * unknown after `maxBlockMs`, `TRANSACTION_FENCED`, or `INVALID_STATE` if no transaction is open
    */
   async commit(): Promise<void> {
     this.#core.commit();
     await this.#carryOut();
   }
 
-  /** Aborts the transaction. Its records that are not sent yet are given up. */
+  /**
+   * Aborts the transaction and fails its pending records (Kafka: `abortTransaction`).
+   *
+   * @throws ClientError `TRANSACTION_UNFINISHED` if the outcome is unknown after `maxBlockMs`,
+   * `TRANSACTION_FENCED`, or `INVALID_STATE` if no transaction is open
+   */
   async abort(): Promise<void> {
     this.#core.abort();
     await this.#carryOut();
@@ -106,9 +118,11 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
   }
 
   /**
-   * Lets the transaction commit the positions of a consumer: behind every record that it has handed out so far. The
-   * consumer needs a group and `autoCommit: false`. If the group has given its partitions to another member, this
-   * fails, and the transaction with it.
+   * Adds the consumer's current positions to the transaction, so that they are committed with it (Kafka:
+   * `sendOffsetsToTransaction`). If the consumer has lost its partitions to another member, the call and the
+   * transaction fail.
+   *
+   * @throws ClientError `INVALID_STATE` unless the consumer has a `group` and `autoCommit: false`
    */
   sendOffsets(consumer: Pick<Consumer, 'consumed'>): Promise<void> {
     const before = this.#offsets;
@@ -116,7 +130,7 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
       const consumed = consumer.consumed();
       if (consumed.commits.length === 0) return;
       this.#core.add();
-      // In turn, so that a repeated request cannot undo a later one.
+      // Send offset commits one at a time, so that a retry cannot overwrite a later commit.
       await before;
       await this.#requests.commitOffsets(this.#core.producer, consumed);
     }, true);
@@ -144,19 +158,20 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
     super.onClusterReset();
   }
 
-  /** Adds something to the transaction, which fails if that does. */
+  /** Runs a send or offset commit within the transaction, and fails the transaction if it fails. */
   #add<T>(send: () => Promise<T>, isEmpty = false): Promise<T> {
     try {
       if (this.#isClosing) throw closedError('producer');
       this.#core.add(isEmpty);
     } catch (error) {
       const refused = Promise.reject(error);
-      // Nobody has to await a send of a failed transaction, because its commit fails as well.
+      // Avoid an unhandled rejection: the application need not await this send, because `commit` reports the
+      // failure.
       if (this.#core.allows('abort')) refused.catch(() => {});
       return refused;
     }
     const sent = send();
-    // This comes before `flush` resolves, so a commit cannot miss it.
+    // This handler runs before `flush` resolves, so `commit` always sees the failure.
     sent.catch((error: unknown) => {
       if (this.#core.fail(error)) this.discard(asError(error));
     });
@@ -176,19 +191,20 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
         if (producer !== undefined) this.setProducerId(producer);
         this.#core.done(step, producer);
       } catch (error) {
-        // The core has decided already how the call goes on.
+        // The cluster was restored or replaced during this step, and the core has already chosen the next
+        // state.
         if (this.#core.isStale && step !== 'initialize') continue;
         const transactionalId = this.#transactionalId;
         this.#cluster.runtime.logger.warn(
           { transactionalId, step, err: error },
-          'A transaction cannot go on',
+          'A transaction step failed',
         );
         throw this.#core.refused(step, error);
       }
     }
   }
 
-  /** Returns the identity for the next transaction, if the step brings one. */
+  /** Executes one step. Returns the new producer id and epoch if the coordinator issued them. */
   async #take(step: TransactionStep): Promise<ProducerIdentity | undefined> {
     if (step === 'initialize') return this.#requests.initialize();
     if (step === 'abort') this.discard(new ClientError('ABORTED', 'the transaction was aborted'));
