@@ -31,19 +31,23 @@ export type ClientErrorCode =
 
 /** The advice for each code, which errors carry as `advice`. */
 export const CLIENT_ADVICE: Readonly<Record<ClientErrorCode, string>> = {
-  ABORTED: 'No action is needed if the abort was intended. Requests that were already sent may still take effect.',
-  BUFFER_EXHAUSTED: 'Await each send(), or await ready() before each one. Alternatively, raise bufferBytesMax or maxBlockMs.',
+  ABORTED:
+    'No action is needed if the abort was intended. Requests that were already sent may still take effect.',
+  BUFFER_EXHAUSTED:
+    'Await each send(), or await ready() before each one. Alternatively, raise bufferBytesMax or maxBlockMs.',
   CLOSED: 'Create a new instance. Call close() only after all other calls have settled.',
   COMMIT_FAILED:
     'Poll again to rejoin the group and resume from the committed offsets. Process records faster, or raise maxPollIntervalMs.',
   DELIVERY_FAILED: 'See the cause and its advice. If maybeWritten is true, the record may be in the log.',
   DELIVERY_TIMEOUT:
     'Check that the partition has a leader and enough in-sync replicas. If maybeWritten is true, resending may write a duplicate.',
-  END_OFFSET_CHANGED: 'Another producer wrote to the partition first. Read the new records, then retry with the new end offset.',
+  END_OFFSET_CHANGED:
+    'Another producer wrote to the partition first. Read the new records, then retry with the new end offset.',
   INVALID_CONFIG: 'Correct the option that the message names.',
   INVALID_RECORD: 'Correct the record, or add partitions to the topic.',
   INVALID_STATE: 'Correct the call, or the order of the calls, as the message says.',
-  LOG_TRUNCATED: 'The log lost records that were already consumed. Seek to divergentOffset or another valid offset.',
+  LOG_TRUNCATED:
+    'The log lost records that were already consumed. Seek to divergentOffset or another valid offset.',
   MAX_POLL_INTERVAL_EXCEEDED:
     'Raise maxPollIntervalMs or lower pollRecordsMax. Poll again to rejoin the group.',
   NO_OFFSET: 'Seek, or set autoOffsetReset to earliest or latest.',
@@ -55,7 +59,8 @@ export const CLIENT_ADVICE: Readonly<Record<ClientErrorCode, string>> = {
     'See the cause. Abort the transaction and retry it; transaction() aborts automatically.',
   TRANSACTION_FENCED:
     'Close this producer, create a new one and resume from the committed offsets. Give each running instance its own transactionalId.',
-  TRANSACTION_UNFINISHED: 'The outcome is unknown. Repeat the same commit() or abort() call until the coordinator responds.',
+  TRANSACTION_UNFINISHED:
+    'The outcome is unknown. Repeat the same commit() or abort() call until the coordinator responds.',
 };
 
 /** An error raised by the client. Use `code` to handle it. `cause` holds the underlying error, if any. */

@@ -104,7 +104,9 @@ export function json<T = unknown>(): Serde<T> {
       if (typeof text !== 'string') throw new TypeError(`a ${typeof value} has no JSON form`);
       // A Map, Error or Promise is stringified as `{}`, which would silently lose its contents.
       if (text === '{}' && tagOf(value) !== '[object Object]')
-        throw new TypeError(`${tagOf(value)} would be serialized as {}; convert it to a plain object or an array`);
+        throw new TypeError(
+          `${tagOf(value)} would be serialized as {}; convert it to a plain object or an array`,
+        );
       return encodeText(text);
     },
     deserialize: (value) => JSON.parse(decoder.decode(value)) as T,

@@ -23,8 +23,7 @@ export interface ClusterStorage {
 
 export async function openStorage(kind: 'memory' | 'folder'): Promise<ClusterStorage> {
   if (kind === 'memory') return { of: memory, remove: async () => {} };
-  if (kind !== 'folder')
-    throw new Error(`storage must be 'memory' or 'folder', not '${kind}'`);
+  if (kind !== 'folder') throw new Error(`storage must be 'memory' or 'folder', not '${kind}'`);
   const folder = await mkdtemp(join(tmpdir(), 'odradek-testing-'));
   return {
     of: (nodeId) => ({

@@ -11,7 +11,7 @@ import { chromium, complaintsOf, launch } from './support/chromium.ts';
 import { type PageServer, servePages } from './support/page-server.ts';
 import { TcpProxy } from './support/tcp-proxy.ts';
 
-/** What the functions that run in a page find there. */
+/** The globals available to functions that run in the page. */
 declare global {
   var odradek: typeof BrowserClient;
   var client: BrowserClient.Odradek;
@@ -28,13 +28,13 @@ declare global {
 const NODES = 3;
 const PARTITIONS = 6;
 const CODECS = ['gzip', 'snappy', 'lz4', 'zstd'] as const;
-/** A member whose connection ended has this long to come back; then its partitions are given away. */
+/** The maximum time until the partitions of a disconnected member are reassigned. */
 const HANDOVER_MS_MAX = 5000;
 
 const DEADLINE = { timeout: 30_000, interval: 20 };
 const eventually = <T>(read: () => T) => expect.poll(read, DEADLINE);
 
-/** Real processes; the browser reaches each of them through a proxy that can take its network away. */
+/** The nodes are real processes. The browser reaches each through a proxy that can simulate a network outage. */
 describe.skipIf(!chromium)('the client in a browser (needs chromium)', () => {
   let dir: string;
   let server: PageServer;
@@ -72,7 +72,7 @@ describe.skipIf(!chromium)('the client in a browser (needs chromium)', () => {
     rmSync(dir, { recursive: true, force: true, maxRetries: 10 });
   }, 60_000);
 
-  /** A tab with a client in it, and what goes wrong there. */
+  /** Opens a tab with a client and collects the tab's errors. */
   async function openTab(): Promise<{ page: Page; complaints: string[] }> {
     const context = await browser.newContext();
     closing.push(() => context.close());
@@ -120,7 +120,7 @@ describe.skipIf(!chromium)('the client in a browser (needs chromium)', () => {
     page.evaluate(() => globalThis.member.assignment().map(({ partition }) => partition));
   const gotInPage = (page: Page) => page.evaluate(() => globalThis.got);
 
-  /** Joins the same group here. */
+  /** Joins the same group from Node.js. */
   function joinHere(topic: string): { member: Consumer<string, string>; got: string[] } {
     const member = node.consumer({ group: topic, key: string, value: string, autoOffsetReset: 'earliest' });
     closing.push(() => member.close());
@@ -132,7 +132,7 @@ describe.skipIf(!chromium)('the client in a browser (needs chromium)', () => {
     return { member, got };
   }
 
-  /** One record to each partition, from here. */
+  /** Sends one record to each partition from Node.js. */
   async function sendRound(topic: string, round: string): Promise<string[]> {
     const values = Array.from({ length: PARTITIONS }, (_, partition) => `${round}-${partition}`);
     const producer = node.producer();
@@ -141,7 +141,7 @@ describe.skipIf(!chromium)('the client in a browser (needs chromium)', () => {
     return values;
   }
 
-  /** Everything in a topic, by a fresh reader. */
+  /** Reads a whole topic with a new consumer. */
   async function readAll(topic: string): Promise<ConsumerRecord<string, string>[]> {
     const partitions = Array.from({ length: PARTITIONS }, (_, partition) => ({ topic, partition }));
     const ends = await node.admin().listOffsets(partitions, 'latest');
@@ -176,7 +176,7 @@ describe.skipIf(!chromium)('the client in a browser (needs chromium)', () => {
     expect(complaints).toEqual([]);
   });
 
-  test('a transaction of a page counts in all partitions, or in none', async () => {
+  test('a transaction from a page is atomic across partitions', async () => {
     const { page, complaints } = await openTab();
     const topic = await newTopic();
     const asked = { topic, count: PARTITIONS };
@@ -299,7 +299,7 @@ describe.skipIf(!chromium)('the client in a browser (needs chromium)', () => {
     await eventually(() => here.got.filter((value) => second.includes(value)).sort()).toEqual(second);
   });
 
-  test('a leader is killed while the page produces and consumes: nothing is lost, nothing twice', async () => {
+  test('killing a leader while the page produces and consumes loses and duplicates nothing', async () => {
     const { page, complaints } = await openTab();
     const topic = await newTopic();
     await joinInPage(page, topic);
@@ -350,11 +350,11 @@ describe.skipIf(!chromium)('the client in a browser (needs chromium)', () => {
     await eventually(async () => (await gotInPage(page)).length).toBe(read.length);
     expect((await gotInPage(page)).sort()).toEqual(read.sort());
     await cluster.start(leader);
-    // The browser itself complains of the connection that broke; the page does not.
+    // The browser logs the broken connection, but the page must report no errors of its own.
     expect(complaints.filter((each) => !each.includes('WebSocket'))).toEqual([]);
   }, 90_000);
 
-  test('the network goes away and comes back: the group does without the page, then with it again', async () => {
+  test('the page leaves its group during a network outage and rejoins afterwards', async () => {
     const { page } = await openTab();
     const topic = await newTopic();
     const here = joinHere(topic);
@@ -395,7 +395,7 @@ describe.skipIf(!chromium)('the client in a browser (needs chromium)', () => {
           const consumer = client.consumer({ key: string, value: string, autoOffsetReset: 'earliest' });
           await consumer.assign([{ topic: '${topic}', partition: 0 }]);
           for await (const { value } of consumer) postMessage(value);`;
-        // The DOM's types are no part of this project.
+        // The project does not include the DOM types.
         const { Worker } = globalThis as unknown as {
           Worker: new (url: string, options: object) => { onmessage: (event: { data: string }) => void };
         };
@@ -409,7 +409,7 @@ describe.skipIf(!chromium)('the client in a browser (needs chromium)', () => {
     expect(offset).toBe('from a worker');
   });
 
-  test('a page of another origin is refused, and told what may be the matter', async () => {
+  test('a page from another origin is rejected with an error that suggests the cause', async () => {
     const other = await servePages();
     closing.push(() => other.close());
     const context = await browser.newContext();

@@ -18,19 +18,19 @@ declare global {
 
 const hasOpenssl = spawnSync('openssl', ['version']).status === 0;
 const PARTITIONS = 3;
-/** For machines that have much else to do. */
+/** The timeout is generous to allow for heavily loaded machines. */
 const STEP_TIMEOUT_MS = 60_000;
 const sasl = { username: 'alice', password: 'secret' };
 
-/** A browser lets such a page connect by `wss:` alone. */
-describe.skipIf(!chromium || !hasOpenssl)('a page that came by https (needs chromium and openssl)', () => {
+/** Browsers allow an HTTPS page to connect only with `wss:`. */
+describe.skipIf(!chromium || !hasOpenssl)('a page served over HTTPS (needs chromium and openssl)', () => {
   let dir: string;
   let cluster: TestCluster;
   let server: PageServer;
   let issuer: Issuer;
   let browser: Browser;
   let page: Page;
-  /** The node that the proxy leads to. */
+  /** The node to which the proxy forwards connections. */
   let entry = 1;
 
   beforeAll(async () => {
@@ -38,7 +38,7 @@ describe.skipIf(!chromium || !hasOpenssl)('a page that came by https (needs chro
     const certificate = makeCertificate(dir);
     const nodePort = () => Number(new URL(cluster.node(entry).url).port);
     server = await servePages({ certificate, nodePort });
-    // Both kinds of connections are taken, since the proxy ends TLS.
+    // Accept both TLS and plaintext connections, because the proxy terminates TLS.
     const tls = { ...certificate, caFile: certificate.certFile, mode: 'preferred' } as const;
     issuer = await Issuer.start();
     const oauthBearer = { jwksEndpointUrl: issuer.url, expectedAudience: [AUDIENCE] };
@@ -69,7 +69,7 @@ describe.skipIf(!chromium || !hasOpenssl)('a page that came by https (needs chro
     rmSync(dir, { recursive: true, force: true });
   }, 60_000);
 
-  /** Writes to each partition in a transaction, and reads in a group until all of it has come. */
+  /** Writes to each partition in a transaction, then consumes all the records in a group. */
   const exchange = (bootstrap: string, oneAddress: boolean, round: string) =>
     page.evaluate(
       async ({ partitions, round, ...options }) => {
@@ -96,12 +96,12 @@ describe.skipIf(!chromium || !hasOpenssl)('a page that came by https (needs chro
       { bootstrap, oneAddress, round, sasl, partitions: PARTITIONS },
     );
 
-  test('reaches each node by wss, and logs in', async () => {
+  test('connects to each node over wss and authenticates', async () => {
     const bootstrap = cluster.node(1).url.replace('ws:', 'wss:');
     expect(await exchange(bootstrap, false, 'direct')).toBe(PARTITIONS);
   }, 60_000);
 
-  test('logs in by the token of an issuer', async () => {
+  test('authenticates with an OAuth token', async () => {
     await page.exposeFunction('newToken', () => issuer.tokenFor('alice'));
     const topics = await page.evaluate(
       async (bootstrap) => {
@@ -116,7 +116,7 @@ describe.skipIf(!chromium || !hasOpenssl)('a page that came by https (needs chro
     expect(topics).toContain('orders');
   });
 
-  test('the console offers what its user may do, and goes on while its node is down', async () => {
+  test('the console offers only authorized actions and keeps working while its node is down', async () => {
     const admin = cluster.client({ sasl }).admin();
     await admin.setPassword('bob', 'may read');
     const bob = { permission: 'allow', principal: 'User:bob' } as const;
@@ -168,7 +168,7 @@ describe.skipIf(!chromium || !hasOpenssl)('a page that came by https (needs chro
     await cluster.untilHealthy();
   }, 120_000);
 
-  test('reaches all of them by one path of a proxy, also while the one that leads is dead', async () => {
+  test('reaches all nodes through one proxy path, even after a leader is killed', async () => {
     const bootstrap = `${server.origin.replace('https:', 'wss:')}/nodes`;
     expect(await exchange(bootstrap, true, 'by way of one')).toBe(PARTITIONS);
     const dying = cluster.controller;

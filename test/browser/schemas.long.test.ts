@@ -1,4 +1,4 @@
-/** Serializers with a schema registry, in a page of another origin that may run no code but its own. */
+/** Tests schema registry serializers in a cross-origin page whose content security policy forbids `eval`. */
 
 import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -8,7 +8,7 @@ import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 import { chromium, complaintsOf, launch } from './support/chromium.ts';
 import { type PageServer, servePages } from './support/page-server.ts';
 
-/** What the functions that run in a page find there. */
+/** The globals available to functions that run in the page. */
 declare global {
   var odradek: typeof BrowserClient;
   var schemas: typeof Schemas;

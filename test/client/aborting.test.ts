@@ -18,7 +18,7 @@ const aborted = expect.objectContaining({
 });
 
 describe('an AbortSignal', () => {
-  test('ends a send; what is in no batch yet is surely not written', async () => {
+  test('cancels a send, and a record that is not yet batched is never written', async () => {
     const { fake, topic, cluster, signal, abortIn } = setUp();
     const producer = new Producer(cluster, { bufferBytesMax: 500 });
     fake.fault = (api) => ({ kind: 'ok', delayMs: api === 'Produce' ? 1_000 : 1 });
@@ -41,7 +41,7 @@ describe('an AbortSignal', () => {
     await fake.world.settle(producer.close());
   });
 
-  test('ends a flush, and the records go on', async () => {
+  test('cancels a flush without cancelling its records', async () => {
     const { fake, cluster, signal, abortIn } = setUp();
     const producer = new Producer(cluster, {});
     fake.fault = (api) => ({ kind: 'ok', delayMs: api === 'Produce' ? 1_000 : 1 });
@@ -52,7 +52,7 @@ describe('an AbortSignal', () => {
     await fake.world.settle(producer.close());
   });
 
-  test('ends a poll, a position and a commit', async () => {
+  test('cancels poll, position and commit', async () => {
     for (const call of ['poll', 'position', 'commit'] as const) {
       const { fake, cluster, signal, abortIn } = setUp();
       const consumer = new Consumer(cluster, { group: 'g', autoOffsetReset: 'latest' });
@@ -72,7 +72,7 @@ describe('an AbortSignal', () => {
     }
   });
 
-  test('ends an operation of the administrator', async () => {
+  test('cancels an admin operation', async () => {
     const { fake, cluster, signal, abortIn } = setUp();
     fake.fault = () => ({ kind: 'hang' });
     abortIn(100);
@@ -82,7 +82,7 @@ describe('an AbortSignal', () => {
   });
 });
 
-test('what the controller says of an unknown topic is final', async () => {
+test('an unknown topic error from the controller is not retried', async () => {
   const { fake, cluster } = setUp();
   const startedMs = fake.nowMs;
   await expect(fake.world.settle(new Admin(cluster).createPartitions('nowhere', 3))).rejects.toMatchObject({
@@ -92,7 +92,7 @@ test('what the controller says of an unknown topic is final', async () => {
 });
 
 describe('a consumer', () => {
-  test('moves to a time, and to the end where nothing is that young', async () => {
+  test('seeks to a timestamp, or to the end if no record is that recent', async () => {
     const { fake, cluster } = setUp();
     const producer = new Producer(cluster, {});
     const records = Array.from({ length: 10 }, (_, i) => ({

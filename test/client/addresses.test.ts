@@ -27,7 +27,7 @@ test('an IPv6 address gets brackets', () => {
   expect(links.urlOf({ id: 3, host: '::1', port: 2, rack: null })).toBe('ws://[::1]:2');
 });
 
-test('one address is one', () => {
+test('oneAddress requires exactly one bootstrap address', () => {
   expect(() => new Odradek({ bootstrap: 'ws://a:1,ws://b:1', oneAddress: true })).toThrow(
     'takes one address',
   );

@@ -7,7 +7,7 @@ import { readBatchHeader } from '../../src/protocol/record-batch.ts';
 import { FakeCluster } from './support/fake-cluster.ts';
 
 describe('a batch that is too large for its topic (KIP-126)', () => {
-  test.each([true, false])('goes in halves, in order and once (idempotent: %s)', async (idempotent) => {
+  test.each([true, false])('is split and written once, in order (idempotent: %s)', async (idempotent) => {
     const fake = new FakeCluster(3);
     const [log] = fake.addTopic('t', 1).partitions;
     if (log === undefined) throw new Error('no partition');
@@ -16,7 +16,7 @@ describe('a batch that is too large for its topic (KIP-126)', () => {
     const producer = new Producer<string, string>(cluster, {
       batchBytes: 8_000,
       idempotent,
-      // Without sequence numbers only one batch at a time keeps the order.
+      // Without idempotence, ordering requires a single request in flight.
       ...(!idempotent && { requestsInFlightMax: 1 }),
     });
     const splits: number[] = [];
@@ -27,7 +27,7 @@ describe('a batch that is too large for its topic (KIP-126)', () => {
     expect(log.values()).toEqual(values);
     expect(places.map(({ offset }) => offset)).toEqual(values.map((_, i) => i));
     for (const { bytes } of log.batches) expect(bytes.length).toBeLessThanOrEqual(1_000);
-    // Of one epoch and without a hole: a wrong number would have cost an epoch, and healed unseen.
+    // Check for a single epoch without gaps, because an epoch bump would hide a wrong sequence number.
     let next = 0;
     for (const { bytes } of log.batches) {
       const { baseSequence, producerEpoch, recordCount } = readBatchHeader(bytes);
@@ -45,7 +45,7 @@ describe('a batch that is too large for its topic (KIP-126)', () => {
     await fake.world.settle(producer.close());
   });
 
-  test('numbers stay without a hole while requests and answers are lost', async () => {
+  test('sequence numbers have no gaps when requests and responses are lost', async () => {
     const fake = new FakeCluster(4);
     const [log] = fake.addTopic('t', 1).partitions;
     if (log === undefined) throw new Error('no partition');
@@ -93,7 +93,7 @@ describe('a batch that is too large for its topic (KIP-126)', () => {
     await fake.world.settle(producer.close());
   });
 
-  test('its last one is not sent five ahead of an unanswered half: brokers remember no more', () => {
+  test('a split never puts a batch five ahead of an unacknowledged one', () => {
     const core = new SenderCore({
       lingerMs: 0,
       batchBytes: 200,
@@ -126,7 +126,7 @@ describe('a batch that is too large for its topic (KIP-126)', () => {
     expect(pump()).toEqual([0, 1, 2, 3, 4]);
     answer(0, ERROR_CODE.MESSAGE_TOO_LARGE);
     for (const at of [1, 2, 3, 4]) answer(at, ERROR_CODE.OUT_OF_ORDER_SEQUENCE_NUMBER);
-    // Six now, with the numbers 0 to 5; the answer to the second overtakes that to the first.
+    // There are now six batches, numbered 0 to 5. The second is acknowledged before the first.
     expect(pump()).toEqual([0, 1, 2, 3, 4]);
     answer(6, ERROR_CODE.NONE);
     expect(pump()).toEqual([]);

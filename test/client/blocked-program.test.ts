@@ -23,7 +23,7 @@ async function withRecords(nodes: 1 | 3 = 1, config: Partial<NodeConfigInput> = 
     consumer.subscribe('t');
     return { ...program, consumer };
   };
-  /** Handles the first three records that come, and blocks for this long in each. */
+  /** Consumes three records, blocking the event loop for `blockMs` on each. */
   const handleThree = async ({ consumer, block }: ReturnType<typeof member>, blockMs: number) => {
     const values: (string | null)[] = [];
     for await (const { value } of consumer) {

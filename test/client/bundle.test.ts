@@ -10,7 +10,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import * as browser from '../../src/client/browser.ts';
 import * as node from '../../src/client/node.ts';
 
-/** What a page pays for the client, minified and compressed, codecs not counted. */
+/** The size budget of the minified, gzipped browser client, excluding codecs. */
 const BUNDLE_GZIP_BYTES_MAX = 82_000;
 
 const root = join(import.meta.dirname, '../..');
@@ -43,7 +43,7 @@ test(`a page loads at most ${BUNDLE_GZIP_BYTES_MAX} bytes of it, compressed`, ()
   expect(bytes).toBeLessThan(BUNDLE_GZIP_BYTES_MAX);
 });
 
-test('both entries give the same names, and package.json leads to each', () => {
+test('both entry points export the same names, and package.json resolves to each', () => {
   expect(Object.keys(browser).sort()).toEqual(Object.keys(node).sort());
   const { exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
   expect(exports['.'].browser.default).toBe('./dist/browser/odradek.js');
@@ -51,7 +51,7 @@ test('both entries give the same names, and package.json leads to each', () => {
   expect(Object.keys(exports['.'])[0]).toBe('browser');
 });
 
-/** The output files that come with an entry: what it imports, but for what it imports on demand. */
+/** Returns the output files that an entry point loads statically, excluding dynamic imports. */
 function loadedAtOnce(entry: string): Set<string> {
   const loaded = new Set<string>();
   const load = (path: string) => {

@@ -1,4 +1,4 @@
-/** Who handles records without ever waiting keeps its process from all else: heartbeats, commits, fetches. */
+/** Tests that processing records synchronously does not starve heartbeats, commits and fetches. */
 
 import { expect, test } from 'vitest';
 import type { Consumer } from '../../src/client/consumer/consumer.ts';
@@ -25,7 +25,7 @@ async function byPoll(consumer: Reader, handle: (offset: number) => void): Promi
   }
 }
 
-/** A member whose process is busy for as long as it says, and whose timers and messages wait for their turn meanwhile. */
+/** Sets up a member that can simulate CPU-bound work, during which its timers and messages are deferred. */
 function setUpBusy() {
   const consuming = setUp({ group: 'g', autoCommitIntervalMs: 500 });
   for (let i = 0; i < RECORDS; i += BATCH.length) append(consuming.log, ...BATCH);
@@ -59,7 +59,7 @@ test.each([byLoop, byPoll])(
   },
 );
 
-test('a reader that is busy with one poll for longer than a session gets fewer records, and gets on', async () => {
+test('a consumer that blocks for longer than a session on one poll gets smaller polls and makes progress', async () => {
   const { fake, consumer, run, work } = setUpBusy();
   let handled = 0;
   const read = async () => {
@@ -76,10 +76,10 @@ test('a reader that is busy with one poll for longer than a session gets fewer r
   await run(consumer.close());
 });
 
-test('a reader that polls for no time at all gets its records too', async () => {
+test('a consumer that polls with a timeout of 0 receives records', async () => {
   const { log, cluster, consumer, run } = setUp({ group: 'g' });
   const { timers } = cluster.runtime;
-  // A turn takes a moment; in simulated time it would take none.
+  // Make each event loop iteration take 1 ms, so that simulated time advances.
   Object.assign(timers, { soon: (fn: () => void) => timers.set(1, fn) });
   append(log, '0');
   consumer.subscribe('t');

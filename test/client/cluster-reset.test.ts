@@ -1,4 +1,7 @@
-/** Running clients, while the cluster is restored from a copy or set up again at the same addresses. */
+/**
+ * Tests clients that keep running while the cluster is restored from a backup or replaced at the same
+ * addresses.
+ */
 
 import { describe, expect, test } from 'vitest';
 import type { ClusterNode } from '../../chaos/cluster/sim-cluster.ts';
@@ -25,7 +28,7 @@ async function setUp(nodes: 1 | 3, seed = 1) {
   };
   const filesOf = ({ machine: { disk } }: ClusterNode) =>
     [...disk.files().keys()].map((path) => ({ path, bytes: disk.peek(path)?.slice() ?? new Uint8Array(0) }));
-  /** Takes a copy of the stopped cluster, and returns the function that restores it. */
+  /** Backs up the stopped cluster and returns a function that restores the backup. */
   const backUp = async () => {
     await stop();
     const copies = cluster.nodes.map(filesOf);
@@ -104,7 +107,7 @@ describe.each([1, 3] as const)('%i nodes', (nodes) => {
     },
   );
 
-  test('an application recovers in a new cluster, and no record is taken for a duplicate', async () => {
+  test('an application recovers in a new cluster, and no record is mistaken for a duplicate', async () => {
     const { app, resets, fresh, replace, stored, follow, run, wait } = await setUp(nodes);
     const producer = app.client.producer();
     const member = app.client.consumer({ group: 'g', value: string });
@@ -127,7 +130,7 @@ describe.each([1, 3] as const)('%i nodes', (nodes) => {
   });
 });
 
-test('a group without offsets in the copy reads what was written since it subscribed', async () => {
+test('a group without offsets in the backup reads everything written since it subscribed', async () => {
   const { app, fresh, backUp, follow, run, wait } = await setUp(1);
   await run(send(fresh().producer(), 'history'));
   const restore = await backUp();
@@ -143,7 +146,7 @@ test('a group without offsets in the copy reads what was written since it subscr
   expect(values).toEqual(['a']);
 });
 
-test.each(['restored', 'replaced'])('a transactional producer goes on in a %s cluster', async (how) => {
+test.each(['restored', 'replaced'])('a transactional producer continues in a %s cluster', async (how) => {
   const { app, backUp, replace, stored, run } = await setUp(1);
   const producer = app.client.producer({ transactionalId: 'tx' });
   const write = (value: string) => run(producer.transaction(() => send(producer, value)));
@@ -153,7 +156,7 @@ test.each(['restored', 'replaced'])('a transactional producer goes on in a %s cl
   const restore = await backUp();
   await run(send(producer, 'lost'));
   await (how === 'restored' ? restore() : replace());
-  // The copy has only a part of the transaction, so it must not be committed.
+  // The backup contains only part of the transaction, so it must not be committed.
   await expect(run(producer.commit())).rejects.toMatchObject({ code: 'TRANSACTION_FAILED' });
   await run(producer.abort());
   await write('b');
@@ -169,7 +172,7 @@ test('an idle transactional producer is not fenced by a restore', async () => {
   const restore = await backUp();
   for (const value of ['lost 1', 'lost 2']) await write(value);
   await restore();
-  // It finds out within its next transaction.
+  // The producer detects the restore during its next transaction.
   await expect(write('b')).rejects.toThrow('the cluster was restored or replaced');
   await write('b');
   expect(await stored()).toEqual(['a', 'b']);
@@ -194,7 +197,7 @@ test('producer ids do not repeat after a restore or in a new cluster, and are ex
   expect(ids.every(Number.isSafeInteger)).toBe(true);
 });
 
-test.each([1, 2, 3])('restarts and replaced disks are no reset (seed %i)', async (seed) => {
+test.each([1, 2, 3])('restarts and replaced disks are not mistaken for a restore (seed %i)', async (seed) => {
   const { world, cluster, app, resets, stop, start, run, wait } = await setUp(3, seed);
   const producer = app.client.producer();
   for (const member of cluster.nodes) {

@@ -1,4 +1,4 @@
-/** Commits as a real coordinator accepts and refuses them. */
+/** Tests offset commits against a real coordinator. */
 
 import { expect, test } from 'vitest';
 import { startCluster } from '../../src/testing/index.ts';
@@ -17,7 +17,7 @@ test('a committed offset keeps its metadata and leader epoch', async () => {
   expect(await client.admin().fetchOffsets('g')).toEqual([commit]);
 });
 
-test('refused commits say which partition, and why', async () => {
+test('a rejected commit reports the partition and the cause', async () => {
   await using cluster = await startCluster({ nodes: 1, topics: ['orders', 'gone'] });
   const client = cluster.client();
   const consumer = client.consumer({ group: 'g', from: 'earliest' });
@@ -37,7 +37,7 @@ test('refused commits say which partition, and why', async () => {
     code: 'UNKNOWN_TOPIC_ID',
     message: 'the offset of gone-0 was refused: the topic was deleted',
   });
-  // Positions that the application did not name are no matter of a deleted topic.
+  // A commit without explicit offsets ignores deleted topics.
   await consumer.commitSync();
   expect(await consumer.committed([P0])).toMatchObject([{ offset: 0 }]);
 });

@@ -21,7 +21,7 @@ const setUp = (seed: string | number = 1, partitions = 3) => {
 };
 
 describe('compression', () => {
-  // Loading takes real time, and the fake cluster's is simulated.
+  // Preload the codecs, because loading takes real time and the fake cluster uses simulated time.
   beforeAll(async () => {
     setCodecLoader(nodeCodecs(silentLogger));
     await Promise.all([1, 2, 3, 4].map(loadCompressor));
@@ -30,7 +30,7 @@ describe('compression', () => {
   const text = 'the same words again and again, '.repeat(10);
 
   test.each(['gzip', 'snappy', 'lz4', 'zstd'] as const)(
-    '%s: batches fill by what they will shrink to',
+    '%s: batches are filled according to their estimated compressed size',
     async (name) => {
       const { fake, topic, cluster } = setUp(1, 1);
       const producer = new Producer(cluster, { compression: name, batchBytes: 4_096 });
@@ -57,7 +57,7 @@ describe('compression', () => {
     },
   );
 
-  test('nothing is compressed that no consumer would open, for its size', async () => {
+  test('data above the decompression limit of consumers is never compressed', async () => {
     const { fake, topic, cluster } = setUp(1, 1);
     const producer = new Producer(cluster, { compression: 'zstd' });
     const sent = fake.world.settle(producer.send({ topic: 't', value: new Uint8Array(OPENED_BYTES_MAX) }));
@@ -69,7 +69,7 @@ describe('compression', () => {
     expect(ratio.plainBytes('t', 16_777_216)).toBe(OPENED_BYTES_MAX);
   });
 
-  test('a compression or a level that does not exist is refused at once', () => {
+  test('an invalid codec or compression level is rejected immediately', () => {
     const { cluster } = setUp();
     for (const options of [
       { compression: 'lzma' as 'lz4' },

@@ -23,7 +23,7 @@ describe('assign', () => {
     await run(consumer.close());
   });
 
-  test('waits for a partition that was added a moment ago, and not long for one that was not', async () => {
+  test('waits for a newly added partition, but only briefly for one that does not exist', async () => {
     const { fake, topic, consumer, run, poll } = setUp();
     const added = { topic: 't', partition: 1 };
     await run(consumer.assign([P0]));
@@ -39,7 +39,7 @@ describe('assign', () => {
     await run(consumer.close());
   });
 
-  test('what was read of a partition is committed when another assignment replaces it', async () => {
+  test('assign commits the offsets of the partitions that it removes', async () => {
     const { log, consumer, run, poll } = setUp({ group: 'g' }, 2);
     append(log, '0', '1');
     await run(consumer.assign([P0]));
@@ -50,7 +50,7 @@ describe('assign', () => {
     expect(await poll(5000)).toEqual(['2']);
   });
 
-  test('an assignment that waits for a partition is over when another one replaces it', async () => {
+  test('a new assign cancels an earlier one that is waiting for a partition', async () => {
     const { fake, topic, consumer, run } = setUp();
     const first = consumer.assign([P0, { topic: 't', partition: 1 }]);
     await fake.world.run(100);
@@ -62,7 +62,7 @@ describe('assign', () => {
     await run(consumer.close());
   });
 
-  test('starts at the end when told so', async () => {
+  test('starts at the end when configured to', async () => {
     const { log, consumer, run, poll } = setUp({ from: 'latest' });
     append(log, 'old');
     await run(consumer.assign([P0]));
@@ -72,7 +72,7 @@ describe('assign', () => {
     await run(consumer.close());
   });
 
-  test('poll returns at most pollRecordsMax, and in a batch begins where it stopped', async () => {
+  test('poll returns at most pollRecordsMax records and resumes within a batch', async () => {
     const { log, consumer, run, poll } = setUp({ pollRecordsMax: 2 });
     append(log, ...range(0, 5));
     await run(consumer.assign([P0]));
@@ -95,7 +95,7 @@ describe('assign', () => {
     await run(consumer.close());
   });
 
-  test('pause holds back what was fetched ahead, resume hands it out', async () => {
+  test('pause withholds prefetched records, and resume returns them', async () => {
     const { log, consumer, run, poll } = setUp({ pollRecordsMax: 1 });
     append(log, ...range(0, 3));
     await run(consumer.assign([P0]));
@@ -107,7 +107,7 @@ describe('assign', () => {
     await run(consumer.close());
   });
 
-  test('what is held back for paused partitions does not keep others from being read', async () => {
+  test('records buffered for paused partitions do not block other partitions', async () => {
     const { fake, topic, log, consumer, run, poll } = setUp({ prefetchBytesMax: 1000, pollRecordsMax: 1 }, 2);
     for (let i = 0; i < 20; i++) append(log, String(i).repeat(100));
     await run(consumer.assign([P0, { topic: 't', partition: 1 }]));
@@ -123,7 +123,7 @@ describe('assign', () => {
     await run(consumer.close());
   });
 
-  test('follows a leader that moves, also one that went silent', async () => {
+  test('follows leader changes, even if the old leader is unresponsive', async () => {
     const { fake, log, consumer, run, poll } = setUp();
     append(log, '0');
     await run(consumer.assign([P0]));
@@ -135,7 +135,7 @@ describe('assign', () => {
     await run(consumer.close());
   });
 
-  test('a refusal that names the new leader leaves one question about the position, however slow its answer', async () => {
+  test('a leader hint causes only one position lookup, even if the response is slow', async () => {
     const { fake, log, consumer, run, poll } = setUp();
     append(log, '0');
     await run(consumer.assign([P0]));
@@ -166,7 +166,7 @@ describe('assign', () => {
     await fake.world.settle(consumer.close());
   });
 
-  test('damage on the way is reported, and the next poll reads the same place again', async () => {
+  test('corruption in transit is reported, and the next poll refetches the same offset', async () => {
     const { log, consumer, run, poll } = setUp();
     append(log, 'fine');
     const bytes = log.batches[0]?.bytes as Uint8Array;
@@ -179,7 +179,7 @@ describe('assign', () => {
     await run(consumer.close());
   });
 
-  test('reads from every broker, also from more of them than its buffer has room for whole fetches', async () => {
+  test('reads from every broker even if the buffer cannot hold a full fetch from each', async () => {
     const fake = new FakeCluster(1, 6);
     const { partitions } = fake.addTopic('t', 6);
     const consumer = new Consumer(fake.connect(), { value: string, from: 'earliest' });
@@ -191,10 +191,10 @@ describe('assign', () => {
     await fake.world.settle(consumer.close());
   });
 
-  test('all partitions have their turn, also where the buffer has no room for all of them', async () => {
+  test('no partition starves when the buffer cannot hold records from all of them', async () => {
     const options = { prefetchBytesMax: 1000, pollRecordsMax: 1 };
     const { fake, topic, consumer, run, poll } = setUp(options, 9);
-    // All on one broker, each with more than will be read.
+    // Put all partitions on one broker, each with more records than the test reads.
     for (const log of topic.partitions) fake.moveLeader(log, 1);
     for (let i = 0; i < 60; i++)
       for (const [partition, log] of topic.partitions.entries()) append(log, String(partition).repeat(100));
@@ -218,7 +218,7 @@ describe('assign', () => {
     await run(consumer.close());
   });
 
-  test('two polls at a time, or both ways of choosing partitions, are refused', async () => {
+  test('rejects concurrent polls, and mixing subscribe with assign', async () => {
     const { consumer, run } = setUp({ group: 'g' });
     await expect(consumer.poll()).rejects.toMatchObject({ code: 'INVALID_STATE' });
     await run(consumer.assign([P0]));
@@ -231,7 +231,7 @@ describe('assign', () => {
   });
 });
 
-describe('positions that are gone', () => {
+describe('invalid positions', () => {
   const NO_POLICY = { from: 'earliest', autoOffsetReset: 'none' } as const;
 
   test('expired records: reset by policy, or a typed error', async () => {
@@ -265,7 +265,7 @@ describe('positions that are gone', () => {
     },
   );
 
-  test('a policy that is none is refused', () => {
+  test('an invalid reset policy is rejected', () => {
     for (const autoOffsetReset of ['first', 'by_duration:P1M', 'by_duration:', { durationMs: -1 }])
       expect(() => setUp({ autoOffsetReset: autoOffsetReset as never })).toThrow(/autoOffsetReset must be/);
   });
@@ -288,7 +288,7 @@ describe('positions that are gone', () => {
     const error = await run(consumer.poll(5000)).catch((e: unknown) => e);
     expect(error).toBeInstanceOf(LogTruncationError);
     expect(error).toMatchObject({ code: 'LOG_TRUNCATED', offset: 5, divergentOffset: 3 });
-    // Nothing happens until the application decides.
+    // The partition returns no records until the application seeks.
     expect(await poll(500)).toEqual([]);
     consumer.seek({ ...P0, offset: 3 });
     expect(await poll()).toEqual(['a', 'b', 'c', 'd']);
@@ -296,7 +296,7 @@ describe('positions that are gone', () => {
   });
 
   test.each(['earliest', 'latest'] as const)(
-    'with the policy %s, a consumer goes on from where a truncated log parts, and tells of it',
+    'with the policy %s, a consumer reports truncation and resumes at the diverging offset',
     async (autoOffsetReset) => {
       const { fake, log, cluster, consumer, run, poll, committed } = setUp({
         group: 'g',
@@ -318,14 +318,14 @@ describe('positions that are gone', () => {
     },
   );
 
-  test('what was read is gone also where the log of the new leader, of an older epoch, is longer', async () => {
+  test('truncation is detected even if the new leader has a longer log from an older epoch', async () => {
     const { fake, log, consumer, run, poll } = setUp();
     append(log, 'a');
     fake.moveLeader(log, 2);
     append(log, 'b');
     await run(consumer.assign([P0]));
     expect(await poll()).toEqual(['a', 'b']);
-    // The first leader comes back, with what it had not replicated, and is elected uncleanly.
+    // The first leader returns with its unreplicated records and wins an unclean election.
     log.truncateTo(1);
     log.leaderEpoch = 0;
     append(log, 'x', 'y', 'z');
@@ -336,7 +336,7 @@ describe('positions that are gone', () => {
     await run(consumer.close());
   });
 
-  test('where the logs part within what an earlier reader committed, the policy decides', async () => {
+  test('the reset policy applies if the log diverges before the offset that a previous consumer committed', async () => {
     const { fake, topic, log, consumer, run, poll } = setUp({ group: 'g' });
     append(log, 'x', 'y', 'z');
     fake.coordinator.committed.set(`${topic.topicId}:0`, { offset: 2, leaderEpoch: 1, metadata: null });
@@ -347,7 +347,7 @@ describe('positions that are gone', () => {
     await run(consumer.close());
   });
 
-  test('without members a group forgets offsets in time: who stands still commits again now and then', async () => {
+  test('an idle consumer periodically recommits its offsets so that they do not expire', async () => {
     const { fake, log, consumer, run, poll, committed } = setUp({ group: 'g' });
     append(log, 'a');
     await run(consumer.assign([P0]));
@@ -363,7 +363,7 @@ describe('positions that are gone', () => {
     await run(consumer.close());
   });
 
-  test('a topic that is gone for good is asked for ever less often', async () => {
+  test('metadata refreshes for a deleted topic back off', async () => {
     const { fake, consumer, run, poll } = setUp();
     await run(consumer.assign([P0]));
     await poll(100);
@@ -375,7 +375,7 @@ describe('positions that are gone', () => {
     await run(consumer.close());
   });
 
-  test('a reader that had read nothing of a topic that is made again just goes on', async () => {
+  test('a consumer that has read nothing continues when its topic is recreated', async () => {
     const { fake, consumer, run, poll } = setUp();
     await run(consumer.assign([P0]));
     expect(await poll(100)).toEqual([]);
@@ -406,7 +406,7 @@ describe('positions that are gone', () => {
   });
 });
 
-test('serdes: any object of the shape will do', async () => {
+test('any object with the right methods works as a serde', async () => {
   const celsius: Serde<{ degrees: number }> = {
     serialize: ({ degrees }) => new Uint8Array([degrees]),
     deserialize: ([degrees = 0]) => ({ degrees }),

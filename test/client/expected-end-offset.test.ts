@@ -1,4 +1,4 @@
-/** Writers that only append if nobody else has since they read (KAFKA-2260). */
+/** Tests conditional writes with `expectedEndOffset` (KAFKA-2260). */
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { string } from '../../src/client/index.ts';
@@ -13,7 +13,7 @@ afterAll(() => cluster.stop());
 
 const to = (topic: string) => ({ topic, partition: 0 });
 
-test('a record is refused when somebody else was first, and costs the others behind it nothing', async () => {
+test('a conflicting conditional write is rejected without affecting later records', async () => {
   const producer = cluster.client().producer();
   const { offset } = await producer.send({ ...to('t'), value: 'first', expectedEndOffset: 0 });
   expect(offset).toBe(0);
@@ -27,7 +27,7 @@ test('a record is refused when somebody else was first, and costs the others beh
   expect(fitting).toMatchObject({ value: { offset: 2 } });
 });
 
-test('a condition that cannot hold is refused at once', async () => {
+test('an invalid condition is rejected immediately', async () => {
   const client = cluster.client();
   const refused = { code: 'INVALID_RECORD' };
   const sent = (record: object, options = {}) =>
@@ -38,7 +38,7 @@ test('a condition that cannot hold is refused at once', async () => {
   await expect(sent(record, { idempotent: false })).rejects.toMatchObject(refused);
 });
 
-/** Raises the number at the end of the log by one, `times` times, however often others come in between. */
+/** Increments the counter in the log's last record `times` times, retrying on conflicts. */
 async function count(client: Odradek, times: number): Promise<void> {
   const consumer = client.consumer({ value: string, from: 'earliest' });
   await consumer.assign([to('counter')]);
@@ -59,7 +59,7 @@ async function count(client: Odradek, times: number): Promise<void> {
   await consumer.close();
 }
 
-test('writers count together without a lock, while the leader is killed', async () => {
+test('concurrent writers increment a counter without a lock while the leader is killed', async () => {
   const counting = [1, 2, 3].map(() => count(cluster.client(), 20));
   await cluster.leaderOf('counter').kill();
   await Promise.all(counting);

@@ -10,7 +10,7 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.stop());
 
-/** The names of the topics that a consumer reads, once they are these. */
+/** Polls until the consumer is assigned exactly these topics. */
 async function untilItReads(consumer: Consumer, topics: readonly string[]): Promise<void> {
   await expect
     .poll(
@@ -26,7 +26,7 @@ async function untilItReads(consumer: Consumer, topics: readonly string[]): Prom
     .toEqual(topics);
 }
 
-test('a consumer reads the topics that match its RegExp, as they come and go', async () => {
+test('a RegExp subscription follows topics as they are created and deleted', async () => {
   const client = cluster.client();
   const admin = client.admin();
   await admin.createTopics(['Orders-eu', 'old-orders'].map((name) => ({ name, partitions: 1 })));

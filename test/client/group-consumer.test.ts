@@ -7,7 +7,7 @@ import { append, P0, setUp } from './support/consuming.ts';
 
 const range = (from: number, to: number) => Array.from({ length: to - from }, (_, i) => String(from + i));
 
-test('joins, reads all partitions, commits on close, and the next member goes on from there', async () => {
+test('joins, reads all partitions and commits on close, and the next member resumes there', async () => {
   const { fake, topic, log, cluster, consumer, run, poll, committed } = setUp({ group: 'g' }, 2);
   append(log, '0', '1');
   append(topic.partitions[1], '2');
@@ -29,7 +29,7 @@ test('joins, reads all partitions, commits on close, and the next member goes on
   await run(next.close());
 });
 
-test('the listener commits what it gives up, also while the consumer closes', async () => {
+test('the listener can commit revoked partitions, including during close', async () => {
   const { log, consumer, run, poll, committed } = setUp({ group: 'g', autoCommit: false });
   append(log, '0', '1');
   consumer.subscribe('t', { onRevoked: () => consumer.commitSync([{ ...P0, offset: 1 }]) });
@@ -39,7 +39,7 @@ test('the listener commits what it gives up, also while the consumer closes', as
   await expect(consumer.commitSync()).rejects.toMatchObject({ code: 'CLOSED' });
 });
 
-test('close keeps its limit while the coordinator is silent, and tells the listener all the same', async () => {
+test('close honours its timeout and calls the listener when the coordinator is unresponsive', async () => {
   const { fake, log, consumer, run, poll } = setUp({ group: 'g' });
   append(log, '0', '1');
   const revoked: number[] = [];
@@ -47,7 +47,7 @@ test('close keeps its limit while the coordinator is silent, and tells the liste
   await poll(5000);
   await poll(10);
   fake.fault = () => ({ kind: 'hang' });
-  // A heartbeat is under way as well.
+  // Wait until a heartbeat is also in flight.
   await fake.world.run(fake.nowMs + 6000);
   const beganMs = fake.nowMs;
   await run(consumer.close({ timeoutMs: 100 }));
@@ -55,7 +55,7 @@ test('close keeps its limit while the coordinator is silent, and tells the liste
   expect(revoked).toEqual([1]);
 });
 
-test('close waits for commits that nobody waits for, and a second close for the first', async () => {
+test('close waits for asynchronous commits, and a second close waits for the first', async () => {
   const { fake, log, consumer, run, poll, committed } = setUp({ group: 'g', autoCommit: false });
   append(log, '0', '1');
   consumer.subscribe('t');
@@ -69,7 +69,7 @@ test('close waits for commits that nobody waits for, and a second close for the 
   expect(committed()).toBe(2);
 });
 
-test('an automatic commit covers only what was handed out before the latest poll', async () => {
+test('an automatic commit covers only records returned before the latest poll', async () => {
   const { fake, log, consumer, run, poll, committed } = setUp({
     group: 'g',
     pollRecordsMax: 2,
@@ -78,7 +78,7 @@ test('an automatic commit covers only what was handed out before the latest poll
   append(log, ...range(0, 6));
   consumer.subscribe('t');
   expect(await poll(5000)).toEqual(['0', '1']);
-  // However long the handler takes, these two are not done: only the start itself is committed.
+  // These two records are not marked as processed until the next poll, so only the start offset is committed.
   await fake.world.run(fake.nowMs + 1000);
   expect(committed()).toBe(0);
   expect(await poll()).toEqual(['2', '3']);
@@ -88,7 +88,7 @@ test('an automatic commit covers only what was handed out before the latest poll
   expect(committed()).toBe(4);
 });
 
-test('for await hands out one by one; the record in whose midst it is left is not committed', async () => {
+test('for await yields single records, and the record on which the loop exits is not committed', async () => {
   const { log, consumer, run, poll, committed } = setUp({ group: 'g' });
   append(log, ...range(0, 6));
   consumer.subscribe('t');
@@ -106,12 +106,12 @@ test('for await hands out one by one; the record in whose midst it is left is no
   await expect(poll()).rejects.toMatchObject({ code: 'CLOSED' });
 });
 
-test('a record that for await is still at when the consumer closes is not committed', async () => {
+test('close does not commit the record that for await is processing', async () => {
   const { log, consumer, run, committed } = setUp({ group: 'g' });
   append(log, ...range(0, 6));
   consumer.subscribe('t');
   const loop = async () => {
-    // As when a signal ends the process while the record is being handled.
+    // Simulate a shutdown signal that arrives while a record is being processed.
     for await (const { value } of consumer) if (value === '3') await consumer.close();
   };
   await run(loop());
@@ -131,7 +131,7 @@ test('closing a consumer ends its for await', async () => {
   expect(await run(ended)).toBe('ended');
 });
 
-test('manual commits: everything handed out, or what the caller says; never overtaking', async () => {
+test('manual commits use the current position or explicit offsets, and stay in order', async () => {
   const { fake, log, consumer, run, poll, committed } = setUp({ group: 'g', autoCommit: false });
   append(log, ...range(0, 6));
   consumer.subscribe('t');
@@ -153,7 +153,7 @@ test('manual commits: everything handed out, or what the caller says; never over
   await run(consumer.close());
 });
 
-test('a commit that names its offsets is not overtaken by one that does not', async () => {
+test('a commit with explicit offsets is not overtaken by one without', async () => {
   const { log, consumer, run, poll, committed } = setUp({ group: 'g', autoCommit: false });
   append(log, ...range(0, 6));
   consumer.subscribe('t');
@@ -165,7 +165,7 @@ test('a commit that names its offsets is not overtaken by one that does not', as
   await run(consumer.close());
 });
 
-test('a member that was expired commits no more, is told what it lost, and rejoins', async () => {
+test('an expired member stops committing, reports its lost partitions and rejoins', async () => {
   const { fake, log, consumer, run, poll } = setUp({ group: 'g', autoCommit: false });
   append(log, '0');
   const events: string[] = [];
@@ -185,7 +185,7 @@ test('a member that was expired commits no more, is told what it lost, and rejoi
   await run(consumer.close());
 });
 
-test('a coordinator that moves, by refusal or by silence, is found again', async () => {
+test('a moved coordinator is rediscovered after an error or a missing response', async () => {
   const { fake, log, consumer, run, poll, committed } = setUp({ group: 'g', autoCommit: false });
   fake.coordinator.sessionTimeoutMs = 6_000;
   append(log, '0');
@@ -215,7 +215,7 @@ test('two members share, and a partition moves only after its records are commit
   const second = new Consumer(cluster, { group: 'g', value: string });
   second.subscribe('t');
   const secondPoll = second.poll(4000);
-  // The first takes its time: until it polls, nothing is revoked, so nothing is granted.
+  // The second member gets nothing until the first one polls and revokes a partition.
   await fake.world.run(fake.nowMs + 1000);
   expect([events, second.assignment()]).toEqual([[], []]);
   await poll(200);
@@ -226,7 +226,7 @@ test('two members share, and a partition moves only after its records are commit
   await Promise.all([run(consumer.close()), run(second.close())]);
 });
 
-test('offsets are committed by the clock also after unsubscribe and subscribe', async () => {
+test('periodic commits resume after unsubscribe and subscribe', async () => {
   const { fake, log, consumer, run, poll, committed } = setUp({ group: 'g', autoCommitIntervalMs: 500 });
   append(log, '0', '1');
   consumer.subscribe('t');
@@ -241,7 +241,7 @@ test('offsets are committed by the clock also after unsubscribe and subscribe', 
   await run(consumer.close());
 });
 
-test('a commit made in a membership that is over is not tried again in the next: others went on from there', async () => {
+test('a commit from a previous membership is not retried after rejoining', async () => {
   const { fake, topic, log, consumer, run, poll, committed } = setUp({ group: 'g', autoCommit: false });
   append(log, ...range(0, 9));
   consumer.subscribe('t');
@@ -250,7 +250,7 @@ test('a commit made in a membership that is over is not tried again in the next:
   fake.fault = (api) => ({ kind: api === 'OffsetCommit' && failures-- > 0 ? 'lose-request' : 'ok' });
   const outcomes: unknown[] = [];
   consumer.commitAsync([{ ...P0, offset: 2 }], (error) => outcomes.push(error));
-  // As after a pause of its process: it was removed, and another member has read on.
+  // Simulate a process pause during which the member was removed and another member committed later offsets.
   fake.coordinator.members.clear();
   fake.coordinator.committed.set(`${topic.topicId}:0`, { offset: 9, leaderEpoch: -1, metadata: null });
   await poll(1000);
@@ -261,7 +261,7 @@ test('a commit made in a membership that is over is not tried again in the next:
   await run(consumer.close());
 });
 
-test('a partition is given up only after the commits that are under way', async () => {
+test('a partition is released only after in-flight commits complete', async () => {
   const { fake, cluster, consumer, run, poll } = setUp({ group: 'g', autoCommit: false }, 2);
   const events: string[] = [];
   consumer.subscribe('t', { onRevoked: () => consumer.commitAsync(offsets, () => events.push('committed')) });
@@ -277,7 +277,7 @@ test('a partition is given up only after the commits that are under way', async 
   await Promise.all([run(consumer.close()), run(second.close())]);
 });
 
-test('a heartbeat whose answer never comes does not cost the membership', async () => {
+test('a lost heartbeat response does not end the membership', async () => {
   const { fake, log, consumer, poll } = setUp({ group: 'g' });
   const lost: number[] = [];
   consumer.subscribe('t', { onLost: (partitions) => void lost.push(partitions.length) });
@@ -294,7 +294,7 @@ test('a heartbeat whose answer never comes does not cost the membership', async 
   expect([lost, [...fake.coordinator.members.keys()]]).toEqual([[], [memberId]]);
 });
 
-test("for await hands out nothing while the partitions may be another member's", async () => {
+test('for await yields nothing while the partitions may belong to another member', async () => {
   const { fake, log, consumer, run } = setUp({ group: 'g' });
   append(log, '0', '1');
   consumer.subscribe('t');
@@ -312,7 +312,7 @@ test("for await hands out nothing while the partitions may be another member's",
   await run(next);
 });
 
-test('a topic that is deleted does not hold up the others, whose offsets are committed', async () => {
+test('a deleted topic does not block offset commits for other topics', async () => {
   const { fake, log, consumer, run, poll, committed } = setUp({ group: 'g' });
   append(fake.addTopic('gone', 1).partitions[0], 'x');
   append(log, '0');
@@ -330,7 +330,7 @@ test('a topic that is deleted does not hold up the others, whose offsets are com
   expect(committed()).toBe(2);
 });
 
-test('a topic that is gone does not hold up the lookup of other committed offsets', async () => {
+test('a deleted topic does not block the lookup of other committed offsets', async () => {
   const { fake, topic, log, cluster, consumer, run, poll } = setUp({ group: 'g' });
   append(log, ...range(0, 3));
   const gone = fake.addTopic('gone', 1);
@@ -338,14 +338,14 @@ test('a topic that is gone does not hold up the lookup of other committed offset
   fake.topics.delete('gone');
   for (const { topicId } of [topic, gone])
     fake.coordinator.committed.set(`${topicId}:0`, { offset: 1, leaderEpoch: -1, metadata: null });
-  // Only the next refresh of its metadata tells the client.
+  // The client learns of the deletion only at its next metadata refresh.
   await run(consumer.assign([{ topic: 'gone', partition: 0 }, P0]));
   expect(await poll(5000)).toEqual(['1', '2']);
   expect(await run(new Admin(cluster).fetchOffsets('g'))).toMatchObject([{ ...P0, offset: 1 }]);
   await run(consumer.close());
 });
 
-test('what is given up late, in a group that was left, is not taken from an assignment made since', async () => {
+test('a late revocation from a previous subscription does not affect a newer assignment', async () => {
   const { fake, log, cluster, consumer, run, poll } = setUp({ group: 'g', autoCommit: false });
   append(log, '0');
   let finish = () => {};
@@ -367,7 +367,7 @@ test('what is given up late, in a group that was left, is not taken from an assi
   await Promise.all([consumer, ...others].map((each) => run(each.close())));
 });
 
-test('who seeks back commits where it stands, whatever was committed or is on its way', async () => {
+test('after seeking back, the new position is committed regardless of earlier or in-flight commits', async () => {
   for (const by of ['the clock', 'the application'] as const) {
     const { fake, log, consumer, run, poll, committed } = setUp({ group: 'g', autoCommitIntervalMs: 1000 });
     append(log, ...range(0, 3));
@@ -390,7 +390,7 @@ test('who seeks back commits where it stands, whatever was committed or is on it
   }
 });
 
-test('a handler may take minutes: heartbeats go on beside it', async () => {
+test('heartbeats continue while a handler runs for minutes', async () => {
   const { fake, log, consumer, run, poll, committed } = setUp({ group: 'g' });
   append(log, '0');
   consumer.subscribe('t', { onLost: () => expect.unreachable() });
@@ -401,7 +401,7 @@ test('a handler may take minutes: heartbeats go on beside it', async () => {
   expect(committed()).toBe(1);
 });
 
-test('a consumer that is not polled in time leaves its group, says so, and joins again', async () => {
+test('a consumer that does not poll in time leaves its group, reports it and rejoins', async () => {
   const { log, cluster, consumer, run, poll, committed } = setUp({
     group: 'g',
     maxPollIntervalMs: 2000,
@@ -409,7 +409,7 @@ test('a consumer that is not polled in time leaves its group, says so, and joins
   append(log, '0', '1');
   const lost: number[] = [];
   consumer.subscribe('t', { onLost: (partitions) => void lost.push(partitions.length) });
-  // A poll that waits is no silence.
+  // Time spent waiting inside `poll` does not count towards `maxPollIntervalMs`.
   expect(await poll(10)).toEqual([]);
   expect(await poll(5000)).toEqual(['0', '1']);
   const other = new Consumer(cluster, { group: 'g', value: string, autoOffsetReset: 'earliest' });
@@ -434,9 +434,12 @@ test.each([
   [{ maxPollIntervalMs: 900_000 }, 900_000, 900_000],
   [{ rebalanceTimeoutMs: 900_000 }, 900_000, 900_000],
   [{ rebalanceTimeoutMs: 10_000 }, 300_000, 10_000],
-])('the time between polls and that of a rebalance follow each other: %j', (options, pollMs, rebalanceMs) => {
-  expect(consumerSettings(options).limits).toMatchObject({
-    maxPollIntervalMs: pollMs,
-    rebalanceTimeoutMs: rebalanceMs,
-  });
-});
+])(
+  'the defaults of maxPollIntervalMs and rebalanceTimeoutMs follow each other: %j',
+  (options, pollMs, rebalanceMs) => {
+    expect(consumerSettings(options).limits).toMatchObject({
+      maxPollIntervalMs: pollMs,
+      rebalanceTimeoutMs: rebalanceMs,
+    });
+  },
+);

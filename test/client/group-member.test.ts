@@ -31,7 +31,7 @@ const OPTIONS = {
   serverAssignor: null,
 };
 
-/** A member that owns partition 0; its last answered heartbeat was sent at 1000. */
+/** Returns a member that owns partition 0 and sent its last successful heartbeat at 1,000 ms. */
 function owner(): GroupMember {
   const member = new GroupMember(OPTIONS);
   member.subscribe({ names: ['t'] }, 0);
@@ -44,7 +44,7 @@ function owner(): GroupMember {
   return member;
 }
 
-test('a member that is not answered owns its partitions for a session, then loses them and joins again', () => {
+test('without heartbeat responses, a member loses its partitions after the session timeout and rejoins', () => {
   const member = owner();
   expect(member.heartbeat(1_600)).toBeDefined();
   expect(member.answerTimeoutMs).toBe(SESSION_TIMEOUT_MS / 3);
@@ -54,16 +54,16 @@ test('a member that is not answered owns its partitions for a session, then lose
   const step = member.begin();
   expect(step).toMatchObject({ kind: 'lost', partitions: [{ partition: 0 }] });
   if (step) member.completed(step, 7_001);
-  // The answer to the heartbeat of the old membership comes late, and says nothing any more.
+  // A late response to a heartbeat of the previous membership is ignored.
   member.onResponse(answer([0]), 7_002);
   expect(member.begin()).toBeUndefined();
   expect(member.answerTimeoutMs).toBe(Number.POSITIVE_INFINITY);
   expect(member.heartbeat(7_002)).toMatchObject({ memberEpoch: 0, topicPartitions: [] });
 });
 
-// Where the connection ended between two heartbeats, the next finds no broker.
+// BROKER_NOT_AVAILABLE occurs if the connection closed between two heartbeats.
 test.each(['NETWORK_EXCEPTION', 'BROKER_NOT_AVAILABLE'] as const)(
-  'a member that lost its connection (%s) uses its partitions for the grace only, but gives none up',
+  'a disconnected member (%s) stops consuming after the grace period but keeps its partitions',
   (code) => {
     const member = owner();
     member.heartbeat(1_600);
@@ -77,18 +77,18 @@ test.each(['NETWORK_EXCEPTION', 'BROKER_NOT_AVAILABLE'] as const)(
   },
 );
 
-test('what a member said not to own it takes up only when it is granted again', () => {
+test('a partition omitted from the owned list is added only after it is assigned again', () => {
   const member = owner();
   member.heartbeat(1_600);
   member.onResponse(answer([0, 1]), 1_610);
   expect(member.heartbeat(2_200)?.topicPartitions).toEqual([{ topicId: TOPIC, partitions: [0] }]);
-  // The coordinator may have given partition 1 to somebody else by now.
+  // The coordinator may have assigned partition 1 to another member by now.
   expect(member.begin()).toBeUndefined();
   member.onResponse(answer([0, 1]), 2_210);
   expect(member.begin()).toMatchObject({ kind: 'assign', partitions: [{ partition: 1 }] });
 });
 
-test('partitions that are being taken up are told as owned: left out, they would count as given up', () => {
+test('partitions that are being added are reported as owned', () => {
   const member = owner();
   member.heartbeat(1_600);
   member.onResponse(answer([0, 1]), 1_610);
@@ -98,12 +98,12 @@ test('partitions that are being taken up are told as owned: left out, they would
   expect(member.heartbeat(1_800)?.topicPartitions).toEqual([{ topicId: TOPIC, partitions: [0, 1] }]);
 });
 
-test('a member that was refused for good loses its partitions before it joins again', () => {
+test('after a fatal error, a member loses its partitions before it rejoins', () => {
   const member = owner();
   member.subscribe({ names: ['no topic'] }, 1_600);
   member.heartbeat(1_600);
   member.onFailure(new KafkaError('INVALID_REQUEST'), 1_610, 0);
-  // Meanwhile its session ended, and partition 0 is somebody else's.
+  // The session has expired in the meantime, and partition 0 belongs to another member.
   member.subscribe({ names: ['t'] }, 60_000);
   expect(member.heartbeat(60_000)).toBeUndefined();
   const step = member.begin();
@@ -112,7 +112,7 @@ test('a member that was refused for good loses its partitions before it joins ag
   expect(member.heartbeat(60_001)).toMatchObject({ memberEpoch: 0, topicPartitions: [] });
 });
 
-test('a static name that another process has is asked for until that one is surely alive', () => {
+test('a join with an instance id that is in use is retried until its holder is known to be alive', () => {
   const member = new GroupMember({ ...OPTIONS, instanceId: 'one' });
   member.subscribe({ names: ['t'] }, 0);
   for (let nowMs = 0; nowMs < 15_000; nowMs += 1_000) {

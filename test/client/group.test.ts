@@ -4,7 +4,7 @@ import { Consumer } from '../../src/client/consumer/consumer.ts';
 import { FakeCluster } from './support/fake-cluster.ts';
 import type { Fault } from './support/fake-link.ts';
 
-/** What happens to the group, and when. */
+/** A scheduled membership change or fault. */
 interface Event {
   readonly kind: 'join' | 'leave' | 'crash' | 'move-coordinator' | 'disconnect' | 'expire';
   readonly atMs: number;
@@ -14,7 +14,7 @@ interface Event {
 interface Running {
   readonly name: string;
   readonly consumer: Consumer;
-  /** What its listener was told. */
+  /** The partitions that the member owns according to its rebalance listener. */
   readonly told: Set<string>;
   state: 'running' | 'leaving' | 'crashed';
 }
@@ -66,7 +66,7 @@ class Group {
     void (async () => {
       while (running.state === 'running') {
         await consumer.poll(100);
-        // The application is busy with what it got.
+        // Simulate the time spent processing the records.
         await new Promise<void>((resolve) => timers.set(slowMs, resolve));
       }
     })().catch((error: { code?: string }) => {
@@ -92,7 +92,7 @@ class Group {
     }
   }
 
-  /** Among the members that the coordinator counts on, nobody shares a partition. */
+  /** Asserts that no two members known to the coordinator own the same partition. */
   checkOwners(): void {
     const owners = new Map<string, string>();
     for (const { name, consumer, told, state } of this.members) {
@@ -119,7 +119,10 @@ class Group {
   }
 }
 
-/** The answer with a grant is lost, and by the next heartbeat the partition is to be another's. */
+/**
+ * A regression case: a response that assigns a partition is lost, and the partition is reassigned before the
+ * next heartbeat.
+ */
 const GRANT_LOST: [number, number, Event[], Fault[]] = [
   0,
   1,
@@ -131,13 +134,14 @@ const GRANT_LOST: [number, number, Event[], Fault[]] = [
   [{ kind: 'ok' }, { kind: 'lose-reply' }],
 ];
 
-test('a member takes up what it was granted while no broker could name the topic', async () => {
+test('a member adds partitions that were assigned before any broker knew the topic name', async () => {
   const group = new Group(7, 2);
   const { fake } = group;
   group.join(0);
   await fake.world.run(1_000);
   expect(group.ownedInAll()).toEqual(['0', '1']);
-  // As after a restart of all nodes: the members are forgotten, and brokers answer before they know any topic.
+  // Simulate a full cluster restart: members are forgotten, and brokers respond before they have loaded any
+  // topic.
   fake.knowsTopics = false;
   fake.disconnect(1);
   fake.coordinator.members.clear();
@@ -148,7 +152,7 @@ test('a member takes up what it was granted while no broker could name the topic
   expect(group.ownedInAll()).toEqual(['0', '1']);
 });
 
-test('a member that learns from its question for committed offsets that it was removed joins again', async () => {
+test('a member rejoins when OffsetFetch reports that it was removed', async () => {
   const group = new Group(7, 2);
   const { fake } = group;
   let isRemoved = false;
@@ -157,7 +161,7 @@ test('a member that learns from its question for committed offsets that it was r
       isRemoved = true;
       fake.coordinator.members.clear();
     }
-    // Its heartbeats are told so, too, but later.
+    // Delay heartbeats, so that OffsetFetch reports the removal first.
     return { kind: 'ok', delayMs: api === 'ConsumerGroupHeartbeat' ? 50 : 0 };
   };
   group.join(0);
@@ -184,7 +188,7 @@ test('no partition has two owners at a time, and in the end each has one', async
         group.join(0);
         for (const event of events) fake.world.schedule(event.atMs, event.kind, () => group.apply(event));
         await fake.world.run(8_000);
-        // Somebody is left to own them all.
+        // Make sure that at least one member remains to own the partitions.
         if (!group.members.some(({ state }) => state === 'running')) group.join(0);
         await fake.world.run(fake.nowMs + 6_000);
         expect(group.ownedInAll()).toEqual(Array.from({ length: partitionCount }, (_, i) => `${i}`));

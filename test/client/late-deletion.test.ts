@@ -3,14 +3,14 @@ import { SimCluster } from '../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
 
-test('a deletion that was repeated does not take the next topic of the same name when it arrives late', async () => {
+test('a delayed duplicate of a deletion does not delete a recreated topic', async () => {
   const world = new SimWorld({ seed: 1 });
   const cluster = new SimCluster(world, 3);
   cluster.startAll();
   await world.runUntil(() => cluster.isReady, 10_000);
   const admin = new ClientMachine(world, 'client', cluster.bootstrap).client().admin();
   const topic = { name: 't', partitions: 1, replicationFactor: 3 };
-  // Twice, so that the client is connected to whom it will ask.
+  // Create two topics, so that the client is already connected to the node that will receive the deletion.
   for (const name of ['t', 'other']) await world.settle(admin.createTopic({ ...topic, name }));
 
   const ways = [1, 2, 3].map((id) => world.network.strand('client', cluster.member(id).machine.name));

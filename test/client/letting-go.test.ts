@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { append, P0, setUp } from './support/consuming.ts';
 
-test('a poll that is under way gets nothing of what is being given up: the next owner reads it', async () => {
+test('a concurrent poll returns no records from partitions that are being released', async () => {
   const { fake, log, consumer, run, committed } = setUp({ group: 'g' });
   append(log, '0', '1');
   await run(consumer.assign([P0]));

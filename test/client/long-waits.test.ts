@@ -1,4 +1,4 @@
-/** A record that waits says why: as an event and in the log, and in the error when its time is up. */
+/** Tests that the cause of a delayed record appears in the `waiting` event, the log and the timeout error. */
 
 import { describe, expect, test, vi } from 'vitest';
 import type { ClientEvents } from '../../src/client/client-events.ts';
@@ -20,8 +20,8 @@ const setUp = (options: ProducerOptions = {}, fault: (api: string) => Fault = ()
 };
 const outcome = (sent: Promise<unknown>) => sent.catch((error: unknown) => error);
 
-describe('a topic that is not there', () => {
-  test('is told within a second, now and then again, and waited for', async () => {
+describe('a topic that does not exist', () => {
+  test('is reported within a second and then periodically, while records keep waiting', async () => {
     const { fake, producer, waits } = setUp();
     const sent = [1, 2].map((value) => producer.send({ topic: 'later', value: `${value}` }));
     await fake.world.run(fake.nowMs + 1_000);
@@ -44,7 +44,7 @@ describe('a topic that is not there', () => {
     await fake.world.settle(producer.close());
   });
 
-  test('ends with close: at once where that is known, also for what waits for room in the buffer', async () => {
+  test('fails records immediately on close, including records that wait for buffer space', async () => {
     const { fake, producer } = setUp({ bufferBytesMax: 200 });
     const sent = [1, 2, 3].map((value) =>
       outcome(producer.send({ topic: 'never', value: new Uint8Array(value) })),
@@ -57,7 +57,7 @@ describe('a topic that is not there', () => {
     expect(await Promise.all(sent)).toMatchObject([refusal, refusal, refusal]);
   });
 
-  test('ends with close within a second where nothing is known yet; a topic that is there gets its records', async () => {
+  test('fails records within a second of close if no metadata has arrived, while other topics are written', async () => {
     const { fake, producer } = setUp();
     const partition = outcome(producer.send({ topic: 't', partition: 5, value: 'v' }));
     const never = outcome(producer.send({ topic: 'never', value: 'v' }));
@@ -88,7 +88,7 @@ describe('a record that is not acknowledged for some seconds', () => {
       /broke/,
     ],
   ];
-  test.each(cases)('tells of %s, and so does its error in the end', async (_, fault, code, says) => {
+  test.each(cases)('reports %s, both while it waits and in its final error', async (_, fault, code, says) => {
     const { fake, producer, waits } = setUp({ deliveryTimeoutMs: 10_000 }, fault);
     const sent = outcome(producer.send({ topic: 't', value: 'v' }));
     await fake.world.run(fake.nowMs + 5_000);
@@ -102,7 +102,7 @@ describe('a record that is not acknowledged for some seconds', () => {
     await fake.world.settle(producer.close());
   });
 
-  test('tells of it also when the process stood still meanwhile', async () => {
+  test('is reported even if the process was paused in the meantime', async () => {
     const { fake, cluster, producer, waits } = setUp({}, refused('NOT_ENOUGH_REPLICAS'));
     const sent = outcome(producer.send({ topic: 't', value: 'v' }));
     await fake.world.run(fake.nowMs + 500);
@@ -115,7 +115,7 @@ describe('a record that is not acknowledged for some seconds', () => {
     await sent;
   });
 
-  test('tells that there is no leader, and that the topic is gone', async () => {
+  test('reports a missing leader and a deleted topic', async () => {
     const { fake, producer, waits, topic } = setUp({ deliveryTimeoutMs: 10_000 });
     await fake.world.settle(producer.send({ topic: 't', value: 'v' }));
     for (const log of topic.partitions) log.leader = -1;
@@ -127,7 +127,7 @@ describe('a record that is not acknowledged for some seconds', () => {
     await fake.world.settle(producer.close());
   });
 
-  test('tells nobody where nothing keeps it but its own linger', async () => {
+  test('is not reported if it is only lingering', async () => {
     const { fake, producer, waits } = setUp({ lingerMs: 20_000 });
     const sent = producer.send({ topic: 't', value: 'v' });
     await fake.world.settle(sent);
@@ -135,7 +135,7 @@ describe('a record that is not acknowledged for some seconds', () => {
     await fake.world.settle(producer.close());
   });
 
-  test('names the refusal also where the buffer stayed full', async () => {
+  test('has its broker error included in the error for a full buffer', async () => {
     const { fake, producer } = setUp(
       { bufferBytesMax: 100, maxBlockMs: 4_000 },
       refused('KAFKA_STORAGE_ERROR'),

@@ -3,7 +3,7 @@ import { SimCluster } from '../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
 
-test('hundreds of consumers of one client that wait for records hold up neither heartbeats nor sends', async () => {
+test('hundreds of long-polling consumers on one client delay neither heartbeats nor sends', async () => {
   const world = new SimWorld({ seed: 1 });
   const cluster = new SimCluster(world, 1, { voters: ['1@n1:7001'] });
   cluster.startAll();

@@ -12,7 +12,7 @@ async function setUp() {
   const producer = new Producer(cluster, { lingerMs: 0 });
   const write = () => fake.world.settle(producer.send({ topic: 't', value: 'v' }));
   await write();
-  /** Kills the leader, and returns how long after the election of the next a record is written. */
+  /** Kills the leader and returns the time from the next election until a record is written. */
   const failOver = async () => {
     const { leader } = log;
     const electedAtMs = fake.nowMs + ELECTION_MS;
@@ -41,13 +41,13 @@ test('the fiftieth fail-over in a row is followed as quickly as the first', asyn
   for (let round = 0; round < 50; round++) expect(await failOver()).toBeLessThan(100);
 });
 
-test('a topic that is gone for good does not delay the fail-over of another', async () => {
+test('a deleted topic does not delay the failover of another', async () => {
   const { failOver, missForGood } = await setUp();
   await missForGood();
   expect(await failOver()).toBeLessThan(100);
 });
 
-test('refreshes are quick again once they find that a leader has moved', async () => {
+test('a leader change resets the refresh backoff', async () => {
   const { fake, log, missForGood, refreshesIn } = await setUp();
   await missForGood();
   expect(await refreshesIn(3_000)).toBeLessThan(5);
@@ -55,11 +55,11 @@ test('refreshes are quick again once they find that a leader has moved', async (
   expect(await refreshesIn(3_000)).toBeGreaterThan(20);
 });
 
-test('a node that stays down does not keep refreshes quick', async () => {
+test('a node that stays down does not keep resetting the refresh backoff', async () => {
   const { fake, cluster, refreshesIn } = await setUp();
   fake.down.add(1);
   fake.disconnect(1);
-  // The others still name it as the leader.
+  // The other nodes still report the dead node as the leader.
   const handle = fake.handle.bind(fake);
   fake.handle = (...call) => {
     fake.down.delete(1);

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { append, P0, setUp } from './support/consuming.ts';
 
-test('commits that come faster than they are answered do not pile up: the newest stands for those before', async () => {
+test('queued commits are coalesced into the newest one', async () => {
   const { fake, log, consumer, run, committed } = setUp({ group: 'g', autoCommit: false });
   append(log, ...Array.from({ length: 1_000 }, () => 'x'));
   fake.fault = (api) => ({ kind: 'ok', delayMs: api === 'OffsetCommit' ? 10 : 0 });

@@ -11,13 +11,13 @@ const setUp = (partitions = 3) => {
 const counts = (places: readonly { readonly partition: number }[], partitions: number): number[] =>
   Array.from({ length: partitions }, (_, i) => places.filter(({ partition }) => partition === i).length);
 
-describe('where records go', () => {
-  test('without a key: to one partition for a batch, then to another, evenly in the long run', async () => {
+describe('partitioning', () => {
+  test('records without a key stick to one partition per batch and spread evenly over time', async () => {
     const { fake, cluster } = setUp();
     const producer = new Producer(cluster, { batchBytes: 1_000 });
     const records = Array.from({ length: 3_000 }, () => ({ topic: 't', value: new Uint8Array(36) }));
     const places = await fake.world.settle(producer.sendMany(records));
-    // With what a record costs besides, ten make a batch.
+    // Including the per-record overhead, ten records fill a batch.
     const runs = places.filter(({ partition }, i) => partition !== places[i - 1]?.partition).length;
     expect(runs).toBeLessThan(310);
     expect(runs).toBeGreaterThan(100);
@@ -25,7 +25,7 @@ describe('where records go', () => {
     await fake.world.settle(producer.close());
   });
 
-  test('without a key: not to a partition without a leader, nor more than it can take to a slow one', async () => {
+  test('records without a key avoid leaderless and slow partitions', async () => {
     const { fake, topic, cluster } = setUp();
     topic.partitions.forEach((log, i) => {
       log.leader = i === 1 ? -1 : log.leader;
@@ -36,7 +36,7 @@ describe('where records go', () => {
     );
     expect(counts(await fake.world.settle(sent), 3)[1]).toBe(0);
 
-    // Node 3, which leads partition 2, takes its time.
+    // Node 3, which leads partition 2, responds slowly.
     fake.fault = (api, nodeId) => ({ kind: 'ok', delayMs: api === 'Produce' && nodeId === 3 ? 400 : 1 });
     const places: { partition: number }[] = [];
     for (let i = 0; i < 100; i++) {
@@ -50,7 +50,7 @@ describe('where records go', () => {
     await fake.world.settle(producer.close());
   });
 
-  test('in turn, if asked to; where a partitioner says; and by default where it says nothing', async () => {
+  test('supports round-robin and custom partitioners, with a fallback to the default', async () => {
     const { fake, cluster } = setUp();
     const inTurn = new Producer(cluster, { partitioner: roundRobin() });
     const records = Array.from({ length: 7 }, () => ({ topic: 't', key: 'k', value: 'v' }));
@@ -62,7 +62,7 @@ describe('where records go', () => {
         record.key === 'last' ? partitionCount - 1 : record.key === 'bad' ? 1.5 : undefined,
     });
     expect((await fake.world.settle(own.send({ topic: 't', key: 'last', value: '' }))).partition).toBe(2);
-    // Java's place of this key.
+    // The fallback uses the default, Java-compatible key hash.
     expect((await fake.world.settle(own.send({ topic: 't', key: 'foobar', value: '' }))).partition).toBe(
       (await fake.world.settle(new Producer(cluster, {}).send({ topic: 't', key: 'foobar', value: '' })))
         .partition,
@@ -72,7 +72,7 @@ describe('where records go', () => {
     });
   });
 
-  test('a partition that was just added is waited for, in order, and holds up no other', async () => {
+  test('records for a newly added partition wait in order without blocking other partitions', async () => {
     const { fake, topic, cluster } = setUp(1);
     const producer = new Producer<string, string>(cluster, {});
     await fake.world.settle(producer.send({ topic: 't', value: 'first' }));

@@ -16,7 +16,7 @@ const setUp = (seed: string | number = 1, partitions = 3) => {
 };
 
 describe('producer', () => {
-  test('delivers records to the partition of their key, in order, and says where', async () => {
+  test('delivers records in order to the partition of their key, and returns their offsets', async () => {
     const { fake, topic, cluster } = setUp();
     const producer = new Producer<string, string>(cluster, {});
     const sent = Array.from({ length: 20 }, (_, i) =>
@@ -29,7 +29,7 @@ describe('producer', () => {
     await fake.world.settle(producer.close());
   });
 
-  test('sendMany answers with one promise, in order', async () => {
+  test('sendMany returns one promise with the results in order', async () => {
     const { fake, cluster } = setUp();
     const producer = new Producer(cluster, {});
     const records = Array.from({ length: 6 }, (_, i) => ({ topic: 't', partition: i % 2, value: `${i}` }));
@@ -55,7 +55,7 @@ describe('producer', () => {
     await fake.world.settle(producer.close());
   });
 
-  test('asks for its producer id, once, while it looks for the topic', async () => {
+  test('requests its producer id once, in parallel with the topic metadata', async () => {
     const { fake, cluster } = setUp();
     const producer = new Producer(cluster, {});
     const ids = () => fake.sent.filter(({ api }) => api === 'InitProducerId').length;
@@ -68,7 +68,7 @@ describe('producer', () => {
     await fake.world.settle(producer.close());
   });
 
-  test('refuses a record for a topic that never appears, a bad partition, a bad value', async () => {
+  test('rejects a record with an unknown topic, an invalid partition or an invalid value', async () => {
     const { fake, cluster } = setUp();
     const producer = new Producer<string, unknown>(cluster, {
       maxBlockMs: 1000,
@@ -88,7 +88,7 @@ describe('producer', () => {
     await expect(producer.send({ topic: 't', value: bytes })).rejects.toMatchObject({ code: 'CLOSED' });
   });
 
-  test('refuses what is neither text nor bytes, as value or in a header, and what is no time', async () => {
+  test('rejects values and headers that are neither strings nor bytes, and invalid timestamps', async () => {
     const { fake, cluster } = setUp();
     const producer = new Producer(cluster, {});
     const odd = [
@@ -109,7 +109,7 @@ describe('producer', () => {
     await fake.world.settle(producer.close());
   });
 
-  test('a partition that is no number fails its record, and none that would go with it', async () => {
+  test('a non-numeric partition fails only its own record', async () => {
     const { fake, cluster } = setUp(1, 4);
     const producer = new Producer(cluster, {});
     const sent = ['0', 3].map((partition) =>
@@ -122,7 +122,7 @@ describe('producer', () => {
     await fake.world.settle(producer.close());
   });
 
-  test('a header whose value is missing has none, and holds up no other record', async () => {
+  test('a missing header value is written as null and affects no other record', async () => {
     const { fake, topic, cluster } = setUp(1, 1);
     const producer = new Producer(cluster, {});
     const headers = { trace: undefined } as never;
@@ -134,13 +134,13 @@ describe('producer', () => {
     await fake.world.settle(producer.close());
   });
 
-  test('waits in line when the buffer is full, and refuses what does not fit in the line', async () => {
+  test('queues records when the buffer is full, and rejects them when the queue is full', async () => {
     const { fake, cluster } = setUp();
     const producer = new Producer(cluster, { bufferBytesMax: 1000 });
     const value = new Uint8Array(400);
     const sent = Array.from({ length: 6 }, () => producer.send({ topic: 't', value }));
     const results = await fake.world.settle(Promise.allSettled(sent));
-    // Two fit into the buffer, two wait, and the rest is one too many.
+    // Two records fit in the buffer, two are queued, and the rest are rejected.
     expect(results.map(({ status }) => status)).toEqual([
       'fulfilled',
       'fulfilled',
@@ -173,7 +173,7 @@ describe('producer', () => {
     await fake.world.settle(producer.close());
   });
 
-  test('close lets go who awaits ready(), also where records still wait for their topic', async () => {
+  test('close resolves pending ready() calls, even while records wait for their topic', async () => {
     const { fake, cluster } = setUp();
     const producer = new Producer(cluster, { bufferBytesMax: 1000 });
     const sent = Promise.allSettled([producer.send({ topic: 'never', value: new Uint8Array(1000) })]);
@@ -200,7 +200,7 @@ describe('producer', () => {
     await fake.world.settle(producer.close());
   });
 
-  test('a delivery timeout is a typed error that admits what is not known', async () => {
+  test('a delivery timeout is a typed error that reports an unknown outcome', async () => {
     const { fake, topic, cluster } = setUp(1, 1);
     const producer = new Producer(cluster, { deliveryTimeoutMs: 2000, requestTimeoutMs: 500 });
     fake.fault = (api) => (api === 'Produce' ? { kind: 'lose-reply' } : { kind: 'ok' });
@@ -211,7 +211,7 @@ describe('producer', () => {
     await fake.world.settle(producer.close());
   });
 
-  test('an error that no retry helps is reported at once, and what follows is delivered under a new epoch', async () => {
+  test('a non-retriable error is reported immediately, and later records use a new epoch', async () => {
     const { fake, topic, cluster } = setUp(1, 1);
     const producer = new Producer(cluster, { lingerMs: 0 });
     let refusals = 1;
@@ -222,14 +222,14 @@ describe('producer', () => {
       code: 'DELIVERY_FAILED',
       maybeWritten: false,
     });
-    // Its sequence number is missing now: the broker says so, and the producer begins anew.
+    // The failed batch left a sequence gap. The broker reports it, and the producer bumps its epoch.
     const second = await fake.world.settle(producer.send({ topic: 't', value: 'fine' }));
     expect(second.offset).toBe(0);
     expect(topic.partitions[0]?.values()).toEqual(['fine']);
     await fake.world.settle(producer.close());
   });
 
-  test('a silent leader delays only until its successor is known', async () => {
+  test('an unresponsive leader delays records only until its successor is known', async () => {
     const { fake, topic, cluster } = setUp(1, 1);
     const producer = new Producer(cluster, {});
     await fake.world.settle(producer.send({ topic: 't', value: '0' }));
@@ -242,7 +242,7 @@ describe('producer', () => {
     await fake.world.settle(producer.close());
   });
 
-  test("a dead leader's successor is found soon, however long the node itself is spared", async () => {
+  test('a new leader is found quickly regardless of the backoff for the dead one', async () => {
     for (const electedAfterMs of [100, 300, 450, 800, 1300]) {
       const { fake, topic, cluster } = setUp(electedAfterMs, 1);
       const producer = new Producer(cluster, {});
@@ -259,7 +259,7 @@ describe('producer', () => {
     }
   });
 
-  test('a new leader that refuses once is not spared for the failures of the one before (KIP-951)', async () => {
+  test('a new leader does not inherit the backoff of the previous one (KIP-951)', async () => {
     const { fake, topic, cluster } = setUp(1, 1);
     const producer = new Producer(cluster, {});
     await fake.world.settle(producer.send({ topic: 't', value: '0' }));
@@ -299,7 +299,7 @@ describe('producer', () => {
     await fake.world.settle(producer.close());
   });
 
-  test('options out of range are refused with a message that says what to change', () => {
+  test('options out of range are rejected with a message that says what to change', () => {
     const { cluster } = setUp();
     expect(() => new Producer(cluster, { batchBytes: 0 })).toThrow(/batchBytes must be an integer from 1/);
     expect(() => new Producer(cluster, { acks: 1, idempotent: true })).toThrow(ClientError);

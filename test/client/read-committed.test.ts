@@ -1,4 +1,4 @@
-/** Readers of committed records, beside a transactional producer of another client. */
+/** Tests `read_committed` consumers against a transactional producer from another client. */
 
 import { Kafka, logLevel, type Transaction } from 'kafkajs';
 import { afterAll, beforeAll, expect, test } from 'vitest';

@@ -1,4 +1,4 @@
-/** What only a real broker proves: that it takes what the producer makes of records, and answers what the consumer asks. */
+/** Tests that a real broker accepts the producer's batches and serves the consumer's requests. */
 
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { json, Odradek, type OffsetSpec, string } from '../../src/client/node.ts';
@@ -31,7 +31,7 @@ async function readAll(topic: string, count: number): Promise<string[]> {
 
 describe('against a broker', () => {
   test.each(['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const)(
-    '%s: written, checked by it, and read',
+    '%s: batches are written, validated and read',
     async (compression) => {
       const topic = `packed-${compression}`;
       await client.admin().createTopic({ name: topic, partitions: 1, replicationFactor: 1 });
@@ -135,7 +135,7 @@ describe('against a broker', () => {
     expect(consumer.metrics().lag).toEqual([{ ...at, lag: 0 }]);
   });
 
-  test('the client tells of connections, and counts them', async () => {
+  test('the client reports and counts connections', async () => {
     await using own = new Odradek({ bootstrap: cluster.bootstrap });
     const nodes: string[] = [];
     own.on('connected', ({ node }) => nodes.push(node));
@@ -173,14 +173,14 @@ test('a program that creates its topic may run again', async () => {
   await expect(again).rejects.toMatchObject({ code: 'TOPIC_ALREADY_EXISTS' });
 });
 
-test('a topic that does not exist is told of at once, however long the administrator would wait', async () => {
+test('an unknown topic is reported immediately, regardless of the admin timeout', async () => {
   const admin = client.admin({ timeoutMs: 600_000 });
   const unknown = { code: 'UNKNOWN_TOPIC_OR_PARTITION' };
   await expect(admin.describeTopics(['nowhere'])).rejects.toMatchObject(unknown);
   await expect(admin.deleteTopics(['nowhere'])).rejects.toMatchObject(unknown);
 });
 
-test('configs may be numbers and booleans, as their values are', async () => {
+test('config values can be numbers and booleans', async () => {
   const admin = client.admin();
   await admin.createTopic({ name: 'short', configs: { 'retention.ms': 3_600_000 } });
   await admin.alterConfigs('short', { 'unclean.leader.election.enable': true });

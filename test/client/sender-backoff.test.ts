@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { SenderCore } from '../../src/client/producer/sender.ts';
 import { ERROR_CODE } from '../../src/protocol/errors.ts';
 
-test('a batch behind one that takes long is not refused in a tight loop', () => {
+test('a batch that follows a slow one is not retried in a tight loop', () => {
   const core = new SenderCore({
     lingerMs: 0,
     batchBytes: 200,

@@ -31,7 +31,7 @@ function producerOf(createdAtMs: readonly number[]) {
     core.onResponse(work, batch, { errorCode, errorMessage: null, baseOffset: 0, logAppendTimeMs: -1 }, 0);
     core.onRequestDone(work);
   };
-  /** Those that go out now, by epoch and sequence. */
+  /** Plans the next requests and returns the epoch and sequence number of each batch sent. */
   const send = (nowMs: number) => {
     const { requests } = core.plan(leaders, nowMs);
     const { producerEpoch } = core.accumulator.queue('t', 0);
@@ -43,7 +43,7 @@ function producerOf(createdAtMs: readonly number[]) {
   return { core, answer, send };
 }
 
-test('a batch whose time is up leaves no hole that a late request of it could fill', () => {
+test('an expired batch leaves no sequence gap that a delayed request could fill', () => {
   const { core, answer, send } = producerOf([0, 500]);
   const [first, second] = send(500).requests;
   if (!first) throw new Error('nothing was sent');
@@ -58,11 +58,11 @@ test('a batch whose time is up leaves no hole that a late request of it could fi
     [0, 1],
   ]);
   for (const request of again.requests) answer(request, 'NONE');
-  // The first was settled when its time was up.
+  // The first batch was already settled when it expired.
   expect(core.takeSettled()).toMatchObject([{ batch: { baseSequence: 1 }, error: undefined }]);
 });
 
-test('a batch whose time is up is not sent again for its own sake', () => {
+test('an expired batch is not resent if no later batch is in flight', () => {
   const { core, send } = producerOf([0]);
   send(0);
   expect(send(DELIVERY_TIMEOUT_MS).sent).toEqual([]);
@@ -70,7 +70,7 @@ test('a batch whose time is up is not sent again for its own sake', () => {
   expect(core.plan(leaders, DELIVERY_TIMEOUT_MS).wakeAtMs).toBe(Number.POSITIVE_INFINITY);
 });
 
-test('a batch whose time is up after a refusal is not in the log: those behind it begin a new epoch', () => {
+test('after a rejected batch expires, later batches use a new epoch', () => {
   const { answer, send } = producerOf([0, 500]);
   const [first, second] = send(500).requests;
   answer(first, 'NOT_ENOUGH_REPLICAS');
@@ -80,7 +80,7 @@ test('a batch whose time is up after a refusal is not in the log: those behind i
   expect(send(DELIVERY_TIMEOUT_MS).sent).toEqual([[1, 0]]);
 });
 
-test('a batch whose time was up long ago is not written for the sake of one that was never sent', () => {
+test('a long-expired batch is not resent ahead of a new batch', () => {
   const { core, answer, send } = producerOf([0, 900]);
   const [first, second] = send(900).requests;
   send(DELIVERY_TIMEOUT_MS);
@@ -91,7 +91,7 @@ test('a batch whose time was up long ago is not written for the sake of one that
   send(900 + DELIVERY_TIMEOUT_MS);
   const DAY_MS = 86_400_000;
   append(core, 2, DAY_MS);
-  // By now the log may have forgotten the producer: it would take the old batches once more.
+  // The broker may have expired the producer's state by now, and would write the old batches again.
   const next = send(DAY_MS);
   expect(next.sent).toEqual([[1, 0]]);
   core.takeSettled();

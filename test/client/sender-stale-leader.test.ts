@@ -5,7 +5,10 @@ import { ERROR_CODE } from '../../src/protocol/errors.ts';
 
 const REFUSAL = { errorMessage: null, baseOffset: -1, logAppendTimeMs: -1 };
 
-/** One batch, sent to node 1, which does not answer before node 2 is named as the leader: it may be in the log. */
+/**
+ * Sets up a batch with an unknown outcome: it was sent to node 1, and node 2 became leader before the
+ * response.
+ */
 function movedBatch() {
   const core = new SenderCore({
     lingerMs: 0,
@@ -42,14 +45,14 @@ function movedBatch() {
   return { refuse, moveTo };
 }
 
-test('a leader that was replaced and misses earlier batches does not make the producer begin a new epoch', () => {
+test('a sequence error from a stale leader does not bump the producer epoch', () => {
   const { refuse, moveTo } = movedBatch();
   for (let i = 0; i < 5; i += 1) refuse('OUT_OF_ORDER_SEQUENCE_NUMBER');
   moveTo(1);
   expect(refuse('NOT_LEADER_OR_FOLLOWER')).toEqual({ producerEpoch: 0, nodeId: 1 });
 });
 
-test('a leader that goes on missing them is one: the log lost its end', () => {
+test('a persistent sequence error is trusted as a sign of log truncation', () => {
   const { refuse } = movedBatch();
   let refusals = 0;
   while (refuse('OUT_OF_ORDER_SEQUENCE_NUMBER').producerEpoch === 0 && refusals < 100) refusals += 1;

@@ -8,7 +8,7 @@ const leaders = { leaderOf: () => 1, whyNone: () => new Error('it has one') };
 const delivery = { delivered: () => {}, failed: () => {} };
 const record = { timestamp: 0, key: null, value: new Uint8Array(10) };
 
-test('within a transaction a hole in the sequence fails the batch, and only the next one has a new epoch', () => {
+test('in a transaction, a sequence gap fails the batch, and only the next transaction has a new epoch', () => {
   const core = new SenderCore({
     lingerMs: 0,
     batchBytes: 200,

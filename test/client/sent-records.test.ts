@@ -1,4 +1,7 @@
-/** What `send` makes of what it is given: the bytes of that moment, or an error that says what to write instead. */
+/**
+ * Tests that `send` captures a record's bytes at the time of the call, and rejects invalid records with
+ * helpful errors.
+ */
 
 import { describe, expect, test } from 'vitest';
 import { silentLogger } from '../../src/client/cluster/rpc.ts';
@@ -20,7 +23,7 @@ const setUp = () => {
 };
 const text = (bytes: Uint8Array | null | undefined) => bytes && new TextDecoder().decode(bytes);
 
-describe('a buffer that is used again at once', () => {
+describe('a buffer that is reused immediately', () => {
   const reuse = async (
     { fake, cluster }: ReturnType<typeof setUp>,
     options: ProducerOptions,
@@ -46,13 +49,13 @@ describe('a buffer that is used again at once', () => {
       ),
     );
 
-  test('is read by send: also where the topic is not known yet', async () => {
+  test('is copied by send if the topic is not known yet', async () => {
     const world = setUp();
     await reuse(world, {}, { topic: 't' });
     expect(written(world.fake, 't')).toEqual(['111', '222', '333']);
   });
 
-  test('also where the topic, or its partition, comes into being later', async () => {
+  test('is copied if the topic or partition is created later', async () => {
     const world = setUp();
     world.fake.world.schedule(300, 'create topic', () => world.fake.addTopic('later', 1));
     await reuse(world, {}, { topic: 'later' });
@@ -66,7 +69,7 @@ describe('a buffer that is used again at once', () => {
     expect(written(world.fake, 'u')).toEqual(['111', '222', '333']);
   });
 
-  test('also where the buffer is full, and with compression', async () => {
+  test('is copied if the producer buffer is full, and with compression', async () => {
     const world = setUp();
     await reuse(world, { bufferBytesMax: 150 }, { topic: 't' });
     await reuse(world, { compression: 'gzip' }, { topic: 't' });
@@ -88,7 +91,7 @@ describe('a buffer that is used again at once', () => {
     await fake.world.settle(producer.close());
   });
 
-  test('may take the values of a producer one after the other, also when a logger or a partitioner sends more', async () => {
+  test('can hold successive values, even if a logger or partitioner sends more records', async () => {
     const { fake, topic, cluster } = setUp();
     const serialize = (value: string) => Buffer.from(value);
     reusing.set(serialize, () => {
@@ -100,7 +103,7 @@ describe('a buffer that is used again at once', () => {
     await fake.world.settle(first.send({ topic: 't', value: '1' }));
     const logged = new Producer<string, string>(cluster, { key: value, value });
     fake.warned.push = () => Number(void logged.send({ topic: 't', value: '2' }));
-    // The field that does not exist is worth a warning.
+    // The unknown field triggers a warning, which calls the logger.
     await fake.world.settle(logged.send({ topic: 't', value: '3', header: {} } as never));
     const options: ProducerOptions<string, string> = {
       key: value,
@@ -116,7 +119,7 @@ describe('a buffer that is used again at once', () => {
     for (const producer of [first, logged, parted]) await fake.world.settle(producer.close());
   });
 
-  test('and so may the record: it goes where it said at the time of send', async () => {
+  test('a reused record object keeps the destination that it had at the time of send', async () => {
     const { fake, topic, cluster } = setUp();
     fake.addTopic('u', 2);
     const producer = new Producer(cluster, { bufferBytesMax: 150 });
@@ -138,7 +141,7 @@ describe('a buffer that is used again at once', () => {
   });
 });
 
-describe('a record that lacks something', () => {
+describe('an incomplete record', () => {
   const cases: readonly [what: string, record: unknown, says: RegExp][] = [
     ['no value', { topic: 't', key: 'k', value: undefined }, /value.*null/],
     ['a misspelt value', { topic: 't', key: 'k', val: 'x' }, /no value/],
@@ -153,7 +156,7 @@ describe('a record that lacks something', () => {
     ['a list', [{ topic: 't', value: 'x' }], /sendMany/],
     ['nothing', undefined, /\{ topic, key, value \}/],
   ];
-  test.each(cases)('is refused with what to write instead: %s', async (_, record, says) => {
+  test.each(cases)('is rejected with a suggested fix: %s', async (_, record, says) => {
     const { fake, topic, cluster } = setUp();
     const producer = new Producer(cluster, {});
     const refusal = { code: 'INVALID_RECORD', message: expect.stringMatching(says) };
@@ -165,7 +168,7 @@ describe('a record that lacks something', () => {
     expect(topic.partitions[0]?.values()).toEqual(['fine']);
   });
 
-  test('and so is what is no list of records', async () => {
+  test('sendMany rejects anything but an array of records', async () => {
     const { fake, cluster } = setUp();
     const producer = new Producer(cluster, {});
     for (const records of [
@@ -226,7 +229,7 @@ test('headers may be an object, a list, a Map, or whatever else yields names wit
   await fake.world.settle(producer.close());
 });
 
-test('fields that a record does not have are told once; those of a consumed one are none of them', async () => {
+test('unknown record fields cause one warning, and the fields of a consumed record cause none', async () => {
   const { fake, cluster } = setUp();
   const producer = new Producer(cluster, {});
   const record = { topic: 't', value: 'v', offset: 3, leaderEpoch: 0, header: { a: '1' } };

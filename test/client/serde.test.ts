@@ -2,7 +2,7 @@ import { describe, expect, expectTypeOf, test } from 'vitest';
 import { json, text } from '../../src/client/serde.ts';
 
 describe('text', () => {
-  test('is what the bytes of a record say', () => {
+  test('decodes the bytes of a record', () => {
     expect(text(new TextEncoder().encode('één 🧵'))).toBe('één 🧵');
     expect(text(Buffer.from('\ufeffmarked'))).toBe('\ufeffmarked');
     expect(text(new Uint8Array())).toBe('');
@@ -17,12 +17,12 @@ describe('text', () => {
     expect(text(header?.value)).toBeUndefined();
   });
 
-  test('refuses bytes that are no UTF-8 instead of changing them', () => {
+  test('rejects invalid UTF-8 instead of replacing it', () => {
     expect(() => text(Uint8Array.of(0x61, 0xff))).toThrow(TypeError);
   });
 });
 
-test('json refuses what JSON would keep nothing of, a promise that nobody awaited above all', () => {
+test('json rejects values whose contents would be lost, such as an unawaited promise', () => {
   const { serialize } = json();
   for (const value of [Promise.resolve(1), new Map([['a', 1]]), new Set([1]), new Error('gone'), /a/])
     expect(() => serialize(value, 't')).toThrow(/JSON keeps nothing/);

@@ -5,7 +5,7 @@ import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
 
 const MIB = 2 ** 20;
 
-test('a record that is larger than what a broker reads at once is refused; batches that are it together go apart', async () => {
+test('a record above the request size limit is rejected, and batches that exceed it together are sent separately', async () => {
   const world = new SimWorld({ seed: 1 });
   const limits = { requestBytesMax: 8 * MIB };
   const cluster = new SimCluster(world, 1, { voters: ['1@n1:7001'], limits });

@@ -1,4 +1,4 @@
-/** A topic is deleted and made again, under the same name, while a consumer reads it. */
+/** Tests consumers whose topic is deleted and recreated under the same name. */
 
 import { describe, expect, test } from 'vitest';
 import { Consumer } from '../../src/client/consumer/consumer.ts';
@@ -26,7 +26,7 @@ describe.each([
   ['assigned, with a group to commit for', 'assign', { group: 'g' }],
   ['subscribed', 'subscribe', { group: 'g' }],
 ] as const)('%s', (_, mode, options) => {
-  // For a reader who was there before, all of it is new.
+  // Even `latest` reads the whole new topic, because all its records were written after the consumer started.
   test.each(['earliest', 'latest'] as const)('%s: the new topic is read from its start', async (reset) => {
     const { again, consumer, run, poll } = await madeAgain(mode, { ...options, autoOffsetReset: reset });
     expect(await poll(5000)).toEqual(['c']);
@@ -35,7 +35,7 @@ describe.each([
     await run(consumer.close());
   });
 
-  test('none: an error, and read once told from where', async () => {
+  test('none: poll fails until the application seeks', async () => {
     const { consumer, run, poll } = await madeAgain(mode, { ...options, autoOffsetReset: 'none' });
     await expect(run(consumer.poll(5000))).rejects.toMatchObject({ code: 'NO_OFFSET', topic: 't' });
     consumer.seekToBeginning([P0]);
@@ -43,10 +43,10 @@ describe.each([
     await run(consumer.close());
   });
 
-  test('what was read of the old topic is never committed for the new one', async () => {
+  test('offsets from the old topic are never committed for the new one', async () => {
     if (!('group' in options)) return;
     const { fake, cluster, consumer, run, poll, isCommitted } = await madeAgain(mode, options);
-    // The client hears of the new topic while the application is still at work on the old one's records.
+    // The client learns of the new topic while the application is still processing records from the old one.
     await fake.world.run(fake.nowMs + 900);
     const beganMs = fake.nowMs;
     await run(consumer.commitSync([{ ...P0, offset: 2 }]));
@@ -62,7 +62,7 @@ describe.each([
   });
 });
 
-test('a partition that the new topic lacks does not hold up the others, and is read once it is there', async () => {
+test('a partition missing from the new topic does not block the others, and is read once it exists', async () => {
   const { again, consumer, run, poll } = await madeAgain('assign', { group: 'g' });
   expect(await poll(5000)).toEqual(['c']);
   await run(consumer.commitSync());

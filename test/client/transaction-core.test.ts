@@ -1,4 +1,4 @@
-/** The client's core of transactions against the rules of the coordinator, over a network that loses messages. */
+/** Tests the client's transaction state machine against the coordinator's, over a lossy network. */
 
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
@@ -15,19 +15,19 @@ import { topicRecords } from '../coordinator/support/fakes.ts';
 const ID = 'payments';
 const TOPIC = 'AQEBAQEBAQEBAQEBAQEBAQ';
 
-/** The fate of a request and all of its repetitions. */
+/** The outcome of a request, including all its retries. */
 type Fate = 'answered' | 'requestLost' | 'answerLost';
 
 class World {
   readonly core = new TransactionCore(ID);
-  /** The transactions that each side takes for committed, by their numbers. */
+  /** The numbers of the transactions that the client and the coordinator, respectively, consider committed. */
   readonly told = new Set<number>();
   readonly decided = new Set<number>();
   isTakenOver = false;
   #image = MetadataImage.EMPTY.apply(topicRecords('t', TOPIC, 1), 1);
   #number = 0;
   #hasRecords = false;
-  /** The transactions whose records the next decision is about; it should be one at most. */
+  /** The transactions whose records the next commit or abort will cover. There must be at most one. */
   readonly #undecided = new Set<number>();
 
   begin(fate: Fate): void {
@@ -63,7 +63,7 @@ class World {
     this.#takeSteps(fate);
   }
 
-  /** Another producer with the same transactional id begins. */
+  /** Starts another producer with the same transactional id, which fences this one. */
   takeOver(): void {
     this.#initialize();
     this.isTakenOver = true;
@@ -117,7 +117,7 @@ class World {
     return answer;
   }
 
-  /** Applies a decision, and at once has the markers written that follow. */
+  /** Applies a coordinator decision and immediately completes its transaction markers. */
   #apply<T>({ records, reply }: { readonly records: readonly MetadataRecord[]; readonly reply: T }): T {
     const add = (more: readonly MetadataRecord[]) => {
       if (more.length > 0) this.#image = this.#image.apply(more, this.#image.index + 1);
@@ -150,12 +150,12 @@ function codeOf(call: () => void): string | undefined {
   }
 }
 
-test('client and coordinator agree on what was committed, and errors lead on', () => {
+test('client and coordinator agree on what was committed, and every error indicates how to recover', () => {
   fc.assert(
     fc.property(calls, (list) => {
       const world = new World();
       for (const { call, fate } of list) codeOf(() => world[call](fate));
-      // The errors name the way to the next transaction; there is none only for a producer that was replaced.
+      // Following the errors' advice must allow a new transaction, unless the producer was fenced.
       let code = codeOf(() => world.begin('answered'));
       if (code === 'INVALID_STATE') code = codeOf(() => world.commit('answered'));
       if (code === 'TRANSACTION_FAILED') code = codeOf(() => world.abort('answered'));

@@ -32,7 +32,7 @@ const IN_TRANSACTIONS = { autoCommit: false, autoOffsetReset: 'earliest' } as co
 
 const ends = (topic: string) => [0, 1].map((partition) => ({ topic, partition, value: 'end' }));
 
-test('the records of a transaction count in all partitions, or in none', async () => {
+test('a transaction is atomic across partitions', async () => {
   const client = cluster.client();
   await client.admin().createTopic({ name: 'payments', partitions: 2 });
   const producer = client.producer({ transactionalId: 'payer' });
@@ -49,7 +49,7 @@ test('the records of a transaction count in all partitions, or in none', async (
   expect(await committed('payments')).toEqual(['first', 'first', 'third', 'third']);
 });
 
-test('the positions of a consumer count with the records, while the coordinator moves between all steps', async () => {
+test('consumer offsets commit atomically with the records, while the coordinator moves between steps', async () => {
   const client = cluster.client();
   await client.admin().createTopics(['in', 'out'].map((name) => ({ name, partitions: 2 })));
   const values = Array.from({ length: 20 }, (_, i) => `${i}`.padStart(2, '0'));
@@ -78,7 +78,7 @@ test('the positions of a consumer count with the records, while the coordinator 
     await moveCoordinator();
     await producer[end]();
     const positions = await consumer.committed(inputs);
-    // The next one begins at the committed positions.
+    // The next subscription starts at the committed offsets.
     await consumer.unsubscribe();
     return positions.reduce((sum, position) => sum + (position?.offset ?? 0), 0);
   };
@@ -88,7 +88,7 @@ test('the positions of a consumer count with the records, while the coordinator 
   expect(await committed('out')).toEqual(values);
 });
 
-test('a rebalance fences the positions from before it, and the transaction fails', async () => {
+test('a transaction fails if it commits offsets from before a rebalance', async () => {
   const client = cluster.client();
   await client.admin().createTopic({ name: 'shared', partitions: 2 });
   await client.producer().sendMany(ends('shared'));
@@ -135,7 +135,7 @@ test('a consumer that has not joined its group yet adds nothing to a transaction
   await producer.commit();
 });
 
-test('a new producer with the same name fences the one before', async () => {
+test('a new producer with the same transactional id fences the previous one', async () => {
   const client = cluster.client();
   await client.admin().createTopic({ name: 'zombies', partitions: 2 });
   const old = client.producer({ transactionalId: 'zombie' });
@@ -149,7 +149,7 @@ test('a new producer with the same name fences the one before', async () => {
   expect(await committed('zombies')).toEqual([]);
 });
 
-test('a producer that closes aborts its transaction, so that nobody waits for it', async () => {
+test('closing a producer aborts its transaction, so that consumers are not blocked', async () => {
   const client = cluster.client();
   await client.admin().createTopic({ name: 'closed', partitions: 2 });
   const producer = client.producer({ transactionalId: 'closer' });
@@ -161,7 +161,7 @@ test('a producer that closes aborts its transaction, so that nobody waits for it
   expect(await committed('closed')).toEqual([]);
 });
 
-test('a commit that has no answer is repeated, and nothing else, until it has one', async () => {
+test('after an unconfirmed commit, only another commit is allowed', async () => {
   const client = cluster.client();
   await client.admin().createTopic({ name: 'patience', partitions: 2 });
   const producer = client.producer({ transactionalId: 'patient', maxBlockMs: 1_000 });
@@ -185,7 +185,7 @@ test('a commit that has no answer is repeated, and nothing else, until it has on
   expect(await committed('patience')).toEqual([]);
 });
 
-test('a transaction fails with a send that nobody awaited, and without a transaction there is no send', async () => {
+test('an unawaited failed send fails the transaction, and send requires an open transaction', async () => {
   const client = cluster.client();
   const producer = client.producer({ transactionalId: 'careless' });
   const wrong = { topic: 'payments', value: undefined as never };
@@ -204,7 +204,7 @@ test('a transaction fails with a send that nobody awaited, and without a transac
   await producer.transaction(() => {});
 });
 
-test('a time finds no record of an open transaction for a reader of committed records', async () => {
+test('a read_committed timestamp lookup ignores records of open transactions', async () => {
   const client = cluster.client();
   await client.admin().createTopic({ name: 'times', partitions: 1 });
   const offsetsAt = (timestamp: number) =>

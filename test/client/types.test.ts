@@ -1,4 +1,4 @@
-/** What the compiler refuses and infers; nothing here runs. */
+/** Compile-time tests of type inference and type errors. */
 
 import { expectTypeOf, test } from 'vitest';
 import { type Consumer, json, type OdradekClient, type Producer, string } from '../../src/client/index.ts';
@@ -7,7 +7,7 @@ type Order = { readonly id: number };
 
 const never = (_: (client: OdradekClient) => void) => {};
 
-test('a consumer hands out bytes, or what its deserializers make', () => {
+test('a consumer returns bytes or the types of its deserializers', () => {
   never((client) => {
     expectTypeOf(client.consumer()).toEqualTypeOf<Consumer<Uint8Array, Uint8Array>>();
     expectTypeOf(client.consumer({ group: 'g' })).toEqualTypeOf<Consumer<Uint8Array, Uint8Array>>();
@@ -33,7 +33,7 @@ test('a consumer of anything but bytes needs deserializers', () => {
   });
 });
 
-test('a producer takes text and bytes, or what its serializers take', () => {
+test('a producer accepts strings and bytes, or the types of its serializers', () => {
   never((client) => {
     expectTypeOf(client.producer()).toEqualTypeOf<Producer<string | Uint8Array, string | Uint8Array>>();
     expectTypeOf(client.producer<string, string>({ acks: 1 })).toEqualTypeOf<Producer<string, string>>();
@@ -43,7 +43,7 @@ test('a producer takes text and bytes, or what its serializers take', () => {
     expectTypeOf(client.producer({ value: json<Order>() })).toEqualTypeOf<
       Producer<string | Uint8Array, Order>
     >();
-    // Whatever JSON takes, and not the text and bytes that a producer without a serializer takes.
+    // `json()` without a type argument infers `unknown`, not the default of strings and bytes.
     expectTypeOf(client.producer({ value: json() })).toEqualTypeOf<Producer<string | Uint8Array, unknown>>();
     // @ts-expect-error: nothing says how an order becomes bytes
     client.producer<string, Order>({ key: string });

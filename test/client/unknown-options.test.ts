@@ -1,9 +1,9 @@
-/** Names that do nothing are told with the right ones: misspelt options, and those of other clients. */
+/** Tests the suggestions for misspelt options and for options of other clients. */
 
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { json, Odradek } from '../../src/client/node.ts';
 
-/** Nothing of a client connects before it is needed. */
+/** No server is needed, because the client connects only on its first request. */
 const bootstrap = 'ws://127.0.0.1:7001';
 
 beforeEach(() => {
@@ -14,7 +14,7 @@ afterEach(() => {
 });
 const warned = () => vi.mocked(console.warn).mock.calls.map(([line]) => String(line));
 
-describe('an option that does nothing', () => {
+describe('an unknown option', () => {
   test.each([
     ['client', { clientID: 'a' }, 'clientId'],
     ['client', { ssl: true }, 'wss://'],
@@ -23,7 +23,7 @@ describe('an option that does nothing', () => {
     ['consumer', { groupId: 'g' }, 'group?'],
     ['consumer', { fromBeginning: true }, "autoOffsetReset: 'earliest'"],
     ['admin', { timeout: 5 }, 'timeoutMs'],
-  ] as const)('of a %s is told on the console, with the right name: %o', async (what, options, right) => {
+  ] as const)('of a %s is reported on the console with a suggestion: %o', async (what, options, right) => {
     const client = new Odradek({ bootstrap, ...(what === 'client' && options) });
     for (let twice = 0; twice < 2; twice++)
       if (what !== 'client') client[what as 'producer'](options as never);
@@ -32,7 +32,7 @@ describe('an option that does nothing', () => {
     await client.close();
   });
 
-  test('is told to the logger where there is one', async () => {
+  test('is reported to the logger if one is set', async () => {
     const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn(), child: () => logger };
     const client = new Odradek({ bootstrap, logger });
     client.producer({ lingerms: 5 } as never);
@@ -41,7 +41,7 @@ describe('an option that does nothing', () => {
     await client.close();
   });
 
-  test('is not told of options that are known, or not given', async () => {
+  test('is not reported for known or undefined options', async () => {
     const client = new Odradek({ bootstrap, clientId: 'c', hedgeMs: 10, connectTimeoutMs: 10 });
     client.producer({ acks: 1, lingerMs: 0, compression: 'none' });
     client.producer({ nothing: undefined } as never);
@@ -52,8 +52,8 @@ describe('an option that does nothing', () => {
   });
 });
 
-describe('where nothing can work, it is an error', () => {
-  test('deserializers that are none, and a subscription as in kafkajs', async () => {
+describe('unusable arguments throw', () => {
+  test('invalid deserializers, and a KafkaJS-style subscription', async () => {
     const client = new Odradek({ bootstrap });
     expect(() => client.consumer({ value: json } as never)).toThrow(/value must be a deserializer.*json\(\)/);
     const consumer = client.consumer({ group: 'g' });
@@ -73,7 +73,7 @@ describe('where nothing can work, it is an error', () => {
     );
   });
 
-  test('a topic without a name, and a name where a list belongs', async () => {
+  test('a topic without a name, and a name instead of an array', async () => {
     const client = new Odradek({ bootstrap });
     const admin = client.admin();
     const kafkajs = { topic: 'orders', numPartitions: 3 };

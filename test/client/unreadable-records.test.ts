@@ -66,7 +66,7 @@ function emptyHeaders(count: number): Uint8Array {
   return batchWith(gzipSync(Buffer.concat([head, Buffer.alloc(2 * count)]), { level: 1 }), COMPRESSION.gzip);
 }
 
-test('the error has the place, the bytes and the cause, and seeking to nextOffset goes on', async () => {
+test('the error has the offset, bytes and cause, and seeking to nextOffset skips the record', async () => {
   const { log, consumer, poll, failure } = await reading();
   append(log, '1', 'no json', '3');
   expect(await poll()).toEqual([1]);
@@ -87,7 +87,7 @@ test('the error has the place, the bytes and the cause, and seeking to nextOffse
   expect(await poll()).toEqual([3]);
 });
 
-test('skip goes on, counts, warns once, and commits behind the last bad record', async () => {
+test('skip continues, counts records, warns once and commits past the last unreadable record', async () => {
   const { fake, log, run, committed, consumer, poll } = await reading({ onDeserializationError: 'skip' });
   append(log, 'x', '1', 'x', 'x', '2', 'x');
   expect([...(await poll()), ...(await poll()), ...(await poll())]).toEqual([1, 2]);
@@ -139,7 +139,7 @@ describe.each([
   ],
   ['bytes that are not gzip', batchWith(new Uint8Array(20), COMPRESSION.gzip), Error, /decompressed/],
 ])('a stored batch with %s', (_, batch, cause, message) => {
-  test('is an error with its place, and can be skipped', async () => {
+  test('causes an error with its offsets, and can be skipped', async () => {
     const errors: DeserializationError[] = [];
     const { log, poll } = await reading({ onDeserializationError: (error) => errors.push(error) });
     append(log, '1');

@@ -12,7 +12,7 @@ async function untilEnd(consumer: Consumer<Uint8Array, string>, onRecord = () =>
   return values.sort();
 }
 
-test('a topic is read up to where it ended at the start, and the next reader goes on there', async () => {
+test('reading stops at the initial end offsets, and the next reader resumes there', async () => {
   const { topic, consumer, run, poll } = setUp({}, 3);
   append(topic.partitions[0], 'a', 'b');
   append(topic.partitions[1], 'c');
@@ -24,7 +24,7 @@ test('a topic is read up to where it ended at the start, and the next reader goe
   expect(await run(untilEnd(consumer))).toEqual([]);
 });
 
-test('a loop that is left early holds back nothing from the next one', async () => {
+test('exiting a loop early does not limit the next loop', async () => {
   const { log, consumer, run, poll } = setUp();
   append(log, 'a', 'b');
   await run(consumer.assign('t'));
@@ -45,7 +45,7 @@ test('partitions that are paused are left out', async () => {
   expect(await run(untilEnd(consumer))).toEqual(['b']);
 });
 
-test('a member of a group has no end, and is told so', async () => {
+test('untilEnd is rejected for a group subscription', async () => {
   const { consumer, run } = setUp({ group: 'g' });
   consumer.subscribe('t');
   await expect(run(untilEnd(consumer))).rejects.toMatchObject({ code: 'INVALID_STATE' });

@@ -1,4 +1,4 @@
-/** What an application can watch a client do: events and metrics. */
+/** Tests the client's events and metrics. */
 
 import { describe, expect, test } from 'vitest';
 import { Admin } from '../../src/client/admin/admin.ts';
@@ -28,7 +28,7 @@ const setUp = () => {
 };
 
 describe('events', () => {
-  test('a retry, a leader that moved, and records given up are told by producer and client', async () => {
+  test('producer and client emit events for retries, leader changes and failed deliveries', async () => {
     const { fake, topic, cluster, named } = setUp();
     const producer = new Producer(cluster, { deliveryTimeoutMs: 4_000, requestTimeoutMs: 500 });
     const own: object[] = [];
@@ -56,7 +56,7 @@ describe('events', () => {
     await fake.world.settle(producer.close());
   });
 
-  test('a rebalance is told once it is carried out, with what was assigned and revoked on the way', async () => {
+  test('the rebalance event follows the assigned and revoked events', async () => {
     const { fake, cluster, named } = setUp();
     const consumer = new Consumer(cluster, { group: 'g', autoOffsetReset: 'earliest' });
     consumer.subscribe('t');
@@ -69,7 +69,7 @@ describe('events', () => {
     await fake.world.settle(consumer.close());
   });
 
-  test('a listener that throws disturbs nobody; a throttle is told', async () => {
+  test('a listener that throws does not affect the client, and throttling is reported', async () => {
     const { fake, cluster, named } = setUp();
     cluster.events.on('throttled', () => {
       throw new Error('a bad listener');
@@ -117,7 +117,7 @@ describe('metrics', () => {
     await fake.world.settle(Promise.all([consumer.close(), producer.close()]));
   });
 
-  test('quantiles are right to within a tenth', () => {
+  test('percentiles are accurate to within 10 percent', () => {
     const histogram = new Histogram();
     expect(histogram.snapshot()).toEqual({ count: 0, sum: 0, mean: 0, max: 0, p50: 0, p99: 0 });
     for (let i = 1; i <= 10_000; i++) histogram.observe(i / 10);

@@ -29,7 +29,7 @@ const served = [
   OffsetFetch,
 ].map(({ key }) => key);
 
-/** The fake cluster behind real frames: each node an RpcServer on the simulated network. */
+/** Serves the fake cluster over the real wire protocol, with one RpcServer per node on the simulated network. */
 async function serve(
   fake: FakeCluster,
   extra: (nodeId: number) => readonly Route[] = () => [],
@@ -104,7 +104,7 @@ test('acks 0 over real frames', async () => {
   await fake.world.settle(odradek.close());
 });
 
-test('an admin change whose answer was lost is not mistaken for a conflict', async () => {
+test('an admin change whose response was lost is not mistaken for a conflict', async () => {
   const fake = new FakeCluster(1);
   let attempts = 0;
   await serve(fake, () => [
@@ -113,7 +113,7 @@ test('an admin change whose answer was lost is not mistaken for a conflict', asy
       const name = topics[0]?.name ?? '';
       const exists = fake.topics.has(name);
       const topic = fake.topics.get(name) ?? fake.addTopic(name, 1);
-      // The first answer never comes.
+      // Never respond to the first attempt.
       if (attempts === 1) await new Promise(() => {});
       const errorCode = exists ? ERROR_CODE.TOPIC_ALREADY_EXISTS : ERROR_CODE.NONE;
       return {
@@ -145,13 +145,13 @@ test('an admin change whose answer was lost is not mistaken for a conflict', asy
   await fake.world.settle(odradek.close());
 });
 
-test('an unclean election whose answer was lost is not asked for again', async () => {
+test('an unclean election whose response was lost is not retried', async () => {
   const fake = new FakeCluster(1);
   const asked: number[] = [];
   await serve(fake, () => [
     route(ElectLeaders, async ({ electionType }: ElectLeadersRequest) => {
       asked.push(electionType);
-      // The first answer of each kind never comes.
+      // Never respond to the first request of each election type.
       if (asked.filter((each) => each === electionType).length === 1) await new Promise(() => {});
       return { throttleTimeMs: 0, errorCode: ERROR_CODE.NONE, replicaElectionResults: [] };
     }),
@@ -166,7 +166,7 @@ test('an unclean election whose answer was lost is not asked for again', async (
   await fake.world.settle(odradek.close());
 });
 
-test('an unclean election that no node took is asked for again', async () => {
+test('an unclean election that no node accepted is retried', async () => {
   const fake = new FakeCluster(1);
   const odradek = client(fake);
   const elected = odradek.admin().electLeaders(null, { unclean: true });
@@ -182,7 +182,7 @@ test('an unclean election that no node took is asked for again', async () => {
   await fake.world.settle(odradek.close());
 });
 
-test('a bootstrap address that is none is refused by name', () => {
+test('an invalid bootstrap address is rejected and named in the error', () => {
   const fake = new FakeCluster(1);
   const { network: dialer, clock, timers, random } = fake.world.node('client').platform;
   const ports = { dialer, clock, timers, random };

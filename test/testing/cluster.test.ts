@@ -7,7 +7,7 @@ const storages = ['memory', 'folder'] as const;
 const kinds = sizes.flatMap((nodes) => storages.map((storage) => ({ nodes, storage })));
 
 describe.each(kinds)('a cluster of $nodes with storage $storage', (options: ClusterOptions) => {
-  test('serves producers and consumers as soon as it is handed over', async () => {
+  test('serves producers and consumers as soon as startCluster resolves', async () => {
     await using cluster = await startCluster({ ...options, topics: ['orders'] });
     expect(cluster.nodes.map(({ state, waitingFor }) => [state, waitingFor])).toEqual(
       cluster.nodes.map(() => ['running', undefined]),
@@ -42,7 +42,7 @@ describe.each(kinds)('a cluster of $nodes with storage $storage', (options: Clus
   });
 });
 
-test('topics get as many replicas as there are nodes, and of three two must have a write, unless told otherwise', async () => {
+test('topics default to one replica per node, with a minimum ISR of two on three nodes', async () => {
   await using cluster = await startCluster({
     nodes: 3,
     topics: ['plain', { name: 'wide', partitions: 4, replicationFactor: 2 }],
@@ -56,7 +56,7 @@ test('topics get as many replicas as there are nodes, and of three two must have
   expect(configs.find(({ name }) => name === 'min.insync.replicas')?.value).toBe('2');
 });
 
-test('several clusters in one process know nothing of each other', async () => {
+test('several clusters in one process are isolated', async () => {
   const clusters = await Promise.all(
     ['one', 'two', 'three'].map((topic) => startCluster({ topics: [topic] })),
   );
@@ -66,7 +66,7 @@ test('several clusters in one process know nothing of each other', async () => {
   await Promise.all(clusters.map((cluster) => cluster.stop()));
 });
 
-test('a config that cannot be used is refused with the key and what is wrong with it', async () => {
+test('an invalid config is rejected with the key and the problem', async () => {
   await expect(startCluster({ config: { limits: { brokerHeartbeatMs: 1 } } })).rejects.toMatchObject({
     code: 'INVALID_CONFIG',
     message: expect.stringContaining('limits.brokerHeartbeatMs'),
@@ -76,7 +76,7 @@ test('a config that cannot be used is refused with the key and what is wrong wit
   await expect(startCluster({ topic: 'orders' } as never)).rejects.toThrow('takes no topic, only nodes');
 });
 
-test('leaderOf and node name what there is', async () => {
+test('leaderOf and node explain a failed lookup', async () => {
   await using cluster = await startCluster({ topics: ['orders'] });
   expect(cluster.leaderOf('orders')).toBe(cluster.nodes[0]);
   expect(cluster.controller).toBe(cluster.node(1));
@@ -84,7 +84,7 @@ test('leaderOf and node name what there is', async () => {
   expect(() => cluster.node(4)).toThrow('nodes 1 to 1');
 });
 
-test('stop may be called twice; afterwards there are no clients to be had', async () => {
+test('stop can be called twice, and no client can be created afterwards', async () => {
   const cluster = await startCluster();
   const stopped = cluster.stop();
   expect(cluster.stop()).toBe(stopped);

@@ -6,7 +6,10 @@ import { expect, test } from 'vitest';
 const root = join(import.meta.dirname, '../..');
 const examples = 'docs/examples/testing';
 
-/** Runs a test runner in a process of its own, as whoever copied the example would: it must not take itself for a part of this run. */
+/**
+ * Runs a test runner in a child process, without the environment variables that would tie it to this test
+ * run.
+ */
 async function run(...args: string[]): Promise<string> {
   const env = Object.fromEntries(
     Object.entries(process.env).filter(

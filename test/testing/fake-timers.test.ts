@@ -5,7 +5,7 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-test('a cluster under fake timers takes more at once than its buffers hold', async () => {
+test('a cluster under fake timers accepts a burst larger than its buffers', async () => {
   vi.useFakeTimers();
   await using cluster = await startCluster({ topics: ['bulk'] });
   const records = Array.from({ length: 3000 }, () => ({ topic: 'bulk', value: 'x'.repeat(2000) }));

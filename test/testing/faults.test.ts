@@ -4,10 +4,10 @@ import { WebSocket } from 'ws';
 import { string } from '../../src/client/index.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 
-/** Quick enough for a test to see a paused node being fenced. */
+/** Short timeouts, so that a paused node is fenced quickly. */
 const QUICK = { limits: { brokerSessionTimeoutMs: 400, brokerHeartbeatMs: 50 } };
 
-/** The values of a partition, read from its start until `count` have come. */
+/** Reads the first `count` values of a partition. */
 async function read(cluster: TestCluster, topic: string, count: number): Promise<string[]> {
   const consumer = cluster.client().consumer({ value: string, autoOffsetReset: 'earliest' });
   consumer.assign([{ topic, partition: 0 }]);
@@ -17,7 +17,7 @@ async function read(cluster: TestCluster, topic: string, count: number): Promise
   return values;
 }
 
-/** Sends numbered records, one after the other, until told to stop; returns those that were acknowledged. */
+/** Sends numbered records sequentially until `stop`, which returns the acknowledged values. */
 function produce(cluster: TestCluster, topic: string): { stop(): Promise<string[]>; count(): number } {
   const producer = cluster.client().producer();
   const acknowledged: string[] = [];
@@ -61,7 +61,7 @@ describe.each(['memory', 'folder'] as const)('with storage %s', (storage) => {
   });
 });
 
-test('a paused node answers nothing, keeps its connections, and catches up when it is resumed', async () => {
+test('a paused node does not respond, keeps its connections, and catches up when resumed', async () => {
   await using cluster = await startCluster({ nodes: 3, topics: ['orders'], config: QUICK });
   const leader = cluster.leaderOf('orders');
   const production = produce(cluster, 'orders');
@@ -120,7 +120,7 @@ test('a graceful stop moves the leaders first, so that a producer sees no error'
   expect(await read(cluster, 'orders', acknowledged.length)).toEqual(acknowledged);
 });
 
-describe('what was not synced', () => {
+describe('unsynced data', () => {
   const topics = [{ name: 'orders', configs: { flush: 'os' } }];
 
   test('survives a kill', async () => {
@@ -131,7 +131,7 @@ describe('what was not synced', () => {
     expect(await read(cluster, 'orders', 1)).toEqual(['one']);
   });
 
-  test("is gone after a kill with unsynced: 'lost'; what was synced is not", async () => {
+  test("is lost after a kill with unsynced: 'lost', unlike synced data", async () => {
     await using cluster = await startCluster({ topics: [...topics, 'synced'] });
     const producer = cluster.client().producer();
     await producer.send({ topic: 'orders', value: 'one' });
@@ -151,14 +151,14 @@ describe('what was not synced', () => {
     ]);
   });
 
-  test('cannot be told apart in a folder', async () => {
+  test('cannot be discarded with on-disk storage', async () => {
     await using cluster = await startCluster({ storage: 'folder' });
     await expect(cluster.node(1).kill({ unsynced: 'lost' })).rejects.toThrow("storage: 'memory'");
     expect(cluster.node(1).state).toBe('running');
   });
 });
 
-test('a node whose disk fails ends alone; the others go on, and stop tells of it', async () => {
+test('a disk failure crashes only its own node, and stop reports it', async () => {
   const cluster = await startCluster({ nodes: 3, storage: 'folder', topics: ['orders'] });
   const client = cluster.client();
   const leader = cluster.leaderOf('orders');
@@ -174,7 +174,7 @@ test('a node whose disk fails ends alone; the others go on, and stop tells of it
   await expect(cluster.stop()).rejects.toThrow('a node failed: disk failure');
 });
 
-test('what a node cannot do now is refused with its state', async () => {
+test('an operation that is invalid in the current state of a node is rejected', async () => {
   await using cluster = await startCluster();
   const node = cluster.node(1);
   expect(() => node.resume()).toThrow('it is running');

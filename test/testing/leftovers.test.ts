@@ -7,8 +7,8 @@ import { expect, test } from 'vitest';
 
 const script = join(import.meta.dirname, 'support/leftovers.mjs');
 
-test('nothing is left of a cluster, however it ends: and so the process ends by itself', async () => {
-  // A folder for temporary files of its own: other tests make clusters meanwhile.
+test('a stopped cluster leaks no resources, so the process exits by itself', async () => {
+  // Use a private temporary directory, because other tests create clusters concurrently.
   const folder = await mkdtemp(join(tmpdir(), 'odradek-leftovers-'));
   try {
     const { stdout, stderr } = await promisify(execFile)(process.execPath, [script], {

@@ -1,4 +1,3 @@
-
 import { asError } from '../../platform/as-error.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import type { TopicMetadata } from '../cluster/metadata-cache.ts';

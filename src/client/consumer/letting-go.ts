@@ -1,4 +1,3 @@
-
 import type { ClientRuntime } from '../cluster/rpc.ts';
 import { placeOf } from '../topic-partition.ts';
 import { atMostUntil } from '../waiting.ts';

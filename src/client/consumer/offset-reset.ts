@@ -1,4 +1,3 @@
-
 import { parseDuration } from '../../platform/time/duration.ts';
 import { ClientError } from '../errors.ts';
 import type { Place } from './partition-state.ts';

@@ -316,8 +316,5 @@ export function subscriptionTo(topics: unknown): Subscription {
   if (names.every((name) => typeof name === 'string')) return { names };
   const advice = "write subscribe('orders') or subscribe(['orders', 'returns'])";
   const start = '; set the start position of a new group with the consumer option autoOffsetReset';
-  throw new ClientError(
-    'INVALID_CONFIG',
-    `subscribe expects topic names or a RegExp: ${advice}${start}`,
-  );
+  throw new ClientError('INVALID_CONFIG', `subscribe expects topic names or a RegExp: ${advice}${start}`);
 }

@@ -291,7 +291,8 @@ export class Accumulator {
       this.#format,
       last?.plainBytes ?? queue.lastPlainBytes,
     );
-    if (!batch.tryAppend(record, delivery, tag, bufferBytes)) throw new Error('an empty batch rejected a record');
+    if (!batch.tryAppend(record, delivery, tag, bufferBytes))
+      throw new Error('an empty batch rejected a record');
     batch.expectedEndOffset = expectedEndOffset;
     batch.closed = expectedEndOffset >= 0;
     queue.waiting.push(batch);

@@ -1,4 +1,3 @@
-
 import { ERROR_CODE, errorDefinition, errorFor } from '../../protocol/errors.ts';
 import { InitProducerId } from '../../protocol/messages/init-producer-id.ts';
 import { Produce, type ProduceRequest, type ProduceResponse } from '../../protocol/messages/produce.ts';

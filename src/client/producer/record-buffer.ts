@@ -140,7 +140,10 @@ export class RecordBuffer<K, V> {
       return true;
     }
     if (this.#lineBytes + entry.bufferBytes > this.#bytesMax && this.#line.length > 0) {
-      refuse(entry, `the buffer of ${this.#bytesMax} bytes and its wait queue are full: await ready() before send()`);
+      refuse(
+        entry,
+        `the buffer of ${this.#bytesMax} bytes and its wait queue are full: await ready() before send()`,
+      );
       return false;
     }
     keep(entry);

@@ -233,7 +233,10 @@ export class RecordRouter<K, V> {
     if (!Number.isInteger(partition) || partition < 0)
       this.#sink.drop(
         [entry],
-        new ClientError('INVALID_RECORD', `partition must be a non-negative integer, not ${shown(partition)}`),
+        new ClientError(
+          'INVALID_RECORD',
+          `partition must be a non-negative integer, not ${shown(partition)}`,
+        ),
       );
     // Queue the record after any that are already waiting for this partition, to preserve their order.
     else if (route.byPartition.has(partition) || topic.partitions[partition] === undefined)

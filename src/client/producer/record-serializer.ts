@@ -34,7 +34,9 @@ export function recordError(record: unknown): ClientError | undefined {
 
 /** Returns an error when `records` is not a list. */
 export function recordsError(records: unknown): ClientError | undefined {
-  return Array.isArray(records) ? undefined : invalid(`sendMany expects an array of records, [${SHAPE}, ...]`);
+  return Array.isArray(records)
+    ? undefined
+    : invalid(`sendMany expects an array of records, [${SHAPE}, ...]`);
 }
 
 const invalid = (message: string) => new ClientError('INVALID_RECORD', message);

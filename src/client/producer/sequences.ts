@@ -1,4 +1,3 @@
-
 import type { PartitionQueue, ProducerBatch } from './accumulator.ts';
 
 type BatchHalves = readonly [ProducerBatch, ProducerBatch];

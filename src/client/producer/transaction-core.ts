@@ -193,9 +193,13 @@ export class TransactionCore {
     if (this.#phase === 'failed')
       return new ClientError('TRANSACTION_FAILED', `${this.#name} must be aborted${why}`, { cause });
     if (this.#phase === 'fenced')
-      return new ClientError('TRANSACTION_FENCED', `${this.#name} cannot continue because the producer was fenced${why}`, {
-        cause,
-      });
+      return new ClientError(
+        'TRANSACTION_FENCED',
+        `${this.#name} cannot continue because the producer was fenced${why}`,
+        {
+          cause,
+        },
+      );
     const legal = CALLS.filter((call) => this.allows(call)).join('() or ');
     const next = legal === '' ? 'await the pending call' : `call ${legal}()`;
     return new ClientError('INVALID_STATE', `${this.#name} is ${this.#phase}: ${next} first`);

@@ -195,10 +195,7 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
         // state.
         if (this.#core.isStale && step !== 'initialize') continue;
         const transactionalId = this.#transactionalId;
-        this.#cluster.runtime.logger.warn(
-          { transactionalId, step, err: error },
-          'A transaction step failed',
-        );
+        this.#cluster.runtime.logger.warn({ transactionalId, step, err: error }, 'A transaction step failed');
         throw this.#core.refused(step, error);
       }
     }

@@ -1,10 +1,10 @@
 import { existsSync } from 'node:fs';
 import { type Browser, chromium as driver, type Page } from 'playwright-core';
 
-/** Debian's; undefined where there is none, and tests that need it are skipped by name. */
+/** The path of the system's Chromium. If it is undefined, browser tests are skipped. */
 export const chromium = ['/usr/bin/chromium', '/usr/bin/google-chrome'].find(existsSync);
 
-/** `rules` as in Chromium's --host-resolver-rules. */
+/** Launches Chromium, passing `rules` to --host-resolver-rules. */
 export function launch({ rules = [] as readonly string[] } = {}): Promise<Browser> {
   if (chromium === undefined) throw new Error('there is no chromium');
   const args = ['--disable-dev-shm-usage', '--disable-gpu'];
@@ -14,7 +14,7 @@ export function launch({ rules = [] as readonly string[] } = {}): Promise<Browse
   return driver.launch({ executablePath: chromium, args });
 }
 
-/** What went wrong in a page: its errors, and what it (or the browser on its behalf) wrote as one. */
+/** Collects a page's uncaught exceptions and console errors. */
 export function complaintsOf(page: Page): string[] {
   const complaints: string[] = [];
   page.on('pageerror', (error) => complaints.push(error.message));

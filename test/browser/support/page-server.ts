@@ -15,7 +15,7 @@ import * as schemas from '/dist/browser/schema.js';
 Object.assign(globalThis, { odradek, schemas });
 </script>`;
 
-/** A page at `/strict` may run no code that is made there. */
+/** The content security policy of `/strict`, which forbids `eval` and `new Function`. */
 const STRICT = "script-src 'self' 'unsafe-inline'";
 
 export interface PageServer {
@@ -24,13 +24,13 @@ export interface PageServer {
 }
 
 interface PageServerOptions {
-  /** The page comes by https. */
+  /** If set, the page is served over HTTPS. */
   readonly certificate?: Certificate;
-  /** The port of the node to which connections to `/nodes` go, as behind a reverse proxy. */
+  /** Returns the port of the node to which connections to `/nodes` are proxied. */
   readonly nodePort?: () => number;
 }
 
-/** Serves a page that has loaded the bundles of the client and its serializers, as built, and these. */
+/** Serves the built bundles of the client and serializers, and a page that loads them. */
 export async function servePages({ certificate, nodePort }: PageServerOptions = {}): Promise<PageServer> {
   const answer = ({ url = '/' }: IncomingMessage, response: ServerResponse) => {
     const path = url.split('?', 1)[0] ?? '/';
@@ -65,7 +65,7 @@ export async function servePages({ certificate, nodePort }: PageServerOptions = 
   };
 }
 
-/** Sends the request for a WebSocket on as it came, and then whatever either side says. */
+/** Forwards a WebSocket upgrade request unchanged, then relays data in both directions. */
 function passOn(request: IncomingMessage, page: Duplex, head: Buffer, port: number): void {
   const node = connect(port, '127.0.0.1');
   const headers = request.rawHeaders.map((text, index) => (index % 2 === 0 ? `${text}: ` : `${text}\r\n`));

@@ -1,8 +1,8 @@
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
 
 /**
- * Stands between a browser and a node, and takes the network away: while it is down no byte passes in either
- * direction and nobody is told, neither on connections that stand nor on new ones, as when a cable is pulled.
+ * A TCP proxy between a browser and a node that simulates a pulled cable. While it is down, existing and new
+ * connections carry no data and report no error.
  */
 export class TcpProxy {
   readonly #server: Server;

@@ -1,6 +1,6 @@
 /**
- * A scripted cluster behind the client's `NodeLink` seam, on simulated time. Requests of one link start in order, as
- * on a WebSocket; answers may overtake each other. `fault` decides what happens to each request.
+ * A scripted cluster that implements `NodeLink` in simulated time. Requests on one link start in order, as on
+ * a WebSocket, but responses may be reordered. `fault` injects failures per request.
  */
 
 import { SimWorld } from '../../../chaos/sim/world.ts';
@@ -34,7 +34,7 @@ export class FakeCluster {
   readonly topics = new Map<string, FakeTopic>();
   readonly coordinator: FakeCoordinator;
   readonly down = new Set<number>();
-  /** Clients that died: nothing reaches them or comes from them. */
+  /** The names of crashed clients, whose requests and responses are dropped. */
   readonly crashed = new Set<string>();
   readonly sent: {
     readonly api: string;
@@ -42,14 +42,14 @@ export class FakeCluster {
     readonly request: unknown;
     readonly atMs: number;
   }[] = [];
-  /** The clients' warnings to whoever wrote the program. */
+  /** The warnings that clients have logged. */
   readonly warned: string[] = [];
   coordinatorNode = 1;
   /** A broker that has just started does not know all topics yet. */
   knowsTopics = true;
-  /** What answers to CreatePartitions claim. */
+  /** The throttle time reported in CreatePartitions responses. */
   throttleTimeMs = 0;
-  /** Decides the fate of each request. */
+  /** Chooses the fault to inject for each request. */
   fault: (api: string, nodeId: number, client: string) => Fault = () => OK;
   readonly #nodeIds: readonly number[];
   #links: FakeLink[] = [];
@@ -108,7 +108,7 @@ export class FakeCluster {
     log.leaderEpoch++;
   }
 
-  /** Stops a node; its leaderships go to the next living one. */
+  /** Stops a node and moves its partition leaderships to the next live node. */
   kill(nodeId: number): void {
     this.down.add(nodeId);
     for (const link of this.#links) if (link.nodeId === nodeId) link.breakAll();
@@ -209,7 +209,7 @@ export class FakeCluster {
     };
   }
 
-  /** The log, if this node leads it; else the error to answer with. */
+  /** Returns the log if this node is its leader, and an error code otherwise. */
   #led(nodeId: number, log: FakeLog | undefined, currentLeaderEpoch = -1): FakeLog | number {
     if (log === undefined) return ERROR_CODE.UNKNOWN_TOPIC_OR_PARTITION;
     if (log.leader !== nodeId) return ERROR_CODE.NOT_LEADER_OR_FOLLOWER;

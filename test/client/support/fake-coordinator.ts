@@ -1,6 +1,6 @@
 /**
- * A model of a group's coordinator (KIP-848): assigns round-robin, grants a partition only when nobody owns it, moves a
- * member on once it has given up what it must.
+ * A model of a KIP-848 group coordinator. It assigns round-robin, grants a partition only when it has no
+ * owner, and advances a member's epoch once the member has released its revoked partitions.
  */
 
 import { ERROR_CODE } from '../../../src/protocol/errors.ts';
@@ -13,10 +13,10 @@ interface Member {
   readonly id: string;
   epoch: number;
   topics: readonly string[];
-  /** Granted: the member may use these, until it reports that it does not. */
+  /** The partitions that the member may use until it reports them as released. */
   granted: Set<string>;
   lastHeardMs: number;
-  /** What it was told last. */
+  /** The assignment last sent to the member. */
   told: string | undefined;
 }
 
@@ -40,7 +40,7 @@ export class FakeCoordinator {
   disconnectGraceMs = 300;
   #epoch = 0;
 
-  /** The partitions (`topicId:partition`) of the topics of a name. */
+  /** Returns the partitions of a topic, as `topicId:partition`. */
   readonly #partitionsOf: (topic: string) => readonly string[];
 
   constructor(partitionsOf: (topic: string) => readonly string[]) {
@@ -86,13 +86,16 @@ export class FakeCoordinator {
     }
   }
 
-  /** -1 for commits from outside, otherwise the member has to be known and current. */
+  /**
+   * Validates a commit. Epoch -1 is allowed only for an empty group; otherwise the member id and epoch must
+   * be current.
+   */
   checkCommit(memberId: string, epoch: number): number {
     if (epoch < 0) return this.members.size === 0 ? 0 : ERROR_CODE.UNKNOWN_MEMBER_ID;
     return this.#checkMember(memberId, epoch);
   }
 
-  /** Anybody may ask for committed offsets; who says that it is a member must be one. */
+  /** Validates an OffsetFetch request. Membership is checked only if the request has a member id. */
   checkFetch(memberId: string | null | undefined, epoch: number): number {
     return memberId ? this.#checkMember(memberId, epoch) : 0;
   }
@@ -106,9 +109,9 @@ export class FakeCoordinator {
   #report(member: Member, owned: readonly { topicId: string; partitions: number[] }[]): void {
     const reported = new Set(owned.flatMap((t) => t.partitions.map((p) => `${t.topicId}:${p}`)));
     const target = this.#target(member);
-    // What it does not own and is not to own is free; what is to be its own stays granted, reported or not yet.
+    // Release partitions that the member neither reports as owned nor has in its target assignment.
     for (const id of member.granted) if (!reported.has(id) && !target.has(id)) member.granted.delete(id);
-    // Granted again, for as long as it says that it does not own it.
+    // Resend the assignment until the member reports all granted partitions as owned.
     if ([...member.granted].some((id) => !reported.has(id))) member.told = undefined;
   }
 

@@ -1,4 +1,4 @@
-/** A client's link to one node of the fake cluster, on which requests and answers meet their fate. */
+/** A client's link to one node of the fake cluster, with fault injection. */
 
 import type { NodeLink, SendOptions } from '../../../src/client/cluster/rpc.ts';
 import type { Api } from '../../../src/protocol/api.ts';
@@ -7,9 +7,13 @@ import type { ProduceRequest } from '../../../src/protocol/messages/produce.ts';
 import type { FakeCluster } from './fake-cluster.ts';
 
 /**
- * `ok`: carried out and answered. `lose-request`: the connection breaks before it arrives. `lose-reply`: carried out,
- * then the connection breaks. `late`: the connection breaks and the request is carried out some time later all the
- * same. `hang`: nothing at all. `refuse`: answered with `error`, not carried out.
+ * The fault to inject for a request:
+ * - `ok`: the request succeeds.
+ * - `lose-request`: the connection breaks before the request arrives.
+ * - `lose-reply`: the request is executed, then the connection breaks.
+ * - `late`: the connection breaks, but the request is executed later.
+ * - `hang`: the request is neither executed nor responded to.
+ * - `refuse`: the request is rejected with `error`.
  */
 export interface Fault {
   readonly kind: 'ok' | 'lose-request' | 'lose-reply' | 'late' | 'hang' | 'refuse';

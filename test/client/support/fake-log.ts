@@ -1,4 +1,6 @@
-/** A partition as the fake cluster keeps it: one log, whoever leads it, and the producers' last five batches. */
+/**
+ * A partition of the fake cluster: a single log shared by all leaders, and each producer's last five batches.
+ */
 
 import { ERROR_CODE } from '../../../src/protocol/errors.ts';
 import { lastOffsetOf, stampBatch, verifyBatch } from '../../../src/protocol/record-batch.ts';
@@ -22,10 +24,10 @@ export class FakeLog {
   leader: number;
   leaderEpoch = 0;
   logStartOffset = 0;
-  /** `max.message.bytes`. */
+  /** The topic's `max.message.bytes`. */
   batchBytesMax = Number.POSITIVE_INFINITY;
   batches: StoredBatch[] = [];
-  /** What a broker says to a producer that it does not know, when its sequence does not begin at 0. */
+  /** The error returned to an unknown producer whose first sequence number is not 0. */
   unknownProducer: 'OUT_OF_ORDER_SEQUENCE_NUMBER' | 'UNKNOWN_PRODUCER_ID' = 'UNKNOWN_PRODUCER_ID';
   readonly producers = new Map<number, Producer>();
 
@@ -100,7 +102,7 @@ export class FakeLog {
     return records;
   }
 
-  /** The end of an epoch, as KIP-101 has it. */
+  /** Returns the end offset of a leader epoch (KIP-101). */
   epochEnd(epoch: number): { leaderEpoch: number; endOffset: number } {
     if (epoch > this.leaderEpoch) return { leaderEpoch: -1, endOffset: -1 };
     let end = -1;
@@ -120,7 +122,7 @@ export class FakeLog {
     this.batches = this.batches.filter(({ lastOffset }) => lastOffset < offset);
   }
 
-  /** Retention: whole batches below `offset` go. */
+  /** Simulates retention by deleting the batches that end before `offset`. */
   expireTo(offset: number): void {
     this.batches = this.batches.filter(({ lastOffset }) => lastOffset >= offset);
     this.logStartOffset = Math.max(this.logStartOffset, this.batches[0]?.baseOffset ?? offset);

@@ -17,7 +17,7 @@ export async function simulated(nodes: 1 | 3, seed = 1, config: Partial<NodeConf
   };
   await start();
 
-  /** A process on a machine of its own. */
+  /** Creates a client process on its own simulated machine. */
   const program = (name: string) => {
     const machine = world.node(name);
     const { network, clock, timers, random } = machine.platform;

@@ -1,5 +1,5 @@
-// Starts and ends clusters in every way, in a process that does nothing else, and prints what is left after each. Run by
-// ../leftovers.test.ts, against what was built.
+// Starts and stops clusters in various ways in an otherwise idle process, and prints any leaked resources.
+// ../leftovers.test.ts runs it against the built package.
 import { readdirSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -76,7 +76,10 @@ scenarios['a port that was taken meanwhile'] = async () => {
   await cluster.stop();
 };
 
-/** What keeps a process alive; closed handles are let go of in the next turns of the event loop. */
+/**
+ * Lists the resources that keep the process alive, after allowing a few event loop iterations for handles to
+ * close.
+ */
 async function left() {
   for (let turn = 0; turn < 3; turn += 1) await new Promise((resolve) => setImmediate(resolve));
   const listeners = process.eventNames().flatMap((name) => Array(process.listenerCount(name)).fill(String(name)));
@@ -85,7 +88,7 @@ async function left() {
 
 const folders = () => readdirSync(tmpdir()).filter((name) => name.startsWith('odradek-testing-'));
 
-// Pipes of the standard streams, and what loads once, are no leftovers.
+// Warm up first, so that stdio pipes and one-time initialization are not counted as leaks.
 await scenarios['1 with storage memory, clients open']();
 const [before, known] = [await left(), folders()];
 for (const [name, scenario] of Object.entries(scenarios)) {
