@@ -23,6 +23,9 @@ const CONNECT_TIMEOUT_MS = 7_000;
  * ```
  */
 export class Odradek extends OdradekClient {
+  /**
+   * Creates a client, which connects on its first request. Throws `INVALID_CONFIG` for an invalid option.
+   */
   constructor(options: OdradekOptions) {
     super(
       { connectTimeoutMs: CONNECT_TIMEOUT_MS, ...options },

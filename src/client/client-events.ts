@@ -9,27 +9,54 @@ import type { TopicPartition } from './topic-partition.ts';
  */
 export type ClientEvents = {
   /** A node sent its first response on a new connection. */
-  readonly connected: { readonly node: string };
+  readonly connected: {
+    /** The URL of the node. */
+    readonly node: string;
+  };
   /** A connection closed or could not be established. The client reconnects when it next needs the node. */
-  readonly disconnected: { readonly node: string; readonly reason: string };
+  readonly disconnected: {
+    /** The URL of the node. */
+    readonly node: string;
+    /** A description of the cause. */
+    readonly reason: string;
+  };
   /**
    * The cluster was restored from a backup or replaced by a new cluster. Previously acknowledged records may
    * be missing. Producers and consumers recover automatically.
    */
-  readonly clusterReset: { readonly reason: 'restored' | 'replaced'; readonly clusterId: string };
+  readonly clusterReset: {
+    /** `restored` if the cluster id is unchanged, and `replaced` if it is new. */
+    readonly reason: 'restored' | 'replaced';
+    /** The current cluster id. */
+    readonly clusterId: string;
+  };
   /** The leader of a partition changed. */
   readonly leaderMoved: TopicPartition & {
+    /** The node id of the previous leader, or undefined if there was none. */
     readonly from: number | undefined;
+    /** The node id of the new leader, or undefined if there is none. */
     readonly to: number | undefined;
+    /** The new leader epoch. */
     readonly leaderEpoch: number;
   };
   /** A broker throttled this client because it exceeded a quota. */
-  readonly throttled: { readonly node: string; readonly api: string; readonly throttleTimeMs: number };
+  readonly throttled: {
+    /** The URL of the node. */
+    readonly node: string;
+    /** The name of the throttled API, such as `Produce`. */
+    readonly api: string;
+    /** The throttle time, in milliseconds. */
+    readonly throttleTimeMs: number;
+  };
   /** An operation failed and will be retried. */
   readonly retry: {
+    /** The operation that failed. `offset` is a position lookup, and `call` is any other request. */
     readonly what: 'produce' | 'fetch' | 'offset' | 'metadata' | 'heartbeat' | 'call';
+    /** The error of the failed attempt. */
     readonly error: Error;
+    /** The topic name, if the operation concerns one partition. */
     readonly topic?: string;
+    /** The partition index, if the operation concerns one partition. */
     readonly partition?: number;
     /** The number of failures so far. */
     readonly attempts: number;
@@ -40,9 +67,11 @@ export type ClientEvents = {
    * retrying until `maxBlockMs` or `deliveryTimeoutMs` expires.
    */
   readonly waiting: {
+    /** The topic name. */
     readonly topic: string;
     /** The partition index, or undefined if the topic is unknown. */
     readonly partition?: number;
+    /** The number of delayed records. */
     readonly records: number;
     /** The time that the oldest record has waited, in milliseconds. */
     readonly waitedMs: number;
@@ -50,33 +79,57 @@ export type ClientEvents = {
     readonly error: Error;
   };
   /** A producer failed to deliver a batch and has stopped retrying it. */
-  readonly deliveryFailed: TopicPartition & { readonly records: number; readonly error: DeliveryError };
+  readonly deliveryFailed: TopicPartition & {
+    /** The number of records in the batch. */
+    readonly records: number;
+    /** The error with which the records were rejected. */
+    readonly error: DeliveryError;
+  };
   /**
    * A batch exceeded the topic's size limit, so the producer split it in two and resends both halves
    * (KIP-126).
    */
-  readonly batchSplit: TopicPartition & { readonly records: number; readonly bytes: number };
+  readonly batchSplit: TopicPartition & {
+    /** The number of records in the original batch. */
+    readonly records: number;
+    /** The size of the original batch, in bytes. */
+    readonly bytes: number;
+  };
   /** A rebalance completed and changed this consumer's assignment. */
   readonly rebalance: {
+    /** The group id. */
     readonly group: string;
+    /** The member epoch after the rebalance. */
     readonly memberEpoch: number;
+    /** The complete new assignment. */
     readonly partitions: readonly TopicPartition[];
   };
   /** The group assigned additional partitions to this consumer. */
-  readonly assigned: { readonly partitions: readonly TopicPartition[] };
+  readonly assigned: {
+    /** The assigned partitions. */
+    readonly partitions: readonly TopicPartition[];
+  };
   /**
    * The group is revoking partitions from this consumer. The automatic commit, if enabled, follows this
    * event.
    */
-  readonly revoked: { readonly partitions: readonly TopicPartition[] };
+  readonly revoked: {
+    /** The revoked partitions. */
+    readonly partitions: readonly TopicPartition[];
+  };
   /**
    * A partition was truncated and lost records that this consumer or its group had already read (KIP-320).
    * The consumer resumes at `divergentOffset`, or applies `autoOffsetReset` if that offset is unknown.
    */
   readonly truncated: TopicPartition & {
+    /** The consumer's position when the truncation was detected. */
     readonly offset: number;
+    /** The first offset at which the log differs from the consumed records, or undefined if unknown. */
     readonly divergentOffset: number | undefined;
   };
   /** The consumer lost its group membership, and its partitions may already belong to another member. */
-  readonly lost: { readonly partitions: readonly TopicPartition[] };
+  readonly lost: {
+    /** The lost partitions. */
+    readonly partitions: readonly TopicPartition[];
+  };
 };

@@ -65,6 +65,7 @@ export const CLIENT_ADVICE: Readonly<Record<ClientErrorCode, string>> = {
 
 /** An error raised by the client. Use `code` to handle it. `cause` holds the underlying error, if any. */
 export class ClientError extends Error {
+  /** The name of the error class. */
   override readonly name: string = 'ClientError';
   /** The kind of failure. Codes are stable across releases, unlike messages. */
   readonly code: ClientErrorCode;
@@ -76,6 +77,7 @@ export class ClientError extends Error {
    */
   readonly advice: string;
 
+  /** Creates the error. Applications normally only catch it. */
   constructor(code: ClientErrorCode, message: string, options: ErrorOptions & { retriable?: boolean } = {}) {
     super(message, options);
     this.code = code;
@@ -86,8 +88,11 @@ export class ClientError extends Error {
 
 /** A record was not written, or its outcome is unknown. `cause` holds the last broker or connection error. */
 export class DeliveryError extends ClientError {
+  /** The name of the error class. */
   override readonly name = 'DeliveryError';
+  /** The topic name. */
   readonly topic: string;
+  /** The partition index, or -1 if the send was cancelled by its signal. */
   readonly partition: number;
   /**
    * True if the record may be in the log, for example because a response was lost. False if it was definitely
@@ -95,6 +100,7 @@ export class DeliveryError extends ClientError {
    */
   readonly maybeWritten: boolean;
 
+  /** Creates the error. Applications normally only catch it. */
   constructor(
     code: ClientErrorCode,
     message: string,
@@ -113,13 +119,18 @@ export class DeliveryError extends ClientError {
  * `LOG_TRUNCATED`.
  */
 export class LogTruncationError extends ClientError {
+  /** The name of the error class. */
   override readonly name = 'LogTruncationError';
+  /** The topic name. */
   readonly topic: string;
+  /** The partition index, starting at 0. */
   readonly partition: number;
+  /** The consumer's position when the truncation was detected. */
   readonly offset: number;
   /** The first offset at which the log differs from the consumed records, or undefined if unknown. */
   readonly divergentOffset: number | undefined;
 
+  /** Creates the error. Applications normally only catch it. */
   constructor(topic: string, partition: number, offset: number, divergentOffset: number | undefined) {
     const where = divergentOffset === undefined ? '' : `; the logs agree up to offset ${divergentOffset}`;
     super('LOG_TRUNCATED', `${topic}-${partition} was truncated below the position ${offset}${where}`);
@@ -135,10 +146,14 @@ export class LogTruncationError extends ClientError {
  * its position is outside the log (`OFFSET_OUT_OF_RANGE`). Call `seek` to continue.
  */
 export class OffsetResetError extends ClientError {
+  /** The name of the error class. */
   override readonly name = 'OffsetResetError';
+  /** The topic name. */
   readonly topic: string;
+  /** The partition index, starting at 0. */
   readonly partition: number;
 
+  /** Creates the error. Applications normally only catch it. */
   constructor(code: 'NO_OFFSET' | 'OFFSET_OUT_OF_RANGE', topic: string, partition: number, message: string) {
     super(code, message);
     this.topic = topic;
@@ -167,22 +182,30 @@ export type UnreadableData = Pick<
  * valid, for example if its schema could not be loaded. The code is `SERIALIZATION_FAILED`.
  */
 export class DeserializationError extends ClientError {
+  /** The name of the error class. */
   override readonly name = 'DeserializationError';
+  /** The topic name. */
   readonly topic: string;
+  /** The partition index, starting at 0. */
   readonly partition: number;
+  /** The offset of the record, or the first unconsumed offset of the batch. */
   readonly offset: number;
   /** Seek to this offset to skip the record, or all records of a batch. */
   readonly nextOffset: number;
+  /** The part that could not be read. */
   readonly part: 'key' | 'value' | 'batch';
   /** The record's timestamp or the batch's largest timestamp, in milliseconds since the epoch. */
   readonly timestamp: number;
   /** The raw key. Null if the record has no key or `part` is `batch`. */
   readonly key: Uint8Array | null;
+  /** The raw value. Null if the record is a tombstone or `part` is `batch`. */
   readonly value: Uint8Array | null;
+  /** The record's headers. Empty if `part` is `batch`. */
   readonly headers: readonly RecordHeader[];
   /** The bytes of the batch as it is stored; null unless `part` is `batch`. */
   readonly batch: Uint8Array | null;
 
+  /** Creates the error. Applications normally only catch it. */
   constructor(data: UnreadableData, cause: unknown, retriable = false) {
     const { topic, partition, offset, nextOffset, part } = data;
     const what =

@@ -7,11 +7,17 @@ import type { TopicPartition } from './topic-partition.ts';
  * the first observation.
  */
 export interface Distribution {
+  /** The number of observed values. */
   readonly count: number;
+  /** The sum of all values. */
   readonly sum: number;
+  /** The arithmetic mean. */
   readonly mean: number;
+  /** The largest value. */
   readonly max: number;
+  /** The median. */
   readonly p50: number;
+  /** The 99th percentile. */
   readonly p99: number;
 }
 
@@ -56,17 +62,23 @@ export class Histogram {
 export interface ClientMetrics {
   /** The number of currently open connections. */
   readonly connections: number;
+  /** The number of connections established. */
   readonly connects: number;
+  /** The number of lost connections and failed connection attempts. */
   readonly disconnects: number;
   /** The number of requests sent, including failed ones. */
   readonly requests: number;
+  /** The number of requests that failed as a whole, for example by a timeout or a disconnect. */
   readonly requestsFailed: number;
+  /** The number of requests currently awaiting a response. */
   readonly requestsInFlight: number;
   /** The request latency in milliseconds, including the wait time of long-polling fetches. */
   readonly requestLatencyMs: Distribution;
   /** The total throttle time that brokers have imposed, in milliseconds. */
   readonly throttleTimeMs: number;
+  /** The number of successful metadata refreshes. */
   readonly metadataRefreshes: number;
+  /** The number of partition leader changes observed. */
   readonly leadersMoved: number;
   /** The number of retries of all kinds, including those of producers and consumers. */
   readonly retries: number;
@@ -82,6 +94,7 @@ export interface ProducerMetrics {
   readonly bytesSent: number;
   /** The size of each acknowledged batch after compression, in bytes. */
   readonly batchBytes: Distribution;
+  /** The number of records in each acknowledged batch. */
   readonly recordsPerBatch: Distribution;
   /**
    * The bytes of the batches as sent, divided by their bytes before compression. It is 1 without compression,
@@ -92,7 +105,9 @@ export interface ProducerMetrics {
   readonly retries: number;
   /** The number of batches that were split because they exceeded the topic's size limit (KIP-126). */
   readonly batchesSplit: number;
+  /** The number of Produce requests currently awaiting a response. */
   readonly requestsInFlight: number;
+  /** The latency of Produce requests, in milliseconds. */
   readonly requestLatencyMs: Distribution;
   /** The time from the creation of a batch to its acknowledgement, in milliseconds. */
   readonly deliveryLatencyMs: Distribution;
@@ -110,7 +125,9 @@ export interface ConsumerMetrics {
   readonly bytesConsumed: number;
   /** The total size of fetched batches before decompression, in bytes. */
   readonly bytesFetched: number;
+  /** The number of Fetch requests sent. */
   readonly fetches: number;
+  /** The number of Fetch requests currently awaiting a response. */
   readonly fetchesInFlight: number;
   /**
    * The fetch latency in milliseconds. It includes long polling, so it is about `fetchWaitMs` for an idle
@@ -119,9 +136,13 @@ export interface ConsumerMetrics {
   readonly fetchLatencyMs: Distribution;
   /** The current size of prefetched batches, in bytes. */
   readonly bufferedBytes: number;
+  /** The number of retried fetches, position lookups and heartbeats. */
   readonly retries: number;
   /** The number of rebalances that changed this consumer's assignment. */
   readonly rebalances: number;
   /** The consumer lag of each assigned partition. */
-  readonly lag: readonly (TopicPartition & { readonly lag: number | undefined })[];
+  readonly lag: readonly (TopicPartition & {
+    /** The end offset minus the position as of the last fetch, or undefined before the first fetch. */
+    readonly lag: number | undefined;
+  })[];
 }

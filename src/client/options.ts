@@ -1,8 +1,11 @@
 import type { Logger } from '../platform/ports.ts';
 import type { ClusterLimits } from './cluster/cluster.ts';
 
+/** The credentials for SASL/SCRAM authentication. */
 export interface SaslOptions {
+  /** The user to authenticate as. */
   readonly username: string;
+  /** The password. SCRAM never sends it over the network. */
   readonly password: string;
   /**
    * The SASL mechanism (Kafka: `sasl.mechanism`). `ODRADEK-CLUSTER-SECRET` authenticates with the secret that
@@ -11,6 +14,7 @@ export interface SaslOptions {
   readonly mechanism?: 'SCRAM-SHA-256' | 'ODRADEK-CLUSTER-SECRET';
 }
 
+/** The token provider for SASL/OAUTHBEARER authentication. */
 export interface SaslTokenOptions {
   /**
    * Returns a JWT from an issuer that the cluster trusts. It is called for each authentication, including

@@ -5,6 +5,7 @@ import { writeUtf8 } from '../protocol/utf8.ts';
 
 /** Converts a value to bytes. If it throws, `send` rejects with `SERIALIZATION_FAILED`. */
 export interface Serializer<T> {
+  /** Returns the bytes of a key or value for `topic`. It is never called with null. */
   serialize(value: T, topic: string): Uint8Array;
   /**
    * Loads anything that `serialize` needs for a topic, such as a schema. Returns a promise that the producer
@@ -20,6 +21,7 @@ export interface Serializer<T> {
  * happens.
  */
 export interface Deserializer<T> {
+  /** Decodes a key or value that was read from `topic`. It is never called with null. */
   deserialize(bytes: Uint8Array, topic: string, headers?: readonly RecordHeader[]): T;
   /**
    * Loads anything that `deserialize` needs for these bytes, such as a schema. Returns a promise that the
@@ -75,6 +77,7 @@ export const string: Serde<string> = {
  * @throws TypeError if the bytes are not valid UTF-8
  */
 export function text(bytes: Uint8Array): string;
+/** Decodes bytes as UTF-8, and returns null and undefined unchanged. */
 export function text<Missing extends null | undefined>(bytes: Uint8Array | Missing): string | Missing;
 export function text(bytes: Uint8Array | null | undefined): string | null | undefined {
   // `decoder.decode(undefined)` would return an empty string.

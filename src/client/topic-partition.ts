@@ -1,6 +1,8 @@
 /** One partition of a topic; partitions count from 0. */
 export interface TopicPartition {
+  /** The topic name. */
   readonly topic: string;
+  /** The partition index, starting at 0. */
   readonly partition: number;
 }
 

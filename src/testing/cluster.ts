@@ -100,6 +100,7 @@ export class TestCluster {
   async untilHealthy({
     timeoutMs = HEALTHY_TIMEOUT_MS,
   }: {
+    /** The maximum time to wait, in milliseconds. Default 30,000. */
     readonly timeoutMs?: number;
   } = {}): Promise<void> {
     await waitUntil('the cluster is not healthy', timeoutMs, () => this.#ailment());
@@ -116,6 +117,7 @@ export class TestCluster {
     return this.#stopping;
   }
 
+  /** Calls `stop` at the end of an `await using` scope. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.stop();
   }

@@ -69,6 +69,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
   readonly #stopListening: readonly (() => void)[];
   #closing: Promise<void> | undefined;
 
+  /** @internal Use `client.consumer()`. */
   constructor(cluster: Cluster, options: ConsumerOptions<K, V>) {
     this.#cluster = cluster;
     this.#settings = consumerSettings(options);
@@ -154,7 +155,12 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
    * Releases all partitions and leaves the group, committing offsets as `close` does. The consumer can then
    * call `subscribe` or `assign` again.
    */
-  unsubscribe({ timeoutMs = 10_000 }: { readonly timeoutMs?: number } = {}): Promise<void> {
+  unsubscribe({
+    timeoutMs = 10_000,
+  }: {
+    /** The maximum time to wait, in milliseconds. Default 10,000. */
+    readonly timeoutMs?: number;
+  } = {}): Promise<void> {
     return this.#subscription.unsubscribe(this.#nowMs() + timeoutMs);
   }
 
@@ -376,7 +382,12 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
    * pending commits and leaves the group. The record that a `for await` loop is processing, or exited on, is
    * not committed. Repeated calls return the same promise. Rejects if `onRevoked` throws.
    */
-  close({ timeoutMs = 10_000 }: { readonly timeoutMs?: number } = {}): Promise<void> {
+  close({
+    timeoutMs = 10_000,
+  }: {
+    /** The maximum time to wait, in milliseconds. Default 10,000. */
+    readonly timeoutMs?: number;
+  } = {}): Promise<void> {
     this.#closing ??= this.#close(timeoutMs);
     return this.#closing;
   }
@@ -391,6 +402,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     }
   }
 
+  /** Calls `close` at the end of an `await using` scope. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

@@ -9,6 +9,7 @@ import type { ConsumerSettings, PartitionOffset } from './options.ts';
 
 /** A result of `offsetsForTimes`: the first record at or after the requested timestamp. */
 export interface OffsetAndTimestamp extends TopicPartition {
+  /** The record's offset in its partition. */
   readonly offset: number;
   /** The record's timestamp, in milliseconds since the epoch. */
   readonly timestamp: number;

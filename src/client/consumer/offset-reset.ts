@@ -10,7 +10,10 @@ export type OffsetReset =
   | 'earliest'
   | 'latest'
   | 'none'
-  | { readonly durationMs: number }
+  | {
+      /** The time to look back from now, in milliseconds. */
+      readonly durationMs: number;
+    }
   | `by_duration:${string}`;
 
 /** The validated form of `autoOffsetReset`. */

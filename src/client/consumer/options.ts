@@ -17,8 +17,11 @@ export type { OffsetReset } from './offset-reset.ts';
  * time.
  */
 export interface ConsumerRecord<K, V> {
+  /** The topic name. */
   readonly topic: string;
+  /** The partition index, starting at 0. */
   readonly partition: number;
+  /** The record's offset in its partition. */
   readonly offset: number;
   /**
    * The timestamp in milliseconds since the epoch: the create time or the log append time, depending on the
@@ -37,6 +40,7 @@ export interface ConsumerRecord<K, V> {
 
 /** A position in a partition, to commit or to seek to: the offset of the next record to read. */
 export interface PartitionOffset extends TopicPartition {
+  /** The offset of the next record to read: the last processed offset plus 1. */
   readonly offset: number;
   /**
    * The leader epoch of the last consumed record (`ConsumerRecord.leaderEpoch`), used to detect log
@@ -49,7 +53,9 @@ export interface PartitionOffset extends TopicPartition {
 
 /** A consumer's membership in its group, as `consumer.groupMetadata()` returns it. */
 export interface GroupMetadata {
+  /** The group id. */
   readonly groupId: string;
+  /** The member id, a UUID that the consumer generates when it subscribes. */
   readonly memberId: string;
   /**
    * The member epoch (KIP-848). The coordinator increases it in rebalances and uses it to reject stale
@@ -80,54 +86,55 @@ export interface RebalanceListener {
 /** The start position: the group's committed offset, or the start or end of the log regardless of commits. */
 export type StartFrom = 'committed' | 'earliest' | 'latest';
 
+/** The values of the consumer option `onDeserializationError`. */
 export type DeserializationPolicy = 'throw' | 'skip' | ((error: DeserializationError) => unknown);
 
 /** Kafka's codes of the isolation levels. */
 export const ISOLATION = { read_uncommitted: 0, read_committed: 1 } as const;
 
-/** The defaults of the numeric options. */
-const CONSUMER_DEFAULTS = {
+/** The numeric options of a consumer. */
+export type ConsumerLimits = {
   /**
    * The maximum number of records that one `poll` returns (Kafka: `max.poll.records`). The consumer returns
    * fewer if processing them blocks the event loop, which would delay heartbeats. Default 500.
    */
-  pollRecordsMax: 500,
+  pollRecordsMax: number;
   /**
    * The maximum time that a broker waits for `fetchBytesMin` bytes, in milliseconds (Kafka:
    * `fetch.max.wait.ms`). Default 500.
    */
-  fetchWaitMs: 500,
+  fetchWaitMs: number;
   /**
    * The number of bytes that a broker waits for before it responds to a fetch (Kafka: `fetch.min.bytes`).
    * Default 1.
    */
-  fetchBytesMin: 1,
+  fetchBytesMin: number;
   /** The maximum number of bytes to request in one fetch (Kafka: `fetch.max.bytes`). Default 16 MiB. */
-  fetchBytesMax: 16_777_216,
+  fetchBytesMax: number;
   /**
    * The maximum number of bytes to request per partition in one fetch (Kafka: `max.partition.fetch.bytes`).
    * Default 1 MiB.
    */
-  maxPartitionFetchBytes: 1_048_576,
+  maxPartitionFetchBytes: number;
   /**
    * The maximum number of bytes to prefetch across all partitions, including in-flight fetches. Default 64
    * MiB.
    */
-  prefetchBytesMax: 67_108_864,
+  prefetchBytesMax: number;
   /**
    * The maximum number of records in one batch. A larger batch causes a `DeserializationError`. Default
    * 1,000,000.
    */
-  batchRecordsMax: DEFAULT_DECODE_LIMITS.batchRecordsMax,
+  batchRecordsMax: number;
   /**
    * The maximum total number of headers in one batch. More cause a `DeserializationError`. Default 1,000,000.
    */
-  batchHeadersMax: DEFAULT_DECODE_LIMITS.batchHeadersMax,
+  batchHeadersMax: number;
   /**
    * The interval between automatic commits, in milliseconds (Kafka: `auto.commit.interval.ms`). Default
    * 5,000.
    */
-  autoCommitIntervalMs: 5_000,
+  autoCommitIntervalMs: number;
   /**
    * The time without a heartbeat after which the coordinator removes this member, in milliseconds (Kafka:
    * `session.timeout.ms`). Default 45,000, or `maxPollIntervalMs` or `rebalanceTimeoutMs` if either is lower.
@@ -137,32 +144,46 @@ const CONSUMER_DEFAULTS = {
    * minus 6 s, or half this timeout, whichever is longer. The partitions of a frozen or unreachable process
    * are reassigned after this timeout, and those of a killed process within seconds.
    */
-  sessionTimeoutMs: 45_000,
+  sessionTimeoutMs: number;
   /**
    * The maximum time between two polls, in milliseconds (Kafka: `max.poll.interval.ms`). It detects an
    * application that hangs while heartbeats continue. The consumer then leaves the group, and the next poll
    * fails with `MAX_POLL_INTERVAL_EXCEEDED`. Default 300,000, or `rebalanceTimeoutMs` if that is higher.
    */
-  maxPollIntervalMs: 300_000,
+  maxPollIntervalMs: number;
   /**
    * The maximum time that the coordinator waits for this member to release revoked partitions, in
    * milliseconds. The member releases them during `poll`. Default `maxPollIntervalMs`.
    */
-  rebalanceTimeoutMs: 300_000,
+  rebalanceTimeoutMs: number;
   /**
    * The time for which offset lookups and commits are retried, in milliseconds (Kafka:
    * `default.api.timeout.ms`). Default 60,000.
    */
-  apiTimeoutMs: 60_000,
+  apiTimeoutMs: number;
   /**
    * The time to wait for a Fetch response in addition to `fetchWaitMs`, in milliseconds (Kafka:
    * `request.timeout.ms`). Default 15,000.
    */
-  requestTimeoutMs: 15_000,
+  requestTimeoutMs: number;
 };
 
-/** The numeric options of a consumer. */
-export type ConsumerLimits = typeof CONSUMER_DEFAULTS;
+const CONSUMER_DEFAULTS: ConsumerLimits = {
+  pollRecordsMax: 500,
+  fetchWaitMs: 500,
+  fetchBytesMin: 1,
+  fetchBytesMax: 16_777_216,
+  maxPartitionFetchBytes: 1_048_576,
+  prefetchBytesMax: 67_108_864,
+  batchRecordsMax: DEFAULT_DECODE_LIMITS.batchRecordsMax,
+  batchHeadersMax: DEFAULT_DECODE_LIMITS.batchHeadersMax,
+  autoCommitIntervalMs: 5_000,
+  sessionTimeoutMs: 45_000,
+  maxPollIntervalMs: 300_000,
+  rebalanceTimeoutMs: 300_000,
+  apiTimeoutMs: 60_000,
+  requestTimeoutMs: 15_000,
+};
 
 /** The key and value deserializers. Each is optional for `Uint8Array` and required for any other type. */
 type Deserializers<K, V> = (Uint8Array extends K
@@ -170,68 +191,73 @@ type Deserializers<K, V> = (Uint8Array extends K
   : { readonly key: Deserializer<K> }) &
   (Uint8Array extends V ? { readonly value?: Deserializer<V> } : { readonly value: Deserializer<V> });
 
-/** The options of `client.consumer()`. Without deserializers, keys and values are returned as bytes. */
-export type ConsumerOptions<K = Uint8Array, V = Uint8Array> = GeneralOptions & Deserializers<K, V>;
+/**
+ * The options of `client.consumer()`, in addition to the numeric options in `ConsumerLimits`. The options
+ * `key` and `value` each take a `Deserializer` (Kafka: `key.deserializer`, `value.deserializer`). Without
+ * them, keys and values are returned as bytes.
+ */
+export type ConsumerOptions<K = Uint8Array, V = Uint8Array> = Partial<ConsumerLimits> &
+  Deserializers<K, V> & {
+    /** The consumer group id (Kafka: `group.id`). Required for `subscribe` and for committing offsets. */
+    readonly group?: string;
+    /**
+     * The position at which each newly assigned partition starts. Default `committed`, which falls back to
+     * `autoOffsetReset` if there is no group or no committed offset.
+     */
+    readonly from?: StartFrom;
+    /**
+     * The position to use when there is no committed offset or the offset is out of range (Kafka:
+     * `auto.offset.reset`): `earliest`, `latest`, a duration such as `{ durationMs }`, or `none`. With `none`,
+     * `poll` throws an `OffsetResetError`. Default `latest`.
+     *
+     * If a topic is recreated while it is being consumed, every strategy except `none` reads the new topic from
+     * the beginning. If consumed records are truncated from the log, the consumer emits `truncated` and resumes
+     * at the first diverging offset; with `none`, `poll` throws a `LogTruncationError`.
+     */
+    readonly autoOffsetReset?: OffsetReset;
+    /**
+     * The visibility of transactional records (Kafka: `isolation.level`). `read_committed` skips aborted
+     * records and reads only up to the first open transaction. Default `read_uncommitted`.
+     */
+    readonly isolationLevel?: keyof typeof ISOLATION;
+    /**
+     * The handling of a record that cannot be deserialized or a batch that cannot be decoded. Default `throw`.
+     *
+     * - `throw`: `poll` throws a `DeserializationError` until you `seek` past the record.
+     * - `skip`: the consumer skips the record.
+     * - A function: the consumer calls it with the error, awaits it and then skips the record. Use this to
+     *   write to a dead letter topic. If the function throws, `poll` throws that error and the position does
+     *   not advance.
+     */
+    readonly onDeserializationError?: DeserializationPolicy;
+    /**
+     * Commits the offsets of processed records every `autoCommitIntervalMs`, on revocation and on `close`
+     * (Kafka: `enable.auto.commit`). A record counts as processed once the application requests more records.
+     * Default true if `group` is set.
+     */
+    readonly autoCommit?: boolean;
+    /**
+     * Enables static membership with this instance id (Kafka: `group.instance.id`). After `close` or a crash,
+     * the member's partitions stay reserved for 45 seconds, or `sessionTimeoutMs` if that is longer. A new
+     * process with the same id takes them over without a rebalance. While the id is in use, `poll` in a second
+     * process fails with `UNRELEASED_INSTANCE_ID`. A replaced member fails with `FENCED_INSTANCE_ID`. Unset by
+     * default.
+     */
+    readonly groupInstanceId?: string;
+    /**
+     * The rack of this consumer (Kafka: `client.rack`). The consumer fetches from an in-sync replica whose node
+     * has the same `rack`, or from the leader if there is none. The rack is also sent to the coordinator, but
+     * the `uniform` and `range` assignors ignore it. Unset by default.
+     */
+    readonly rackId?: string;
+    /**
+     * The preferred server-side assignor, `uniform` or `range` (Kafka: `group.remote.assignor`). The group uses
+     * the assignor that most members prefer. Default `uniform`.
+     */
+    readonly assignor?: string;
+  };
 
-interface GeneralOptions extends Partial<ConsumerLimits> {
-  /** The consumer group id (Kafka: `group.id`). Required for `subscribe` and for committing offsets. */
-  readonly group?: string;
-  /**
-   * The position at which each newly assigned partition starts. Default `committed`, which falls back to
-   * `autoOffsetReset` if there is no group or no committed offset.
-   */
-  readonly from?: StartFrom;
-  /**
-   * The position to use when there is no committed offset or the offset is out of range (Kafka:
-   * `auto.offset.reset`): `earliest`, `latest`, a duration such as `{ durationMs }`, or `none`. With `none`,
-   * `poll` throws an `OffsetResetError`. Default `latest`.
-   *
-   * If a topic is recreated while it is being consumed, every strategy except `none` reads the new topic from
-   * the beginning. If consumed records are truncated from the log, the consumer emits `truncated` and resumes
-   * at the first diverging offset; with `none`, `poll` throws a `LogTruncationError`.
-   */
-  readonly autoOffsetReset?: OffsetReset;
-  /**
-   * The visibility of transactional records (Kafka: `isolation.level`). `read_committed` skips aborted
-   * records and reads only up to the first open transaction. Default `read_uncommitted`.
-   */
-  readonly isolationLevel?: keyof typeof ISOLATION;
-  /**
-   * The handling of a record that cannot be deserialized or a batch that cannot be decoded. Default `throw`.
-   *
-   * - `throw`: `poll` throws a `DeserializationError` until you `seek` past the record.
-   * - `skip`: the consumer skips the record.
-   * - A function: the consumer calls it with the error, awaits it and then skips the record. Use this to
-   *   write to a dead letter topic. If the function throws, `poll` throws that error and the position does
-   *   not advance.
-   */
-  readonly onDeserializationError?: DeserializationPolicy;
-  /**
-   * Commits the offsets of processed records every `autoCommitIntervalMs`, on revocation and on `close`
-   * (Kafka: `enable.auto.commit`). A record counts as processed once the application requests more records.
-   * Default true if `group` is set.
-   */
-  readonly autoCommit?: boolean;
-  /**
-   * Enables static membership with this instance id (Kafka: `group.instance.id`). After `close` or a crash,
-   * the member's partitions stay reserved for 45 seconds, or `sessionTimeoutMs` if that is longer. A new
-   * process with the same id takes them over without a rebalance. While the id is in use, `poll` in a second
-   * process fails with `UNRELEASED_INSTANCE_ID`. A replaced member fails with `FENCED_INSTANCE_ID`. Unset by
-   * default.
-   */
-  readonly groupInstanceId?: string;
-  /**
-   * The rack of this consumer (Kafka: `client.rack`). The consumer fetches from an in-sync replica whose node
-   * has the same `rack`, or from the leader if there is none. The rack is also sent to the coordinator, but
-   * the `uniform` and `range` assignors ignore it. Unset by default.
-   */
-  readonly rackId?: string;
-  /**
-   * The preferred server-side assignor, `uniform` or `range` (Kafka: `group.remote.assignor`). The group uses
-   * the assignor that most members prefer. Default `uniform`.
-   */
-  readonly assignor?: string;
-}
+type GeneralOptions = Omit<ConsumerOptions, 'key' | 'value'>;
 
 export interface ConsumerSettings {
   readonly group: string | undefined;

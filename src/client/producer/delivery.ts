@@ -39,10 +39,12 @@ export class SendDelivery implements Delivery {
  * the first error.
  */
 export class SendManyError extends ClientError {
+  /** The name of the error class. */
   override readonly name = 'SendManyError';
   /** The metadata or error of each record, in the order in which the records were passed. */
   readonly results: readonly (RecordMetadata | Error)[];
 
+  /** Creates the error. Applications normally only catch it. */
   constructor(results: readonly (RecordMetadata | Error)[], first: Error) {
     const failures = results.filter((result) => result instanceof Error).length;
     super(

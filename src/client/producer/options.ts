@@ -14,33 +14,33 @@ import type { Partitioner } from './partitioning.ts';
  */
 export type Acks = 'all' | 1 | 0;
 
-/** The default limits. Each name contains its unit. */
-const PRODUCER_DEFAULTS = {
+/** The numeric options of a producer. */
+export type ProducerLimits = {
   /**
    * The time to wait for more records before sending a batch that is not full, in milliseconds (Kafka:
    * `linger.ms`). 0 disables the wait. Default 5.
    */
-  lingerMs: 5,
+  lingerMs: number;
   /**
    * The target size of a batch after compression, in bytes (Kafka: `batch.size`). Default 65,536. Maximum 16
    * MiB.
    */
-  batchBytes: 65_536,
+  batchBytes: number;
   /**
    * The maximum total size of the batches in one request, in bytes (Kafka: `max.request.size`). A single
    * larger batch is sent alone. Default 1 MiB. Maximum 64 MiB.
    */
-  requestBytesMax: 1_048_576,
+  requestBytesMax: number;
   /**
    * The size of the buffer for unacknowledged records, in bytes (Kafka: `buffer.memory`). When it is full, up
    * to the same amount can queue for space, and further sends fail with `BUFFER_EXHAUSTED`. Default 64 MiB.
    */
-  bufferBytesMax: 67_108_864,
+  bufferBytesMax: number;
   /**
    * The maximum time that a record waits for buffer space or metadata, and that a transaction waits for its
    * coordinator, in milliseconds (Kafka: `max.block.ms`). Default 60,000.
    */
-  maxBlockMs: 60_000,
+  maxBlockMs: number;
   /**
    * The maximum time from the creation of a batch to its acknowledgement, including retries, in milliseconds
    * (Kafka: `delivery.timeout.ms`). Its records then fail with `DELIVERY_TIMEOUT`. Default 120,000.
@@ -48,27 +48,36 @@ const PRODUCER_DEFAULTS = {
    * An expired batch that may have been written (`maybeWritten`) is still retried while later batches are in
    * flight, which prevents duplicates of those batches.
    */
-  deliveryTimeoutMs: 120_000,
+  deliveryTimeoutMs: number;
   /**
    * The time to wait for the response to one request, in milliseconds (Kafka: `request.timeout.ms`). Default
    * 15,000.
    */
-  requestTimeoutMs: 15_000,
+  requestTimeoutMs: number;
   /**
    * The maximum time that a transaction can stay open, in milliseconds (Kafka: `transaction.timeout.ms`). The
    * coordinator then aborts it and fences the producer. Brokers enforce an upper limit. Default 60,000.
    */
-  transactionTimeoutMs: 60_000,
+  transactionTimeoutMs: number;
   /**
    * The maximum number of in-flight Produce requests per node (Kafka:
    * `max.in.flight.requests.per.connection`). Default and maximum 5, the number of batches per partition that
    * brokers track for deduplication.
    */
-  requestsInFlightMax: 5,
+  requestsInFlightMax: number;
 };
 
-/** The numeric options of a producer. */
-export type ProducerLimits = typeof PRODUCER_DEFAULTS;
+const PRODUCER_DEFAULTS: ProducerLimits = {
+  lingerMs: 5,
+  batchBytes: 65_536,
+  requestBytesMax: 1_048_576,
+  bufferBytesMax: 67_108_864,
+  maxBlockMs: 60_000,
+  deliveryTimeoutMs: 120_000,
+  requestTimeoutMs: 15_000,
+  transactionTimeoutMs: 60_000,
+  requestsInFlightMax: 5,
+};
 
 /** The key and value serializers. Each is optional for strings and bytes, and required for any other type. */
 type Serializers<K, V> = ([K] extends [TextOrBytes]
@@ -76,9 +85,37 @@ type Serializers<K, V> = ([K] extends [TextOrBytes]
   : { readonly key: Serializer<K> }) &
   ([V] extends [TextOrBytes] ? { readonly value?: Serializer<V> } : { readonly value: Serializer<V> });
 
-/** The options of `client.producer()`. Without serializers, keys and values must be strings or bytes. */
-export type ProducerOptions<K = TextOrBytes, V = TextOrBytes> = GeneralOptions &
+/**
+ * The options of `client.producer()`, in addition to the numeric options in `ProducerLimits`. The options
+ * `key` and `value` each take a `Serializer` (Kafka: `key.serializer`, `value.serializer`). Without them,
+ * keys and values must be strings or bytes.
+ */
+export type ProducerOptions<K = TextOrBytes, V = TextOrBytes> = Partial<ProducerLimits> &
   Serializers<K, V> & {
+    /** The acknowledgement that a write requires (Kafka: `acks`). Default `all`. */
+    readonly acks?: Acks;
+    /**
+     * Prevents retries from duplicating or reordering records (Kafka: `enable.idempotence`). Requires `acks:
+     * 'all'`, and defaults to true with that setting.
+     */
+    readonly idempotent?: boolean;
+    /**
+     * Makes the producer transactional (Kafka: `transactional.id`). Each running instance needs its own id: a
+     * new producer with the same id fences the previous one and aborts its open transaction. Requires
+     * `idempotent`. Unset by default.
+     */
+    readonly transactionalId?: string;
+    /**
+     * The compression codec: `none`, `gzip`, `snappy`, `lz4` or `zstd` (Kafka: `compression.type`). Default
+     * `none`.
+     */
+    readonly compression?: CompressionName;
+    /**
+     * The compression level for gzip (1 to 9, default 6) or zstd (1 to 22, default 3). Higher levels are slower
+     * and compress better (Kafka: `compression.gzip.level`, `compression.zstd.level`). Invalid with other
+     * codecs.
+     */
+    readonly compressionLevel?: number;
     /**
      * A custom partitioner (Kafka: `partitioner.class`). By default, records are partitioned by the murmur2
      * hash of their key, and records without a key use the sticky partitioner.
@@ -86,32 +123,7 @@ export type ProducerOptions<K = TextOrBytes, V = TextOrBytes> = GeneralOptions &
     readonly partitioner?: Partitioner<K, V>;
   };
 
-interface GeneralOptions extends Partial<ProducerLimits> {
-  /** The acknowledgement that a write requires (Kafka: `acks`). Default `all`. */
-  readonly acks?: Acks;
-  /**
-   * Prevents retries from duplicating or reordering records (Kafka: `enable.idempotence`). Requires `acks:
-   * 'all'`, and defaults to true with that setting.
-   */
-  readonly idempotent?: boolean;
-  /**
-   * Makes the producer transactional (Kafka: `transactional.id`). Each running instance needs its own id: a
-   * new producer with the same id fences the previous one and aborts its open transaction. Requires
-   * `idempotent`. Unset by default.
-   */
-  readonly transactionalId?: string;
-  /**
-   * The compression codec: `none`, `gzip`, `snappy`, `lz4` or `zstd` (Kafka: `compression.type`). Default
-   * `none`.
-   */
-  readonly compression?: CompressionName;
-  /**
-   * The compression level for gzip (1 to 9, default 6) or zstd (1 to 22, default 3). Higher levels are slower
-   * and compress better (Kafka: `compression.gzip.level`, `compression.zstd.level`). Invalid with other
-   * codecs.
-   */
-  readonly compressionLevel?: number;
-}
+type GeneralOptions = Omit<ProducerOptions, 'key' | 'value' | 'partitioner'>;
 
 export interface ProducerSettings {
   readonly acks: -1 | 0 | 1;

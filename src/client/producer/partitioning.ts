@@ -10,6 +10,7 @@ const MURMUR2_FACTOR = 0x5bd1e995;
 
 /** The argument of a custom partitioner. */
 export interface PartitionerInput<K, V> {
+  /** The record as passed to `send`, before serialization. */
   readonly record: ProducerRecord<K, V>;
   /** The serialized key, or null if the record has none. */
   readonly keyBytes: Uint8Array | null;

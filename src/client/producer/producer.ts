@@ -60,6 +60,7 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
   #state: 'open' | 'closing' | 'closed' = 'open';
   #closing: Promise<void> | undefined;
 
+  /** @internal Use `client.producer()`. */
   constructor(cluster: Cluster, options: ProducerOptions<K, V>) {
     this.#cluster = cluster;
     this.#settings = producerSettings(options);
@@ -193,7 +194,12 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
    * error's code or cause. Records for a topic or partition that does not exist fail immediately. Repeated
    * calls return the same promise.
    */
-  close(options: { readonly timeoutMs?: number } = {}): Promise<void> {
+  close(
+    options: {
+      /** The maximum time to wait, in milliseconds. Default `deliveryTimeoutMs`. */
+      readonly timeoutMs?: number;
+    } = {},
+  ): Promise<void> {
     this.#closing ??= this.#close(options.timeoutMs ?? this.#settings.limits.deliveryTimeoutMs);
     return this.#closing;
   }
@@ -207,6 +213,7 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
     this.#shutDown();
   }
 
+  /** Calls `close` at the end of an `await using` scope. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

@@ -15,6 +15,7 @@ export type HeadersInput =
 
 /** A record to send. */
 export interface ProducerRecord<K, V> {
+  /** The topic to write to. */
   readonly topic: string;
   /** The key, whose hash selects the partition. If it is omitted or null, the sticky partitioner is used. */
   readonly key?: K | null;
@@ -35,7 +36,9 @@ export interface ProducerRecord<K, V> {
 
 /** The result of a successful `send`. */
 export interface RecordMetadata {
+  /** The topic name. */
   readonly topic: string;
+  /** The partition that the record was written to. */
   readonly partition: number;
   /**
    * The record's offset, or -1 if unknown. It is unknown with `acks: 0`, and when a retried batch had already

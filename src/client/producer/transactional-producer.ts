@@ -44,6 +44,7 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
   #call: Promise<void> = Promise.resolve();
   #isClosing = false;
 
+  /** @internal Use `client.producer()`. */
   constructor(cluster: Cluster, options: ProducerOptions<K, V>) {
     super(cluster, options);
     const { transactionalId, limits } = producerSettings(options);
@@ -106,10 +107,18 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
     await this.#carryOut();
   }
 
+  /**
+   * Sends a record in the open transaction, with the results and errors of `Producer.send`. A failed send
+   * also fails the transaction. Rejects with `INVALID_STATE` if no transaction is open.
+   */
   override send(record: ProducerRecord<K, V>, options: Abortable = {}): Promise<RecordMetadata> {
     return this.#add(() => super.send(record, options));
   }
 
+  /**
+   * Sends several records in the open transaction, with the results and errors of `Producer.sendMany`. Any
+   * failed record also fails the transaction. Rejects with `INVALID_STATE` if no transaction is open.
+   */
   override sendMany(
     records: readonly ProducerRecord<K, V>[],
     options: Abortable = {},
@@ -139,7 +148,12 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
   }
 
   /** Aborts the transaction if one is open, and closes the producer. */
-  override async close(options: { readonly timeoutMs?: number } = {}): Promise<void> {
+  override async close(
+    options: {
+      /** The maximum time to wait, in milliseconds. Default `deliveryTimeoutMs`. */
+      readonly timeoutMs?: number;
+    } = {},
+  ): Promise<void> {
     this.#isClosing = true;
     const { runtime } = this.#cluster;
     const { timeoutMs = this.#limits.deliveryTimeoutMs } = options;
