@@ -38,7 +38,7 @@ export class Emitter<E extends Events> {
         this.#logger.error({ event: name, err }, 'A listener failed');
       }
     }
-    const isHeardAbove = this.#parent?.emit(name, event) ?? false;
-    return isHeardAbove || listeners.length > 0;
+    const parentHasListener = this.#parent?.emit(name, event) ?? false;
+    return parentHasListener || listeners.length > 0;
   }
 }

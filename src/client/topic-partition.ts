@@ -9,7 +9,10 @@ export interface TopicPartition {
 export const keyOf = (topic: string, partition: number): string => `${topic}:${partition}`;
 
 /** Reduces a partition to the two fields that the application sees. */
-export const placeOf = ({ topic, partition }: TopicPartition): TopicPartition => ({ topic, partition });
+export const toTopicPartition = ({ topic, partition }: TopicPartition): TopicPartition => ({
+  topic,
+  partition,
+});
 
 /** Formats a partition as Kafka's tools and logs do, for example `flights-3`. */
 export const partitionName = ({ topic, partition }: TopicPartition): string => `${topic}-${partition}`;

@@ -62,13 +62,13 @@ export async function abortable<T>(promise: Promise<T>, signal: AbortSignal | un
 /** A reschedulable timer. Setting it again replaces the previous time. */
 export class Alarm {
   readonly #runtime: Time;
-  readonly #ring: () => void;
+  readonly #callback: () => void;
   #timer: Timer | undefined;
   #atMs = Number.POSITIVE_INFINITY;
 
-  constructor(runtime: Time, ring: () => void) {
+  constructor(runtime: Time, callback: () => void) {
     this.#runtime = runtime;
-    this.#ring = ring;
+    this.#callback = callback;
   }
 
   /** Schedules the callback for `atMs` on the monotonic clock. Infinity cancels it. */
@@ -82,7 +82,7 @@ export class Alarm {
     this.#timer = this.#runtime.timers.set(delayMs, () => {
       this.#timer = undefined;
       this.#atMs = Number.POSITIVE_INFINITY;
-      this.#ring();
+      this.#callback();
     });
   }
 

@@ -10,9 +10,9 @@ import { serveRegistry } from '../registry/serve.ts';
 import type { NodeConfig } from '../server/config.ts';
 import { consoleRoutes } from '../server/console.ts';
 import { OdradekNode } from '../server/odradek-node.ts';
-import { Life } from './life.ts';
 import { type HeldPort, holdPorts } from './node-sockets.ts';
 import type { NodeStorage } from './node-storage.ts';
+import { VirtualProcess } from './virtual-process.ts';
 import { waitUntil } from './wait.ts';
 
 /**
@@ -55,7 +55,7 @@ export class ClusterNode {
   /** The ports reserved for the first start. Empty afterwards. */
   #held: readonly HeldPort[];
   #state: NodeState = 'stopped';
-  #life: Life | undefined;
+  #nodeProcess: VirtualProcess | undefined;
   #node: OdradekNode | undefined;
   #failure: Error | undefined;
   /** Resolves once the previous run's sockets and files have been closed. */
@@ -69,7 +69,7 @@ export class ClusterNode {
     this.#held = options.ports;
     this.id = nodeId;
     this.url = `ws://${addressText(host, port)}`;
-    this.dataDir = options.storage.isFolder ? options.storage.dir : undefined;
+    this.dataDir = options.storage.isOnDisk ? options.storage.dir : undefined;
     this.kafkaAddress = addressText(host, kafka.port ?? 0);
   }
 
@@ -111,7 +111,7 @@ export class ClusterNode {
     if (unsynced === 'lost' && powerLoss === undefined) {
       throw new Error("kill({ unsynced: 'lost' }) needs a cluster with storage: 'memory'");
     }
-    if (this.#life === undefined) await this.#ending;
+    if (this.#nodeProcess === undefined) await this.#ending;
     else await this.#end('killed', unsynced === 'lost' ? powerLoss : undefined);
   }
 
@@ -124,7 +124,7 @@ export class ClusterNode {
   pause(): void {
     if (this.#state !== 'running') throw new Error(`node ${this.id} cannot be paused: it is ${this.#state}`);
     this.#state = 'paused';
-    this.#life?.pause();
+    this.#nodeProcess?.pause();
   }
 
   /**
@@ -135,7 +135,7 @@ export class ClusterNode {
   resume(): void {
     if (this.#state !== 'paused') throw new Error(`node ${this.id} cannot be resumed: it is ${this.#state}`);
     this.#state = 'running';
-    this.#life?.resume();
+    this.#nodeProcess?.resume();
   }
 
   /**
@@ -143,16 +143,16 @@ export class ClusterNode {
    * if the node is not running.
    */
   async stop(): Promise<void> {
-    const life = this.#life;
+    const nodeProcess = this.#nodeProcess;
     const node = this.#node;
     if (this.#state === 'paused') this.resume();
-    if (life === undefined || this.#state === 'stopping') {
-      await (life?.over ?? this.#ending);
+    if (nodeProcess === undefined || this.#state === 'stopping') {
+      await (nodeProcess?.exited ?? this.#ending);
       return;
     }
     this.#state = 'stopping';
-    if (node !== undefined) await Promise.race([node.stop(), life.over]);
-    if (this.#life === life) await this.#end('stopped');
+    if (node !== undefined) await Promise.race([node.stop(), nodeProcess.exited]);
+    if (this.#nodeProcess === nodeProcess) await this.#end('stopped');
   }
 
   /**
@@ -185,29 +185,29 @@ export class ClusterNode {
 
   /** @internal Starts the node; resolves once it listens. */
   async launch(): Promise<void> {
-    if (this.#life !== undefined) throw new Error(`node ${this.id} is ${this.#state} already`);
+    if (this.#nodeProcess !== undefined) throw new Error(`node ${this.id} is ${this.#state} already`);
     const { config } = this;
     const { storage, logger } = this.#options;
     const meter = new PrometheusMeter(nodeClock);
     measureProcess(meter);
     measureDisk(meter, config.dataDir);
-    const life = new Life({
+    const nodeProcess = new VirtualProcess({
       config,
       disk: storage.disk,
       logger: logger.child({ nodeId: this.id }),
       meter,
-      onCrash: (error) => this.#fail(life, error),
+      onCrash: (error) => this.#fail(nodeProcess, error),
     });
-    this.#life = life;
+    this.#nodeProcess = nodeProcess;
     this.#state = 'running';
     this.#failure = undefined;
     try {
-      await Promise.race([this.#run(life), life.over]);
+      await Promise.race([this.#run(nodeProcess), nodeProcess.exited]);
     } catch (error) {
-      if (this.#life === life) await this.#end('stopped');
+      if (this.#nodeProcess === nodeProcess) await this.#end('stopped');
       throw error;
     }
-    if (this.#life !== life) throw this.#ended();
+    if (this.#nodeProcess !== nodeProcess) throw this.#ended();
   }
 
   /** @internal Kills the node permanently and releases its ports. */
@@ -217,19 +217,19 @@ export class ClusterNode {
     await this.kill();
   }
 
-  async #run(life: Life): Promise<void> {
+  async #run(nodeProcess: VirtualProcess): Promise<void> {
     const { config } = this;
     await this.#ending;
     const held = this.#held;
     this.#held = [];
-    await life.takePorts(held.length > 0 ? Promise.resolve(held) : this.#holdPorts());
-    const node = await OdradekNode.open(config, life.platform);
+    await nodeProcess.takePorts(held.length > 0 ? Promise.resolve(held) : this.#holdPorts());
+    const node = await OdradekNode.open(config, nodeProcess.platform);
     node.http.add(...consoleRoutes(`${packageRoot}/dist/console`, () => node.store.image));
     const { joined } = await node.start();
     await serveRegistry(node);
     this.#node = node;
     joined.catch((error: unknown) => {
-      if (this.#state !== 'stopping') this.#fail(life, asError(error));
+      if (this.#state !== 'stopping') this.#fail(nodeProcess, asError(error));
     });
   }
 
@@ -238,18 +238,18 @@ export class ClusterNode {
     return holdPorts(this.config.host, numbers);
   }
 
-  #fail(life: Life, error: Error): void {
-    if (this.#life !== life) return;
+  #fail(nodeProcess: VirtualProcess, error: Error): void {
+    if (this.#nodeProcess !== nodeProcess) return;
     this.#failure = error;
     void this.#end('failed');
   }
 
   #end(state: 'stopped' | 'killed' | 'failed', then?: () => void): Promise<void> {
-    const life = this.#life;
-    this.#life = undefined;
+    const nodeProcess = this.#nodeProcess;
+    this.#nodeProcess = undefined;
     this.#node = undefined;
     this.#state = state;
-    this.#ending = Promise.resolve(life?.end()).then(then);
+    this.#ending = Promise.resolve(nodeProcess?.end()).then(then);
     return this.#ending;
   }
 

@@ -103,7 +103,7 @@ export class TestCluster {
     /** The maximum time to wait, in milliseconds. Default 30,000. */
     readonly timeoutMs?: number;
   } = {}): Promise<void> {
-    await waitUntil('the cluster is not healthy', timeoutMs, () => this.#ailment());
+    await waitUntil('the cluster is not healthy', timeoutMs, () => this.#healthProblem());
   }
 
   /**
@@ -144,21 +144,26 @@ export class TestCluster {
     return newest;
   }
 
-  #ailment(): string | undefined {
+  #healthProblem(): string | undefined {
     for (const { id, waitingFor } of this.nodes) {
       if (waitingFor !== undefined) return `node ${id} waits for ${waitingFor}`;
     }
     const image = this.#image();
     if (!this.nodes.some((node) => node.isController)) return 'no node is the active controller';
     for (const { name, partitions } of image?.sortedTopics() ?? []) {
-      const ailing = partitions.map((each) => ailmentOf(name, each)).find((each) => each !== undefined);
-      if (ailing) return ailing;
+      const problem = partitions
+        .map((each) => partitionProblem(name, each))
+        .find((each) => each !== undefined);
+      if (problem) return problem;
     }
     return undefined;
   }
 }
 
-function ailmentOf(topic: string, { partition, leader, isr, replicas }: PartitionImage): string | undefined {
+function partitionProblem(
+  topic: string,
+  { partition, leader, isr, replicas }: PartitionImage,
+): string | undefined {
   if (leader === NO_LEADER) return `${topic}-${partition} has no leader`;
   if (isr.length === replicas.length) return undefined;
   return `${topic}-${partition} has replicas ${replicas.join(', ')} and only ${isr.join(', ')} in sync`;

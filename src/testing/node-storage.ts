@@ -10,7 +10,7 @@ export interface NodeStorage {
   readonly disk: Disk;
   readonly dir: string;
   /** True if `dir` is a real directory rather than a path on an in-memory disk. */
-  readonly isFolder: boolean;
+  readonly isOnDisk: boolean;
   /** Discards data that was not fsynced. Undefined if the storage cannot simulate a power failure. */
   readonly powerLoss: (() => void) | undefined;
 }
@@ -24,19 +24,19 @@ export interface ClusterStorage {
 export async function openStorage(kind: 'memory' | 'folder'): Promise<ClusterStorage> {
   if (kind === 'memory') return { of: memory, remove: async () => {} };
   if (kind !== 'folder') throw new Error(`storage must be 'memory' or 'folder', not '${kind}'`);
-  const folder = await mkdtemp(join(tmpdir(), 'odradek-testing-'));
+  const directory = await mkdtemp(join(tmpdir(), 'odradek-testing-'));
   return {
     of: (nodeId) => ({
       disk: nodeDisk,
-      dir: `${folder}/node-${nodeId}`,
-      isFolder: true,
+      dir: `${directory}/node-${nodeId}`,
+      isOnDisk: true,
       powerLoss: undefined,
     }),
-    remove: () => rm(folder, { recursive: true, force: true }),
+    remove: () => rm(directory, { recursive: true, force: true }),
   };
 }
 
 function memory(): NodeStorage {
   const disk = new MemoryDisk();
-  return { disk, dir: '/data', isFolder: false, powerLoss: () => disk.powerLoss() };
+  return { disk, dir: '/data', isOnDisk: false, powerLoss: () => disk.powerLoss() };
 }

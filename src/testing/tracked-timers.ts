@@ -10,7 +10,7 @@ interface PendingTimer {
 export class TrackedTimers implements Timers {
   readonly #enter: (fn: () => void) => void;
   readonly #pending = new Set<PendingTimer>();
-  #isOver = false;
+  #isClosed = false;
 
   /** `enter` runs the callback of a timer that fired. By default it does so at once. */
   constructor(enter: (fn: () => void) => void = (fn) => fn()) {
@@ -19,7 +19,7 @@ export class TrackedTimers implements Timers {
 
   set(delayMs: number, fn: () => void): Timer {
     const pending: PendingTimer = { handle: undefined, isCleared: false };
-    if (this.#isOver) return { timer: pending };
+    if (this.#isClosed) return { timer: pending };
     pending.handle = nodeTimers.set(delayMs, () => {
       this.#pending.delete(pending);
       this.#enter(() => {
@@ -40,13 +40,13 @@ export class TrackedTimers implements Timers {
 
   soon(fn: () => void): void {
     nodeTimers.soon(() => {
-      if (!this.#isOver) this.#enter(fn);
+      if (!this.#isClosed) this.#enter(fn);
     });
   }
 
   /** Clears all timers. None fires from now on. */
   end(): void {
-    this.#isOver = true;
+    this.#isClosed = true;
     for (const pending of [...this.#pending]) this.clear({ timer: pending });
   }
 }

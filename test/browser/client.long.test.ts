@@ -73,17 +73,17 @@ describe.skipIf(!chromium)('the client in a browser (needs chromium)', () => {
   }, 60_000);
 
   /** Opens a tab with a client and collects the tab's errors. */
-  async function openTab(): Promise<{ page: Page; complaints: string[] }> {
+  async function openTab(): Promise<{ page: Page; errors: string[] }> {
     const context = await browser.newContext();
     closing.push(() => context.close());
     const page = await context.newPage();
-    const complaints = complaintsOf(page);
+    const errors = complaintsOf(page);
     await page.goto(server.origin);
     await page.waitForFunction(() => globalThis.odradek !== undefined);
     await page.evaluate((bootstrap) => {
       globalThis.client = new globalThis.odradek.Odradek({ bootstrap });
     }, cluster.bootstrap);
-    return { page, complaints };
+    return { page, errors };
   }
 
   async function newTopic(partitions = PARTITIONS): Promise<string> {
@@ -154,7 +154,7 @@ describe.skipIf(!chromium)('the client in a browser (needs chromium)', () => {
   }
 
   test('produces, with keys and headers; each record is durable once its promise resolves', async () => {
-    const { page, complaints } = await openTab();
+    const { page, errors } = await openTab();
     const topic = await newTopic();
     const sent = await page.evaluate(async (topic) => {
       const producer = globalThis.client.producer();
@@ -173,11 +173,11 @@ describe.skipIf(!chromium)('the client in a browser (needs chromium)', () => {
       return `${partition}/${offset} ${key} ${value} ${new TextDecoder().decode(header?.value ?? undefined)}`;
     });
     expect(read.sort()).toEqual(sent.sort());
-    expect(complaints).toEqual([]);
+    expect(errors).toEqual([]);
   });
 
   test('a transaction from a page is atomic across partitions', async () => {
-    const { page, complaints } = await openTab();
+    const { page, errors } = await openTab();
     const topic = await newTopic();
     const asked = { topic, count: PARTITIONS };
     await page.evaluate(async ({ topic, count }) => {
@@ -199,7 +199,7 @@ describe.skipIf(!chromium)('the client in a browser (needs chromium)', () => {
     const values: (string | null)[] = [];
     while (values.length < 2 * PARTITIONS) values.push(...(await consumer.poll()).map(({ value }) => value));
     expect(values.sort()).toEqual(['end', 'paid'].flatMap((value) => Array(PARTITIONS).fill(value)));
-    expect(complaints).toEqual([]);
+    expect(errors).toEqual([]);
   });
 
   test('large and small messages keep their order', async () => {
@@ -227,7 +227,7 @@ describe.skipIf(!chromium)('the client in a browser (needs chromium)', () => {
   });
 
   test('compresses with each codec, loaded when it is first needed, and reads what others compressed', async () => {
-    const { page, complaints } = await openTab();
+    const { page, errors } = await openTab();
     const topic = await newTopic();
     const chunks: string[] = [];
     page.on('request', (request) => {
@@ -263,7 +263,7 @@ describe.skipIf(!chromium)('the client in a browser (needs chromium)', () => {
     expect(read.sort()).toEqual([...sent].sort());
     expect((await readAll(topic)).map(({ value }) => value).sort()).toEqual([...sent].sort());
     expect(chunks.length).toBeGreaterThanOrEqual(CODECS.length);
-    expect(complaints).toEqual([]);
+    expect(errors).toEqual([]);
   });
 
   test('administers: creates a topic, describes and deletes it', async () => {
@@ -300,7 +300,7 @@ describe.skipIf(!chromium)('the client in a browser (needs chromium)', () => {
   });
 
   test('killing a leader while the page produces and consumes loses and duplicates nothing', async () => {
-    const { page, complaints } = await openTab();
+    const { page, errors } = await openTab();
     const topic = await newTopic();
     await joinInPage(page, topic);
     await eventually(async () => (await ownedInPage(page)).length).toBe(PARTITIONS);
@@ -351,7 +351,7 @@ describe.skipIf(!chromium)('the client in a browser (needs chromium)', () => {
     expect((await gotInPage(page)).sort()).toEqual(read.sort());
     await cluster.start(leader);
     // The browser logs the broken connection, but the page must report no errors of its own.
-    expect(complaints.filter((each) => !each.includes('WebSocket'))).toEqual([]);
+    expect(errors.filter((each) => !each.includes('WebSocket'))).toEqual([]);
   }, 90_000);
 
   test('the page leaves its group during a network outage and rejoins afterwards', async () => {

@@ -130,7 +130,7 @@ describe.skipIf(!chromium || !hasOpenssl)('a page served over HTTPS (needs chrom
     const own = cluster.node(1);
     const view = await (await browser.newContext({ ignoreHTTPSErrors: true })).newPage();
     view.setDefaultTimeout(STEP_TIMEOUT_MS);
-    const open = (place: string) => view.goto(`${own.url.replace('ws:', 'https:')}/#/${place}`);
+    const open = (route: string) => view.goto(`${own.url.replace('ws:', 'https:')}/#/${route}`);
     const button = (name: string) => view.getByRole('button', { name });
     const logIn = async (secret: string, user?: string) => {
       if (user === undefined) await view.getByLabel('With').selectOption('Token of an issuer');

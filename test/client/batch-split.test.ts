@@ -23,9 +23,9 @@ describe('a batch that is too large for its topic (KIP-126)', () => {
     producer.on('batchSplit', ({ records }) => splits.push(records));
     const values = Array.from({ length: 900 }, (_, i) => `value ${i} of about forty bytes altogether`);
     const sent = Promise.all(values.map((value) => producer.send({ topic: 't', value })));
-    const places = await fake.world.settle(sent);
+    const delivered = await fake.world.settle(sent);
     expect(log.values()).toEqual(values);
-    expect(places.map(({ offset }) => offset)).toEqual(values.map((_, i) => i));
+    expect(delivered.map(({ offset }) => offset)).toEqual(values.map((_, i) => i));
     for (const { bytes } of log.batches) expect(bytes.length).toBeLessThanOrEqual(1_000);
     // Check for a single epoch without gaps, because an epoch bump would hide a wrong sequence number.
     let next = 0;
@@ -116,7 +116,7 @@ describe('a batch that is too large for its topic (KIP-126)', () => {
       sent.push(...requests);
       return requests.map(({ batches }) => batches[0]?.ordinal);
     };
-    const answer = (at: number, errorCode: number) => {
+    const respond = (at: number, errorCode: number) => {
       const work = sent[at];
       const [batch] = work?.batches ?? [];
       if (work === undefined || batch === undefined) throw new Error(`no request ${at}`);
@@ -124,13 +124,13 @@ describe('a batch that is too large for its topic (KIP-126)', () => {
       core.onRequestDone(work);
     };
     expect(pump()).toEqual([0, 1, 2, 3, 4]);
-    answer(0, ERROR_CODE.MESSAGE_TOO_LARGE);
-    for (const at of [1, 2, 3, 4]) answer(at, ERROR_CODE.OUT_OF_ORDER_SEQUENCE_NUMBER);
+    respond(0, ERROR_CODE.MESSAGE_TOO_LARGE);
+    for (const at of [1, 2, 3, 4]) respond(at, ERROR_CODE.OUT_OF_ORDER_SEQUENCE_NUMBER);
     // There are now six batches, numbered 0 to 5. The second is acknowledged before the first.
     expect(pump()).toEqual([0, 1, 2, 3, 4]);
-    answer(6, ERROR_CODE.NONE);
+    respond(6, ERROR_CODE.NONE);
     expect(pump()).toEqual([]);
-    answer(5, ERROR_CODE.NONE);
+    respond(5, ERROR_CODE.NONE);
     expect(pump()).toEqual([5]);
   });
 });

@@ -31,9 +31,9 @@ test.each([
     const first = await run(producer.sendMany([...records, ...records]));
     const later = await run(producer.sendMany(records));
     for (const [i, { partition, offset }] of later.entries()) {
-      const places = [first[i], first[i + KEYS.length]];
-      expect(places).toMatchObject([{ partition }, { partition }]);
-      const offsets = [...places.map((place) => place?.offset ?? -1), offset];
+      const written = [first[i], first[i + KEYS.length]];
+      expect(written).toMatchObject([{ partition }, { partition }]);
+      const offsets = [...written.map((metadata) => metadata?.offset ?? -1), offset];
       expect(offsets).toEqual([...new Set(offsets)].sort((a, b) => a - b));
     }
     expect(producer.bufferedBytes).toBe(0);

@@ -1,7 +1,7 @@
 import { beforeAll, describe, expect, test } from 'vitest';
 import { silentLogger } from '../../src/client/cluster/rpc.ts';
 import { Consumer } from '../../src/client/consumer/consumer.ts';
-import { CompressionRatio } from '../../src/client/producer/compression-ratio.ts';
+import { CompressionRatio } from '../../src/client/producer/accumulator.ts';
 import { Producer } from '../../src/client/producer/producer.ts';
 import { string } from '../../src/client/serde.ts';
 import { nodeCodecs } from '../../src/protocol/codecs/native.ts';

@@ -369,9 +369,9 @@ describe('invalid positions', () => {
     await poll(100);
     fake.topics.delete('t');
     await fake.world.run(fake.nowMs + 600_000);
-    const asked = fake.sent.filter(({ api }) => api === 'Metadata');
-    expect(asked.length).toBeGreaterThan(500);
-    expect(asked.length).toBeLessThan(1_000);
+    const requested = fake.sent.filter(({ api }) => api === 'Metadata');
+    expect(requested.length).toBeGreaterThan(500);
+    expect(requested.length).toBeLessThan(1_000);
     await run(consumer.close());
   });
 

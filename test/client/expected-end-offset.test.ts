@@ -29,13 +29,13 @@ test('a conflicting conditional write is rejected without affecting later record
 
 test('an invalid condition is rejected immediately', async () => {
   const client = cluster.client();
-  const refused = { code: 'INVALID_RECORD' };
+  const rejected = { code: 'INVALID_RECORD' };
   const sent = (record: object, options = {}) =>
     client.producer(options).send({ topic: 't', value: 'x', ...record });
-  await expect(sent({ expectedEndOffset: 3 })).rejects.toMatchObject(refused);
-  await expect(sent({ partition: 0, expectedEndOffset: -1 })).rejects.toMatchObject(refused);
+  await expect(sent({ expectedEndOffset: 3 })).rejects.toMatchObject(rejected);
+  await expect(sent({ partition: 0, expectedEndOffset: -1 })).rejects.toMatchObject(rejected);
   const record = { partition: 0, expectedEndOffset: 3 };
-  await expect(sent(record, { idempotent: false })).rejects.toMatchObject(refused);
+  await expect(sent(record, { idempotent: false })).rejects.toMatchObject(rejected);
 });
 
 /** Increments the counter in the log's last record `times` times, retrying on conflicts. */

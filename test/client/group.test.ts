@@ -15,7 +15,7 @@ interface Running {
   readonly name: string;
   readonly consumer: Consumer;
   /** The partitions that the member owns according to its rebalance listener. */
-  readonly told: Set<string>;
+  readonly reported: Set<string>;
   state: 'running' | 'leaving' | 'crashed';
 }
 
@@ -29,7 +29,7 @@ const heartbeatFaults: fc.Arbitrary<Fault> = fc.oneof(
   { weight: 8, arbitrary: fc.constant<Fault>({ kind: 'ok' }) },
   { weight: 1, arbitrary: fc.constant<Fault>({ kind: 'lose-reply' }) },
   { weight: 1, arbitrary: fc.constant<Fault>({ kind: 'lose-request' }) },
-  { weight: 1, arbitrary: fc.constant<Fault>({ kind: 'refuse', error: 'COORDINATOR_LOAD_IN_PROGRESS' }) },
+  { weight: 1, arbitrary: fc.constant<Fault>({ kind: 'reject', error: 'COORDINATOR_LOAD_IN_PROGRESS' }) },
 );
 
 class Group {
@@ -48,18 +48,18 @@ class Group {
     const name = `client-${this.members.length}`;
     const cluster = this.fake.connect({ requestTimeoutMs: 400 }, name);
     const consumer = new Consumer(cluster, { group: 'g', autoOffsetReset: 'earliest' });
-    const told = new Set<string>();
-    const running: Running = { name, consumer, told, state: 'running' };
+    const reported = new Set<string>();
+    const running: Running = { name, consumer, reported, state: 'running' };
     this.members.push(running);
     consumer.subscribe('t', {
       onAssigned: (partitions) => {
-        for (const { partition } of partitions) told.add(`${partition}`);
+        for (const { partition } of partitions) reported.add(`${partition}`);
       },
       onRevoked: (partitions) => {
-        for (const { partition } of partitions) told.delete(`${partition}`);
+        for (const { partition } of partitions) reported.delete(`${partition}`);
       },
       onLost: (partitions) => {
-        for (const { partition } of partitions) told.delete(`${partition}`);
+        for (const { partition } of partitions) reported.delete(`${partition}`);
       },
     });
     const { timers } = this.fake.world.node(name).platform;
@@ -95,12 +95,12 @@ class Group {
   /** Asserts that no two members known to the coordinator own the same partition. */
   checkOwners(): void {
     const owners = new Map<string, string>();
-    for (const { name, consumer, told, state } of this.members) {
+    for (const { name, consumer, reported, state } of this.members) {
       const memberId = consumer.groupMetadata()?.memberId;
       const isCurrent = memberId !== undefined && this.fake.coordinator.members.has(memberId);
       if (state === 'crashed' || !isCurrent) continue;
       const held = new Set([
-        ...told,
+        ...reported,
         ...(state === 'running' ? consumer.assignment() : []).map((p) => `${p.partition}`),
       ]);
       for (const partition of held) {

@@ -7,7 +7,11 @@ import type { MetadataResponse } from '../../src/protocol/messages/metadata.ts';
  * Builds the Metadata response for topic `t` from a broker that has applied the metadata log up to
  * `metadataOffset`.
  */
-function answer(metadataOffset: number | undefined, topicId: string, clusterId = 'c'): MetadataResponse {
+function responseWith(
+  metadataOffset: number | undefined,
+  topicId: string,
+  clusterId = 'c',
+): MetadataResponse {
   const errorCode = topicId === '' ? ERROR_CODE.UNKNOWN_TOPIC_OR_PARTITION : ERROR_CODE.NONE;
   return {
     throttleTimeMs: 0,
@@ -22,8 +26,8 @@ function answer(metadataOffset: number | undefined, topicId: string, clusterId =
 
 test('stale metadata from a lagging broker does not replace a recreated topic', () => {
   const cache = new MetadataCache();
-  const known = (...response: Parameters<typeof answer>) => {
-    cache.apply(answer(...response));
+  const known = (...response: Parameters<typeof responseWith>) => {
+    cache.apply(responseWith(...response));
     return cache.topic('t')?.topicId;
   };
   // The first response may itself come from a lagging broker.

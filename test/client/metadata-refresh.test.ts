@@ -63,9 +63,9 @@ test('a node that stays down does not keep resetting the refresh backoff', async
   const handle = fake.handle.bind(fake);
   fake.handle = (...call) => {
     fake.down.delete(1);
-    const answer = handle(...call);
+    const result = handle(...call);
     fake.down.add(1);
-    return answer;
+    return result;
   };
   new Producer(cluster, {}).send({ topic: 't', value: 'v' }).catch(() => {});
   await refreshesIn(20_000);

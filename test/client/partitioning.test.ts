@@ -8,20 +8,20 @@ const setUp = (partitions = 3) => {
   const topic = fake.addTopic('t', partitions);
   return { fake, topic, cluster: fake.connect() };
 };
-const counts = (places: readonly { readonly partition: number }[], partitions: number): number[] =>
-  Array.from({ length: partitions }, (_, i) => places.filter(({ partition }) => partition === i).length);
+const counts = (written: readonly { readonly partition: number }[], partitions: number): number[] =>
+  Array.from({ length: partitions }, (_, i) => written.filter(({ partition }) => partition === i).length);
 
 describe('partitioning', () => {
   test('records without a key stick to one partition per batch and spread evenly over time', async () => {
     const { fake, cluster } = setUp();
     const producer = new Producer(cluster, { batchBytes: 1_000 });
     const records = Array.from({ length: 3_000 }, () => ({ topic: 't', value: new Uint8Array(36) }));
-    const places = await fake.world.settle(producer.sendMany(records));
+    const written = await fake.world.settle(producer.sendMany(records));
     // Including the per-record overhead, ten records fill a batch.
-    const runs = places.filter(({ partition }, i) => partition !== places[i - 1]?.partition).length;
+    const runs = written.filter(({ partition }, i) => partition !== written[i - 1]?.partition).length;
     expect(runs).toBeLessThan(310);
     expect(runs).toBeGreaterThan(100);
-    for (const count of counts(places, 3)) expect(count).toBeGreaterThan(700);
+    for (const count of counts(written, 3)) expect(count).toBeGreaterThan(700);
     await fake.world.settle(producer.close());
   });
 
@@ -38,14 +38,14 @@ describe('partitioning', () => {
 
     // Node 3, which leads partition 2, responds slowly.
     fake.fault = (api, nodeId) => ({ kind: 'ok', delayMs: api === 'Produce' && nodeId === 3 ? 400 : 1 });
-    const places: { partition: number }[] = [];
+    const written: { partition: number }[] = [];
     for (let i = 0; i < 100; i++) {
       const batch = Array.from({ length: 10 }, () => ({ topic: 't', value: new Uint8Array(36) }));
-      void producer.sendMany(batch).then((more) => places.push(...more));
+      void producer.sendMany(batch).then((more) => written.push(...more));
       await fake.world.settle(new Promise<void>((resolve) => fake.world.schedule(20, 'pause', resolve)));
     }
     await fake.world.settle(producer.flush());
-    const [fast = 0, , slow = 0] = counts(places, 3);
+    const [fast = 0, , slow = 0] = counts(written, 3);
     expect(slow).toBeLessThan(fast / 2);
     await fake.world.settle(producer.close());
   });
@@ -54,8 +54,8 @@ describe('partitioning', () => {
     const { fake, cluster } = setUp();
     const inTurn = new Producer(cluster, { partitioner: roundRobin() });
     const records = Array.from({ length: 7 }, () => ({ topic: 't', key: 'k', value: 'v' }));
-    const places = await fake.world.settle(inTurn.sendMany(records));
-    expect(places.map(({ partition }) => partition)).toEqual([0, 1, 2, 0, 1, 2, 0]);
+    const written = await fake.world.settle(inTurn.sendMany(records));
+    expect(written.map(({ partition }) => partition)).toEqual([0, 1, 2, 0, 1, 2, 0]);
 
     const own = new Producer<string, string>(cluster, {
       partitioner: ({ record, partitionCount }) =>

@@ -22,10 +22,10 @@ describe('producer', () => {
     const sent = Array.from({ length: 20 }, (_, i) =>
       producer.send({ topic: 't', key: 'k', value: `v${i}` }),
     );
-    const places = await fake.world.settle(Promise.all(sent));
-    expect(new Set(places.map(({ partition }) => partition)).size).toBe(1);
-    expect(places.map(({ offset }) => offset)).toEqual(Array.from({ length: 20 }, (_, i) => i));
-    expect(topic.partitions[places[0]?.partition ?? -1]?.values()).toEqual(places.map((_, i) => `v${i}`));
+    const written = await fake.world.settle(Promise.all(sent));
+    expect(new Set(written.map(({ partition }) => partition)).size).toBe(1);
+    expect(written.map(({ offset }) => offset)).toEqual(Array.from({ length: 20 }, (_, i) => i));
+    expect(topic.partitions[written[0]?.partition ?? -1]?.values()).toEqual(written.map((_, i) => `v${i}`));
     await fake.world.settle(producer.close());
   });
 
@@ -33,8 +33,8 @@ describe('producer', () => {
     const { fake, cluster } = setUp();
     const producer = new Producer(cluster, {});
     const records = Array.from({ length: 6 }, (_, i) => ({ topic: 't', partition: i % 2, value: `${i}` }));
-    const places = await fake.world.settle(producer.sendMany(records));
-    expect(places.map(({ partition, offset }) => [partition, offset])).toEqual([
+    const written = await fake.world.settle(producer.sendMany(records));
+    expect(written.map(({ partition, offset }) => [partition, offset])).toEqual([
       [0, 0],
       [1, 0],
       [0, 1],
@@ -214,9 +214,9 @@ describe('producer', () => {
   test('a non-retriable error is reported immediately, and later records use a new epoch', async () => {
     const { fake, topic, cluster } = setUp(1, 1);
     const producer = new Producer(cluster, { lingerMs: 0 });
-    let refusals = 1;
+    let rejections = 1;
     fake.fault = (api) =>
-      api === 'Produce' && refusals-- > 0 ? { kind: 'refuse', error: 'MESSAGE_TOO_LARGE' } : { kind: 'ok' };
+      api === 'Produce' && rejections-- > 0 ? { kind: 'reject', error: 'MESSAGE_TOO_LARGE' } : { kind: 'ok' };
     const first = producer.send({ topic: 't', value: 'too large' });
     await expect(fake.world.settle(first)).rejects.toMatchObject({
       code: 'DELIVERY_FAILED',
@@ -263,17 +263,17 @@ describe('producer', () => {
     const { fake, topic, cluster } = setUp(1, 1);
     const producer = new Producer(cluster, {});
     await fake.world.settle(producer.send({ topic: 't', value: '0' }));
-    let refusals = 1;
+    let rejections = 1;
     fake.fault = (api, nodeId) => {
       if (nodeId === 1) return { kind: 'lose-request' };
-      const isRefused = api === 'Produce' && refusals-- > 0;
-      return isRefused ? { kind: 'refuse', error: 'NOT_LEADER_OR_FOLLOWER' } : { kind: 'ok' };
+      const isRejected = api === 'Produce' && rejections-- > 0;
+      return isRejected ? { kind: 'reject', error: 'NOT_LEADER_OR_FOLLOWER' } : { kind: 'ok' };
     };
     const sent = producer.send({ topic: 't', value: '1' });
     fake.world.schedule(1300, 'election', () => fake.moveLeader(topic.partitions[0] as FakeLog, 2));
     const before = fake.nowMs;
     await fake.world.settle(sent);
-    expect(refusals).toBeLessThan(1);
+    expect(rejections).toBeLessThan(1);
     expect(fake.nowMs - before).toBeLessThan(1500);
     await fake.world.settle(producer.close());
   });
@@ -284,10 +284,10 @@ describe('producer', () => {
     const log = topic.partitions[0] as FakeLog;
     await fake.world.settle(producer.send({ topic: 't', value: '0' }));
     log.producers.clear();
-    const places = await fake.world.settle(
+    const written = await fake.world.settle(
       Promise.all(['1', '2', '3'].map((value) => producer.send({ topic: 't', value }))),
     );
-    expect(places.map(({ offset }) => offset)).toEqual([1, 2, 3]);
+    expect(written.map(({ offset }) => offset)).toEqual([1, 2, 3]);
     expect(log.values()).toEqual(['0', '1', '2', '3']);
     await fake.world.settle(producer.close());
   });
@@ -328,7 +328,7 @@ const faultArbitrary: fc.Arbitrary<Fault> = fc.oneof(
     weight: 3,
     arbitrary: fc
       .constantFrom('NOT_ENOUGH_REPLICAS', 'NOT_LEADER_OR_FOLLOWER', 'REQUEST_TIMED_OUT', 'UNKNOWN_TOPIC_ID')
-      .map((error): Fault => ({ kind: 'refuse', error: error as NonNullable<Fault['error']> })),
+      .map((error): Fault => ({ kind: 'reject', error: error as NonNullable<Fault['error']> })),
   },
 );
 
@@ -368,7 +368,7 @@ test('whatever brokers do, each send settles once, and each acknowledged record 
           });
         }
         const producer = new Producer(cluster, { ...options, requestTimeoutMs: 1_000 });
-        const outcomes: { value: string; place?: RecordMetadata; settled: number }[] = [];
+        const outcomes: { value: string; metadata?: RecordMetadata; settled: number }[] = [];
         const sends: Promise<void>[] = [];
         for (let i = 0; i < records; i++) {
           const outcome: (typeof outcomes)[number] = { value: `${i}`, settled: 0 };
@@ -376,8 +376,8 @@ test('whatever brokers do, each send settles once, and each acknowledged record 
           fake.world.schedule(i * 20, 'send', () => {
             sends.push(
               producer.send({ topic: 't', partition: i % 2, value: outcome.value }).then(
-                (place) => {
-                  outcome.place = place;
+                (metadata) => {
+                  outcome.metadata = metadata;
                   outcome.settled++;
                 },
                 () => {
@@ -396,8 +396,8 @@ test('whatever brokers do, each send settles once, and each acknowledged record 
           const values = log.values();
           expect(new Set(values).size).toBe(values.length);
           expect(values).toEqual([...values].sort((a, b) => Number(a) - Number(b)));
-          for (const { value, place } of outcomes) {
-            if (place?.partition === partition) expect(values[place.offset]).toBe(value);
+          for (const { value, metadata } of outcomes) {
+            if (metadata?.partition === partition) expect(values[metadata.offset]).toBe(value);
           }
         });
         await fake.world.settle(producer.close());

@@ -36,8 +36,8 @@ describe('against a broker', () => {
       const topic = `packed-${compression}`;
       await client.admin().createTopic({ name: topic, partitions: 1, replicationFactor: 1 });
       await using producer = client.producer({ compression });
-      const places = await producer.sendMany(VALUES.map((value) => ({ topic, value })));
-      expect(places.map(({ offset }) => offset)).toEqual(VALUES.map((_, i) => i));
+      const written = await producer.sendMany(VALUES.map((value) => ({ topic, value })));
+      expect(written.map(({ offset }) => offset)).toEqual(VALUES.map((_, i) => i));
       expect(await readAll(topic, VALUES.length)).toEqual(VALUES);
       const { compressionRatio } = producer.metrics();
       if (compression === 'none') expect(compressionRatio).toBe(1);

@@ -17,18 +17,18 @@ test('a batch that follows a slow one is not retried in a tight loop', () => {
   for (const number of [0, 1]) core.accumulator.appendToNew('t', 0, record, delivery, 0, 10, number, 0);
   const leaders = { leaderOf: () => 1, whyNone: () => new Error('it has one') };
   const retryAtMs = 100;
-  const refusal = { errorCode: ERROR_CODE.OUT_OF_ORDER_SEQUENCE_NUMBER, errorMessage: null };
+  const rejection = { errorCode: ERROR_CODE.OUT_OF_ORDER_SEQUENCE_NUMBER, errorMessage: null };
   const [first, next] = core.plan(leaders, 0).requests;
   let second = next;
-  let refused = 0;
-  for (; second && refused < 50; refused += 1) {
+  let rejected = 0;
+  for (; second && rejected < 50; rejected += 1) {
     const [batch] = second.batches;
     if (!batch) throw new Error('an empty request');
-    core.onResponse(second, batch, { ...refusal, baseOffset: -1, logAppendTimeMs: -1 }, retryAtMs);
+    core.onResponse(second, batch, { ...rejection, baseOffset: -1, logAppendTimeMs: -1 }, retryAtMs);
     core.onRequestDone(second);
     [second] = core.plan(leaders, 0).requests;
   }
-  expect(refused).toBe(3);
+  expect(rejected).toBe(3);
   expect(core.plan(leaders, 0).wakeAtMs).toBe(retryAtMs);
   const [ahead] = first?.batches ?? [];
   if (!first || !ahead) throw new Error('nothing is ahead');

@@ -24,9 +24,9 @@ function producerOf(createdAtMs: readonly number[]) {
   });
   core.setProducerId(1, 0);
   for (const [number, atMs] of createdAtMs.entries()) append(core, number, atMs);
-  const answer = (work: ProduceWork | undefined, error: ErrorName | 'NONE') => {
+  const respond = (work: ProduceWork | undefined, error: ErrorName | 'NONE') => {
     const [batch] = work?.batches ?? [];
-    if (!work || !batch) throw new Error('no request to answer');
+    if (!work || !batch) throw new Error('no request to respond to');
     const errorCode = ERROR_CODE[error];
     core.onResponse(work, batch, { errorCode, errorMessage: null, baseOffset: 0, logAppendTimeMs: -1 }, 0);
     core.onRequestDone(work);
@@ -40,24 +40,24 @@ function producerOf(createdAtMs: readonly number[]) {
     );
     return { requests, sent };
   };
-  return { core, answer, send };
+  return { core, respond, send };
 }
 
 test('an expired batch leaves no sequence gap that a delayed request could fill', () => {
-  const { core, answer, send } = producerOf([0, 500]);
+  const { core, respond, send } = producerOf([0, 500]);
   const [first, second] = send(500).requests;
   if (!first) throw new Error('nothing was sent');
   send(DELIVERY_TIMEOUT_MS);
   expect(core.takeSettled()).toMatchObject([{ error: { code: 'DELIVERY_TIMEOUT', maybeWritten: true } }]);
   core.onRequestFailed(first, new Error('the connection broke'), 0);
   core.onRequestDone(first);
-  answer(second, 'OUT_OF_ORDER_SEQUENCE_NUMBER');
+  respond(second, 'OUT_OF_ORDER_SEQUENCE_NUMBER');
   const again = send(DELIVERY_TIMEOUT_MS);
   expect(again.sent).toEqual([
     [0, 0],
     [0, 1],
   ]);
-  for (const request of again.requests) answer(request, 'NONE');
+  for (const request of again.requests) respond(request, 'NONE');
   // The first batch was already settled when it expired.
   expect(core.takeSettled()).toMatchObject([{ batch: { baseSequence: 1 }, error: undefined }]);
 });
@@ -71,21 +71,21 @@ test('an expired batch is not resent if no later batch is in flight', () => {
 });
 
 test('after a rejected batch expires, later batches use a new epoch', () => {
-  const { answer, send } = producerOf([0, 500]);
+  const { respond, send } = producerOf([0, 500]);
   const [first, second] = send(500).requests;
-  answer(first, 'NOT_ENOUGH_REPLICAS');
-  answer(second, 'OUT_OF_ORDER_SEQUENCE_NUMBER');
+  respond(first, 'NOT_ENOUGH_REPLICAS');
+  respond(second, 'OUT_OF_ORDER_SEQUENCE_NUMBER');
   const [alone] = send(DELIVERY_TIMEOUT_MS).requests;
-  answer(alone, 'OUT_OF_ORDER_SEQUENCE_NUMBER');
+  respond(alone, 'OUT_OF_ORDER_SEQUENCE_NUMBER');
   expect(send(DELIVERY_TIMEOUT_MS).sent).toEqual([[1, 0]]);
 });
 
 test('a long-expired batch is not resent ahead of a new batch', () => {
-  const { core, answer, send } = producerOf([0, 900]);
+  const { core, respond, send } = producerOf([0, 900]);
   const [first, second] = send(900).requests;
   send(DELIVERY_TIMEOUT_MS);
-  answer(first, 'REQUEST_TIMED_OUT');
-  answer(second, 'REQUEST_TIMED_OUT');
+  respond(first, 'REQUEST_TIMED_OUT');
+  respond(second, 'REQUEST_TIMED_OUT');
   const again = send(DELIVERY_TIMEOUT_MS);
   expect(again.sent.length).toBe(2);
   send(900 + DELIVERY_TIMEOUT_MS);
@@ -95,6 +95,6 @@ test('a long-expired batch is not resent ahead of a new batch', () => {
   const next = send(DAY_MS);
   expect(next.sent).toEqual([[1, 0]]);
   core.takeSettled();
-  for (const request of [...again.requests, ...next.requests]) answer(request, 'NONE');
+  for (const request of [...again.requests, ...next.requests]) respond(request, 'NONE');
   expect(core.takeSettled()).toMatchObject([{ batch: { firstRecordNumber: 2 }, error: undefined }]);
 });

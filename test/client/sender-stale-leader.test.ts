@@ -3,7 +3,7 @@ import { SenderCore } from '../../src/client/producer/sender.ts';
 import type { ProduceWork } from '../../src/client/producer/sender-types.ts';
 import { ERROR_CODE } from '../../src/protocol/errors.ts';
 
-const REFUSAL = { errorMessage: null, baseOffset: -1, logAppendTimeMs: -1 };
+const ERROR_RESPONSE = { errorMessage: null, baseOffset: -1, logAppendTimeMs: -1 };
 
 /**
  * Sets up a batch with an unknown outcome: it was sent to node 1, and node 2 became leader before the
@@ -28,13 +28,13 @@ function movedBatch() {
   leader = 2;
   core.onLeadersChanged(leaders);
   let nowMs = 0;
-  const refuse = (code: keyof typeof ERROR_CODE): { producerEpoch: number; nodeId: number } => {
+  const reject = (code: keyof typeof ERROR_CODE): { producerEpoch: number; nodeId: number } => {
     const [work] = core.plan(leaders, nowMs).requests as [ProduceWork];
     const [batch] = work.batches;
     if (!batch) throw new Error('an empty request');
     const { producerEpoch } = core.accumulator.queue('t', 0);
     nowMs += 100;
-    core.onResponse(work, batch, { ...REFUSAL, errorCode: ERROR_CODE[code] }, nowMs);
+    core.onResponse(work, batch, { ...ERROR_RESPONSE, errorCode: ERROR_CODE[code] }, nowMs);
     core.onRequestDone(work);
     return { producerEpoch, nodeId: work.nodeId };
   };
@@ -42,19 +42,19 @@ function movedBatch() {
     leader = id;
     core.onLeadersChanged(leaders);
   };
-  return { refuse, moveTo };
+  return { reject, moveTo };
 }
 
 test('a sequence error from a stale leader does not bump the producer epoch', () => {
-  const { refuse, moveTo } = movedBatch();
-  for (let i = 0; i < 5; i += 1) refuse('OUT_OF_ORDER_SEQUENCE_NUMBER');
+  const { reject, moveTo } = movedBatch();
+  for (let i = 0; i < 5; i += 1) reject('OUT_OF_ORDER_SEQUENCE_NUMBER');
   moveTo(1);
-  expect(refuse('NOT_LEADER_OR_FOLLOWER')).toEqual({ producerEpoch: 0, nodeId: 1 });
+  expect(reject('NOT_LEADER_OR_FOLLOWER')).toEqual({ producerEpoch: 0, nodeId: 1 });
 });
 
 test('a persistent sequence error is trusted as a sign of log truncation', () => {
-  const { refuse } = movedBatch();
-  let refusals = 0;
-  while (refuse('OUT_OF_ORDER_SEQUENCE_NUMBER').producerEpoch === 0 && refusals < 100) refusals += 1;
-  expect(refusals).toBe(14);
+  const { reject } = movedBatch();
+  let rejections = 0;
+  while (reject('OUT_OF_ORDER_SEQUENCE_NUMBER').producerEpoch === 0 && rejections < 100) rejections += 1;
+  expect(rejections).toBe(14);
 });

@@ -27,10 +27,10 @@ test('in a transaction, a sequence gap fails the batch, and only the next transa
     const { producerEpoch, baseSequence, attributes } = readBatchHeader(batch.bytes());
     return { work, header: { producerEpoch, baseSequence, attributes } };
   };
-  const answer = (work: ProduceWork, code: keyof typeof ERROR_CODE) => {
+  const respond = (work: ProduceWork, code: keyof typeof ERROR_CODE) => {
     const [batch] = work.batches;
-    const answered = { errorCode: ERROR_CODE[code], baseOffset: 0, logAppendTimeMs: -1 };
-    if (batch) core.onResponse(work, batch, answered, 0);
+    const response = { errorCode: ERROR_CODE[code], baseOffset: 0, logAppendTimeMs: -1 };
+    if (batch) core.onResponse(work, batch, response, 0);
     core.onRequestDone(work);
     return core.takeSettled().map(({ error }) => error?.code);
   };
@@ -38,10 +38,10 @@ test('in a transaction, a sequence gap fails the batch, and only the next transa
   core.setProducerId(1, 5);
   const first = send();
   expect(first.header).toEqual({ producerEpoch: 5, baseSequence: 0, ...transactional });
-  expect(answer(first.work, 'NONE')).toEqual([undefined]);
+  expect(respond(first.work, 'NONE')).toEqual([undefined]);
   const second = send();
   expect(second.header).toEqual({ producerEpoch: 5, baseSequence: 1, ...transactional });
-  expect(answer(second.work, 'OUT_OF_ORDER_SEQUENCE_NUMBER')).toEqual(['DELIVERY_FAILED']);
+  expect(respond(second.work, 'OUT_OF_ORDER_SEQUENCE_NUMBER')).toEqual(['DELIVERY_FAILED']);
   core.setProducerId(1, 6);
   expect(send().header).toEqual({ producerEpoch: 6, baseSequence: 0, ...transactional });
 });

@@ -159,11 +159,11 @@ describe('an incomplete record', () => {
   test.each(cases)('is rejected with a suggested fix: %s', async (_, record, says) => {
     const { fake, topic, cluster } = setUp();
     const producer = new Producer(cluster, {});
-    const refusal = { code: 'INVALID_RECORD', message: expect.stringMatching(says) };
-    await expect(producer.send(record as never)).rejects.toMatchObject(refusal);
+    const rejection = { code: 'INVALID_RECORD', message: expect.stringMatching(says) };
+    await expect(producer.send(record as never)).rejects.toMatchObject(rejection);
     await expect(
       fake.world.settle(producer.sendMany([record as never, { topic: 't', value: 'fine' }])),
-    ).rejects.toMatchObject({ results: [refusal, { offset: 0 }] });
+    ).rejects.toMatchObject({ results: [rejection, { offset: 0 }] });
     await fake.world.settle(producer.close());
     expect(topic.partitions[0]?.values()).toEqual(['fine']);
   });

@@ -20,6 +20,6 @@ test('a record above the request size limit is rejected, and batches that exceed
   expect(world.nowMs - beganMs).toBeLessThan(1_000);
   const value = new Uint8Array(1_000_000);
   const records = Array.from({ length: 24 }, (_, i) => ({ topic: 't', partition: i % 12, value }));
-  const places = await world.settle(producer.sendMany(records));
-  expect(places.map(({ offset }) => offset)).toEqual(records.map((_, i) => Math.floor(i / 12)));
+  const written = await world.settle(producer.sendMany(records));
+  expect(written.map(({ offset }) => offset)).toEqual(records.map((_, i) => Math.floor(i / 12)));
 });

@@ -16,12 +16,12 @@ const ID = 'payments';
 const TOPIC = 'AQEBAQEBAQEBAQEBAQEBAQ';
 
 /** The outcome of a request, including all its retries. */
-type Fate = 'answered' | 'requestLost' | 'answerLost';
+type Outcome = 'delivered' | 'requestLost' | 'responseLost';
 
 class World {
   readonly core = new TransactionCore(ID);
   /** The numbers of the transactions that the client and the coordinator, respectively, consider committed. */
-  readonly told = new Set<number>();
+  readonly reported = new Set<number>();
   readonly decided = new Set<number>();
   isTakenOver = false;
   #image = MetadataImage.EMPTY.apply(topicRecords('t', TOPIC, 1), 1);
@@ -30,21 +30,21 @@ class World {
   /** The transactions whose records the next commit or abort will cover. There must be at most one. */
   readonly #undecided = new Set<number>();
 
-  begin(fate: Fate): void {
+  begin(outcome: Outcome): void {
     this.core.begin();
-    this.#takeSteps(fate);
+    this.#runSteps(outcome);
     this.#number++;
     this.#hasRecords = false;
   }
 
-  send(fate: Fate): void {
+  send(outcome: Outcome): void {
     this.core.add();
     this.#hasRecords = true;
-    const asked = { transactionalId: ID, ...this.core.producer, verifyOnly: false };
+    const requested = { transactionalId: ID, ...this.core.producer, verifyOnly: false };
     const topics = [{ name: 't', partitions: [0] }];
     try {
-      this.#exchange(fate, () => {
-        this.#apply(addPartitions(this.#image, { ...asked, topics }, 0));
+      this.#exchange(outcome, () => {
+        this.#apply(addPartitions(this.#image, { ...requested, topics }, 0));
         this.#undecided.add(this.#number);
       });
     } catch (error) {
@@ -52,15 +52,15 @@ class World {
     }
   }
 
-  commit(fate: Fate): void {
+  commit(outcome: Outcome): void {
     this.core.commit();
-    this.#takeSteps(fate);
-    if (this.#hasRecords) this.told.add(this.#number);
+    this.#runSteps(outcome);
+    if (this.#hasRecords) this.reported.add(this.#number);
   }
 
-  abort(fate: Fate): void {
+  abort(outcome: Outcome): void {
     this.core.abort();
-    this.#takeSteps(fate);
+    this.#runSteps(outcome);
   }
 
   /** Starts another producer with the same transactional id, which fences this one. */
@@ -69,24 +69,24 @@ class World {
     this.isTakenOver = true;
   }
 
-  #takeSteps(fate: Fate): void {
+  #runSteps(outcome: Outcome): void {
     for (let step = this.core.next(); step !== undefined; step = this.core.next()) {
       try {
         if (step === 'flush') this.core.done(step, undefined);
         else if (step === 'initialize')
           this.core.done(
             step,
-            this.#exchange(fate, () => this.#initialize()),
+            this.#exchange(outcome, () => this.#initialize()),
           );
         else {
           const committed = step === 'commit';
           this.core.done(
             step,
-            this.#exchange(fate, () => this.#end(committed)),
+            this.#exchange(outcome, () => this.#end(committed)),
           );
         }
       } catch (error) {
-        throw this.core.refused(step, error);
+        throw this.core.rejected(step, error);
       }
     }
   }
@@ -110,11 +110,11 @@ class World {
     return this.#apply(decision);
   }
 
-  #exchange<T>(fate: Fate, handle: () => T): T {
-    if (fate === 'requestLost') throw new KafkaError('REQUEST_TIMED_OUT');
-    const answer = handle();
-    if (fate === 'answerLost') throw new KafkaError('REQUEST_TIMED_OUT');
-    return answer;
+  #exchange<T>(outcome: Outcome, handle: () => T): T {
+    if (outcome === 'requestLost') throw new KafkaError('REQUEST_TIMED_OUT');
+    const result = handle();
+    if (outcome === 'responseLost') throw new KafkaError('REQUEST_TIMED_OUT');
+    return result;
   }
 
   /** Applies a coordinator decision and immediately completes its transaction markers. */
@@ -135,7 +135,7 @@ const CALLS = ['begin', 'send', 'commit', 'abort'] as const;
 const calls = fc.array(
   fc.record({
     call: fc.constantFrom(...CALLS, 'send', 'commit', 'takeOver' as const),
-    fate: fc.constantFrom<Fate>('answered', 'answered', 'answered', 'requestLost', 'answerLost'),
+    outcome: fc.constantFrom<Outcome>('delivered', 'delivered', 'delivered', 'requestLost', 'responseLost'),
   }),
   { minLength: 10, maxLength: 30 },
 );
@@ -154,14 +154,14 @@ test('client and coordinator agree on what was committed, and every error indica
   fc.assert(
     fc.property(calls, (list) => {
       const world = new World();
-      for (const { call, fate } of list) codeOf(() => world[call](fate));
+      for (const { call, outcome } of list) codeOf(() => world[call](outcome));
       // Following the errors' advice must allow a new transaction, unless the producer was fenced.
-      let code = codeOf(() => world.begin('answered'));
-      if (code === 'INVALID_STATE') code = codeOf(() => world.commit('answered'));
-      if (code === 'TRANSACTION_FAILED') code = codeOf(() => world.abort('answered'));
+      let code = codeOf(() => world.begin('delivered'));
+      if (code === 'INVALID_STATE') code = codeOf(() => world.commit('delivered'));
+      if (code === 'TRANSACTION_FAILED') code = codeOf(() => world.abort('delivered'));
       if (code !== undefined) expect({ code, isTakenOver: world.isTakenOver }).toEqual(FENCED);
-      if (code === undefined) expect(world.told).toEqual(world.decided);
-      else expect([...world.told].filter((each) => !world.decided.has(each))).toEqual([]);
+      if (code === undefined) expect(world.reported).toEqual(world.decided);
+      else expect([...world.reported].filter((each) => !world.decided.has(each))).toEqual([]);
     }),
     { numRuns: 1_000 },
   );

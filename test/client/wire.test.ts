@@ -147,12 +147,12 @@ test('an admin change whose response was lost is not mistaken for a conflict', a
 
 test('an unclean election whose response was lost is not retried', async () => {
   const fake = new FakeCluster(1);
-  const asked: number[] = [];
+  const requested: number[] = [];
   await serve(fake, () => [
     route(ElectLeaders, async ({ electionType }: ElectLeadersRequest) => {
-      asked.push(electionType);
+      requested.push(electionType);
       // Never respond to the first request of each election type.
-      if (asked.filter((each) => each === electionType).length === 1) await new Promise(() => {});
+      if (requested.filter((each) => each === electionType).length === 1) await new Promise(() => {});
       return { throttleTimeMs: 0, errorCode: ERROR_CODE.NONE, replicaElectionResults: [] };
     }),
   ]);
@@ -162,7 +162,7 @@ test('an unclean election whose response was lost is not retried', async () => {
   await expect(fake.world.settle(admin.electLeaders(null, { unclean: true }))).rejects.toMatchObject({
     code: 'REQUEST_TIMED_OUT',
   });
-  expect(asked).toEqual([0, 0, 1]);
+  expect(requested).toEqual([0, 0, 1]);
   await fake.world.settle(odradek.close());
 });
 

@@ -68,7 +68,7 @@ test('a paused node does not respond, keeps its connections, and catches up when
   await until(() => production.count() > 20);
   const socket = new WebSocket(leader.url);
   await new Promise((resolve) => socket.once('open', resolve));
-  let isAnswered = false;
+  let hasResponded = false;
   let isClosed = false;
   socket.once('close', () => {
     isClosed = true;
@@ -76,13 +76,13 @@ test('a paused node does not respond, keeps its connections, and catches up when
 
   leader.pause();
   const question = fetch(`${leader.url.replace('ws:', 'http:')}/readyz`).then((response) => {
-    isAnswered = true;
+    hasResponded = true;
     return response.status;
   });
   const atPause = production.count();
   await until(() => production.count() > atPause + 20);
   expect(cluster.leaderOf('orders')).not.toBe(leader);
-  expect([isAnswered, isClosed, leader.state]).toEqual([false, false, 'paused']);
+  expect([hasResponded, isClosed, leader.state]).toEqual([false, false, 'paused']);
 
   leader.resume();
   expect([200, 503]).toContain(await question);

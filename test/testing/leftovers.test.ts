@@ -9,10 +9,10 @@ const script = join(import.meta.dirname, 'support/leftovers.mjs');
 
 test('a stopped cluster leaks no resources, so the process exits by itself', async () => {
   // Use a private temporary directory, because other tests create clusters concurrently.
-  const folder = await mkdtemp(join(tmpdir(), 'odradek-leftovers-'));
+  const directory = await mkdtemp(join(tmpdir(), 'odradek-leftovers-'));
   try {
     const { stdout, stderr } = await promisify(execFile)(process.execPath, [script], {
-      env: { ...process.env, TMPDIR: folder },
+      env: { ...process.env, TMPDIR: directory },
       timeout: 50_000,
     });
     const results = stdout
@@ -23,6 +23,6 @@ test('a stopped cluster leaks no resources, so the process exits by itself', asy
     expect(results.filter(({ left }) => left.length > 0)).toEqual([]);
     expect(stderr).toBe('');
   } finally {
-    await rm(folder, { recursive: true });
+    await rm(directory, { recursive: true });
   }
 });

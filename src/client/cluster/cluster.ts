@@ -83,7 +83,9 @@ export class Cluster {
     this.limits = limits;
     this.runtime = runtime;
     this.events = new Emitter(runtime.logger);
-    this.#links = new NodeLinks(bootstrap, runtime, this.events, this.stats, () => this.#refresh.hurry());
+    this.#links = new NodeLinks(bootstrap, runtime, this.events, this.stats, () =>
+      this.#refresh.resetBackoff(),
+    );
     this.#refresh = new MetadataRefresh(this, this.#links);
     this.events.on('disconnected', ({ node }) => this.#checks.onDisconnected(node));
   }
@@ -117,7 +119,7 @@ export class Cluster {
       event,
       'The cluster was restored from a backup or replaced; previously acknowledged records may be missing',
     );
-    this.#refresh.hurry();
+    this.#refresh.resetBackoff();
     this.requestUpdate();
   }
 
@@ -286,13 +288,13 @@ export class Cluster {
         if (hedge !== undefined) timers.clear(hedge);
         act();
       };
-      const ask = () => {
+      const tryNextNode = () => {
         if (settled) return;
         const url = candidates[next++];
         if (url === undefined) return;
         running++;
         if (hedge !== undefined) timers.clear(hedge);
-        hedge = timers.set(this.limits.hedgeMs, ask);
+        hedge = timers.set(this.limits.hedgeMs, tryNextNode);
         this.#links.send(url, api, request, { timeoutMs: this.limits.requestTimeoutMs }).then(
           (response) => {
             if (!settled) settle(() => resolve(response));
@@ -300,12 +302,12 @@ export class Cluster {
           (error: unknown) => {
             running--;
             if (settled) return;
-            if (next < candidates.length) ask();
+            if (next < candidates.length) tryNextNode();
             else if (running === 0) settle(() => reject(error));
           },
         );
       };
-      ask();
+      tryNextNode();
     });
   }
 
@@ -367,7 +369,7 @@ export class Cluster {
   ): Promise<Response> {
     const { requestTimeoutMs, slowRequestMs } = this.limits;
     const { slowMs = slowRequestMs, ...sendOptions } = options;
-    const watch = { slowMs, onTrouble: () => this.requestUpdate() };
+    const watch = { slowMs, onSlowOrFailed: () => this.requestUpdate() };
     return this.#links.send(url, api, request, { timeoutMs: requestTimeoutMs, ...sendOptions }, watch);
   }
 }

@@ -94,16 +94,16 @@ export class Coordinators {
     let stopped = false;
     let timer: Timer | undefined;
     const moved = new Promise<never>((_, reject) => {
-      const look = async () => {
+      const check = async () => {
         const found = await this.#find(groupId).catch(() => nodeId);
         if (stopped) return;
-        if (found === nodeId) timer = timers.set(slowRequestMs, () => void look());
+        if (found === nodeId) timer = timers.set(slowRequestMs, () => void check());
         else
           reject(
             new KafkaError('NETWORK_EXCEPTION', `group ${groupId} moved from node ${nodeId} to ${found}`),
           );
       };
-      timer = timers.set(slowRequestMs, () => void look());
+      timer = timers.set(slowRequestMs, () => void check());
     });
     // `moved` may reject after the race is over, and would then count as an unhandled rejection.
     moved.catch(() => {});

@@ -57,7 +57,7 @@ export class MetadataCache {
   readonly #errors = new Map<string, number>();
   readonly #namesById = new Map<string, string>();
   /** The last reported metadata of each topic, with the metadata log offset of the broker that reported it. */
-  readonly #told = new Map<string, { readonly offset: number; readonly topic: WireTopic }>();
+  readonly #reported = new Map<string, { readonly offset: number; readonly topic: WireTopic }>();
   #history = NO_HISTORY;
   #reset: ResetReason | undefined;
   #moves: LeaderMove[] = [];
@@ -142,7 +142,7 @@ export class MetadataCache {
     this.#topics.clear();
     this.#errors.clear();
     this.#namesById.clear();
-    this.#told.clear();
+    this.#reported.clear();
   }
 
   /**
@@ -151,10 +151,11 @@ export class MetadataCache {
    */
   #hasOlderEpochs({ topics, metadataOffset = -1 }: MetadataResponse): boolean {
     return topics.some(({ name, topicId, partitions }) => {
-      const told = this.#told.get(name ?? '');
-      if (told?.topic.topicId !== topicId || told.offset < 0 || metadataOffset < told.offset) return false;
+      const reported = this.#reported.get(name ?? '');
+      if (reported?.topic.topicId !== topicId || reported.offset < 0 || metadataOffset < reported.offset)
+        return false;
       return partitions.some(({ partitionIndex, leaderEpoch }, i) => {
-        const before = told.topic.partitions[i];
+        const before = reported.topic.partitions[i];
         return before?.partitionIndex === partitionIndex && leaderEpoch < before.leaderEpoch;
       });
     });
@@ -170,9 +171,9 @@ export class MetadataCache {
     for (const topic of response.topics) {
       const { name } = topic;
       // Older brokers do not report their metadata offset, so their responses are always applied.
-      if (name === null || (metadataOffset >= 0 && metadataOffset < (this.#told.get(name)?.offset ?? -1)))
+      if (name === null || (metadataOffset >= 0 && metadataOffset < (this.#reported.get(name)?.offset ?? -1)))
         continue;
-      this.#told.set(name, { offset: metadataOffset, topic });
+      this.#reported.set(name, { offset: metadataOffset, topic });
       this.#applyTopic({ ...topic, name });
     }
   }

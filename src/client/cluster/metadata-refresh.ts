@@ -49,13 +49,13 @@ export class MetadataRefresh {
   readonly #interestIds = new Set<string>();
   readonly #listeners = new Set<() => void>();
   readonly #alarm: Alarm;
-  #state: 'idle' | 'pausing' | 'asking' = 'idle';
+  #state: 'idle' | 'pausing' | 'refreshing' = 'idle';
   #lastRefreshMs = Number.NEGATIVE_INFINITY;
   #failures = 0;
   /** The total time for which the event loop had been blocked when the last refresh failed. */
   #blockedMsAtFailure = 0;
   /** The number of back-to-back refreshes. An idle period, a new node failure or a leader change resets it. */
-  #inARow = 0;
+  #consecutiveRefreshes = 0;
   #hasHints = false;
 
   constructor(cluster: RefreshedCluster, links: NodeLinks) {
@@ -86,16 +86,16 @@ export class MetadataRefresh {
     if (this.#cluster.closed || this.#state !== 'idle') return;
     const { runtime, limits } = this.#cluster;
     const sinceMs = runtime.clock.monotonicMs() - this.#lastRefreshMs;
-    this.#inARow = sinceMs > limits.retryBackoffMaxMs * 2 ? 0 : this.#inARow + 1;
+    this.#consecutiveRefreshes = sinceMs > limits.retryBackoffMaxMs * 2 ? 0 : this.#consecutiveRefreshes + 1;
     this.#refreshAfterPause();
   }
 
   /**
    * Resets the backoff, so that a long-missing topic or leader does not slow the detection of a new failover.
    */
-  hurry(): void {
-    const wasSlow = this.#inARow > QUICK_REFRESHES;
-    this.#inARow = 0;
+  resetBackoff(): void {
+    const wasSlow = this.#consecutiveRefreshes > QUICK_REFRESHES;
+    this.#consecutiveRefreshes = 0;
     if (wasSlow && this.#state === 'pausing' && !this.#cluster.closed) this.#refreshAfterPause();
   }
 
@@ -121,7 +121,7 @@ export class MetadataRefresh {
 
   #refreshAfterPause(): void {
     const { runtime, limits, metadata } = this.#cluster;
-    const attempt = Math.max(this.#failures, this.#inARow - QUICK_REFRESHES);
+    const attempt = Math.max(this.#failures, this.#consecutiveRefreshes - QUICK_REFRESHES);
     const pauseMs =
       backoffMs(limits, attempt, runtime.random) + metadata.partitionCount / PARTITIONS_PER_PAUSE_MS;
     const dueMs = this.#lastRefreshMs + pauseMs;
@@ -133,7 +133,7 @@ export class MetadataRefresh {
   async #refresh(): Promise<void> {
     const { runtime, limits, metadata, stats } = this.#cluster;
     const { clock, random, logger } = runtime;
-    this.#state = 'asking';
+    this.#state = 'refreshing';
     this.#lastRefreshMs = clock.monotonicMs();
     let isFresh = false;
     try {
@@ -168,7 +168,7 @@ export class MetadataRefresh {
 
   #notify(): void {
     for (const move of this.#cluster.metadata.takeMoves()) {
-      this.hurry();
+      this.resetBackoff();
       this.#cluster.stats.leadersMoved++;
       this.#cluster.events.emit('leaderMoved', move);
     }

@@ -35,24 +35,24 @@ export class NodeChecks {
    * Returns the check that a request to this address must wait for, if any. It rejects if the request must not be sent.
    * Requests that await it directly keep their order.
    */
-  before(url: string, ask: () => Promise<MetadataResponse>): Promise<void> | undefined {
+  before(url: string, send: () => Promise<MetadataResponse>): Promise<void> | undefined {
     const pending = this.#pending.get(url);
     if (pending !== undefined || this.#passed.has(url)) return pending;
     if (!this.#hasDisconnected || this.#cluster.metadata.history.registrations.length === 0) {
       this.#passed.add(url);
       return undefined;
     }
-    const check = this.#check(url, ask);
+    const check = this.#check(url, send);
     const done = () => this.#pending.delete(url);
     check.then(done, done);
     this.#pending.set(url, check);
     return check;
   }
 
-  async #check(url: string, ask: () => Promise<MetadataResponse>): Promise<void> {
+  async #check(url: string, send: () => Promise<MetadataResponse>): Promise<void> {
     const { metadata } = this.#cluster;
     const known = metadata.history;
-    const response = await ask().catch((cause: Error) => {
+    const response = await send().catch((cause: Error) => {
       // Use BROKER_NOT_AVAILABLE, so that the caller knows that its own request was never sent.
       throw isRetriable(cause) ? new KafkaError('BROKER_NOT_AVAILABLE', cause.message, { cause }) : cause;
     });

@@ -23,10 +23,10 @@ import type { ClientRuntime, NodeLink, SendOptions } from './rpc.ts';
 import type { ClientStats } from './stats.ts';
 
 /** Notifies the caller when a request is slow or fails. */
-interface Watch {
+interface SlowRequestWatch {
   readonly slowMs: number;
   /** Called after `slowMs` without a response, then every `slowMs / 2`, and when the request fails. */
-  readonly onTrouble: () => void;
+  readonly onSlowOrFailed: () => void;
 }
 
 export class NodeLinks {
@@ -52,7 +52,7 @@ export class NodeLinks {
    * True if the bootstrap address belongs to a node. With `oneAddress`, the client then connects directly to
    * the other nodes while that address is down.
    */
-  #isOneOfNodes = false;
+  #isBootstrapANode = false;
   #closed = false;
   /** The last error from any node, which is included in timeout messages. */
   lastError: unknown;
@@ -80,8 +80,8 @@ export class NodeLinks {
     const [address = ''] = this.#bootstrap;
     const own = address.replace(/(?<=:\/\/)[^/]+/, addressText(host, port));
     if (!this.#runtime.oneAddress) return own;
-    const passedOn = addressOfNode(address, id);
-    return this.#isOneOfNodes && this.#failedAt(passedOn) > this.#failedAt(own) ? own : passedOn;
+    const proxied = addressOfNode(address, id);
+    return this.#isBootstrapANode && this.#failedAt(proxied) > this.#failedAt(own) ? own : proxied;
   }
 
   /**
@@ -91,7 +91,7 @@ export class NodeLinks {
   learn(brokers: readonly BrokerAddress[]): void {
     const [address = ''] = this.#bootstrap;
     const same = brokers.filter(({ host, port }) => leadsTo(address, host, port)).length;
-    this.#isOneOfNodes ||= same > 0 && same < brokers.length;
+    this.#isBootstrapANode ||= same > 0 && same < brokers.length;
   }
 
   /**
@@ -118,15 +118,15 @@ export class NodeLinks {
     api: Api<Request, Response>,
     request: Request,
     options: SendOptions,
-    watch?: Watch,
+    watch?: SlowRequestWatch,
   ): Promise<Response> {
     const throttled = this.#throttled.get(`${api.key} ${url}`)?.over;
     if (throttled !== undefined) await throttled;
     if (this.#closed) throw closedError('client');
     const { clock } = this.#runtime;
-    const watchOn = (watch: Watch, afterMs: number): Deadline =>
+    const watchOn = (watch: SlowRequestWatch, afterMs: number): Deadline =>
       this.#deadlines.set(afterMs, () => {
-        watch.onTrouble();
+        watch.onSlowOrFailed();
         slow = watchOn(watch, watch.slowMs / 2);
       });
     let slow = watch && watchOn(watch, watch.slowMs);
@@ -145,7 +145,7 @@ export class NodeLinks {
       this.#failedAtMs.set(url, clock.monotonicMs());
       this.lastError = error;
       if (isNew) this.#onNewFailure();
-      watch?.onTrouble();
+      watch?.onSlowOrFailed();
       throw error;
     } finally {
       this.#stats.requestsInFlight--;
@@ -228,7 +228,7 @@ export class ResponseLimitError extends KafkaError {
 export class RpcLink implements NodeLink {
   readonly #options: RpcLinkOptions;
   #client: RpcClient;
-  #lastAnswerMs = Number.NEGATIVE_INFINITY;
+  #lastResponseMs = Number.NEGATIVE_INFINITY;
   #closed = false;
 
   constructor(options: RpcLinkOptions) {
@@ -249,10 +249,10 @@ export class RpcLink implements NodeLink {
         return undefined as Response;
       }
       const response = await client.call(api, request, options);
-      this.#lastAnswerMs = this.#options.clock.monotonicMs();
+      this.#lastResponseMs = this.#options.clock.monotonicMs();
       return response;
     } catch (error) {
-      if (error instanceof RpcError && error.code === 'timeout' && this.#lastAnswerMs < sentAtMs) {
+      if (error instanceof RpcError && error.code === 'timeout' && this.#lastResponseMs < sentAtMs) {
         this.#renew(client);
       }
       throw this.#translate(error);

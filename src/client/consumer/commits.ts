@@ -58,10 +58,10 @@ export class ConsumerCommits {
       throw new ClientError('INVALID_STATE', 'commits need a consumer with a group');
     const commits =
       offsets === undefined
-        ? this.#handedOut()
+        ? this.#currentPositions()
         : commitsOf(this.#cluster, offsets, deadlineMs, this.#positions);
     // Otherwise the next automatic commit would move the offsets back to the start of the last poll.
-    if (offsets === undefined) this.#positions.markDone();
+    if (offsets === undefined) this.#positions.markProcessed();
     for (const state of this.#positions.all()) state.committed = -1;
     await this.#committer.commit(commits, deadlineMs, offsets !== undefined);
   }
@@ -75,7 +75,7 @@ export class ConsumerCommits {
         'INVALID_STATE',
         'sendOffsets needs a consumer with a group and autoCommit: false',
       );
-    const commits = this.#handedOut();
+    const commits = this.#currentPositions();
     // A consumer that has not joined its group yet has nothing to commit and needs no member id.
     const identity = commits.length === 0 ? NO_MEMBER : this.#identity();
     if (identity === undefined) throw notMemberError(groupId);
@@ -116,11 +116,11 @@ export class ConsumerCommits {
    * Commits the offsets of processed records if `autoCommit` is on. A failure is only logged, because at
    * worst the records are consumed again.
    */
-  async commitDone(states: readonly PartitionState[], deadlineMs = this.#deadline()): Promise<void> {
+  async commitProcessed(states: readonly PartitionState[], deadlineMs = this.#deadline()): Promise<void> {
     if (!this.#settings.autoCommit) return;
     const { logger } = this.#cluster.runtime;
-    const news = states.filter(({ done, committed }) => done.offset >= 0 && done.offset !== committed);
-    const commits = news.map(({ topic, topicId, partition, done }) => ({
+    const changed = states.filter(({ done, committed }) => done.offset >= 0 && done.offset !== committed);
+    const commits = changed.map(({ topic, topicId, partition, done }) => ({
       topic,
       topicId,
       partition,
@@ -130,14 +130,14 @@ export class ConsumerCommits {
     if (this.#committer === undefined || commits.length === 0) return;
     // Treat the committed offset as unknown until the response arrives. The application may seek back to the
     // previously committed offset, which would then have to be committed again.
-    for (const state of news) state.committed = -1;
+    for (const state of changed) state.committed = -1;
     try {
       const committed = this.#committer.commit(commits, deadlineMs, false);
       const { settled } = this.#committer;
       await committed;
       // A commit that was made since may have changed these offsets.
       if (this.#committer.settled !== settled) return;
-      news.forEach((state, i) => {
+      changed.forEach((state, i) => {
         state.committed = (commits[i] as Commit).offset;
       });
     } catch (error) {
@@ -188,10 +188,10 @@ export class ConsumerCommits {
       this.#renewAtMs = this.#nowMs() + RENEWAL_MS;
       for (const state of states) state.committed = -1;
     }
-    void this.commitDone(states).then(() => this.#setAlarm());
+    void this.commitProcessed(states).then(() => this.#setAlarm());
   }
 
-  #handedOut(): Commit[] {
+  #currentPositions(): Commit[] {
     const commits: Commit[] = [];
     for (const { topic, topicId, partition, next } of this.#positions.all()) {
       if (next.offset >= 0) commits.push({ topic, topicId, partition, ...next, metadata: null });

@@ -12,7 +12,7 @@ import type { Cluster } from '../cluster/cluster.ts';
 import { Emitter } from '../emitter.ts';
 import { ClientError, closedError, type LogTruncationError } from '../errors.ts';
 import type { ConsumerMetrics } from '../metrics.ts';
-import { placeOf } from '../topic-partition.ts';
+import { toTopicPartition } from '../topic-partition.ts';
 import { type Abortable, Alarm, abortable, abortedError, ChangeSignal } from '../waiting.ts';
 import { ConsumerCommits } from './commits.ts';
 import { FetchPositions } from './fetch-positions.ts';
@@ -32,10 +32,9 @@ import {
   type TopicPartition,
 } from './options.ts';
 import type { PartitionState } from './partition-state.ts';
-import { RecordLoop } from './record-loop.ts';
-import { ConsumerStats, type ConsumerWatch } from './stats.ts';
+import { RecordLoop, readUntilEnd } from './record-loop.ts';
+import { ConsumerStats, type ConsumerTelemetry } from './stats.ts';
 import { SubscriptionState } from './subscription-state.ts';
-import { readUntilEnd } from './until-end.ts';
 
 /** The options of `poll`, besides its timeout. */
 export type PollOptions = Abortable;
@@ -57,7 +56,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
   readonly #cluster: Cluster;
   readonly #settings: ConsumerSettings;
   readonly #positions: FetchPositions;
-  readonly #watch: ConsumerWatch;
+  readonly #telemetry: ConsumerTelemetry;
   readonly #lookups: OffsetLookups;
   readonly #fetcher: Fetcher;
   readonly #resolver: OffsetResolver;
@@ -75,14 +74,17 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     this.#settings = consumerSettings(options);
     const { reset, limits } = this.#settings;
     const onChange = () => this.#onChange();
-    this.#watch = { events: new Emitter(cluster.runtime.logger, cluster.events), stats: new ConsumerStats() };
-    this.#positions = new FetchPositions(reset.place, (error) => this.#onTruncation(error), limits);
+    this.#telemetry = {
+      events: new Emitter(cluster.runtime.logger, cluster.events),
+      stats: new ConsumerStats(),
+    };
+    this.#positions = new FetchPositions(reset.strategy, (error) => this.#onTruncation(error), limits);
     this.#lookups = new OffsetLookups(cluster, this.#settings, this.#positions);
-    this.#fetcher = new Fetcher(cluster, this.#positions, this.#watch, this.#settings, onChange);
+    this.#fetcher = new Fetcher(cluster, this.#positions, this.#telemetry, this.#settings, onChange);
     this.#resolver = new OffsetResolver(
       cluster,
       this.#positions,
-      this.#watch,
+      this.#telemetry,
       this.#settings,
       () => this.#subscription.membership?.member,
       onChange,
@@ -90,7 +92,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     const identity = () => this.#subscription.identity;
     this.#commits = new ConsumerCommits(cluster, this.#positions, this.#settings, identity);
     this.#changes = new ChangeSignal(cluster.runtime.realTime);
-    this.#loop = new RecordLoop(cluster, this.#positions, options, this.#watch.stats, this.#changes, {
+    this.#loop = new RecordLoop(cluster, this.#positions, options, this.#telemetry.stats, this.#changes, {
       recordsMax: limits.pollRecordsMax,
       onDeserializationError: this.#settings.onDeserializationError,
       mode: () => this.#subscription.mode,
@@ -103,7 +105,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
       settings: this.#settings,
       positions: this.#positions,
       commits: this.#commits,
-      watch: this.#watch,
+      telemetry: this.#telemetry,
       loop: this.#loop,
       changes: this.#changes,
       onChange,
@@ -125,12 +127,12 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     name: N,
     listener: (event: ClientEvents[N]) => void,
   ): () => void {
-    return this.#watch.events.on(name, listener);
+    return this.#telemetry.events.on(name, listener);
   }
 
   /** Returns a snapshot of this consumer's metrics, including its lag. */
   metrics(): ConsumerMetrics {
-    return this.#watch.stats.snapshot(this.#positions);
+    return this.#telemetry.stats.snapshot(this.#positions);
   }
 
   /**
@@ -178,7 +180,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
 
   /** Returns the partitions currently assigned to this consumer. */
   assignment(): TopicPartition[] {
-    return [...this.#positions.all()].map(placeOf);
+    return [...this.#positions.all()].map(toTopicPartition);
   }
 
   /**
@@ -336,7 +338,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
 
   /** Returns the partitions that are currently paused. */
   paused(): TopicPartition[] {
-    return [...this.#positions.all()].filter(({ paused }) => paused).map(placeOf);
+    return [...this.#positions.all()].filter(({ paused }) => paused).map(toTopicPartition);
   }
 
   /** @internal Returns the id of the topic being consumed, even if the topic has since been recreated. */
@@ -445,10 +447,10 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     const { topic, partition, offset, divergentOffset } = error;
     const { reset } = this.#settings;
     this.#cluster.runtime.logger.warn(
-      { group: this.#settings.group, topic, partition, offset, divergentOffset, reset: reset.place },
+      { group: this.#settings.group, topic, partition, offset, divergentOffset, reset: reset.strategy },
       'The partition was truncated and lost records that had already been consumed',
     );
-    this.#watch.events.emit('truncated', { topic, partition, offset, divergentOffset });
+    this.#telemetry.events.emit('truncated', { topic, partition, offset, divergentOffset });
   }
 
   #onClusterReset(): void {

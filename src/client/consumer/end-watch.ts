@@ -36,9 +36,9 @@ export class EndWatch {
     for (const which of owned) {
       if ((await this.#source.position(which)) < this.#endOf(which.partition)) return false;
     }
-    const mine = new Set(owned.map(({ partition }) => partition));
+    const queued = new Set(owned.map(({ partition }) => partition));
     const others = [...this.#goal.offsets.keys()].filter(
-      (partition) => this.#endOf(partition) > 0 && !mine.has(partition),
+      (partition) => this.#endOf(partition) > 0 && !queued.has(partition),
     );
     if (others.length === 0) return true;
     if (!isIdle) return false;

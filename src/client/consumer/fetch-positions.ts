@@ -31,14 +31,20 @@ import {
 } from '../errors.ts';
 import { keyOf, type TopicPartition } from '../topic-partition.ts';
 import { AbortedBatches } from './aborted-batches.ts';
-import { EpochsRead, type OffsetAndEpoch, PartitionState, type Place, UNKNOWN } from './partition-state.ts';
+import {
+  ConsumedEpochs,
+  type OffsetAndEpoch,
+  PartitionState,
+  type ResetStrategy,
+  UNKNOWN,
+} from './partition-state.ts';
 
 export class FetchPositions {
-  readonly #reset: Place | 'none';
+  readonly #reset: ResetStrategy | 'none';
   readonly #onTruncation: (error: LogTruncationError) => void;
   readonly #decodeLimits: DecodeLimits;
   readonly #partitions = new Map<string, PartitionState>();
-  /** Partitions whose `next` has moved since the last `markDone`. */
+  /** Partitions whose `next` has moved since the last `markProcessed`. */
   readonly #touched = new Set<PartitionState>();
   /** Partitions with an error that has not yet been thrown to the application. */
   readonly #failed = new Set<PartitionState>();
@@ -54,7 +60,7 @@ export class FetchPositions {
    * were already consumed.
    */
   constructor(
-    reset: Place | 'none',
+    reset: ResetStrategy | 'none',
     onTruncation: (error: LogTruncationError) => void,
     decodeLimits = DEFAULT_DECODE_LIMITS,
   ) {
@@ -81,12 +87,12 @@ export class FetchPositions {
     partition: number,
     topicId: string,
     start: 'committed' | 'earliest' | 'latest',
-    isMadeAgain = false,
+    isRecreated = false,
     insteadOfLatest?: PartitionState['insteadOfLatest'],
   ): void {
-    const place = start === 'latest' && insteadOfLatest === 'earliest' ? insteadOfLatest : start;
-    const state = new PartitionState(topic, partition, topicId, isMadeAgain ? 'committed' : place);
-    state.isMadeAgain = isMadeAgain;
+    const strategy = start === 'latest' && insteadOfLatest === 'earliest' ? insteadOfLatest : start;
+    const state = new PartitionState(topic, partition, topicId, isRecreated ? 'committed' : strategy);
+    state.isRecreated = isRecreated;
     state.insteadOfLatest = insteadOfLatest;
     this.#partitions.set(keyOf(topic, partition), state);
     this.#restartRotation();
@@ -102,20 +108,20 @@ export class FetchPositions {
   }
 
   /** Marks all records returned so far as processed, which makes them eligible for automatic commits. */
-  markDone(): void {
+  markProcessed(): void {
     for (const state of this.#touched) state.done = state.next;
     this.#touched.clear();
   }
 
   seek(state: PartitionState, offset: number, leaderEpoch = -1): void {
     this.#restart(state);
-    this.#place(state, { offset, leaderEpoch });
-    state.soughtByHand = true;
+    this.#setPosition(state, { offset, leaderEpoch });
+    state.isManualSeek = true;
   }
 
-  seekTo(state: PartitionState, place: Place): void {
+  seekTo(state: PartitionState, strategy: ResetStrategy): void {
     this.#restart(state);
-    state.phase = place;
+    state.phase = strategy;
   }
 
   /** Stops fetching and returning a partition's records, but keeps its position for the final commit. */
@@ -132,13 +138,13 @@ export class FetchPositions {
   /** Applies the group's committed offset, or the reset strategy if there is none (offset -1). */
   onCommitted(state: PartitionState, committed: OffsetAndEpoch): void {
     if (committed.offset >= 0) {
-      this.#place(state, committed);
+      this.#setPosition(state, committed);
       state.committed = committed.offset;
     } else if (this.#reset === 'none') {
-      const why = state.isMadeAgain ? 'was deleted and recreated' : 'has no committed offset';
+      const why = state.isRecreated ? 'was deleted and recreated' : 'has no committed offset';
       const message = `${name(state)} ${why}, and autoOffsetReset is 'none'`;
       this.fail(state, new OffsetResetError('NO_OFFSET', state.topic, state.partition, message));
-    } else if (state.isMadeAgain) this.#place(state, { offset: 0, leaderEpoch: -1 });
+    } else if (state.isRecreated) this.#setPosition(state, { offset: 0, leaderEpoch: -1 });
     else if (this.#reset !== 'latest' || state.insteadOfLatest === undefined) state.phase = this.#reset;
     else state.phase = state.insteadOfLatest === 'earliest' ? 'earliest' : 'duration';
   }
@@ -164,7 +170,7 @@ export class FetchPositions {
     const { fetch } = state;
     if (endOffset < fetch.offset)
       this.#onTruncated(state, { offset: endOffset, leaderEpoch: -1 }, fetch.offset);
-    else this.#place(state, fetch);
+    else this.#setPosition(state, fetch);
   }
 
   /**
@@ -173,15 +179,15 @@ export class FetchPositions {
    */
   onListed(state: PartitionState, offset: number): void {
     if (offset < 0) state.phase = 'latest';
-    else this.#place(state, { offset, leaderEpoch: -1 });
+    else this.#setPosition(state, { offset, leaderEpoch: -1 });
   }
 
   /** Handles OFFSET_OUT_OF_RANGE. `logStartOffset` is the start of the leader's log. */
   onOutOfRange(state: PartitionState, logStartOffset: number): void {
-    const { fetch, next, soughtByHand } = state;
+    const { fetch, next, isManualSeek } = state;
     if (fetch.offset > next.offset) this.#fetchAgain(state);
     else if (next.offset < logStartOffset) this.#onExpired(state);
-    else if (soughtByHand) this.#onBeyondEnd(state);
+    else if (isManualSeek) this.#onBeyondEnd(state);
     else this.#onTruncated(state, undefined);
   }
 
@@ -203,14 +209,14 @@ export class FetchPositions {
   }
 
   /** Switches partitions of recreated topics to the new topic id and resets their positions. */
-  followNames(idOf: (topic: string) => string | undefined): void {
+  followRecreatedTopics(idOf: (topic: string) => string | undefined): void {
     for (const state of this.all()) {
       const topicId = idOf(state.topic) ?? state.topicId;
       if (topicId === state.topicId) continue;
       this.#restart(state);
       state.topicId = topicId;
       state.committed = -1;
-      state.isMadeAgain = true;
+      state.isRecreated = true;
       state.phase = 'committed';
     }
   }
@@ -310,7 +316,7 @@ export class FetchPositions {
   }
 
   /** Advances the position past the partition's next record. */
-  handOut(state: PartitionState): void {
+  consume(state: PartitionState): void {
     const record = this.peek(state);
     state.recordsAt++;
     this.#advance(state, record.offset + 1, state.recordsEpoch);
@@ -330,7 +336,7 @@ export class FetchPositions {
     if (state?.unreadable === error) {
       state.unreadable = undefined;
       this.#advance(state, error.nextOffset, state.recordsEpoch);
-    } else if (state?.records[state.recordsAt]?.offset === error.offset) this.handOut(state);
+    } else if (state?.records[state.recordsAt]?.offset === error.offset) this.consume(state);
     else return false;
     return true;
   }
@@ -458,17 +464,17 @@ export class FetchPositions {
       this.fail(state, error);
     } else if (divergence) {
       this.#restart(state);
-      this.#place(state, divergence);
+      this.#setPosition(state, divergence);
     } else {
       this.seekTo(state, this.#reset);
     }
   }
 
-  #place(state: PartitionState, at: OffsetAndEpoch): void {
+  #setPosition(state: PartitionState, at: OffsetAndEpoch): void {
     state.fetch = at;
     state.next = at;
     state.done = at;
-    state.epochs = new EpochsRead(at.leaderEpoch);
+    state.epochs = new ConsumedEpochs(at.leaderEpoch);
     state.newestTimestamp = -1;
     state.insteadOfLatest = undefined;
     state.failures = 0;
@@ -485,7 +491,7 @@ export class FetchPositions {
     state.busy = false;
     state.error = undefined;
     this.#failed.delete(state);
-    state.soughtByHand = false;
+    state.isManualSeek = false;
     state.retryAtMs = 0;
     state.next = UNKNOWN;
     state.done = UNKNOWN;

@@ -16,10 +16,10 @@ import type { FetchPositions } from './fetch-positions.ts';
 import { type ConsumerLimits, type ConsumerSettings, ISOLATION } from './options.ts';
 import type { PartitionState } from './partition-state.ts';
 import { retryOrFail } from './position-retry.ts';
-import type { ConsumerWatch } from './stats.ts';
+import type { ConsumerTelemetry } from './stats.ts';
 
 /** A partition in an in-flight fetch, with its `generation` at the time of the request. */
-interface Asked {
+interface RequestedPartition {
   readonly state: PartitionState;
   readonly generation: number;
 }
@@ -35,25 +35,25 @@ const CONSUMER = { replicaId: -1, replicaEpoch: -1 };
 export class Fetcher {
   readonly #cluster: Cluster;
   readonly #positions: FetchPositions;
-  readonly #watch: ConsumerWatch;
+  readonly #telemetry: ConsumerTelemetry;
   readonly #limits: ConsumerLimits;
   readonly #rackId: string;
   readonly #isolationLevel: number;
   /** Called after each fetch completes or fails, to wake the consumer. */
   readonly #onChange: () => void;
-  readonly #underWay = new Map<number, number>();
+  readonly #inFlight = new Map<number, number>();
   #reservedBytes = 0;
 
   constructor(
     cluster: Cluster,
     positions: FetchPositions,
-    watch: ConsumerWatch,
+    telemetry: ConsumerTelemetry,
     { limits, rackId, isolationLevel }: ConsumerSettings,
     onChange: () => void,
   ) {
     this.#cluster = cluster;
     this.#positions = positions;
-    this.#watch = watch;
+    this.#telemetry = telemetry;
     this.#limits = limits;
     this.#rackId = rackId ?? '';
     this.#isolationLevel = isolationLevel;
@@ -67,7 +67,7 @@ export class Fetcher {
     let wakeAtMs = Number.POSITIVE_INFINITY;
     const byNode = new Map<number, PartitionState[]>();
     for (const state of this.#positions.all()) {
-      if (state.phase !== 'fetching' || !this.#wants(state)) continue;
+      if (state.phase !== 'fetching' || !this.#isFetchable(state)) continue;
       const partition = this.#cluster.metadata.partitionById(state);
       if (partition?.leaderId === undefined) {
         this.#cluster.requestUpdate();
@@ -76,7 +76,7 @@ export class Fetcher {
       this.#positions.onLeaderEpoch(state, partition.leaderEpoch);
       if (nowMs < state.retryAtMs) wakeAtMs = Math.min(wakeAtMs, state.retryAtMs);
       else if (state.phase === 'fetching') {
-        if (!this.#isNear(state, partition, nowMs)) state.follower = undefined;
+        if (!this.#hasReadReplica(state, partition, nowMs)) state.follower = undefined;
         addTo(byNode, state.follower?.id ?? partition.leaderId, state);
       }
     }
@@ -88,7 +88,11 @@ export class Fetcher {
    * Returns true if the partition has a preferred read replica that is still in sync and has not expired
    * (KIP-392).
    */
-  #isNear({ follower }: PartitionState, { leaderEpoch, isr }: PartitionMetadata, nowMs: number): boolean {
+  #hasReadReplica(
+    { follower }: PartitionState,
+    { leaderEpoch, isr }: PartitionMetadata,
+    nowMs: number,
+  ): boolean {
     if (follower === undefined || follower.leaderEpoch !== leaderEpoch) return false;
     return nowMs < follower.untilMs && isr.includes(follower.id);
   }
@@ -101,8 +105,8 @@ export class Fetcher {
     for (const state of this.#positions.all()) {
       const partition = this.#cluster.metadata.partitionById(state);
       if (partition?.leaderId === undefined || !state.busy) continue;
-      const isOut = state.follower !== undefined && !partition.isr.includes(state.follower.id);
-      if (partition.leaderEpoch > state.askedEpoch || isOut) {
+      const isOutOfSync = state.follower !== undefined && !partition.isr.includes(state.follower.id);
+      if (partition.leaderEpoch > state.requestEpoch || isOutOfSync) {
         state.generation++;
         state.busy = false;
         state.follower = undefined;
@@ -110,43 +114,47 @@ export class Fetcher {
     }
   }
 
-  #wants(state: PartitionState): boolean {
+  #isFetchable(state: PartitionState): boolean {
     const { maxPartitionFetchBytes } = this.#limits;
     return !state.busy && !state.paused && !state.suspended && state.bufferedBytes < maxPartitionFetchBytes;
   }
 
-  get #roomBytes(): number {
+  get #freeBytes(): number {
     return this.#limits.prefetchBytesMax - this.#positions.bufferedBytes - this.#reservedBytes;
   }
 
   #fetchFrom(nodeId: number, states: PartitionState[]): void {
-    const underWay = this.#underWay.get(nodeId) ?? 0;
-    if (underWay >= FETCHES_PER_NODE_MAX) return;
-    if (this.#roomBytes <= 0) this.#positions.dropPaused();
-    if (this.#roomBytes <= 0) return;
+    const inFlight = this.#inFlight.get(nodeId) ?? 0;
+    if (inFlight >= FETCHES_PER_NODE_MAX) return;
+    if (this.#freeBytes <= 0) this.#positions.dropPaused();
+    if (this.#freeBytes <= 0) return;
     // Reserve at most half of the free buffer, so that long polls to idle brokers leave room for fetches from
     // others.
-    const maxBytes = Math.min(this.#limits.fetchBytesMax, Math.ceil(this.#roomBytes / 2));
+    const maxBytes = Math.min(this.#limits.fetchBytesMax, Math.ceil(this.#freeBytes / 2));
     // List the least recently served partition first, because a broker fills its response in request order.
     states.sort((a, b) => a.fetchedAt - b.fetchedAt);
-    const asked = states.map((state) => ({ state, generation: state.generation }));
-    for (const { state } of asked) {
+    const requested = states.map((state) => ({ state, generation: state.generation }));
+    for (const { state } of requested) {
       state.busy = true;
-      state.askedEpoch = this.#cluster.metadata.partitionById(state)?.leaderEpoch ?? -1;
+      state.requestEpoch = this.#cluster.metadata.partitionById(state)?.leaderEpoch ?? -1;
     }
-    this.#underWay.set(nodeId, underWay + 1);
+    this.#inFlight.set(nodeId, inFlight + 1);
     this.#reservedBytes += maxBytes;
-    void this.#fetch(nodeId, asked, this.#requestOf(states, maxBytes)).finally(() => {
+    void this.#fetch(nodeId, requested, this.#requestOf(states, maxBytes)).finally(() => {
       this.#reservedBytes -= maxBytes;
-      this.#underWay.set(nodeId, (this.#underWay.get(nodeId) ?? 1) - 1);
+      this.#inFlight.set(nodeId, (this.#inFlight.get(nodeId) ?? 1) - 1);
       this.#onChange();
     });
   }
 
-  async #fetch(nodeId: number, asked: readonly Asked[], request: FetchRequest): Promise<void> {
+  async #fetch(
+    nodeId: number,
+    requested: readonly RequestedPartition[],
+    request: FetchRequest,
+  ): Promise<void> {
     const { fetchWaitMs, requestTimeoutMs } = this.#limits;
     const { clock } = this.#cluster.runtime;
-    const { stats } = this.#watch;
+    const { stats } = this.#telemetry;
     const sentAtMs = clock.monotonicMs();
     stats.fetches++;
     stats.fetchesInFlight++;
@@ -157,24 +165,24 @@ export class Fetcher {
       });
       stats.fetchLatencyMs.observe(clock.monotonicMs() - sentAtMs);
       if (response.errorCode !== ERROR_CODE.NONE) throw errorFor(response.errorCode);
-      const answers = new Map<string, PartitionResponse>();
+      const results = new Map<string, PartitionResponse>();
       for (const { topicId, partitions } of response.responses) {
-        for (const answer of partitions) answers.set(`${topicId}:${answer.partitionIndex}`, answer);
+        for (const result of partitions) results.set(`${topicId}:${result.partitionIndex}`, result);
       }
-      const missing = missingCodecs([...answers.values()]);
+      const missing = missingCodecs([...results.values()]);
       // A codec that fails to load is reported when the application reaches a batch that needs it.
       if (missing.length > 0) await Promise.allSettled(missing.map(loadCodec));
-      for (const { state, generation } of asked) {
+      for (const { state, generation } of requested) {
         if (state.generation !== generation) continue;
         state.busy = false;
-        const answer = answers.get(`${state.topicId}:${state.partition}`);
-        if (answer !== undefined) this.#onResponse(state, answer);
+        const result = results.get(`${state.topicId}:${state.partition}`);
+        if (result !== undefined) this.#onResponse(state, result);
       }
     } catch (error) {
       // The oversized response may belong to another consumer, so the fetch is retried. Report the error too,
       // because the retries may never succeed.
       if (error instanceof ResponseLimitError) this.#positions.report(error);
-      for (const { state, generation } of asked) {
+      for (const { state, generation } of requested) {
         if (state.generation === generation) this.#onFailure(state, error as Error);
       }
     } finally {
@@ -182,12 +190,12 @@ export class Fetcher {
     }
   }
 
-  #onResponse(state: PartitionState, answer: PartitionResponse): void {
-    const { errorCode, divergingEpoch, currentLeader, logStartOffset, preferredReadReplica } = answer;
+  #onResponse(state: PartitionState, result: PartitionResponse): void {
+    const { errorCode, divergingEpoch, currentLeader, logStartOffset, preferredReadReplica } = result;
     if (errorCode === ERROR_CODE.NONE && preferredReadReplica >= 0) {
       const { clock } = this.#cluster.runtime;
       const untilMs = clock.monotonicMs() + this.#cluster.limits.metadataMaxAgeMs;
-      state.follower = { id: preferredReadReplica, leaderEpoch: state.askedEpoch, untilMs };
+      state.follower = { id: preferredReadReplica, leaderEpoch: state.requestEpoch, untilMs };
       return;
     }
     if (errorCode === ERROR_CODE.OFFSET_OUT_OF_RANGE) {
@@ -207,9 +215,9 @@ export class Fetcher {
       this.#positions.onDiverged(state, { offset: endOffset, leaderEpoch: epoch });
       return;
     }
-    for (const { length } of answer.records) this.#watch.stats.bytesFetched += length;
+    for (const { length } of result.records) this.#telemetry.stats.bytesFetched += length;
     state.fetchedWallMs = this.#cluster.runtime.clock.wallMs();
-    const { highWatermark, lastStableOffset, abortedTransactions, records } = answer;
+    const { highWatermark, lastStableOffset, abortedTransactions, records } = result;
     state.endOffset = this.#isolationLevel === ISOLATION.read_committed ? lastStableOffset : highWatermark;
     this.#positions.onFetched(state, records, new AbortedBatches(abortedTransactions ?? []));
   }
@@ -217,7 +225,7 @@ export class Fetcher {
   #onFailure(state: PartitionState, error: Error): void {
     // Fall back to the leader, which may select another read replica.
     state.follower = undefined;
-    retryOrFail(this.#cluster, this.#positions, this.#watch, state, error);
+    retryOrFail(this.#cluster, this.#positions, this.#telemetry, state, error);
   }
 
   #requestOf(states: readonly PartitionState[], maxBytes: number): FetchRequest {
@@ -247,9 +255,9 @@ export class Fetcher {
 }
 
 /** Returns the ids of the compression codecs that these responses use and that are not loaded yet. */
-function missingCodecs(answers: readonly PartitionResponse[]): number[] {
+function missingCodecs(results: readonly PartitionResponse[]): number[] {
   const missing = new Set<number>();
-  for (const { records } of answers) {
+  for (const { records } of results) {
     for (const run of records) for (const id of compressionsIn(run)) if (!hasCodec(id)) missing.add(id);
   }
   return [...missing];

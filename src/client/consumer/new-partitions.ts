@@ -9,7 +9,7 @@ import { ZERO_UUID } from '../../protocol/uuid.ts';
 import { check } from '../admin/retry.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { keyOf, type TopicPartition } from '../topic-partition.ts';
-import type { PartitionId, Subscription } from './group-member.ts';
+import type { PartitionId, Subscription } from './member-state-machine.ts';
 
 interface Layout {
   readonly topicId: string;

@@ -38,11 +38,11 @@ export interface Consumed {
 }
 
 /** A queued commit. */
-interface Waiting {
-  readonly madeIn: object | undefined;
+interface QueuedCommit {
+  readonly queuedMembership: object | undefined;
   /** The number of cluster restores and replacements detected when the commit was queued. */
   readonly resets: number;
-  readonly isNamed: boolean;
+  readonly isExplicit: boolean;
   /** A key that lists the commit's partitions, set once their topic ids are known. */
   partitions?: string;
   outcome?: Promise<void>;
@@ -77,7 +77,7 @@ export class OffsetCommitter {
   readonly #group: string;
   readonly #identity: () => CommitIdentity | undefined;
   #last: Promise<unknown> = Promise.resolve();
-  readonly #waiting: Waiting[] = [];
+  readonly #waiting: QueuedCommit[] = [];
 
   constructor(cluster: Cluster, group: string, identity: () => CommitIdentity | undefined) {
     this.#cluster = cluster;
@@ -93,15 +93,15 @@ export class OffsetCommitter {
   commit(
     commits: readonly Commit[] | Promise<readonly Commit[]>,
     deadlineMs: number,
-    isNamed: boolean,
+    isExplicit: boolean,
   ): Promise<void> {
     const { resets } = this.#cluster.metadata.history;
-    const mine: Waiting = { madeIn: this.#identity()?.membership, resets, isNamed };
-    this.#waiting.push(mine);
-    const turn = this.#inTurn(mine, this.#last, commits, deadlineMs);
+    const queued: QueuedCommit = { queuedMembership: this.#identity()?.membership, resets, isExplicit };
+    this.#waiting.push(queued);
+    const turn = this.#sendInOrder(queued, this.#last, commits, deadlineMs);
     this.#last = turn.catch(() => {});
-    mine.outcome = turn.then((newer) => newer?.outcome);
-    return mine.outcome;
+    queued.outcome = turn.then((newer) => newer?.outcome);
+    return queued.outcome;
   }
 
   /** Resolves once all queued commits have succeeded or failed. */
@@ -113,29 +113,34 @@ export class OffsetCommitter {
    * Waits for earlier commits and sends this one. If a newer commit supersedes it, returns that commit
    * instead.
    */
-  async #inTurn(
-    mine: Waiting,
+  async #sendInOrder(
+    queued: QueuedCommit,
     before: Promise<unknown>,
     commits: readonly Commit[] | Promise<readonly Commit[]>,
     deadlineMs: number,
-  ): Promise<Waiting | undefined> {
+  ): Promise<QueuedCommit | undefined> {
     const found = await Promise.resolve(commits)
       .then((known) => {
-        mine.partitions = known.map(({ topicId, partition }) => keyOf(topicId, partition)).join();
+        queued.partitions = known.map(({ topicId, partition }) => keyOf(topicId, partition)).join();
         return known;
       })
       .finally(() => before)
       .finally(() => this.#waiting.shift());
     const newer = this.#waiting.findLast(
-      ({ partitions, madeIn, isNamed }) =>
-        partitions === mine.partitions && madeIn === mine.madeIn && isNamed === mine.isNamed,
+      ({ partitions, queuedMembership, isExplicit }) =>
+        partitions === queued.partitions &&
+        queuedMembership === queued.queuedMembership &&
+        isExplicit === queued.isExplicit,
     );
     if (newer !== undefined || found.length === 0) return newer;
-    await retryChange(this.#cluster, deadlineMs, undefined, () => this.#send(found, mine));
+    await retryChange(this.#cluster, deadlineMs, undefined, () => this.#send(found, queued));
     return undefined;
   }
 
-  async #send(commits: readonly Commit[], { madeIn, resets, isNamed }: Waiting): Promise<void> {
+  async #send(
+    commits: readonly Commit[],
+    { queuedMembership, resets, isExplicit }: QueuedCommit,
+  ): Promise<void> {
     if (resets !== this.#cluster.metadata.history.resets)
       throw new ClientError(
         'COMMIT_FAILED',
@@ -145,7 +150,7 @@ export class OffsetCommitter {
     const identity = this.#identity();
     // If the member has rejoined since, another member may have owned these partitions and committed later
     // offsets.
-    if (identity === undefined || identity.membership !== madeIn) {
+    if (identity === undefined || identity.membership !== queuedMembership) {
       throw notMemberError(this.#group);
     }
     const response = await this.#cluster.coordinators.send(
@@ -154,16 +159,16 @@ export class OffsetCommitter {
       this.#requestOf(commits, identity),
       errorOf,
     );
-    const isMissed = (topicId: string) => isNamed && !this.#isMadeAgain(topicId, commits);
-    const refused = refusedIn(response, isMissed);
-    if (refused === undefined) return;
-    const error = errorFor(refused.errorCode);
-    if (!mustRejoin(error)) throw explained(error, commits, refused);
+    const isRequired = (topicId: string) => isExplicit && !this.#isRecreated(topicId, commits);
+    const rejection = firstRejection(response, isRequired);
+    if (rejection === undefined) return;
+    const error = errorFor(rejection.errorCode);
+    if (!mustRejoin(error)) throw commitError(error, commits, rejection);
     const message = `this consumer was removed from group ${this.#group}: ${error.message}`;
     throw new ClientError('COMMIT_FAILED', message, { cause: error });
   }
 
-  #isMadeAgain(topicId: string, commits: readonly Commit[]): boolean {
+  #isRecreated(topicId: string, commits: readonly Commit[]): boolean {
     const name = commits.find((commit) => commit.topicId === topicId)?.topic;
     const present = name === undefined ? undefined : this.#cluster.metadata.topic(name);
     return present !== undefined && present.topicId !== topicId;
@@ -195,7 +200,7 @@ export class OffsetCommitter {
 export const notMemberError = (group: string): ClientError =>
   new ClientError('COMMIT_FAILED', `this consumer is not currently a member of group ${group}`);
 
-interface Refused {
+interface Rejection {
   readonly topicId: string;
   readonly partitionIndex: number;
   readonly errorCode: number;
@@ -205,22 +210,26 @@ interface Refused {
  * Returns the first partition whose commit was rejected. UNKNOWN_TOPIC_ID means that the topic was deleted,
  * and counts as an error only if `isRequired` returns true.
  */
-function refusedIn(
+function firstRejection(
   { topics }: OffsetCommitResponse,
-  isMissed: (topicId: string) => boolean,
-): Refused | undefined {
-  const isError = ({ errorCode, topicId }: Refused) =>
-    errorCode !== ERROR_CODE.NONE && (errorCode !== ERROR_CODE.UNKNOWN_TOPIC_ID || isMissed(topicId));
+  isRequired: (topicId: string) => boolean,
+): Rejection | undefined {
+  const isError = ({ errorCode, topicId }: Rejection) =>
+    errorCode !== ERROR_CODE.NONE && (errorCode !== ERROR_CODE.UNKNOWN_TOPIC_ID || isRequired(topicId));
   return topics
     .flatMap(({ topicId, partitions }) => partitions.map((partition) => ({ topicId, ...partition })))
     .find(isError);
 }
 
 const errorOf = (response: OffsetCommitResponse): number =>
-  refusedIn(response, () => false)?.errorCode ?? ERROR_CODE.NONE;
+  firstRejection(response, () => false)?.errorCode ?? ERROR_CODE.NONE;
 
-function explained({ code, message }: KafkaError, commits: readonly Commit[], refused: Refused): KafkaError {
-  const { topicId, partitionIndex } = refused;
+function commitError(
+  { code, message }: KafkaError,
+  commits: readonly Commit[],
+  rejection: Rejection,
+): KafkaError {
+  const { topicId, partitionIndex } = rejection;
   const topic = commits.find((commit) => commit.topicId === topicId)?.topic;
   const why = code === 'UNKNOWN_TOPIC_ID' ? 'the topic was deleted' : message;
   return new KafkaError(code, `the offset commit for ${topic}-${partitionIndex} was rejected: ${why}`);

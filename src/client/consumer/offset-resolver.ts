@@ -14,7 +14,7 @@ import type { FetchPositions } from './fetch-positions.ts';
 import { type ConsumerSettings, ISOLATION } from './options.ts';
 import type { OffsetAndEpoch, PartitionState } from './partition-state.ts';
 import { retryOrFail } from './position-retry.ts';
-import type { ConsumerWatch } from './stats.ts';
+import type { ConsumerTelemetry } from './stats.ts';
 
 /** ListOffsets' special timestamps. */
 export const LATEST_TIMESTAMP = -1;
@@ -26,7 +26,7 @@ const CONSUMER_REPLICA = -1;
 export class OffsetResolver {
   readonly #cluster: Cluster;
   readonly #positions: FetchPositions;
-  readonly #watch: ConsumerWatch;
+  readonly #telemetry: ConsumerTelemetry;
   readonly #settings: ConsumerSettings;
   readonly #member: () => { readonly memberId: string; readonly epoch: number } | undefined;
   readonly #onChange: () => void;
@@ -34,14 +34,14 @@ export class OffsetResolver {
   constructor(
     cluster: Cluster,
     positions: FetchPositions,
-    watch: ConsumerWatch,
+    telemetry: ConsumerTelemetry,
     settings: ConsumerSettings,
     member: () => { readonly memberId: string; readonly epoch: number } | undefined,
     onChange: () => void,
   ) {
     this.#cluster = cluster;
     this.#positions = positions;
-    this.#watch = watch;
+    this.#telemetry = telemetry;
     this.#settings = settings;
     this.#member = member;
     this.#onChange = onChange;
@@ -56,7 +56,7 @@ export class OffsetResolver {
       if (nowMs < state.retryAtMs) wakeAtMs = Math.min(wakeAtMs, state.retryAtMs);
       else if (this.#cluster.metadata.partitionById(state) === undefined) this.#cluster.requestUpdate();
       else if (state.phase === 'committed') uncommitted.push(state);
-      else this.#ask(state, this.#askLeader(state));
+      else this.#applyLookup(state, this.#lookUpAtLeader(state));
     }
     if (uncommitted.length > 0) this.#lookUpCommitted(uncommitted);
     return wakeAtMs;
@@ -69,7 +69,7 @@ export class OffsetResolver {
         ? Promise.resolve(new Map<string, OffsetAndEpoch>())
         : fetchCommitted(this.#cluster, group, states, this.#member());
     for (const state of states) {
-      this.#ask(
+      this.#applyLookup(
         state,
         fetched.then((committed) => {
           const found = committed.get(`${state.topicId}:${state.partition}`);
@@ -80,11 +80,11 @@ export class OffsetResolver {
   }
 
   /** Applies the result of a lookup when it arrives, unless a seek or reset has made it obsolete. */
-  #ask(state: PartitionState, answer: Promise<() => void>): void {
+  #applyLookup(state: PartitionState, result: Promise<() => void>): void {
     const { generation } = state;
     state.busy = true;
-    state.askedEpoch = this.#cluster.metadata.partitionById(state)?.leaderEpoch ?? -1;
-    answer
+    state.requestEpoch = this.#cluster.metadata.partitionById(state)?.leaderEpoch ?? -1;
+    result
       .then(
         (apply) => {
           if (state.generation !== generation) return;
@@ -93,13 +93,13 @@ export class OffsetResolver {
         },
         (error: Error) => {
           if (state.generation === generation)
-            retryOrFail(this.#cluster, this.#positions, this.#watch, state, error);
+            retryOrFail(this.#cluster, this.#positions, this.#telemetry, state, error);
         },
       )
       .finally(this.#onChange);
   }
 
-  async #askLeader(state: PartitionState): Promise<() => void> {
+  async #lookUpAtLeader(state: PartitionState): Promise<() => void> {
     const partition = this.#cluster.metadata.partitionById(state);
     if (partition?.leaderId === undefined) throw new KafkaError('LEADER_NOT_AVAILABLE');
     if (state.phase === 'validating') {
@@ -138,7 +138,7 @@ export class OffsetResolver {
   #timestampOf({ phase, insteadOfLatest }: PartitionState): number {
     if (phase === 'latest') return LATEST_TIMESTAMP;
     if (phase === 'earliest') return EARLIEST_TIMESTAMP;
-    if (this.#settings.reset.place === 'latest' && typeof insteadOfLatest === 'number')
+    if (this.#settings.reset.strategy === 'latest' && typeof insteadOfLatest === 'number')
       return insteadOfLatest;
     return Math.max(0, this.#cluster.runtime.clock.wallMs() - this.#settings.reset.durationMs);
   }
@@ -156,10 +156,10 @@ export class OffsetResolver {
         },
       ],
     });
-    const answer = response.topics[0]?.partitions[0];
-    if (answer === undefined) throw new KafkaError('UNKNOWN_TOPIC_OR_PARTITION');
-    if (answer.errorCode !== ERROR_CODE.NONE) throw errorFor(answer.errorCode);
-    return { offset: answer.endOffset, leaderEpoch: answer.leaderEpoch };
+    const result = response.topics[0]?.partitions[0];
+    if (result === undefined) throw new KafkaError('UNKNOWN_TOPIC_OR_PARTITION');
+    if (result.errorCode !== ERROR_CODE.NONE) throw errorFor(result.errorCode);
+    return { offset: result.endOffset, leaderEpoch: result.leaderEpoch };
   }
 }
 
@@ -182,10 +182,10 @@ export async function listOffset(
       },
     ],
   });
-  const answer = response.topics[0]?.partitions[0];
-  if (answer === undefined) throw new KafkaError('UNKNOWN_TOPIC_OR_PARTITION');
-  if (answer.errorCode !== ERROR_CODE.NONE) throw errorFor(answer.errorCode);
-  return { offset: answer.offset, leaderEpoch: answer.leaderEpoch, timestamp: answer.timestamp };
+  const result = response.topics[0]?.partitions[0];
+  if (result === undefined) throw new KafkaError('UNKNOWN_TOPIC_OR_PARTITION');
+  if (result.errorCode !== ERROR_CODE.NONE) throw errorFor(result.errorCode);
+  return { offset: result.offset, leaderEpoch: result.leaderEpoch, timestamp: result.timestamp };
 }
 
 /**
@@ -240,6 +240,6 @@ function errorOfOffsetFetch({ groups }: OffsetFetchResponse): number {
   if (group.errorCode !== ERROR_CODE.NONE) return group.errorCode;
   // Ignore deleted topics, so that they do not block the lookup for other topics.
   const isError = (code: number) => code !== ERROR_CODE.NONE && code !== ERROR_CODE.UNKNOWN_TOPIC_ID;
-  const answers = group.topics.flatMap(({ partitions }) => partitions);
-  return answers.find(({ errorCode }) => isError(errorCode))?.errorCode ?? ERROR_CODE.NONE;
+  const results = group.topics.flatMap(({ partitions }) => partitions);
+  return results.find(({ errorCode }) => isError(errorCode))?.errorCode ?? ERROR_CODE.NONE;
 }

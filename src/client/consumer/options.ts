@@ -1,16 +1,16 @@
 /** The options of a consumer with their defaults, and the types of its records, offsets and callbacks. */
 
+import { parseDuration } from '../../platform/time/duration.ts';
 import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
 import { DEFAULT_DECODE_LIMITS } from '../../protocol/record-decoder.ts';
 import { ClientError, type DeserializationError } from '../errors.ts';
 import { shown, withLimits } from '../limits.ts';
 import type { Deserializer } from '../serde.ts';
 import type { TopicPartition } from '../topic-partition.ts';
-import { SESSION_TIMEOUT_MS_MIN, type Subscription } from './group-member.ts';
-import { type OffsetReset, type ResetPolicy, resetPolicy } from './offset-reset.ts';
+import { SESSION_TIMEOUT_MS_MIN, type Subscription } from './member-state-machine.ts';
+import type { ResetStrategy } from './partition-state.ts';
 
 export type { TopicPartition } from '../topic-partition.ts';
-export type { OffsetReset } from './offset-reset.ts';
 
 /**
  * A consumed record. Its byte arrays are views of the fetch buffer, so copy any that you keep for a long
@@ -343,4 +343,45 @@ export function subscriptionTo(topics: unknown): Subscription {
   const advice = "write subscribe('orders') or subscribe(['orders', 'returns'])";
   const start = '; set the start position of a new group with the consumer option autoOffsetReset';
   throw new ClientError('INVALID_CONFIG', `subscribe expects topic names or a RegExp: ${advice}${start}`);
+}
+
+/**
+ * The strategy for a partition without a valid offset. A duration, in milliseconds or in Kafka's notation
+ * (`by_duration:PT1H`, KIP-1106), seeks to the first record that is no older than that duration.
+ */
+export type OffsetReset =
+  | 'earliest'
+  | 'latest'
+  | 'none'
+  | {
+      /** The time to look back from now, in milliseconds. */
+      readonly durationMs: number;
+    }
+  | `by_duration:${string}`;
+
+/** The validated form of `autoOffsetReset`. */
+interface ResetPolicy {
+  readonly strategy: ResetStrategy | 'none';
+  /** The look-back time of the `duration` strategy, or 0 for other strategies. */
+  readonly durationMs: number;
+}
+
+const BY_DURATION = 'by_duration:';
+
+/** Parses `autoOffsetReset`. Throws `INVALID_CONFIG` for an invalid value. */
+function resetPolicy(reset: OffsetReset): ResetPolicy {
+  if (reset === 'earliest' || reset === 'latest' || reset === 'none')
+    return { strategy: reset, durationMs: 0 };
+  const durationMs = durationOf(reset);
+  if (durationMs !== undefined && Number.isSafeInteger(durationMs) && durationMs >= 0)
+    return { strategy: 'duration', durationMs };
+  const choices = 'earliest, latest, none, { durationMs: 3600000 } or by_duration:PT1H';
+  const given = typeof reset === 'string' ? reset : JSON.stringify(reset);
+  throw new ClientError('INVALID_CONFIG', `consumer: autoOffsetReset must be ${choices}, not ${given}`);
+}
+
+function durationOf(reset: unknown): number | undefined {
+  if (typeof reset === 'string')
+    return reset.startsWith(BY_DURATION) ? parseDuration(reset.slice(BY_DURATION.length)) : undefined;
+  return (reset as { readonly durationMs?: number } | null)?.durationMs;
 }

@@ -14,7 +14,7 @@ export interface OffsetAndEpoch {
 }
 
 /** A position that is resolved with ListOffsets. `duration` is the first record within a look-back time. */
-export type Place = 'earliest' | 'latest' | 'duration';
+export type ResetStrategy = 'earliest' | 'latest' | 'duration';
 
 /**
  * The next action for a partition:
@@ -25,7 +25,7 @@ export type Place = 'earliest' | 'latest' | 'duration';
  * - `fetching`: fetch records.
  * - `failed`: wait for the application to handle the error with `seek`.
  */
-type Phase = 'committed' | Place | 'validating' | 'restored' | 'fetching' | 'failed';
+type Phase = 'committed' | ResetStrategy | 'validating' | 'restored' | 'fetching' | 'failed';
 
 export const UNKNOWN: OffsetAndEpoch = { offset: -1, leaderEpoch: -1 };
 
@@ -36,7 +36,7 @@ const EPOCHS_MAX = 100;
  * The leader epochs of consumed records. The consumer uses them to find where the log has diverged, as a
  * follower does (KIP-101).
  */
-export class EpochsRead {
+export class ConsumedEpochs {
   /**
    * The start offset of each epoch, in ascending order. The offset is -1 if consumption began within that
    * epoch.
@@ -79,14 +79,14 @@ export class PartitionState implements TopicPartition {
   next: OffsetAndEpoch = UNKNOWN;
   done: OffsetAndEpoch = UNKNOWN;
   /** The leader epochs of the records before `next`, and where each began. */
-  epochs = new EpochsRead();
+  epochs = new ConsumedEpochs();
   /** The latest leader epoch against which the position was validated. */
   validatedEpoch = -1;
   /**
    * True if the topic was recreated during consumption. The consumer then reads the new topic from the
    * beginning, so that it misses no records.
    */
-  isMadeAgain = false;
+  isRecreated = false;
   /**
    * Overrides `latest` where it would skip records written after the consumer subscribed. The value is
    * `earliest` for a new partition, or the subscription's wall-clock time after a cluster restore.
@@ -100,7 +100,7 @@ export class PartitionState implements TopicPartition {
    * True if the application set the position with `seek`. An out-of-range offset then does not imply
    * truncation.
    */
-  soughtByHand = false;
+  isManualSeek = false;
   paused = false;
   /** True while the partition is being revoked. No more of its records are returned. */
   suspended = false;
@@ -109,7 +109,7 @@ export class PartitionState implements TopicPartition {
   /** True while a fetch or offset lookup for the partition is in flight. */
   busy = false;
   /** The leader epoch when the in-flight request was sent. The request is abandoned if the epoch increases. */
-  askedEpoch = -1;
+  requestEpoch = -1;
   /** The preferred read replica (KIP-392), valid for this leader epoch until `untilMs`. */
   follower: { readonly id: number; readonly leaderEpoch: number; readonly untilMs: number } | undefined;
   retryAtMs = 0;

@@ -5,12 +5,12 @@ import type { Cluster } from '../cluster/cluster.ts';
 import { isRetriable, mustRejoin } from '../errors.ts';
 import type { FetchPositions } from './fetch-positions.ts';
 import type { PartitionState } from './partition-state.ts';
-import type { ConsumerWatch } from './stats.ts';
+import type { ConsumerTelemetry } from './stats.ts';
 
 export function retryOrFail(
   cluster: Cluster,
   positions: FetchPositions,
-  { events, stats }: ConsumerWatch,
+  { events, stats }: ConsumerTelemetry,
   state: PartitionState,
   error: Error,
 ): void {

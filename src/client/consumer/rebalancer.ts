@@ -1,24 +1,24 @@
 /** Applies assignment changes to a consumer: revokes and adds partitions, and calls the rebalance listener. */
 
 import type { Cluster } from '../cluster/cluster.ts';
-import { keyOf, placeOf } from '../topic-partition.ts';
+import { keyOf, toTopicPartition } from '../topic-partition.ts';
 import type { ConsumerCommits } from './commits.ts';
 import type { FetchPositions } from './fetch-positions.ts';
-import type { GroupMember, PartitionId, ReconciliationStep } from './group-member.ts';
+import type { MemberStateMachine, PartitionId, ReconciliationStep } from './member-state-machine.ts';
 import type { NewPartitions } from './new-partitions.ts';
 import type { RebalanceListener, StartFrom, TopicPartition } from './options.ts';
-import type { ConsumerWatch } from './stats.ts';
+import type { ConsumerTelemetry } from './stats.ts';
 
 type NamedPartition = PartitionId & TopicPartition;
 
 export class Rebalancer {
   readonly #cluster: Cluster;
   readonly #positions: FetchPositions;
-  readonly #member: GroupMember;
+  readonly #member: MemberStateMachine;
   readonly #from: StartFrom;
   readonly #commits: ConsumerCommits;
   readonly #group: string;
-  readonly #watch: ConsumerWatch;
+  readonly #telemetry: ConsumerTelemetry;
   /** The most recently assigned topic id for each topic name, used to detect recreated topics. */
   readonly #topicIds = new Map<string, string>();
   readonly #newPartitions: NewPartitions;
@@ -31,17 +31,17 @@ export class Rebalancer {
   constructor(
     cluster: Cluster,
     positions: FetchPositions,
-    member: GroupMember,
+    member: MemberStateMachine,
     from: StartFrom,
     commits: ConsumerCommits,
     group: string,
-    watch: ConsumerWatch,
+    telemetry: ConsumerTelemetry,
     newPartitions: NewPartitions,
   ) {
     this.#newPartitions = newPartitions;
     this.#subscribedWallMs = cluster.runtime.clock.wallMs();
     this.#group = group;
-    this.#watch = watch;
+    this.#telemetry = telemetry;
     this.#cluster = cluster;
     this.#positions = positions;
     this.#member = member;
@@ -61,8 +61,8 @@ export class Rebalancer {
       const named = step.kind === 'assign' ? this.#named(step.partitions) : [];
       const done = step.kind === 'assign' ? { ...step, partitions: named } : step;
       try {
-        if (step.kind === 'assign') await this.#takeUp(named);
-        else await this.#giveUp(step);
+        if (step.kind === 'assign') await this.#addPartitions(named);
+        else await this.#removePartitions(step);
       } finally {
         this.#member.completed(done, this.#cluster.runtime.realTime.clock.monotonicMs());
         onStep();
@@ -83,11 +83,11 @@ export class Rebalancer {
   #onSettled(): void {
     if (!this.#hasChanged) return;
     this.#hasChanged = false;
-    this.#watch.stats.rebalances++;
-    this.#watch.events.emit('rebalance', {
+    this.#telemetry.stats.rebalances++;
+    this.#telemetry.events.emit('rebalance', {
       group: this.#group,
       memberEpoch: this.#member.epoch,
-      partitions: [...this.#positions.all()].map(placeOf),
+      partitions: [...this.#positions.all()].map(toTopicPartition),
     });
   }
 
@@ -101,7 +101,7 @@ export class Rebalancer {
     return named;
   }
 
-  async #takeUp(partitions: readonly NamedPartition[]): Promise<void> {
+  async #addPartitions(partitions: readonly NamedPartition[]): Promise<void> {
     for (const named of partitions) {
       const { topic, topicId, partition } = named;
       // The backup may predate the group's first commit. Without an offset, resume from the time of the
@@ -110,39 +110,41 @@ export class Rebalancer {
         ? this.#subscribedWallMs
         : undefined;
       const insteadOfLatest = this.#newPartitions.take(named) ? 'earliest' : sinceMs;
-      const isMadeAgain = (this.#topicIds.get(topic) ?? topicId) !== topicId;
-      this.#positions.add(topic, partition, topicId, this.#from, isMadeAgain, insteadOfLatest);
+      const isRecreated = (this.#topicIds.get(topic) ?? topicId) !== topicId;
+      this.#positions.add(topic, partition, topicId, this.#from, isRecreated, insteadOfLatest);
     }
     for (const { topic, topicId } of partitions) this.#topicIds.set(topic, topicId);
     if (partitions.length === 0) return;
-    const assigned = partitions.map(placeOf);
+    const assigned = partitions.map(toTopicPartition);
     this.#hasChanged = true;
-    this.#watch.events.emit('assigned', { partitions: assigned });
+    this.#telemetry.events.emit('assigned', { partitions: assigned });
     await this.listener.onAssigned?.(assigned);
   }
 
   /** The warning goes to the console if the application has neither a listener nor a logger. */
-  #warnOfLoss(partitions: readonly TopicPartition[], isHeard: boolean): void {
+  #warnOfLoss(partitions: readonly TopicPartition[], hasListener: boolean): void {
     const { logger, warnings } = this.#cluster.runtime;
-    (isHeard ? logger : warnings).warn(
+    (hasListener ? logger : warnings).warn(
       { group: this.#group, partitions: partitions.length, reason: this.#member.lossReason },
       'The consumer lost its partitions; records since the last commit will be processed again',
     );
   }
 
-  async #giveUp({ kind, partitions }: ReconciliationStep): Promise<void> {
+  async #removePartitions({ kind, partitions }: ReconciliationStep): Promise<void> {
     const ids = new Set(partitions.map(({ topicId, partition }) => keyOf(topicId, partition)));
     const states = [...this.#positions.all()].filter((s) => ids.has(keyOf(s.topicId, s.partition)));
     for (const state of states) this.#positions.suspend(state);
-    const named = states.map(placeOf);
+    const named = states.map(toTopicPartition);
     this.#hasChanged = true;
-    const isHeard = this.#watch.events.emit(kind === 'lost' ? 'lost' : 'revoked', { partitions: named });
-    if (kind === 'lost') this.#warnOfLoss(named, isHeard || this.listener.onLost !== undefined);
+    const hasListener = this.#telemetry.events.emit(kind === 'lost' ? 'lost' : 'revoked', {
+      partitions: named,
+    });
+    if (kind === 'lost') this.#warnOfLoss(named, hasListener || this.listener.onLost !== undefined);
     try {
       if (kind === 'lost') {
         await this.listener.onLost?.(named);
       } else {
-        await this.#commits.commitDone(states);
+        await this.#commits.commitProcessed(states);
         await this.listener.onRevoked?.(named);
         // Wait for in-flight commits, which could otherwise overwrite the next owner's commits.
         await this.#commits.settled();

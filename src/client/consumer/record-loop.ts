@@ -7,9 +7,10 @@ import type { RecordData } from '../../protocol/record-decoder.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { ClientError, closedError, DeserializationError } from '../errors.ts';
 import { bytes, type Deserializer } from '../serde.ts';
+import type { TopicPartition } from '../topic-partition.ts';
 import { abortedError, type ChangeSignal } from '../waiting.ts';
 import type { FetchPositions } from './fetch-positions.ts';
-import type { GroupMembership } from './group-membership.ts';
+import type { GroupSubscription } from './group-subscription.ts';
 import type { ConsumerRecord, DeserializationPolicy } from './options.ts';
 import type { PartitionState } from './partition-state.ts';
 import type { ConsumerStats } from './stats.ts';
@@ -21,7 +22,7 @@ interface LoopHost {
   readonly recordsMax: number;
   readonly onDeserializationError: DeserializationPolicy;
   mode(): ConsumerMode;
-  membership(): GroupMembership | undefined;
+  membership(): GroupSubscription | undefined;
   /** Applies pending assignment changes and detects recreated topics. */
   reconcile(): Promise<void>;
   /** Starts the fetches and lookups that are due. */
@@ -29,7 +30,7 @@ interface LoopHost {
 }
 
 /** The maximum time spent returning buffered records before yielding to the event loop. */
-const TURN_MS = 50;
+const YIELD_INTERVAL_MS = 50;
 /**
  * The target limit on how long processing one `poll` result blocks the event loop, estimated from the
  * previous poll.
@@ -48,13 +49,13 @@ export class RecordLoop<K, V> {
   readonly #host: LoopHost;
   #polling = false;
   #polledAtMs = 0;
-  #turnEndsAtMs = 0;
+  #yieldAtMs = 0;
   #recordsMax = Number.POSITIVE_INFINITY;
   /**
    * True while a `for await` loop is processing a record, or after it exited early. That record must not be
    * marked as processed.
    */
-  isInside = false;
+  isProcessing = false;
 
   constructor(
     cluster: Cluster,
@@ -86,7 +87,7 @@ export class RecordLoop<K, V> {
 
   poll(timeoutMs: number, signal: AbortSignal | undefined): Promise<ConsumerRecord<K, V>[]> {
     return this.#exclusively(async () => {
-      this.#markDone();
+      this.#markProcessed();
       const deadlineMs = this.#nowMs() + timeoutMs;
       for (;;) {
         if (signal?.aborted) throw abortedError(signal);
@@ -99,12 +100,12 @@ export class RecordLoop<K, V> {
           return [];
         }
         if (records.length > 0) {
-          this.#watch(records.length);
+          this.#adaptPollSize(records.length);
           return records;
         }
         // Make the next `poll` yield to the event loop, so that a tight loop of empty polls cannot starve
         // I/O.
-        this.#turnEndsAtMs = 0;
+        this.#yieldAtMs = 0;
         if (this.#host.mode() === 'none' || this.#nowMs() >= deadlineMs) return records;
         await this.#changes.next(deadlineMs, signal);
       }
@@ -121,14 +122,14 @@ export class RecordLoop<K, V> {
     if (mode === 'closed') return END;
     const isQuiet = !this.#host.membership()?.member.hasStep && !this.#positions.hasError;
     const nowMs = this.#nowMs();
-    if (!this.#polling && isQuiet && this.#isOwner && nowMs < this.#turnEndsAtMs) {
+    if (!this.#polling && isQuiet && this.#isOwner && nowMs < this.#yieldAtMs) {
       this.#polledAtMs = nowMs;
       try {
         const state = this.#positions.nextWithRecords();
         if (state !== undefined && this.#preparation(state) === undefined) {
-          this.#markDone();
-          const value = this.#handOut(state);
-          this.isInside = true;
+          this.#markProcessed();
+          const value = this.#consume(state);
+          this.isProcessing = true;
           if (!state.hasRecords) this.#host.work();
           return { done: false, value };
         }
@@ -138,7 +139,7 @@ export class RecordLoop<K, V> {
       }
     }
     return this.#exclusively(async () => {
-      this.#markDone();
+      this.#markProcessed();
       for (;;) {
         await this.#reconcile();
         if (this.#host.mode() === 'closed' || this.#host.mode() === 'none') return END;
@@ -147,7 +148,7 @@ export class RecordLoop<K, V> {
         this.#host.work();
         if (records === 'skipped') continue;
         const [value] = records;
-        this.isInside = value !== undefined;
+        this.isProcessing = value !== undefined;
         if (value !== undefined) return { done: false, value };
         if (isUntilEnd && this.#positions.isAtEnd) return END;
         await this.#changes.next(Number.POSITIVE_INFINITY);
@@ -161,9 +162,9 @@ export class RecordLoop<K, V> {
    * group.
    */
   async #reconcile(): Promise<void> {
-    if (this.#nowMs() >= this.#turnEndsAtMs) {
+    if (this.#nowMs() >= this.#yieldAtMs) {
       await new Promise<void>((resolve) => this.#cluster.runtime.timers.soon(resolve));
-      this.#turnEndsAtMs = this.#nowMs() + TURN_MS;
+      this.#yieldAtMs = this.#nowMs() + YIELD_INTERVAL_MS;
     }
     await this.#host.reconcile();
   }
@@ -172,7 +173,7 @@ export class RecordLoop<K, V> {
    * Measures how long processing these records blocks the event loop, and limits the size of later polls so
    * that heartbeats are not delayed.
    */
-  #watch(records: number): void {
+  #adaptPollSize(records: number): void {
     const sinceMs = this.#nowMs();
     this.#cluster.runtime.timers.soon(() => {
       this.#recordsMax = Math.max(1, (records * BUSY_MS_MAX) / (this.#nowMs() - sinceMs));
@@ -194,9 +195,9 @@ export class RecordLoop<K, V> {
     }
   }
 
-  #markDone(): void {
-    this.isInside = false;
-    this.#positions.markDone();
+  #markProcessed(): void {
+    this.isProcessing = false;
+    this.#positions.markProcessed();
   }
 
   /**
@@ -231,7 +232,7 @@ export class RecordLoop<K, V> {
     if (!this.#positions.skip(error)) return;
     // The skipped record can be committed, because this poll has already marked all earlier records as
     // processed.
-    this.#positions.markDone();
+    this.#positions.markProcessed();
     this.#stats.recordsSkipped += nextOffset - offset;
   }
 
@@ -274,7 +275,7 @@ export class RecordLoop<K, V> {
       try {
         const state = this.#positions.nextWithRecords();
         if (state === undefined || this.#preparation(state) !== undefined) break;
-        records.push(this.#handOut(state));
+        records.push(this.#consume(state));
       } catch (error) {
         // Return the records before the unreadable one. The next poll reports the error.
         if (records.length > 0) break;
@@ -285,7 +286,7 @@ export class RecordLoop<K, V> {
   }
 
   /** Deserializes the partition's next record, and advances the position only if that succeeds. */
-  #handOut(state: PartitionState): ConsumerRecord<K, V> {
+  #consume(state: PartitionState): ConsumerRecord<K, V> {
     const { topic, partition, recordsEpoch } = state;
     const data = this.#positions.peek(state);
     const { offset, timestamp, key, value, headers } = data;
@@ -307,7 +308,7 @@ export class RecordLoop<K, V> {
     } catch (cause) {
       throw undeserializable(state, data, part, cause);
     }
-    this.#positions.handOut(state);
+    this.#positions.consume(state);
     this.#stats.recordsConsumed++;
     this.#stats.bytesConsumed += (key?.length ?? 0) + (value?.length ?? 0);
     return record;
@@ -342,4 +343,24 @@ function undeserializable(
 ): DeserializationError {
   const data = { ...record, topic, partition, nextOffset: record.offset + 1, part, batch: null };
   return new DeserializationError(data, cause, retriable);
+}
+
+/** Yields records up to the current end offsets. Records prefetched beyond them stay buffered. */
+export async function* readUntilEnd<K, V>(
+  positions: FetchPositions,
+  loop: RecordLoop<K, V>,
+  endsOf: (partitions: readonly TopicPartition[]) => Promise<readonly number[]>,
+): AsyncGenerator<ConsumerRecord<K, V>, void, undefined> {
+  const states = [...positions.all()];
+  const ends = await endsOf(states);
+  for (const [i, state] of states.entries()) state.untilOffset = ends[i] ?? 0;
+  try {
+    for (;;) {
+      const { done, value } = await loop.next(true);
+      if (done) return;
+      yield value;
+    }
+  } finally {
+    for (const state of states) state.untilOffset = Number.POSITIVE_INFINITY;
+  }
 }

@@ -6,7 +6,7 @@ import { type ConsumerMetrics, Histogram } from '../metrics.ts';
 import type { FetchPositions } from './fetch-positions.ts';
 
 /** The event emitter and counters that the parts of a consumer share. */
-export interface ConsumerWatch {
+export interface ConsumerTelemetry {
   readonly events: Emitter<ClientEvents>;
   readonly stats: ConsumerStats;
 }

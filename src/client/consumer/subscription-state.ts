@@ -3,28 +3,29 @@
  * the consumer unsubscribes.
  */
 
+import { asError } from '../../platform/as-error.ts';
 import type { Cluster } from '../cluster/cluster.ts';
+import type { TopicMetadata } from '../cluster/metadata-cache.ts';
+import type { ClientRuntime } from '../cluster/rpc.ts';
 import { ClientError, closedError } from '../errors.ts';
-import { keyOf, type TopicPartition } from '../topic-partition.ts';
-import { abortable, type ChangeSignal } from '../waiting.ts';
+import { keyOf, type TopicPartition, toTopicPartition } from '../topic-partition.ts';
+import { abortable, atMostUntil, type ChangeSignal } from '../waiting.ts';
 import type { ConsumerCommits } from './commits.ts';
 import type { FetchPositions } from './fetch-positions.ts';
-import type { Subscription } from './group-member.ts';
-import { GroupMembership } from './group-membership.ts';
-import { knownPartition, partitionsOf } from './known-partition.ts';
-import { letGo } from './letting-go.ts';
+import { GroupSubscription } from './group-subscription.ts';
+import type { Subscription } from './member-state-machine.ts';
 import { type CommitIdentity, NO_MEMBER } from './offset-committer.ts';
 import type { ConsumerSettings, RebalanceListener } from './options.ts';
 import type { ConsumerMode, RecordLoop } from './record-loop.ts';
-import type { ConsumerWatch } from './stats.ts';
+import type { ConsumerTelemetry } from './stats.ts';
 
 interface Parts {
   readonly cluster: Cluster;
   readonly settings: ConsumerSettings;
   readonly positions: FetchPositions;
   readonly commits: ConsumerCommits;
-  readonly watch: ConsumerWatch;
-  readonly loop: Pick<RecordLoop<unknown, unknown>, 'isInside' | 'polledAtMs'>;
+  readonly telemetry: ConsumerTelemetry;
+  readonly loop: Pick<RecordLoop<unknown, unknown>, 'isProcessing' | 'polledAtMs'>;
   readonly changes: ChangeSignal;
   /** Called when there may be something to fetch, or to look up. */
   onChange(): void;
@@ -33,7 +34,7 @@ interface Parts {
 export class SubscriptionState {
   readonly #parts: Parts;
   #mode: ConsumerMode = 'none';
-  #membership: GroupMembership | undefined;
+  #membership: GroupSubscription | undefined;
   /**
    * A token for the latest `assign` call. An earlier call that is still pending returns when it sees a
    * different token.
@@ -53,7 +54,7 @@ export class SubscriptionState {
   }
 
   /** Undefined while the consumer is in no group. */
-  get membership(): GroupMembership | undefined {
+  get membership(): GroupSubscription | undefined {
     return this.#membership;
   }
 
@@ -63,13 +64,13 @@ export class SubscriptionState {
   }
 
   subscribe(group: string, subscription: Subscription, listener: RebalanceListener): void {
-    const { cluster, settings, positions, commits, watch, loop, onChange } = this.#parts;
+    const { cluster, settings, positions, commits, telemetry, loop, onChange } = this.#parts;
     this.#enter('group');
     for (const name of subscription.names) cluster.addInterest(name);
-    this.#membership ??= new GroupMembership(
+    this.#membership ??= new GroupSubscription(
       cluster,
       positions,
-      watch,
+      telemetry,
       { ...settings, group },
       commits,
       () => loop.polledAtMs,
@@ -93,15 +94,15 @@ export class SubscriptionState {
     if (this.#assigning !== call) return;
     const wanted = new Set(partitions.map(({ topic, partition }) => keyOf(topic, partition)));
     const replaced = [...positions.all()].filter((s) => !wanted.has(keyOf(s.topic, s.partition)));
-    this.#markDone();
-    const committed = commits.commitDone(replaced, deadlineMs);
+    this.#markProcessed();
+    const committed = commits.commitProcessed(replaced, deadlineMs);
     for (const state of replaced) positions.remove(state);
     // The next reader of these partitions, which may be this consumer, starts at the committed offsets.
     await abortable(committed, signal);
     if (this.#assigning !== call) return;
     for (const { topic, partition } of partitions) {
       if (positions.get({ topic, partition }) !== undefined) continue;
-      const metadata = await abortable(knownPartition(cluster, topic, partition, deadlineMs), signal);
+      const metadata = await abortable(waitForPartition(cluster, topic, partition, deadlineMs), signal);
       if (this.#assigning !== call) return;
       positions.add(topic, partition, metadata.topicId, settings.from);
     }
@@ -115,7 +116,7 @@ export class SubscriptionState {
     if (this.#mode === 'none') return;
     this.#stopReading();
     try {
-      await this.#letGo(deadlineMs);
+      await this.#releaseAssignment(deadlineMs);
     } finally {
       this.#membership = undefined;
       if (!this.isClosed) this.#mode = 'none';
@@ -131,7 +132,7 @@ export class SubscriptionState {
     this.#mode = 'closed';
     this.#stopReading();
     this.#parts.changes.notify();
-    await this.#letGo(deadlineMs);
+    await this.#releaseAssignment(deadlineMs);
   }
 
   /** Applies pending assignment changes and detects recreated topics. */
@@ -139,7 +140,8 @@ export class SubscriptionState {
     const { cluster, positions } = this.#parts;
     // Manual assignment is by topic name, so it must follow recreated topics. Group assignment is by topic
     // id.
-    if (this.#mode === 'assigned') positions.followNames((topic) => cluster.metadata.topic(topic)?.topicId);
+    if (this.#mode === 'assigned')
+      positions.followRecreatedTopics((topic) => cluster.metadata.topic(topic)?.topicId);
     await this.#membership?.reconcile();
   }
 
@@ -152,18 +154,88 @@ export class SubscriptionState {
   }
 
   #stopReading(): void {
-    this.#markDone();
+    this.#markProcessed();
     this.#assigning = undefined;
     this.#parts.commits.stopSchedule();
   }
 
-  #letGo(deadlineMs: number): Promise<void> {
+  #releaseAssignment(deadlineMs: number): Promise<void> {
     const { cluster, positions, commits } = this.#parts;
-    return letGo(cluster.runtime, deadlineMs, { positions, commits, membership: this.#membership });
+    return releaseAssignment(cluster.runtime, deadlineMs, {
+      positions,
+      commits,
+      membership: this.#membership,
+    });
   }
 
   /** Marks all returned records as processed, unless a `for await` loop is still processing one. */
-  #markDone(): void {
-    if (!this.#parts.loop.isInside) this.#parts.positions.markDone();
+  #markProcessed(): void {
+    if (!this.#parts.loop.isProcessing) this.#parts.positions.markProcessed();
   }
+}
+
+/** The parts of a consumer that `releaseAssignment` shuts down. */
+interface AssignmentParts {
+  readonly positions: FetchPositions;
+  readonly commits: ConsumerCommits;
+  readonly membership: GroupSubscription | undefined;
+}
+
+/**
+ * Commits processed offsets (with `autoCommit`), calls `onRevoked`, drops all partitions and leaves the
+ * group. Every step is started, but none is awaited past the deadline (monotonic), because brokers may be
+ * unreachable.
+ */
+async function releaseAssignment(
+  runtime: ClientRuntime,
+  deadlineMs: number,
+  { positions, commits, membership }: AssignmentParts,
+): Promise<void> {
+  const inTime = (step: Promise<void>) => atMostUntil(runtime, deadlineMs, step);
+  const owned = [...positions.all()];
+  // Stop a concurrent `poll` from returning more records, which the next owner would consume again.
+  for (const state of owned) positions.suspend(state);
+  try {
+    await inTime(commits.commitProcessed(owned, deadlineMs));
+    const names = owned.map(toTopicPartition);
+    if (membership && names.length > 0) await inTime(membership.revokeAll(names));
+    await inTime(commits.settled());
+  } finally {
+    for (const state of [...positions.all()]) positions.remove(state);
+    if (membership) await inTime(membership.leave(deadlineMs));
+  }
+}
+
+/**
+ * The maximum wait for an unknown partition, which may have been added too recently for all brokers to know
+ * it.
+ */
+const PARTITION_WAIT_MS = 5_000;
+
+/**
+ * Returns the topic, once it exists and has that partition.
+ *
+ * @throws ClientError `INVALID_STATE` where there is no such partition after 5,000 ms
+ * @throws KafkaError `UNKNOWN_TOPIC_OR_PARTITION` when the topic did not appear in time
+ */
+async function waitForPartition(
+  cluster: Cluster,
+  name: string,
+  partition: number,
+  deadlineMs: number,
+): Promise<TopicMetadata> {
+  const topic = await cluster.topic(name, deadlineMs);
+  if (topic.partitions[partition] !== undefined) return topic;
+  const untilMs = Math.min(deadlineMs, cluster.runtime.clock.monotonicMs() + PARTITION_WAIT_MS);
+  try {
+    return await cluster.topicWithPartition(name, partition, untilMs);
+  } catch (cause) {
+    throw new ClientError('INVALID_STATE', asError(cause).message, { cause });
+  }
+}
+
+/** Returns all partitions of a topic, once it exists. */
+async function partitionsOf(cluster: Cluster, topic: string, deadlineMs: number): Promise<TopicPartition[]> {
+  const { partitions } = await cluster.topic(topic, deadlineMs);
+  return partitions.map((_, partition) => ({ topic, partition }));
 }

@@ -3,7 +3,7 @@
  * and `sender-loop.ts` sends it.
  */
 
-import { COMPRESSION } from '../../protocol/compression.ts';
+import { COMPRESSION, OPENED_BYTES_MAX } from '../../protocol/compression.ts';
 import { stampProducer } from '../../protocol/record-batch.ts';
 import {
   RecordBatchBuilder,
@@ -11,7 +11,6 @@ import {
   type RecordInput,
 } from '../../protocol/record-batch-builder.ts';
 import { decodeRecords, type RecordData } from '../../protocol/record-decoder.ts';
-import { CompressionRatio } from './compression-ratio.ts';
 import type { ProducerRecord } from './record.ts';
 
 /** Receives the results of one `send` or `sendMany` call. `tag` is the index of a record within the call. */
@@ -75,7 +74,7 @@ export class ProducerBatch {
   expectedEndOffset = -1;
   attempts = 0;
   /** The number of consecutive attempts sent to the node `sentTo`. */
-  attemptsThere = 0;
+  attemptsOnNode = 0;
   /** True if an attempt may have been written without being acknowledged. */
   maybeWritten = false;
   /** True if delivery timed out but the batch keeps its sequence numbers (rule 4 in `sender.ts`). */
@@ -123,7 +122,7 @@ export class ProducerBatch {
   }
 
   /** The size before compression. */
-  get plainBytes(): number {
+  get uncompressedBytes(): number {
     return this.#builder.sizeBytes;
   }
 
@@ -207,10 +206,10 @@ export class PartitionQueue {
   /** After a failure, nothing is sent to `blockedNode` before this time. */
   blockedUntilMs = 0;
   /** The uncompressed size of the previous batch, used as the size hint for the next one. */
-  lastPlainBytes = 0;
+  lastUncompressedBytes = 0;
   blockedNode = -1;
   /** The age of the oldest batch at which the next `waiting` event is emitted, or 0 before the first check. */
-  patienceMs = 0;
+  reportAfterMs = 0;
   /**
    * True if the error from `blockedNode` suggests a leader change, so metadata is refreshed during the
    * backoff.
@@ -260,11 +259,11 @@ export class Accumulator {
     delivery: Delivery,
     tag: number,
     bufferBytes: number,
-  ): 'appended' | 'filled' | 'refused' {
+  ): 'appended' | 'filled' | 'rejected' {
     const { waiting } = this.queue(topic, partition);
     const open = waiting[waiting.length - 1];
-    if (open === undefined || !open.tryAppend(record, delivery, tag, bufferBytes)) return 'refused';
-    return open.plainBytes >= this.plainBytesMax(topic) ? 'filled' : 'appended';
+    if (open === undefined || !open.tryAppend(record, delivery, tag, bufferBytes)) return 'rejected';
+    return open.uncompressedBytes >= this.uncompressedBytesMax(topic) ? 'filled' : 'appended';
   }
 
   /** Starts a new batch with a record that `append` could not add. */
@@ -286,10 +285,10 @@ export class Accumulator {
       topic,
       partition,
       nowMs,
-      this.plainBytesMax(topic),
+      this.uncompressedBytesMax(topic),
       recordNumber,
       this.#format,
-      last?.plainBytes ?? queue.lastPlainBytes,
+      last?.uncompressedBytes ?? queue.lastUncompressedBytes,
     );
     if (!batch.tryAppend(record, delivery, tag, bufferBytes))
       throw new Error('an empty batch rejected a record');
@@ -327,20 +326,22 @@ export class Accumulator {
 
   /** True when a batch need not wait for more records. */
   isFull(batch: ProducerBatch): boolean {
-    return batch.closed || batch.plainBytes >= this.plainBytesMax(batch.topic);
+    return batch.closed || batch.uncompressedBytes >= this.uncompressedBytesMax(batch.topic);
   }
 
   /** Closes and compresses a batch, and updates the topic's compression ratio estimate. */
   seal(batch: ProducerBatch): void {
     if (batch.isSealed) return;
     const { length } = batch.bytes();
-    this.queue(batch.topic, batch.partition).lastPlainBytes = batch.plainBytes;
-    this.#ratio?.observe(batch.topic, length / batch.plainBytes);
+    this.queue(batch.topic, batch.partition).lastUncompressedBytes = batch.uncompressedBytes;
+    this.#ratio?.observe(batch.topic, length / batch.uncompressedBytes);
   }
 
   /** Returns how many bytes of records make a batch of about `batchBytes` once it is compressed. */
-  plainBytesMax(topic: string): number {
-    return this.#ratio === undefined ? this.#batchBytes : this.#ratio.plainBytes(topic, this.#batchBytes);
+  uncompressedBytesMax(topic: string): number {
+    return this.#ratio === undefined
+      ? this.#batchBytes
+      : this.#ratio.uncompressedBytes(topic, this.#batchBytes);
   }
 
   /** Returns the number of batches of a partition that are not settled. */
@@ -361,5 +362,40 @@ export class Accumulator {
       queues[partition] = queue;
     }
     return queue;
+  }
+}
+
+const RATIO_IMPROVING_STEP = 0.005;
+const RATIO_WORSENING_STEP = 0.05;
+/** A safety factor that fills batches slightly less than the estimate allows. */
+const RATIO_MARGIN = 1.05;
+/**
+ * Limits the uncompressed size to this multiple of `batchBytes`, because readers must decompress the whole
+ * batch.
+ */
+const FILL_MAX = 16;
+
+/**
+ * Estimates the compression ratio of each topic from previous batches, as Kafka's producer does. The estimate
+ * worsens quickly and improves slowly, because an oversized batch costs more than a small one.
+ */
+class CompressionRatio {
+  readonly #ratios = new Map<string, number>();
+
+  /** Returns how many bytes of records make a batch of about `batchBytes`. */
+  uncompressedBytes(topic: string, batchBytes: number): number {
+    const ratio = this.#ratios.get(topic) ?? 1;
+    const fill = Math.min(FILL_MAX, Math.max(1, 1 / (ratio * RATIO_MARGIN)));
+    return Math.min(OPENED_BYTES_MAX, Math.floor(batchBytes * fill));
+  }
+
+  /** Updates the estimate. `ratio` is a batch's compressed size divided by its uncompressed size. */
+  observe(topic: string, ratio: number): void {
+    const guess = this.#ratios.get(topic) ?? 1;
+    const next =
+      ratio > guess
+        ? Math.max(guess + RATIO_WORSENING_STEP, ratio)
+        : Math.max(guess - RATIO_IMPROVING_STEP, ratio);
+    this.#ratios.set(topic, Math.min(1, next));
   }
 }

@@ -67,13 +67,15 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
     this.#events = new Emitter(cluster.runtime.logger, cluster.events);
     this.#serializer = new RecordSerializer(options);
     const { limits } = this.#settings;
-    const watch = { events: this.#events, stats: this.#stats };
+    const telemetry = { events: this.#events, stats: this.#stats };
     this.#buffer = new RecordBuffer(limits, cluster.runtime, {
       admit: (entry) => this.#router.route(entry),
       onExpired: () => this.#resolveFlushes(),
-      whyFull: () => this.#sender.waits.refusal ?? this.#router.refusal,
+      whyFull: () => this.#sender.waits.delayCause ?? this.#router.delayCause,
     });
-    this.#sender = new SenderLoop(cluster, this.#settings, watch, this.#buffer, () => this.#resolveFlushes());
+    this.#sender = new SenderLoop(cluster, this.#settings, telemetry, this.#buffer, () =>
+      this.#resolveFlushes(),
+    );
     const { waits, core } = this.#sender;
     const { accumulator } = core;
     this.#accumulator = accumulator;
@@ -82,9 +84,9 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
       drop: (entries, error) => this.#drop(entries, error),
       takeBack: (topic) => this.#takeBack(topic),
       prepare: () => this.#sender.prepare(),
-      batchBytes: (topic) => accumulator.plainBytesMax(topic),
+      batchBytes: (topic) => accumulator.uncompressedBytesMax(topic),
       backlog: (topic, partition) => accumulator.backlog(topic, partition),
-      tell: (waiting) => waits.tell([waiting]),
+      report: (waiting) => waits.report([waiting]),
     });
     this.#hasPartitioner = options.partitioner !== undefined;
     this.#stopListening = [
@@ -316,8 +318,8 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
     const outcome =
       expectedEndOffset === undefined
         ? accumulator.append(topic, partition, record, delivery, tag, bufferBytes)
-        : 'refused';
-    if (outcome === 'refused') {
+        : 'rejected';
+    if (outcome === 'rejected') {
       const nowMs = this.#cluster.runtime.clock.monotonicMs();
       const args = [topic, partition, record, delivery, tag, bufferBytes, number, nowMs] as const;
       accumulator.appendToNew(...args, expectedEndOffset);

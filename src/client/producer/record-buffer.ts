@@ -28,7 +28,7 @@ export class Entry<K, V> {
   /** The serialized record. */
   record: RecordInput;
   /** True once `copyRecord` has replaced `source` and `record` with private copies. */
-  isKept = false;
+  isCopied = false;
   readonly delivery: Delivery;
   readonly tag: number;
   readonly bufferBytes: number;
@@ -91,12 +91,12 @@ export class RecordBuffer<K, V> {
   readonly #maxBlockMs: number;
   readonly #runtime: ClientRuntime;
   readonly #owner: BufferOwner<K, V>;
-  readonly #line: Entry<K, V>[] = [];
+  readonly #waitQueue: Entry<K, V>[] = [];
   readonly #alarm: Alarm;
   #readyWaiters: (() => void)[] = [];
   /** The total sizes of the admitted records and of the records queued for space. */
   #usedBytes = 0;
-  #lineBytes = 0;
+  #queuedBytes = 0;
 
   constructor(
     { bufferBytesMax, maxBlockMs }: ProducerLimits,
@@ -111,11 +111,11 @@ export class RecordBuffer<K, V> {
   }
 
   get bytes(): number {
-    return this.#usedBytes + this.#lineBytes;
+    return this.#usedBytes + this.#queuedBytes;
   }
 
   get hasRoom(): boolean {
-    return this.#line.length === 0 && this.#usedBytes < this.#bytesMax;
+    return this.#waitQueue.length === 0 && this.#usedBytes < this.#bytesMax;
   }
 
   /** Resolves as soon as there is room. */
@@ -127,7 +127,7 @@ export class RecordBuffer<K, V> {
 
   /** The `number` of the first queued record, or infinity if the queue is empty. */
   get firstNumber(): number {
-    return this.#line[0]?.number ?? Number.POSITIVE_INFINITY;
+    return this.#waitQueue[0]?.number ?? Number.POSITIVE_INFINITY;
   }
 
   /**
@@ -135,21 +135,21 @@ export class RecordBuffer<K, V> {
    * full.
    */
   take(entry: Entry<K, V>): boolean {
-    if (this.#line.length === 0 && this.#fits(entry)) {
+    if (this.#waitQueue.length === 0 && this.#fits(entry)) {
       this.#usedBytes += entry.bufferBytes;
       return true;
     }
-    if (this.#lineBytes + entry.bufferBytes > this.#bytesMax && this.#line.length > 0) {
-      refuse(
+    if (this.#queuedBytes + entry.bufferBytes > this.#bytesMax && this.#waitQueue.length > 0) {
+      failExhausted(
         entry,
         `the buffer of ${this.#bytesMax} bytes and its wait queue are full: await ready() before send()`,
       );
       return false;
     }
-    keep(entry);
-    this.#lineBytes += entry.bufferBytes;
+    copyRecord(entry);
+    this.#queuedBytes += entry.bufferBytes;
     entry.waitUntilMs = this.#runtime.clock.monotonicMs() + this.#maxBlockMs;
-    this.#line.push(entry);
+    this.#waitQueue.push(entry);
     this.#setAlarm();
     return false;
   }
@@ -162,15 +162,15 @@ export class RecordBuffer<K, V> {
   /** Admits queued records, in order, while they fit. */
   advance(): void {
     let admitted = 0;
-    for (const entry of this.#line) {
+    for (const entry of this.#waitQueue) {
       if (!this.#fits(entry)) break;
       admitted++;
-      this.#lineBytes -= entry.bufferBytes;
+      this.#queuedBytes -= entry.bufferBytes;
       this.#usedBytes += entry.bufferBytes;
       this.#owner.admit(entry);
     }
     if (admitted > 0) {
-      this.#line.splice(0, admitted);
+      this.#waitQueue.splice(0, admitted);
       this.#setAlarm();
     }
     if (this.#readyWaiters.length > 0 && this.hasRoom)
@@ -180,8 +180,8 @@ export class RecordBuffer<K, V> {
   /** Removes and returns all queued records. */
   clear(): Entry<K, V>[] {
     this.#alarm.clear();
-    this.#lineBytes = 0;
-    return this.#line.splice(0);
+    this.#queuedBytes = 0;
+    return this.#waitQueue.splice(0);
   }
 
   /** An empty buffer admits a record of any size, because the broker enforces the record size limit. */
@@ -190,17 +190,17 @@ export class RecordBuffer<K, V> {
   }
 
   #setAlarm(): void {
-    this.#alarm.set(this.#line[0]?.waitUntilMs ?? Number.POSITIVE_INFINITY);
+    this.#alarm.set(this.#waitQueue[0]?.waitUntilMs ?? Number.POSITIVE_INFINITY);
   }
 
   #expire(): void {
     const nowMs = this.#runtime.clock.monotonicMs();
     const cause = this.#owner.whyFull();
     const reason = cause === undefined ? '' : `: ${cause.message}`;
-    for (let first = this.#line[0]; first && first.waitUntilMs <= nowMs; first = this.#line[0]) {
-      this.#line.shift();
-      this.#lineBytes -= first.bufferBytes;
-      refuse(first, `no buffer space became free in time (maxBlockMs)${reason}`, cause);
+    for (let first = this.#waitQueue[0]; first && first.waitUntilMs <= nowMs; first = this.#waitQueue[0]) {
+      this.#waitQueue.shift();
+      this.#queuedBytes -= first.bufferBytes;
+      failExhausted(first, `no buffer space became free in time (maxBlockMs)${reason}`, cause);
     }
     this.#setAlarm();
     this.#owner.onExpired();
@@ -211,8 +211,8 @@ export class RecordBuffer<K, V> {
  * Copies a record that cannot be appended to a batch before `send` returns, because the application may then
  * reuse its buffers.
  */
-export function keep<K, V>(entry: Entry<K, V>): void {
-  if (entry.isKept) return;
+export function copyRecord<K, V>(entry: Entry<K, V>): void {
+  if (entry.isCopied) return;
   const { timestamp, key, value, headers = [] } = entry.record;
   const copy = (bytes: Uint8Array | null) => bytes && new Uint8Array(bytes);
   entry.record = {
@@ -222,10 +222,10 @@ export function keep<K, V>(entry: Entry<K, V>): void {
     headers: headers.map((header) => ({ key: header.key, value: copy(header.value) })),
   };
   entry.source = { ...entry.source };
-  entry.isKept = true;
+  entry.isCopied = true;
 }
 
-function refuse(
+function failExhausted(
   { delivery, tag }: Pick<Entry<never, never>, 'delivery' | 'tag'>,
   message: string,
   cause?: Error,

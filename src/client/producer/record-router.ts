@@ -11,9 +11,9 @@ import type { TopicMetadata } from '../cluster/metadata-cache.ts';
 import { ClientError, isRetriable } from '../errors.ts';
 import { shown } from '../limits.ts';
 import { unknownOptions } from '../unknown-options.ts';
-import { PATIENCE_GROWTH } from './long-waits.ts';
+import { REPORT_BACKOFF_FACTOR } from './delay-reporter.ts';
 import { type Partitioner, partitionOfKey, StickyPartition, type StickyView } from './partitioning.ts';
-import { type Entry, keep } from './record-buffer.ts';
+import { copyRecord, type Entry } from './record-buffer.ts';
 
 /** The parts of the producer that the router uses. */
 export interface RouterSink<K, V> {
@@ -26,7 +26,7 @@ export interface RouterSink<K, V> {
   /** The size of a batch, for the sticky partition. */
   batchBytes(topic: string): number;
   backlog(topic: string, partition: number): number;
-  tell(waiting: ClientEvents['waiting']): void;
+  report(waiting: ClientEvents['waiting']): void;
 }
 
 /** A new topic reaches every node within this time, so a topic that is still unknown is reported as missing. */
@@ -79,12 +79,12 @@ export class RecordRouter<K, V> {
     const { pending } = route;
     const topic = pending.entries.length === 0 ? this.#cluster.metadata.topic(route.topic) : undefined;
     if (topic !== undefined) {
-      this.#place(topic, route, entry);
+      this.#routeToPartition(topic, route, entry);
       return;
     }
-    keep(entry);
+    copyRecord(entry);
     pending.entries.push(entry);
-    if (this.#isClosing && pending.missing !== undefined) this.#giveUp(pending);
+    if (this.#isClosing && pending.missing !== undefined) this.#failIfMissing(pending);
     else if (pending.entries.length === 1) {
       void this.#awaitTopic(route);
       this.#sink.prepare();
@@ -104,7 +104,7 @@ export class RecordRouter<K, V> {
       route.layout = layoutOf(topic);
       if (!before || before.topicId === topic.topicId || before.partitions === topic.partitions.length)
         continue;
-      for (const entry of this.#sink.takeBack(topic.name)) this.#place(topic, route, entry);
+      for (const entry of this.#sink.takeBack(topic.name)) this.#routeToPartition(topic, route, entry);
     }
   }
 
@@ -127,11 +127,11 @@ export class RecordRouter<K, V> {
    */
   close(): void {
     this.#isClosing = true;
-    for (const wait of this.#waits()) this.#giveUp(wait);
+    for (const wait of this.#waits()) this.#failIfMissing(wait);
   }
 
   /** The reason why records wait here, if their topic or partition is known to be missing. */
-  get refusal(): Error | undefined {
+  get delayCause(): Error | undefined {
     return this.#waits().find(({ missing }) => missing !== undefined)?.missing;
   }
 
@@ -147,7 +147,7 @@ export class RecordRouter<K, V> {
     ]);
   }
 
-  #giveUp({ entries, missing }: Wait<K, V>): void {
+  #failIfMissing({ entries, missing }: Wait<K, V>): void {
     if (missing === undefined) return;
     const error = new ClientError('CLOSED', `the producer is closed: ${missing.message}`, { cause: missing });
     this.#sink.drop(entries.splice(0), error);
@@ -170,7 +170,7 @@ export class RecordRouter<K, V> {
       this.#routes.set(topic, route);
       // Copy the record before logging: a logger may itself produce records and overwrite the serializer's
       // buffer.
-      keep(entry);
+      copyRecord(entry);
       this.#cluster.addInterest(topic);
       // Check only the first record of each topic for unknown fields, because later ones usually come from
       // the same code.
@@ -185,9 +185,9 @@ export class RecordRouter<K, V> {
       const topic = await this.#find(pending, { topic: name }, (untilMs) =>
         this.#cluster.topic(name, untilMs),
       );
-      for (const entry of pending.entries.splice(0)) this.#place(topic, route, entry);
+      for (const entry of pending.entries.splice(0)) this.#routeToPartition(topic, route, entry);
     } catch (error) {
-      this.#sink.drop(pending.entries.splice(0), expected(error));
+      this.#sink.drop(pending.entries.splice(0), asClientError(error));
     }
   }
 
@@ -200,27 +200,27 @@ export class RecordRouter<K, V> {
     const { clock } = this.#cluster.runtime;
     const sinceMs = clock.monotonicMs();
     const deadlineMs = sinceMs + this.#maxBlockMs;
-    for (let patienceMs = MISSING_AFTER_MS; ; patienceMs *= PATIENCE_GROWTH) {
-      const untilMs = Math.min(deadlineMs, sinceMs + patienceMs);
+    for (let reportAfterMs = MISSING_AFTER_MS; ; reportAfterMs *= REPORT_BACKOFF_FACTOR) {
+      const untilMs = Math.min(deadlineMs, sinceMs + reportAfterMs);
       try {
         const topic = await find(untilMs);
         delete wait.missing;
         return topic;
       } catch (thrown) {
-        const error = expected(thrown);
+        const error = asClientError(thrown);
         if (wait.entries.length === 0 || untilMs === deadlineMs || !isRetriable(error)) throw error;
         // A timeout does not show that the topic or partition is missing.
         if (error.code !== 'TIMED_OUT') wait.missing = error;
         // Do not report the first, short timeout, which a busy application can cause by itself.
-        else if (patienceMs === MISSING_AFTER_MS) continue;
+        else if (reportAfterMs === MISSING_AFTER_MS) continue;
         const waitedMs = Math.round(clock.monotonicMs() - sinceMs);
-        this.#sink.tell({ ...at, records: wait.entries.length, waitedMs, error });
-        if (this.#isClosing) this.#giveUp(wait);
+        this.#sink.report({ ...at, records: wait.entries.length, waitedMs, error });
+        if (this.#isClosing) this.#failIfMissing(wait);
       }
     }
   }
 
-  #place(topic: TopicMetadata, route: Route<K, V>, entry: Entry<K, V>): void {
+  #routeToPartition(topic: TopicMetadata, route: Route<K, V>, entry: Entry<K, V>): void {
     route.layout ??= layoutOf(topic);
     let partition: number;
     try {
@@ -262,11 +262,11 @@ export class RecordRouter<K, V> {
 
   /** Waits for a partition that is not known: it may have been added a moment ago. */
   #await(route: Route<K, V>, partition: number, entry: Entry<K, V>): void {
-    keep(entry);
+    copyRecord(entry);
     const waiting = route.byPartition.get(partition);
     if (waiting !== undefined) {
       waiting.entries.push(entry);
-      if (this.#isClosing) this.#giveUp(waiting);
+      if (this.#isClosing) this.#failIfMissing(waiting);
       return;
     }
     const wait: Wait<K, V> = { entries: [entry] };
@@ -280,7 +280,7 @@ export class RecordRouter<K, V> {
       },
       (error: unknown) => {
         route.byPartition.delete(partition);
-        this.#sink.drop(wait.entries.splice(0), expected(error));
+        this.#sink.drop(wait.entries.splice(0), asClientError(error));
       },
     );
   }
@@ -288,7 +288,7 @@ export class RecordRouter<K, V> {
 
 const layoutOf = ({ topicId, partitions }: TopicMetadata) => ({ topicId, partitions: partitions.length });
 
-function expected(error: unknown): KafkaError | ClientError {
+function asClientError(error: unknown): KafkaError | ClientError {
   if (error instanceof KafkaError || error instanceof ClientError) return error;
   return new ClientError('DELIVERY_FAILED', asError(error).message, { cause: error });
 }

@@ -51,7 +51,7 @@ export interface Settled {
   readonly error: DeliveryError | undefined;
 }
 
-export interface BatchAnswer {
+export interface BatchResponse {
   readonly errorCode: number;
   readonly errorMessage?: string | null;
   readonly baseOffset: number;

@@ -30,9 +30,9 @@ import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
 import { type ClientErrorCode, DeliveryError, isRetriable } from '../errors.ts';
 import { addTo } from '../grouping.ts';
 import { Accumulator, halvesOf, type PartitionQueue, type ProducerBatch } from './accumulator.ts';
-import { rejectionOf } from './long-waits.ts';
+import { delayCauseOf } from './delay-reporter.ts';
 import {
-  type BatchAnswer,
+  type BatchResponse,
   type LeaderView,
   MAYBE_WRITTEN,
   type ProduceWork,
@@ -42,14 +42,13 @@ import {
   type Settled,
   TOO_LARGE,
 } from './sender-types.ts';
-import { Sequences } from './sequences.ts';
 
 /**
  * The number of attempts on one node after which its sequence error is trusted (rule 3). With backoff, they
  * take longer than a broker keeps serving without a controller: its session timeout plus two election
  * timeouts, 3.8 s by default.
  */
-const ATTEMPTS_OF_A_LEADER = 14;
+const STALE_LEADER_ATTEMPTS_MAX = 14;
 
 export class SenderCore {
   readonly #limits: SenderLimits;
@@ -67,13 +66,13 @@ export class SenderCore {
    * True if the producer bumps epochs locally (rules 3 and 4), as it does when idempotent but not
    * transactional.
    */
-  readonly #raisesEpochs: boolean;
+  readonly #bumpsEpochs: boolean;
   readonly #sequences: Sequences;
 
   constructor(limits: SenderLimits) {
     this.#limits = limits;
-    this.#raisesEpochs = limits.idempotent && limits.transactional !== true;
-    this.#sequences = new Sequences(!this.#raisesEpochs);
+    this.#bumpsEpochs = limits.idempotent && limits.transactional !== true;
+    this.#sequences = new Sequences(!this.#bumpsEpochs);
     this.#requestBytesMax = limits.requestBytesMax;
     this.accumulator = new Accumulator(limits.batchBytes, limits.format);
   }
@@ -93,7 +92,7 @@ export class SenderCore {
 
   /** True if the producer must send InitProducerId before it can write to a new partition. */
   get lacksProducerId(): boolean {
-    return this.#raisesEpochs && !this.#sequences.hasProducerId;
+    return this.#bumpsEpochs && !this.#sequences.hasProducerId;
   }
 
   setProducerId(producerId: number, producerEpoch: number): void {
@@ -108,7 +107,7 @@ export class SenderCore {
     this.#sequences.forgetProducerId();
     for (const queue of this.accumulator.queues()) {
       queue.producerId = -1;
-      queue.mustBumpEpoch = this.#raisesEpochs && queue.inFlight.length > 0;
+      queue.mustBumpEpoch = this.#bumpsEpochs && queue.inFlight.length > 0;
     }
   }
 
@@ -159,18 +158,18 @@ export class SenderCore {
   }
 
   /** Handles the response for one batch, unless the batch has been settled or resent in the meantime. */
-  onResponse(work: ProduceWork, batch: ProducerBatch, answer: BatchAnswer, retryAtMs: number): void {
+  onResponse(work: ProduceWork, batch: ProducerBatch, response: BatchResponse, retryAtMs: number): void {
     if (batch.state !== 'sent' || batch.requestId !== work.requestId) return;
-    const { errorCode } = answer;
+    const { errorCode } = response;
     if (errorCode === ERROR_CODE.NONE || errorCode === ERROR_CODE.DUPLICATE_SEQUENCE_NUMBER) {
-      const offset = errorCode === ERROR_CODE.NONE ? answer.baseOffset : -1;
+      const offset = errorCode === ERROR_CODE.NONE ? response.baseOffset : -1;
       const queue = this.accumulator.queue(batch.topic, batch.partition);
       queue.ackedOrdinal = Math.max(queue.ackedOrdinal, batch.ordinal);
       // The node accepts writes again, so cancel the backoff for the following batches.
       if (queue.blockedNode === work.nodeId) queue.blockedUntilMs = 0;
-      this.#settle(batch, offset, answer.logAppendTimeMs, undefined);
+      this.#settle(batch, offset, response.logAppendTimeMs, undefined);
     } else {
-      this.#onFailure(batch, errorFor(errorCode, answer.errorMessage), retryAtMs);
+      this.#onFailure(batch, errorFor(errorCode, response.errorMessage), retryAtMs);
     }
   }
 
@@ -283,7 +282,7 @@ export class SenderCore {
     }
     batch.state = 'sent';
     batch.attempts++;
-    batch.attemptsThere = batch.sentTo === nodeId ? batch.attemptsThere + 1 : 1;
+    batch.attemptsOnNode = batch.sentTo === nodeId ? batch.attemptsOnNode + 1 : 1;
     batch.sentTo = nodeId;
     batch.sentAtMs = nowMs;
     batch.requestId = this.#nextRequestId;
@@ -313,7 +312,7 @@ export class SenderCore {
       if (queue.inFlight[0] !== batch || !batch.sentAsFirst) {
         // Retry immediately, because the earlier batch may have been written by now. Back off from the third
         // rejection on, because the earlier batch may take a full request timeout.
-        if (batch.attemptsThere > 2) this.#block(queue, batch, retryAtMs, false);
+        if (batch.attemptsOnNode > 2) this.#block(queue, batch, retryAtMs, false);
         return;
       }
       if (batch.ordinal < queue.ackedOrdinal) {
@@ -322,13 +321,13 @@ export class SenderCore {
         return;
       }
       if (
-        batch.attemptsThere < ATTEMPTS_OF_A_LEADER &&
+        batch.attemptsOnNode < STALE_LEADER_ATTEMPTS_MAX &&
         queue.inFlight.some(({ maybeWritten }) => maybeWritten)
       ) {
         this.#block(queue, batch, retryAtMs, true);
         return;
       }
-      if (!this.#raisesEpochs) {
+      if (!this.#bumpsEpochs) {
         this.#fail(batch, 'DELIVERY_FAILED', error.message, error);
         return;
       }
@@ -345,8 +344,8 @@ export class SenderCore {
     } else if (code !== undefined && TOO_LARGE.has(code) && batch.count > 1 && !batch.maybeWritten) {
       this.#split(queue, batch);
     } else {
-      const isOutrun = code === 'END_OFFSET_CHANGED';
-      this.#fail(batch, isOutrun ? code : 'DELIVERY_FAILED', error.message, error);
+      const isConflict = code === 'END_OFFSET_CHANGED';
+      this.#fail(batch, isConflict ? code : 'DELIVERY_FAILED', error.message, error);
     }
   }
 
@@ -371,9 +370,9 @@ export class SenderCore {
       // Use the same expression as `plan` does for the wake-up time. A subtraction could round differently,
       // and the timer would then fire in an endless loop.
       if (oldest === undefined || nowMs < oldest.createdAtMs + deliveryTimeoutMs) break;
-      const refusal = rejectionOf(oldest, leaders, nowMs);
-      const reason = `not acknowledged within ${deliveryTimeoutMs} ms${refusal ? `: ${refusal.message}` : ''}`;
-      this.#fail(oldest, 'DELIVERY_TIMEOUT', reason, refusal);
+      const delayCause = delayCauseOf(oldest, leaders, nowMs);
+      const reason = `not acknowledged within ${deliveryTimeoutMs} ms${delayCause ? `: ${delayCause.message}` : ''}`;
+      this.#fail(oldest, 'DELIVERY_TIMEOUT', reason, delayCause);
     }
     if (queue.inFlight.at(-1)?.expired) {
       for (const batch of queue.inFlight.splice(0)) batch.state = 'done';
@@ -399,7 +398,7 @@ export class SenderCore {
       retriable: code === 'DELIVERY_TIMEOUT' || isRetriable(cause),
       cause,
     });
-    if (code !== 'DELIVERY_TIMEOUT' || !maybeWritten || !this.#raisesEpochs) {
+    if (code !== 'DELIVERY_TIMEOUT' || !maybeWritten || !this.#bumpsEpochs) {
       this.#settle(batch, -1, -1, error);
       return;
     }
@@ -416,11 +415,90 @@ export class SenderCore {
     error: DeliveryError | undefined,
   ): void {
     const queue = this.accumulator.queue(batch.topic, batch.partition);
-    const line = batch.state === 'waiting' ? queue.waiting : queue.inFlight;
-    line.splice(line.indexOf(batch), 1);
+    const batches = batch.state === 'waiting' ? queue.waiting : queue.inFlight;
+    batches.splice(batches.indexOf(batch), 1);
     batch.state = 'done';
     batch.closed = true;
     if (queue.oldest === undefined) this.accumulator.active.delete(queue);
     if (!batch.expired) this.#settled.push({ batch, offset, appendTimeMs, error });
+  }
+}
+
+type BatchHalves = readonly [ProducerBatch, ProducerBatch];
+
+const SEQUENCES = 0x8000_0000;
+const PRODUCER_EPOCH_MAX = 0x7fff;
+
+/** Assigns the sequence numbers by which brokers deduplicate and order batches (KIP-98). */
+class Sequences {
+  /** True if all partitions use the transaction's epoch. Otherwise each partition bumps its own. */
+  readonly #isEpochShared: boolean;
+  #producerId = -1;
+  #producerEpoch = -1;
+
+  constructor(isEpochShared: boolean) {
+    this.#isEpochShared = isEpochShared;
+  }
+
+  setProducerId(producerId: number, producerEpoch: number): void {
+    this.#producerId = producerId;
+    this.#producerEpoch = producerEpoch;
+  }
+
+  /** Discards the producer id. A transactional producer keeps it until the coordinator assigns a new one. */
+  forgetProducerId(): void {
+    if (!this.#isEpochShared) this.#producerId = -1;
+  }
+
+  get hasProducerId(): boolean {
+    return this.#producerId >= 0;
+  }
+
+  /** False when the partition has to wait for a producer id. */
+  canNumber({ producerId }: PartitionQueue): boolean {
+    return producerId >= 0 || this.hasProducerId;
+  }
+
+  number(queue: PartitionQueue, batch: ProducerBatch): void {
+    const isReplaced =
+      this.#isEpochShared &&
+      (queue.producerId !== this.#producerId || queue.producerEpoch !== this.#producerEpoch);
+    if (queue.producerId < 0 || isReplaced) {
+      queue.producerId = this.#producerId;
+      queue.producerEpoch = this.#producerEpoch;
+      queue.nextSequence = 0;
+    }
+    batch.stamp(queue.producerId, queue.producerEpoch, queue.nextSequence);
+    batch.ordinal = queue.nextOrdinal++;
+    queue.nextSequence = (queue.nextSequence + batch.count) % SEQUENCES;
+  }
+
+  /** Begins a new producer epoch at sequence 0. Returns false when a new producer id is needed first. */
+  beginEpoch(queue: PartitionQueue): boolean {
+    if (queue.producerEpoch >= PRODUCER_EPOCH_MAX) {
+      if (this.#producerId === queue.producerId) this.#producerId = -1;
+      queue.producerId = -1;
+      if (this.#producerId < 0) return false;
+    } else {
+      queue.producerEpoch++;
+    }
+    queue.mustBumpEpoch = false;
+    queue.nextSequence = 0;
+    return true;
+  }
+
+  /**
+   * Divides the sequence numbers of a split batch between its halves, and shifts the ordinals of later
+   * batches.
+   */
+  numberHalves(queue: PartitionQueue, batch: ProducerBatch, [first, second]: BatchHalves): void {
+    const { inFlight, producerId, producerEpoch } = queue;
+    for (const later of inFlight.slice(inFlight.indexOf(batch) + 1)) later.ordinal++;
+    if (queue.ackedOrdinal > batch.ordinal) queue.ackedOrdinal++;
+    queue.nextOrdinal++;
+    first.stamp(producerId, producerEpoch, batch.baseSequence);
+    second.stamp(producerId, producerEpoch, (batch.baseSequence + first.count) % SEQUENCES);
+    first.ordinal = batch.ordinal;
+    second.ordinal = batch.ordinal + 1;
   }
 }

@@ -10,7 +10,7 @@ export class ProducerStats {
   readonly #deliveryLatencyMs = new Histogram();
   #recordsSent = 0;
   #bytesSent = 0;
-  #plainBytes = 0;
+  #uncompressedBytes = 0;
   recordsFailed = 0;
   retries = 0;
   batchesSplit = 0;
@@ -23,7 +23,7 @@ export class ProducerStats {
     }
     this.#recordsSent += batch.count;
     this.#bytesSent += batch.sizeBytes;
-    this.#plainBytes += batch.plainBytes;
+    this.#uncompressedBytes += batch.uncompressedBytes;
     this.#batchBytes.observe(batch.sizeBytes);
     this.#recordsPerBatch.observe(batch.count);
     this.#deliveryLatencyMs.observe(nowMs - batch.createdAtMs);
@@ -36,7 +36,7 @@ export class ProducerStats {
       bytesSent: this.#bytesSent,
       batchBytes: this.#batchBytes.snapshot(),
       recordsPerBatch: this.#recordsPerBatch.snapshot(),
-      compressionRatio: this.#plainBytes === 0 ? 1 : this.#bytesSent / this.#plainBytes,
+      compressionRatio: this.#uncompressedBytes === 0 ? 1 : this.#bytesSent / this.#uncompressedBytes,
       retries: this.retries,
       batchesSplit: this.batchesSplit,
       requestsInFlight: this.requestsInFlight,

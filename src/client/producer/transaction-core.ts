@@ -155,7 +155,7 @@ export class TransactionCore {
   }
 
   /** Handles a step that was rejected or timed out. Returns the error to throw to the application. */
-  refused(step: TransactionStep, error: unknown): unknown {
+  rejected(step: TransactionStep, error: unknown): unknown {
     if (step === 'initialize') {
       this.#phase = 'idle';
       return error;

@@ -40,7 +40,7 @@ export class TransactionRequests {
       producerId: -1,
       producerEpoch: -1,
     };
-    return this.#ask(InitProducerId, request, errorCodeOf);
+    return this.#send(InitProducerId, request, errorCodeOf);
   }
 
   /**
@@ -50,7 +50,7 @@ export class TransactionRequests {
   end(producer: ProducerIdentity, committed: boolean): Promise<ProducerIdentity> {
     const { producerId, producerEpoch } = producer;
     const request = { transactionalId: this.#transactionalId, producerId, producerEpoch, committed };
-    return this.#ask(EndTxn, request, errorCodeOf);
+    return this.#send(EndTxn, request, errorCodeOf);
   }
 
   /** Sends TxnOffsetCommit, which implicitly adds the group to the transaction (KIP-890). */
@@ -73,14 +73,14 @@ export class TransactionRequests {
       groupInstanceId: identity.instanceId,
       topics: [...topics].map(([name, partitions]) => ({ name, partitions })),
     };
-    await this.#ask(TxnOffsetCommit, request, firstErrorOf);
+    await this.#send(TxnOffsetCommit, request, firstErrorOf);
   }
 
   /** Sends a request to the coordinator with retries. All transaction requests are safe to repeat. */
-  #ask<Request, Response>(
+  #send<Request, Response>(
     api: Api<Request, Response>,
     request: Request,
-    errorOf: (answer: Response) => number,
+    errorOf: (response: Response) => number,
   ): Promise<Response> {
     const { coordinators, metadata, runtime } = this.#cluster;
     const { maxBlockMs, requestTimeoutMs } = this.#limits;
@@ -91,9 +91,9 @@ export class TransactionRequests {
       if (api.key !== InitProducerId.key && metadata.history.resets !== resets) throw clusterResetError();
       const leftMs = Math.max(1, deadlineMs - runtime.clock.monotonicMs());
       const timeoutMs = Math.min(requestTimeoutMs, leftMs);
-      const answer = await coordinators.send(this.#transactionalId, api, request, errorOf, timeoutMs);
-      check({ errorCode: errorOf(answer) });
-      return answer;
+      const response = await coordinators.send(this.#transactionalId, api, request, errorOf, timeoutMs);
+      check({ errorCode: errorOf(response) });
+      return response;
     });
   }
 }

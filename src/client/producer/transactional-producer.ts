@@ -82,7 +82,7 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
   async begin(): Promise<void> {
     if (this.#isClosing) throw closedError('producer');
     this.#core.begin();
-    await this.#carryOut();
+    await this.#execute();
   }
 
   /**
@@ -93,7 +93,7 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
    */
   async commit(): Promise<void> {
     this.#core.commit();
-    await this.#carryOut();
+    await this.#execute();
   }
 
   /**
@@ -104,7 +104,7 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
    */
   async abort(): Promise<void> {
     this.#core.abort();
-    await this.#carryOut();
+    await this.#execute();
   }
 
   /**
@@ -178,11 +178,11 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
       if (this.#isClosing) throw closedError('producer');
       this.#core.add(isEmpty);
     } catch (error) {
-      const refused = Promise.reject(error);
+      const rejected = Promise.reject(error);
       // Avoid an unhandled rejection: the application need not await this send, because `commit` reports the
       // failure.
-      if (this.#core.allows('abort')) refused.catch(() => {});
-      return refused;
+      if (this.#core.allows('abort')) rejected.catch(() => {});
+      return rejected;
     }
     const sent = send();
     // This handler runs before `flush` resolves, so `commit` always sees the failure.
@@ -192,16 +192,16 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
     return sent;
   }
 
-  #carryOut(): Promise<void> {
-    const call = this.#takeSteps();
+  #execute(): Promise<void> {
+    const call = this.#runSteps();
     this.#call = call.catch(() => {});
     return call;
   }
 
-  async #takeSteps(): Promise<void> {
+  async #runSteps(): Promise<void> {
     for (let step = this.#core.next(); step !== undefined; step = this.#core.next()) {
       try {
-        const producer = await this.#take(step);
+        const producer = await this.#runStep(step);
         if (producer !== undefined) this.setProducerId(producer);
         this.#core.done(step, producer);
       } catch (error) {
@@ -210,13 +210,13 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
         if (this.#core.isStale && step !== 'initialize') continue;
         const transactionalId = this.#transactionalId;
         this.#cluster.runtime.logger.warn({ transactionalId, step, err: error }, 'A transaction step failed');
-        throw this.#core.refused(step, error);
+        throw this.#core.rejected(step, error);
       }
     }
   }
 
   /** Executes one step. Returns the new producer id and epoch if the coordinator issued them. */
-  async #take(step: TransactionStep): Promise<ProducerIdentity | undefined> {
+  async #runStep(step: TransactionStep): Promise<ProducerIdentity | undefined> {
     if (step === 'initialize') return this.#requests.initialize();
     if (step === 'abort') this.discard(new ClientError('ABORTED', 'the transaction was aborted'));
     if (step === 'flush') await this.flush();

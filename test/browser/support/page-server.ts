@@ -32,7 +32,7 @@ interface PageServerOptions {
 
 /** Serves the built bundles of the client and serializers, and a page that loads them. */
 export async function servePages({ certificate, nodePort }: PageServerOptions = {}): Promise<PageServer> {
-  const answer = ({ url = '/' }: IncomingMessage, response: ServerResponse) => {
+  const respond = ({ url = '/' }: IncomingMessage, response: ServerResponse) => {
     const path = url.split('?', 1)[0] ?? '/';
     if (path === '/' || path === '/strict') {
       if (path === '/strict') response.setHeader('content-security-policy', STRICT);
@@ -47,11 +47,11 @@ export async function servePages({ certificate, nodePort }: PageServerOptions = 
   const server = certificate
     ? createHttpsServer(
         { cert: readFileSync(certificate.certFile), key: readFileSync(certificate.keyFile) },
-        answer,
+        respond,
       )
-    : createServer(answer);
+    : createServer(respond);
   server.on('upgrade', (request, socket, head) => {
-    if (nodePort && /^\/nodes(\?|$)/.test(request.url ?? '')) passOn(request, socket, head, nodePort());
+    if (nodePort && /^\/nodes(\?|$)/.test(request.url ?? '')) forward(request, socket, head, nodePort());
     else socket.destroy();
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
@@ -66,7 +66,7 @@ export async function servePages({ certificate, nodePort }: PageServerOptions = 
 }
 
 /** Forwards a WebSocket upgrade request unchanged, then relays data in both directions. */
-function passOn(request: IncomingMessage, page: Duplex, head: Buffer, port: number): void {
+function forward(request: IncomingMessage, page: Duplex, head: Buffer, port: number): void {
   const node = connect(port, '127.0.0.1');
   const headers = request.rawHeaders.map((text, index) => (index % 2 === 0 ? `${text}: ` : `${text}\r\n`));
   node.write(`GET ${request.url} HTTP/1.1\r\n${headers.join('')}\r\n`);

@@ -265,11 +265,11 @@ export class FakeCluster {
       errorCode: 0,
       responses: topics.map(({ topicId, partitions }) => ({
         topicId,
-        partitions: partitions.map((asked) => {
-          const partition = this.#byId(topicId)?.partitions[asked.partition];
-          const log = this.#led(nodeId, partition, asked.currentLeaderEpoch);
-          const answer = {
-            partitionIndex: asked.partition,
+        partitions: partitions.map((requested) => {
+          const partition = this.#byId(topicId)?.partitions[requested.partition];
+          const log = this.#led(nodeId, partition, requested.currentLeaderEpoch);
+          const base = {
+            partitionIndex: requested.partition,
             errorCode: 0,
             highWatermark: -1,
             lastStableOffset: -1,
@@ -281,21 +281,21 @@ export class FakeCluster {
           };
           const { leader: leaderId = -1, leaderEpoch = -1 } = partition ?? {};
           if (typeof log === 'number')
-            return { ...answer, errorCode: log, currentLeader: { leaderId, leaderEpoch } };
-          if (asked.fetchOffset < log.logStartOffset || asked.fetchOffset > log.endOffset)
+            return { ...base, errorCode: log, currentLeader: { leaderId, leaderEpoch } };
+          if (requested.fetchOffset < log.logStartOffset || requested.fetchOffset > log.endOffset)
             return {
-              ...answer,
+              ...base,
               errorCode: ERROR_CODE.OFFSET_OUT_OF_RANGE,
               logStartOffset: log.logStartOffset,
             };
-          const { leaderEpoch: epoch, endOffset } = log.epochEnd(asked.lastFetchedEpoch ?? -1);
-          const isOther = epoch !== asked.lastFetchedEpoch || endOffset < asked.fetchOffset;
-          if (epoch >= 0 && isOther) return { ...answer, divergingEpoch: { epoch, endOffset } };
-          const bytesMax = Math.min(asked.partitionMaxBytes, bytesLeft);
-          const records = bytesMax > 0 ? log.read(asked.fetchOffset, bytesMax) : [];
+          const { leaderEpoch: epoch, endOffset } = log.epochEnd(requested.lastFetchedEpoch ?? -1);
+          const isOther = epoch !== requested.lastFetchedEpoch || endOffset < requested.fetchOffset;
+          if (epoch >= 0 && isOther) return { ...base, divergingEpoch: { epoch, endOffset } };
+          const bytesMax = Math.min(requested.partitionMaxBytes, bytesLeft);
+          const records = bytesMax > 0 ? log.read(requested.fetchOffset, bytesMax) : [];
           for (const { length } of records) bytesLeft -= length;
           const { endOffset: highWatermark, logStartOffset } = log;
-          return { ...answer, highWatermark, logStartOffset, records };
+          return { ...base, highWatermark, logStartOffset, records };
         }),
       })),
     };

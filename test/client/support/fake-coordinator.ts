@@ -15,12 +15,12 @@ interface Member {
   topics: readonly string[];
   /** The partitions that the member may use until it reports them as released. */
   granted: Set<string>;
-  lastHeardMs: number;
+  lastHeartbeatMs: number;
   /** The assignment last sent to the member. */
-  told: string | undefined;
+  sentAssignment: string | undefined;
 }
 
-const REFUSAL: ConsumerGroupHeartbeatResponse = {
+const ERROR_RESPONSE: ConsumerGroupHeartbeatResponse = {
   throttleTimeMs: 0,
   errorCode: 0,
   errorMessage: null,
@@ -53,7 +53,7 @@ export class FakeCoordinator {
     let member = this.members.get(memberId);
     if (memberEpoch < 0) {
       if (this.members.delete(memberId)) this.#epoch++;
-      return { ...REFUSAL, memberId, memberEpoch };
+      return { ...ERROR_RESPONSE, memberId, memberEpoch };
     }
     if (memberEpoch === 0) {
       member = {
@@ -61,26 +61,26 @@ export class FakeCoordinator {
         epoch: 0,
         topics: subscribedTopicNames ?? [],
         granted: new Set(),
-        lastHeardMs: nowMs,
-        told: '?',
+        lastHeartbeatMs: nowMs,
+        sentAssignment: '?',
       };
       this.members.set(memberId, member);
       this.#epoch++;
     }
-    if (member === undefined) return { ...REFUSAL, errorCode: ERROR_CODE.UNKNOWN_MEMBER_ID };
-    if (memberEpoch > member.epoch) return { ...REFUSAL, errorCode: ERROR_CODE.FENCED_MEMBER_EPOCH };
-    member.lastHeardMs = nowMs;
+    if (member === undefined) return { ...ERROR_RESPONSE, errorCode: ERROR_CODE.UNKNOWN_MEMBER_ID };
+    if (memberEpoch > member.epoch) return { ...ERROR_RESPONSE, errorCode: ERROR_CODE.FENCED_MEMBER_EPOCH };
+    member.lastHeartbeatMs = nowMs;
     if (subscribedTopicNames !== null && subscribedTopicNames.join() !== member.topics.join()) {
       member.topics = subscribedTopicNames;
       this.#epoch++;
     }
     if (topicPartitions !== null) this.#report(member, topicPartitions);
-    return this.#answer(member, subscribedTopicNames !== null);
+    return this.#respond(member, subscribedTopicNames !== null);
   }
 
   expire(nowMs: number): void {
     for (const member of this.members.values()) {
-      if (nowMs - member.lastHeardMs <= this.sessionTimeoutMs) continue;
+      if (nowMs - member.lastHeartbeatMs <= this.sessionTimeoutMs) continue;
       this.members.delete(member.id);
       this.#epoch++;
     }
@@ -112,7 +112,7 @@ export class FakeCoordinator {
     // Release partitions that the member neither reports as owned nor has in its target assignment.
     for (const id of member.granted) if (!reported.has(id) && !target.has(id)) member.granted.delete(id);
     // Resend the assignment until the member reports all granted partitions as owned.
-    if ([...member.granted].some((id) => !reported.has(id))) member.told = undefined;
+    if ([...member.granted].some((id) => !reported.has(id))) member.sentAssignment = undefined;
   }
 
   #target(member: Member): Set<string> {
@@ -128,7 +128,7 @@ export class FakeCoordinator {
     return target;
   }
 
-  #answer(member: Member, full: boolean): ConsumerGroupHeartbeatResponse {
+  #respond(member: Member, full: boolean): ConsumerGroupHeartbeatResponse {
     const target = this.#target(member);
     const mustGiveUp = [...member.granted].some((id) => !target.has(id));
     if (!mustGiveUp) {
@@ -140,10 +140,10 @@ export class FakeCoordinator {
     }
     const assigned = [...member.granted].filter((id) => target.has(id)).sort();
     const text = assigned.join();
-    const changed = text !== member.told || full;
-    member.told = text;
+    const changed = text !== member.sentAssignment || full;
+    member.sentAssignment = text;
     return {
-      ...REFUSAL,
+      ...ERROR_RESPONSE,
       memberId: member.id,
       memberEpoch: member.epoch,
       heartbeatIntervalMs: this.heartbeatIntervalMs,

@@ -13,10 +13,10 @@ import type { FakeCluster } from './fake-cluster.ts';
  * - `lose-reply`: the request is executed, then the connection breaks.
  * - `late`: the connection breaks, but the request is executed later.
  * - `hang`: the request is neither executed nor responded to.
- * - `refuse`: the request is rejected with `error`.
+ * - `reject`: the request is rejected with `error`.
  */
 export interface Fault {
-  readonly kind: 'ok' | 'lose-request' | 'lose-reply' | 'late' | 'hang' | 'refuse';
+  readonly kind: 'ok' | 'lose-request' | 'lose-reply' | 'late' | 'hang' | 'reject';
   readonly delayMs?: number;
   readonly error?: ErrorName;
 }
@@ -67,11 +67,11 @@ export class FakeLink implements NodeLink {
         }
         if (!this.#pending.has(fail)) return;
         if (fault.kind === 'lose-request') return this.breakAll();
-        const answer =
-          fault.kind === 'refuse' && fault.error !== undefined
+        const result =
+          fault.kind === 'reject' && fault.error !== undefined
             ? Promise.resolve(rejectionOf(api.name, request, ERROR_CODE[fault.error]))
             : this.#carryOut(api.name, request);
-        answer.then((response) => {
+        result.then((response) => {
           world.schedule(
             1 + (fault.delayMs ?? Math.floor(world.random.float() * 4)),
             `answer ${api.name}`,

@@ -60,15 +60,15 @@ export class FakeLog {
     const bytes = original.slice();
     const header = verifyBatch(bytes);
     const { producerId, producerEpoch, baseSequence, recordCount } = header;
-    const refuse = (errorCode: number) => ({ errorCode, baseOffset: -1 });
-    if (bytes.length > this.batchBytesMax) return refuse(ERROR_CODE.MESSAGE_TOO_LARGE);
+    const reject = (errorCode: number) => ({ errorCode, baseOffset: -1 });
+    if (bytes.length > this.batchBytesMax) return reject(ERROR_CODE.MESSAGE_TOO_LARGE);
     if (producerId >= 0) {
       const known = this.producers.get(producerId);
-      if (known === undefined && baseSequence !== 0) return refuse(ERROR_CODE[this.unknownProducer]);
+      if (known === undefined && baseSequence !== 0) return reject(ERROR_CODE[this.unknownProducer]);
       if (known !== undefined && producerEpoch < known.epoch)
-        return refuse(ERROR_CODE.INVALID_PRODUCER_EPOCH);
+        return reject(ERROR_CODE.INVALID_PRODUCER_EPOCH);
       if (known !== undefined && producerEpoch > known.epoch && baseSequence !== 0)
-        return refuse(ERROR_CODE.OUT_OF_ORDER_SEQUENCE_NUMBER);
+        return reject(ERROR_CODE.OUT_OF_ORDER_SEQUENCE_NUMBER);
       if (known !== undefined && producerEpoch === known.epoch) {
         const duplicate = known.recent.find(
           (b) => b.baseSequence === baseSequence && b.count === recordCount,
@@ -76,7 +76,7 @@ export class FakeLog {
         if (duplicate !== undefined) return { errorCode: 0, baseOffset: duplicate.baseOffset };
         const last = known.recent.at(-1);
         const expected = last === undefined ? 0 : (last.baseSequence + last.count) % SEQUENCES;
-        if (baseSequence !== expected) return refuse(ERROR_CODE.OUT_OF_ORDER_SEQUENCE_NUMBER);
+        if (baseSequence !== expected) return reject(ERROR_CODE.OUT_OF_ORDER_SEQUENCE_NUMBER);
       }
       const producer = known?.epoch === producerEpoch ? known : { epoch: producerEpoch, recent: [] };
       producer.recent.push({ baseSequence, count: recordCount, baseOffset: this.endOffset });

@@ -11,33 +11,33 @@ import {
 import { backoffMs } from '../cluster/backoff.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { Alarm } from '../waiting.ts';
-import type { GroupMember } from './group-member.ts';
-import type { ConsumerWatch } from './stats.ts';
+import type { MemberStateMachine } from './member-state-machine.ts';
+import type { ConsumerTelemetry } from './stats.ts';
 
-export class GroupSession {
+export class HeartbeatSender {
   readonly #cluster: Cluster;
   readonly #groupId: string;
-  readonly #member: GroupMember;
-  readonly #watch: ConsumerWatch;
+  readonly #member: MemberStateMachine;
+  readonly #telemetry: ConsumerTelemetry;
   /** Returns the time of the application's last poll. */
   readonly #polledAtMs: () => number;
   /** Called when a reconciliation step may be pending. */
   readonly #onChange: () => void;
   readonly #alarm: Alarm;
   #failures = 0;
-  #underWay: Promise<void> = Promise.resolve();
+  #inFlight: Promise<void> = Promise.resolve();
   #closed = false;
 
   constructor(
     cluster: Cluster,
     groupId: string,
-    member: GroupMember,
-    watch: ConsumerWatch,
+    member: MemberStateMachine,
+    telemetry: ConsumerTelemetry,
     polledAtMs: () => number,
     onChange: () => void,
   ) {
     this.#polledAtMs = polledAtMs;
-    this.#watch = watch;
+    this.#telemetry = telemetry;
     this.#cluster = cluster;
     this.#groupId = groupId;
     this.#member = member;
@@ -52,7 +52,7 @@ export class GroupSession {
     const nowMs = realTime.clock.monotonicMs();
     if (this.#member.expire(nowMs)) this.#onChange();
     const request = this.#member.heartbeat(nowMs, this.#polledAtMs());
-    if (request !== undefined) this.#underWay = this.#send(request);
+    if (request !== undefined) this.#inFlight = this.#send(request);
     if (request !== undefined && request.memberEpoch < 0)
       logger.warn({ group: this.#groupId }, 'Leaving the group: no poll within maxPollIntervalMs');
     this.#alarm.set(Math.min(this.#member.nextHeartbeatMs, this.#member.lostAtMs));
@@ -68,7 +68,7 @@ export class GroupSession {
     const request = this.#member.leave();
     if (request === undefined) return;
     // Wait for an in-flight join, which could otherwise arrive after the leave request.
-    await this.#underWay;
+    await this.#inFlight;
     const { logger } = this.#cluster.runtime;
     await this.#cluster
       .retry(deadlineMs, async () => {
@@ -93,8 +93,8 @@ export class GroupSession {
     } catch (error) {
       logger.info({ group: this.#groupId, err: error }, 'A heartbeat failed and will be retried');
       this.#member.onFailure(error, clock.monotonicMs(), retryAtMs());
-      this.#watch.stats.retries++;
-      this.#cluster.noteRetry('heartbeat', error, this.#failures, {}, this.#watch.events);
+      this.#telemetry.stats.retries++;
+      this.#cluster.noteRetry('heartbeat', error, this.#failures, {}, this.#telemetry.events);
     }
     if (this.#closed) return;
     this.pump();
@@ -108,7 +108,7 @@ export class GroupSession {
       ConsumerGroupHeartbeat,
       request,
       ({ errorCode }) => errorCode,
-      Math.min(limits.requestTimeoutMs, this.#member.answerTimeoutMs),
+      Math.min(limits.requestTimeoutMs, this.#member.heartbeatTimeoutMs),
     );
   }
 }

@@ -6,15 +6,17 @@ import type {
   Connection,
   ConnectionHandlers,
   Disk,
+  DiskFile,
+  DiskSpace,
   Listener,
   Logger,
   Meter,
+  OpenOptions,
   Platform,
 } from '../platform/ports.ts';
 import { nodeClock } from '../platform/time/clock.ts';
 import type { NodeConfig } from '../server/config.ts';
 import { createNetworks } from '../server/networks.ts';
-import { LifeDisk } from './life-disk.ts';
 import { type HeldPort, NodeSockets } from './node-sockets.ts';
 import { TrackedTimers } from './tracked-timers.ts';
 
@@ -25,7 +27,7 @@ class NodeCrash extends Error {
 
 const IGNORED: ConnectionHandlers = { onMessage: () => {}, onClose: () => {} };
 
-export interface LifeOptions {
+export interface VirtualProcessOptions {
   readonly config: NodeConfig;
   readonly disk: Disk;
   readonly logger: Logger;
@@ -38,29 +40,29 @@ export interface LifeOptions {
  * Emulates an operating system process for one run of a node. All timer, socket and disk callbacks pass
  * through it, so the node can be paused transparently or killed at any point without leaking resources.
  */
-export class Life {
+export class VirtualProcess {
   readonly platform: Platform;
   readonly #logger: Logger;
   readonly #onCrash: (error: Error) => void;
-  readonly #disk: LifeDisk;
+  readonly #disk: ProcessDisk;
   readonly #sockets = new NodeSockets();
   readonly #timers = new TrackedTimers((fn) => this.#enter(fn));
   readonly #listeners = new Set<Promise<Listener>>();
-  #state: 'running' | 'paused' | 'over' = 'running';
+  #state: 'running' | 'paused' | 'exited' = 'running';
   /** The callbacks that came due while the node was paused, in order. */
   #missed: (() => void)[] = [];
   #takingPorts: Promise<void> = Promise.resolve();
   #ending: Promise<void> | undefined;
-  #announceOver: () => void = () => {};
+  #resolveExited: () => void = () => {};
   /** Resolves when the node has stopped, crashed or been killed. */
-  readonly over = new Promise<void>((resolve) => {
-    this.#announceOver = resolve;
+  readonly exited = new Promise<void>((resolve) => {
+    this.#resolveExited = resolve;
   });
 
-  constructor({ config, disk, logger, meter, onCrash }: LifeOptions) {
+  constructor({ config, disk, logger, meter, onCrash }: VirtualProcessOptions) {
     this.#logger = logger;
     this.#onCrash = onCrash;
-    this.#disk = new LifeDisk(disk, (fn) => this.#enter(fn));
+    this.#disk = new ProcessDisk(disk, (fn) => this.#enter(fn));
     this.platform = this.#createPlatform(config, meter);
   }
 
@@ -94,11 +96,11 @@ export class Life {
   }
 
   async #end(): Promise<void> {
-    this.#state = 'over';
+    this.#state = 'exited';
     this.#missed = [];
     this.#timers.end();
     this.#sockets.destroy();
-    this.#announceOver();
+    this.#resolveExited();
     await this.#takingPorts.catch(() => {});
     const listeners = await Promise.allSettled(this.#listeners);
     await Promise.all(listeners.map((each) => each.status === 'fulfilled' && each.value.close()));
@@ -110,7 +112,7 @@ export class Life {
    * exited.
    */
   #enter(fn: () => void): void {
-    if (this.#state === 'over') return;
+    if (this.#state === 'exited') return;
     if (this.#state === 'paused') {
       this.#missed.push(fn);
       return;
@@ -150,7 +152,7 @@ export class Life {
   #accepting(acceptor: Acceptor): Acceptor {
     return {
       listen: (options) => {
-        if (this.#state === 'over') return new Promise(() => {});
+        if (this.#state === 'exited') return new Promise(() => {});
         const listener = acceptor.listen({
           ...options,
           onConnection: (connection) => this.#accept(connection, options.onConnection),
@@ -165,7 +167,7 @@ export class Life {
     connection: Connection,
     onConnection: (connection: Connection) => ConnectionHandlers,
   ): ConnectionHandlers {
-    return this.#state === 'over' ? IGNORED : this.#entering(onConnection(connection));
+    return this.#state === 'exited' ? IGNORED : this.#entering(onConnection(connection));
   }
 
   #entering(handlers: ConnectionHandlers): ConnectionHandlers {
@@ -179,11 +181,112 @@ export class Life {
   }
 
   #crash(error: Error): never {
-    if (this.#state !== 'over') {
+    if (this.#state !== 'exited') {
       this.#logger.error({ err: error }, 'The node is exiting after a fatal error');
       this.#onCrash(asError(error));
       void this.end();
     }
     throw new NodeCrash(`the node crashed: ${error.message}`, { cause: error });
+  }
+}
+
+/**
+ * The disk of one `VirtualProcess`. When the node is killed, in-flight operations complete, as they would in
+ * the kernel, but the node never sees their results. All its files are then closed.
+ */
+class ProcessDisk implements Disk {
+  readonly #disk: Disk;
+  readonly #enter: (fn: () => void) => void;
+  readonly #open = new Set<DiskFile>();
+  readonly #inFlight = new Set<Promise<unknown>>();
+  #isClosed = false;
+
+  /** `enter` runs a completion callback, deferring it while the node is paused. */
+  constructor(disk: Disk, enter: (fn: () => void) => void) {
+    this.#disk = disk;
+    this.#enter = enter;
+  }
+
+  /** Stops accepting operations. Resolves once in-flight operations have completed and all files are closed. */
+  async end(): Promise<void> {
+    this.#isClosed = true;
+    await Promise.allSettled(this.#inFlight);
+    await Promise.all([...this.#open].map((file) => file.close()));
+    this.#open.clear();
+  }
+
+  open(path: string, options?: OpenOptions): Promise<DiskFile> {
+    return this.#run(async () => {
+      const file = await this.#disk.open(path, options);
+      this.#open.add(file);
+      return this.#wrap(file);
+    });
+  }
+
+  mkdir(path: string): Promise<void> {
+    return this.#run(() => this.#disk.mkdir(path));
+  }
+
+  readDir(path: string): Promise<string[]> {
+    return this.#run(() => this.#disk.readDir(path));
+  }
+
+  exists(path: string): Promise<boolean> {
+    return this.#run(() => this.#disk.exists(path));
+  }
+
+  rename(from: string, to: string): Promise<void> {
+    return this.#run(() => this.#disk.rename(from, to));
+  }
+
+  remove(path: string): Promise<void> {
+    return this.#run(() => this.#disk.remove(path));
+  }
+
+  syncDir(path: string): Promise<void> {
+    return this.#run(() => this.#disk.syncDir(path));
+  }
+
+  space(path: string): Promise<DiskSpace> {
+    return this.#run(() => this.#disk.space(path));
+  }
+
+  bootId(): Promise<string> {
+    return this.#run(() => this.#disk.bootId());
+  }
+
+  #wrap(file: DiskFile): DiskFile {
+    return {
+      read: (position, length, into) => this.#run(() => file.read(position, length, into)),
+      write: (position, parts) => this.#run(() => file.write(position, parts)),
+      writeDurably: (position, parts, way) => this.#run(() => file.writeDurably(position, parts, way)),
+      sync: () => this.#run(() => file.sync()),
+      truncate: (length) => this.#run(() => file.truncate(length)),
+      size: () => this.#run(() => file.size()),
+      close: () =>
+        this.#run(() => {
+          this.#open.delete(file);
+          return file.close();
+        }),
+    };
+  }
+
+  #run<T>(operation: () => Promise<T>): Promise<T> {
+    // The node has been killed, so the promise never settles.
+    if (this.#isClosed) return new Promise(() => {});
+    const done = operation();
+    this.#inFlight.add(done);
+    return new Promise<T>((resolve, reject) => {
+      done.then(
+        (result) => {
+          this.#inFlight.delete(done);
+          this.#enter(() => resolve(result));
+        },
+        (error) => {
+          this.#inFlight.delete(done);
+          this.#enter(() => reject(error));
+        },
+      );
+    });
   }
 }

@@ -8,23 +8,23 @@ import type { Cluster } from '../cluster/cluster.ts';
 import { ClientError } from '../errors.ts';
 import type { ConsumerCommits } from './commits.ts';
 import type { FetchPositions } from './fetch-positions.ts';
-import { GroupMember, type Subscription } from './group-member.ts';
-import { GroupSession } from './group-session.ts';
+import { HeartbeatSender } from './heartbeat-sender.ts';
+import { MemberStateMachine, type Subscription } from './member-state-machine.ts';
 import { NewPartitions } from './new-partitions.ts';
 import type { CommitIdentity } from './offset-committer.ts';
 import type { ConsumerSettings, GroupMetadata, RebalanceListener, TopicPartition } from './options.ts';
 import { Rebalancer } from './rebalancer.ts';
-import type { ConsumerWatch } from './stats.ts';
+import type { ConsumerTelemetry } from './stats.ts';
 
 const MEMBER_ID_BYTES = 16;
 
-export class GroupMembership {
-  readonly member: GroupMember;
+export class GroupSubscription {
+  readonly member: MemberStateMachine;
   readonly #cluster: Cluster;
   readonly #groupId: string;
   readonly #instanceId: string | null;
   readonly #maxPollIntervalMs: number;
-  readonly #session: GroupSession;
+  readonly #heartbeats: HeartbeatSender;
   readonly #rebalancer: Rebalancer;
   readonly #newPartitions: NewPartitions;
   readonly #startsAtLatest: boolean;
@@ -32,7 +32,7 @@ export class GroupMembership {
   constructor(
     cluster: Cluster,
     positions: FetchPositions,
-    watch: ConsumerWatch,
+    telemetry: ConsumerTelemetry,
     settings: ConsumerSettings & { readonly group: string },
     commits: ConsumerCommits,
     polledAtMs: () => number,
@@ -43,7 +43,7 @@ export class GroupMembership {
     this.#groupId = group;
     this.#instanceId = groupInstanceId;
     this.#maxPollIntervalMs = limits.maxPollIntervalMs;
-    this.member = new GroupMember({
+    this.member = new MemberStateMachine({
       groupId: group,
       memberId: uuidFrom(cluster.runtime.random.bytes(MEMBER_ID_BYTES)),
       instanceId: groupInstanceId,
@@ -54,7 +54,7 @@ export class GroupMembership {
       serverAssignor: assignor,
     });
     this.#newPartitions = new NewPartitions(cluster);
-    this.#startsAtLatest = from === 'latest' || (from === 'committed' && reset.place === 'latest');
+    this.#startsAtLatest = from === 'latest' || (from === 'committed' && reset.strategy === 'latest');
     this.#rebalancer = new Rebalancer(
       cluster,
       positions,
@@ -62,10 +62,10 @@ export class GroupMembership {
       from,
       commits,
       group,
-      watch,
+      telemetry,
       this.#newPartitions,
     );
-    this.#session = new GroupSession(cluster, group, this.member, watch, polledAtMs, onChange);
+    this.#heartbeats = new HeartbeatSender(cluster, group, this.member, telemetry, polledAtMs, onChange);
   }
 
   /** The identity with which this consumer commits; undefined while it is in no group. */
@@ -84,7 +84,7 @@ export class GroupMembership {
     this.#rebalancer.listener = listener;
     if (this.#startsAtLatest) void this.#newPartitions.subscribe(subscription);
     this.member.subscribe(subscription, this.#cluster.runtime.realTime.clock.monotonicMs());
-    this.#session.pump();
+    this.#heartbeats.pump();
   }
 
   /**
@@ -92,9 +92,9 @@ export class GroupMembership {
    */
   async reconcile(): Promise<void> {
     const wasStalled = this.member.wake(this.#cluster.runtime.realTime.clock.monotonicMs());
-    await this.#rebalancer.reconcile(() => this.#session.pump());
+    await this.#rebalancer.reconcile(() => this.#heartbeats.pump());
     if (!wasStalled) return;
-    this.#session.pump();
+    this.#heartbeats.pump();
     const message = `the consumer left its group because it did not poll within ${this.#maxPollIntervalMs} ms`;
     throw new ClientError('MAX_POLL_INTERVAL_EXCEEDED', message, { retriable: true });
   }
@@ -102,7 +102,7 @@ export class GroupMembership {
   onClusterReset(): void {
     this.#rebalancer.onClusterReset();
     this.member.onClusterReset(this.#cluster.runtime.realTime.clock.monotonicMs());
-    this.#session.pump();
+    this.#heartbeats.pump();
   }
 
   /** Calls the rebalance listener's `onRevoked` before the consumer leaves the group. */
@@ -113,6 +113,6 @@ export class GroupMembership {
   /** Sends the leave request to the coordinator. */
   leave(deadlineMs: number): Promise<void> {
     this.#newPartitions.unsubscribe();
-    return this.#session.leave(deadlineMs);
+    return this.#heartbeats.leave(deadlineMs);
   }
 }

@@ -53,8 +53,8 @@ describe('a topic that does not exist', () => {
     const startedMs = fake.nowMs;
     await fake.world.settle(producer.close());
     expect(fake.nowMs - startedMs).toBeLessThan(10);
-    const refusal = { code: 'CLOSED', cause: { code: 'UNKNOWN_TOPIC_OR_PARTITION' } };
-    expect(await Promise.all(sent)).toMatchObject([refusal, refusal, refusal]);
+    const rejection = { code: 'CLOSED', cause: { code: 'UNKNOWN_TOPIC_OR_PARTITION' } };
+    expect(await Promise.all(sent)).toMatchObject([rejection, rejection, rejection]);
   });
 
   test('fails records within a second of close if no metadata has arrived, while other topics are written', async () => {
@@ -74,12 +74,12 @@ describe('a topic that does not exist', () => {
 });
 
 describe('a record that is not acknowledged for some seconds', () => {
-  const refused =
+  const rejected =
     (error: NonNullable<Fault['error']>) =>
     (api: string): Fault =>
-      api === 'Produce' ? { kind: 'refuse', error } : { kind: 'ok' };
+      api === 'Produce' ? { kind: 'reject', error } : { kind: 'ok' };
   const cases: readonly [what: string, fault: (api: string) => Fault, code: string, says: RegExp][] = [
-    ['a refusal', refused('NOT_ENOUGH_REPLICAS'), 'NOT_ENOUGH_REPLICAS', /min\.insync\.replicas/],
+    ['a refusal', rejected('NOT_ENOUGH_REPLICAS'), 'NOT_ENOUGH_REPLICAS', /min\.insync\.replicas/],
     ['silence', (api) => ({ kind: api === 'Produce' ? 'hang' : 'ok' }), 'REQUEST_TIMED_OUT', /node 1/],
     [
       'no producer id',
@@ -103,7 +103,7 @@ describe('a record that is not acknowledged for some seconds', () => {
   });
 
   test('is reported even if the process was paused in the meantime', async () => {
-    const { fake, cluster, producer, waits } = setUp({}, refused('NOT_ENOUGH_REPLICAS'));
+    const { fake, cluster, producer, waits } = setUp({}, rejected('NOT_ENOUGH_REPLICAS'));
     const sent = outcome(producer.send({ topic: 't', value: 'v' }));
     await fake.world.run(fake.nowMs + 500);
     const { clock } = cluster.runtime;
@@ -138,7 +138,7 @@ describe('a record that is not acknowledged for some seconds', () => {
   test('has its broker error included in the error for a full buffer', async () => {
     const { fake, producer } = setUp(
       { bufferBytesMax: 100, maxBlockMs: 4_000 },
-      refused('KAFKA_STORAGE_ERROR'),
+      rejected('KAFKA_STORAGE_ERROR'),
     );
     void outcome(producer.send({ topic: 't', value: new Uint8Array(100) }));
     expect(await fake.world.settle(outcome(producer.send({ topic: 't', value: 'v' })))).toMatchObject({

@@ -10,33 +10,33 @@ import type { LeaderView } from './sender-types.ts';
 
 type Wait = ClientEvents['waiting'];
 
-const LOOK_INTERVAL_MS = 1_000;
+const CHECK_INTERVAL_MS = 1_000;
 /**
  * A delay is first reported after `REPORT_AFTER_MS`, and again each time it grows by `REPORT_BACKOFF_FACTOR`.
  */
-const PATIENCE_MS = 3_000;
-export const PATIENCE_GROWTH = 4;
+const REPORT_AFTER_MS = 3_000;
+export const REPORT_BACKOFF_FACTOR = 4;
 
 /** Returns an error that explains why a batch is not yet acknowledged, or undefined if no cause is known. */
-export function rejectionOf(batch: ProducerBatch, leaders: LeaderView, nowMs: number): Error | undefined {
+export function delayCauseOf(batch: ProducerBatch, leaders: LeaderView, nowMs: number): Error | undefined {
   const { topic, partition, state, sentTo, sentAtMs, lastError } = batch;
   if (leaders.leaderOf(topic, partition) === undefined) return leaders.whyNone(topic, partition);
   const silentMs = Math.round(nowMs - sentAtMs);
-  if (state !== 'sent' || silentMs < PATIENCE_MS) return lastError;
+  if (state !== 'sent' || silentMs < REPORT_AFTER_MS) return lastError;
   const message = `node ${sentTo} has not responded for ${silentMs} ms; it may be waiting for in-sync replicas`;
   return new KafkaError('REQUEST_TIMED_OUT', message);
 }
 
 /** Returns the partitions whose oldest batch has waited long enough for a report. */
-function longWaits(queues: Iterable<PartitionQueue>, leaders: LeaderView, nowMs: number): Wait[] {
+function delaysToReport(queues: Iterable<PartitionQueue>, leaders: LeaderView, nowMs: number): Wait[] {
   const waits: Wait[] = [];
   for (const queue of queues) {
     const { oldest, topic, partition } = queue;
     const waitedMs = oldest === undefined ? 0 : Math.round(nowMs - oldest.createdAtMs);
-    if (waitedMs < PATIENCE_MS || queue.patienceMs === 0) queue.patienceMs = PATIENCE_MS;
-    const error = oldest && waitedMs >= queue.patienceMs && rejectionOf(oldest, leaders, nowMs);
+    if (waitedMs < REPORT_AFTER_MS || queue.reportAfterMs === 0) queue.reportAfterMs = REPORT_AFTER_MS;
+    const error = oldest && waitedMs >= queue.reportAfterMs && delayCauseOf(oldest, leaders, nowMs);
     if (!error) continue;
-    while (queue.patienceMs <= waitedMs) queue.patienceMs *= PATIENCE_GROWTH;
+    while (queue.reportAfterMs <= waitedMs) queue.reportAfterMs *= REPORT_BACKOFF_FACTOR;
     const records = [...queue.inFlight, ...queue.waiting].reduce((sum, { count }) => sum + count, 0);
     waits.push({ topic, partition, records, waitedMs, error });
   }
@@ -44,7 +44,7 @@ function longWaits(queues: Iterable<PartitionQueue>, leaders: LeaderView, nowMs:
 }
 
 /** Checks for delayed batches every second while any batch is unacknowledged. */
-export class LongWaits {
+export class DelayReporter {
   readonly #runtime: ClientRuntime;
   readonly #events: Emitter<ClientEvents>;
   readonly #queues: ReadonlySet<PartitionQueue>;
@@ -62,14 +62,14 @@ export class LongWaits {
     this.#events = events;
     this.#queues = queues;
     this.#leaders = leaders;
-    this.#alarm = new Alarm(runtime, () => this.#look());
+    this.#alarm = new Alarm(runtime, () => this.#check());
   }
 
   /** Schedules the next check unless one is already scheduled. Call it after sending. */
   watch(): void {
     if (this.#isWatching || this.#queues.size === 0) return;
     this.#isWatching = true;
-    this.#alarm.set(this.#runtime.clock.monotonicMs() + LOOK_INTERVAL_MS);
+    this.#alarm.set(this.#runtime.clock.monotonicMs() + CHECK_INTERVAL_MS);
   }
 
   close(): void {
@@ -77,19 +77,19 @@ export class LongWaits {
   }
 
   /** The reason why pending batches are not being acknowledged, if known. */
-  get refusal(): Error | undefined {
+  get delayCause(): Error | undefined {
     const nowMs = this.#runtime.clock.monotonicMs();
     for (const { oldest } of this.#queues) {
-      const refusal = oldest && rejectionOf(oldest, this.#leaders, nowMs);
-      if (refusal !== undefined) return refusal;
+      const delayCause = oldest && delayCauseOf(oldest, this.#leaders, nowMs);
+      if (delayCause !== undefined) return delayCause;
     }
     return undefined;
   }
 
   /** Emits a `waiting` event for each delayed partition, and logs a single warning for all of them. */
-  tell(waits: readonly Wait[]): void {
+  report(waits: readonly Wait[]): void {
     const { logger, warnings } = this.#runtime;
-    const heard = waits.map((wait) => this.#events.emit('waiting', wait));
+    const hadListeners = waits.map((wait) => this.#events.emit('waiting', wait));
     const [first] = waits;
     if (first === undefined) return;
     const { error, ...wait } = first;
@@ -100,12 +100,12 @@ export class LongWaits {
       error: error.message,
       ...(advice && { advice }),
     };
-    (heard.includes(true) ? logger : warnings).warn(fields, 'Records are waiting to be written');
+    (hadListeners.includes(true) ? logger : warnings).warn(fields, 'Records are waiting to be written');
   }
 
-  #look(): void {
+  #check(): void {
     this.#isWatching = false;
-    this.tell(longWaits(this.#queues, this.#leaders, this.#runtime.clock.monotonicMs()));
+    this.report(delaysToReport(this.#queues, this.#leaders, this.#runtime.clock.monotonicMs()));
     this.watch();
   }
 }

@@ -12,7 +12,7 @@ const setUp = () => {
   const fake = new FakeCluster(11);
   const topic = fake.addTopic('t', 2);
   const cluster = fake.connect();
-  const told: { readonly name: string; readonly event: object }[] = [];
+  const reported: { readonly name: string; readonly event: object }[] = [];
   const names: (keyof ClientEvents)[] = [
     'connected',
     'leaderMoved',
@@ -23,8 +23,14 @@ const setUp = () => {
     'assigned',
     'revoked',
   ];
-  for (const name of names) cluster.events.on(name, (event) => told.push({ name, event }));
-  return { fake, topic, cluster, told, named: (name: string) => told.filter((each) => each.name === name) };
+  for (const name of names) cluster.events.on(name, (event) => reported.push({ name, event }));
+  return {
+    fake,
+    topic,
+    cluster,
+    reported,
+    named: (name: string) => reported.filter((each) => each.name === name),
+  };
 };
 
 describe('events', () => {

@@ -8,7 +8,7 @@ import { append, P0, setUp } from './support/consuming.ts';
 import { FakeLog } from './support/fake-log.ts';
 
 /** A consumer that has read two records of the old topic and committed one, and the new topic with one record. */
-async function madeAgain(mode: 'assign' | 'subscribe', options: Omit<ConsumerOptions, 'key' | 'value'>) {
+async function recreated(mode: 'assign' | 'subscribe', options: Omit<ConsumerOptions, 'key' | 'value'>) {
   const all = setUp({ from: 'latest', autoCommitIntervalMs: 100, ...options }, 2);
   const { fake, log, consumer, run, poll } = all;
   if (mode === 'subscribe') consumer.subscribe('t');
@@ -28,7 +28,7 @@ describe.each([
 ] as const)('%s', (_, mode, options) => {
   // Even `latest` reads the whole new topic, because all its records were written after the consumer started.
   test.each(['earliest', 'latest'] as const)('%s: the new topic is read from its start', async (reset) => {
-    const { again, consumer, run, poll } = await madeAgain(mode, { ...options, autoOffsetReset: reset });
+    const { again, consumer, run, poll } = await recreated(mode, { ...options, autoOffsetReset: reset });
     expect(await poll(5000)).toEqual(['c']);
     append(again.partitions[0], 'd');
     expect(await poll(5000)).toEqual(['d']);
@@ -36,7 +36,7 @@ describe.each([
   });
 
   test('none: poll fails until the application seeks', async () => {
-    const { consumer, run, poll } = await madeAgain(mode, { ...options, autoOffsetReset: 'none' });
+    const { consumer, run, poll } = await recreated(mode, { ...options, autoOffsetReset: 'none' });
     await expect(run(consumer.poll(5000))).rejects.toMatchObject({ code: 'NO_OFFSET', topic: 't' });
     consumer.seekToBeginning([P0]);
     expect(await poll()).toEqual(['c']);
@@ -45,7 +45,7 @@ describe.each([
 
   test('offsets from the old topic are never committed for the new one', async () => {
     if (!('group' in options)) return;
-    const { fake, cluster, consumer, run, poll, isCommitted } = await madeAgain(mode, options);
+    const { fake, cluster, consumer, run, poll, isCommitted } = await recreated(mode, options);
     // The client learns of the new topic while the application is still processing records from the old one.
     await fake.world.run(fake.nowMs + 900);
     const beganMs = fake.nowMs;
@@ -63,7 +63,7 @@ describe.each([
 });
 
 test('a partition missing from the new topic does not block the others, and is read once it exists', async () => {
-  const { again, consumer, run, poll } = await madeAgain('assign', { group: 'g' });
+  const { again, consumer, run, poll } = await recreated('assign', { group: 'g' });
   expect(await poll(5000)).toEqual(['c']);
   await run(consumer.commitSync());
   const added = new FakeLog(2);

@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest';
-import { GroupMember } from '../../src/client/consumer/group-member.ts';
+import { MemberStateMachine } from '../../src/client/consumer/member-state-machine.ts';
 import { KafkaError } from '../../src/protocol/errors.ts';
 
 const TOPIC = 'AAAAAAAAAAAAAAAAAAAAAQ';
 const SESSION_TIMEOUT_MS = 6_000;
 const DISCONNECT_GRACE_MS = 1_500;
 
-function answer(partitions: number[] | null, memberEpoch = 1) {
+function responseWith(partitions: number[] | null, memberEpoch = 1) {
   return {
     throttleTimeMs: 0,
     errorCode: 0,
@@ -32,22 +32,22 @@ const OPTIONS = {
 };
 
 /** Returns a member that owns partition 0 and sent its last successful heartbeat at 1,000 ms. */
-function owner(): GroupMember {
-  const member = new GroupMember(OPTIONS);
+function owner(): MemberStateMachine {
+  const member = new MemberStateMachine(OPTIONS);
   member.subscribe({ names: ['t'] }, 0);
   member.heartbeat(0);
-  member.onResponse(answer([0]), 1);
+  member.onResponse(responseWith([0]), 1);
   const step = member.begin();
   if (step) member.completed(step, 2);
   member.heartbeat(1_000);
-  member.onResponse(answer(null), 1_010);
+  member.onResponse(responseWith(null), 1_010);
   return member;
 }
 
 test('without heartbeat responses, a member loses its partitions after the session timeout and rejoins', () => {
   const member = owner();
   expect(member.heartbeat(1_600)).toBeDefined();
-  expect(member.answerTimeoutMs).toBe(SESSION_TIMEOUT_MS / 3);
+  expect(member.heartbeatTimeoutMs).toBe(SESSION_TIMEOUT_MS / 3);
   expect(member.ownsUntilMs).toBe(1_000 + SESSION_TIMEOUT_MS / 2);
   expect(member.expire(6_999)).toBe(false);
   expect(member.expire(7_000)).toBe(true);
@@ -55,9 +55,9 @@ test('without heartbeat responses, a member loses its partitions after the sessi
   expect(step).toMatchObject({ kind: 'lost', partitions: [{ partition: 0 }] });
   if (step) member.completed(step, 7_001);
   // A late response to a heartbeat of the previous membership is ignored.
-  member.onResponse(answer([0]), 7_002);
+  member.onResponse(responseWith([0]), 7_002);
   expect(member.begin()).toBeUndefined();
-  expect(member.answerTimeoutMs).toBe(Number.POSITIVE_INFINITY);
+  expect(member.heartbeatTimeoutMs).toBe(Number.POSITIVE_INFINITY);
   expect(member.heartbeat(7_002)).toMatchObject({ memberEpoch: 0, topicPartitions: [] });
 });
 
@@ -71,7 +71,7 @@ test.each(['NETWORK_EXCEPTION', 'BROKER_NOT_AVAILABLE'] as const)(
     expect(member.ownsUntilMs).toBe(1_000 + DISCONNECT_GRACE_MS);
     expect(member.expire(3_000)).toBe(false);
     member.heartbeat(3_000);
-    member.onResponse(answer(null), 3_010);
+    member.onResponse(responseWith(null), 3_010);
     expect(member.ownsUntilMs).toBe(3_000 + SESSION_TIMEOUT_MS / 2);
     expect(member.begin()).toBeUndefined();
   },
@@ -80,18 +80,18 @@ test.each(['NETWORK_EXCEPTION', 'BROKER_NOT_AVAILABLE'] as const)(
 test('a partition omitted from the owned list is added only after it is assigned again', () => {
   const member = owner();
   member.heartbeat(1_600);
-  member.onResponse(answer([0, 1]), 1_610);
+  member.onResponse(responseWith([0, 1]), 1_610);
   expect(member.heartbeat(2_200)?.topicPartitions).toEqual([{ topicId: TOPIC, partitions: [0] }]);
   // The coordinator may have assigned partition 1 to another member by now.
   expect(member.begin()).toBeUndefined();
-  member.onResponse(answer([0, 1]), 2_210);
+  member.onResponse(responseWith([0, 1]), 2_210);
   expect(member.begin()).toMatchObject({ kind: 'assign', partitions: [{ partition: 1 }] });
 });
 
 test('partitions that are being added are reported as owned', () => {
   const member = owner();
   member.heartbeat(1_600);
-  member.onResponse(answer([0, 1]), 1_610);
+  member.onResponse(responseWith([0, 1]), 1_610);
   expect(member.begin()).toMatchObject({ kind: 'assign', partitions: [{ partition: 1 }] });
   member.heartbeat(1_700);
   member.onFailure(new KafkaError('REQUEST_TIMED_OUT'), 1_800, 1_800);
@@ -113,7 +113,7 @@ test('after a fatal error, a member loses its partitions before it rejoins', () 
 });
 
 test('a join with an instance id that is in use is retried until its holder is known to be alive', () => {
-  const member = new GroupMember({ ...OPTIONS, instanceId: 'one' });
+  const member = new MemberStateMachine({ ...OPTIONS, instanceId: 'one' });
   member.subscribe({ names: ['t'] }, 0);
   for (let nowMs = 0; nowMs < 15_000; nowMs += 1_000) {
     expect(member.heartbeat(nowMs)).toMatchObject({ memberEpoch: 0, instanceId: 'one' });

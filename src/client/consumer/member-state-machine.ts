@@ -17,7 +17,7 @@ import type {
 import { isRetriable, mustRejoin } from '../errors.ts';
 import { addTo, topicsOf } from '../grouping.ts';
 
-export interface GroupMemberOptions {
+export interface MemberOptions {
   readonly groupId: string;
   readonly memberId: string;
   readonly instanceId: string | null;
@@ -58,12 +58,12 @@ const HEARTBEATS_PER_SESSION = 3;
  * A crashed static member holds its instance id until the coordinator detects the crash. Its successor
  * therefore retries for the session timeout plus this margin before it fails with UNRELEASED_INSTANCE_ID.
  */
-const SUCCESSION_MARGIN_MS = 9_000;
+const INSTANCE_RELEASE_MARGIN_MS = 9_000;
 
 type Phase = 'idle' | 'joining' | 'member' | 'fenced' | 'failed' | 'stalled' | 'left';
 
-export class GroupMember {
-  readonly #options: GroupMemberOptions;
+export class MemberStateMachine {
+  readonly #options: MemberOptions;
   /** A token that is replaced on every join, used to detect commits started in an earlier membership. */
   membership = {};
   /** The reason why the partitions were last lost, for the warning. */
@@ -77,11 +77,11 @@ export class GroupMember {
    * Partitions that the current step is adding. Heartbeats list them as owned, because the coordinator would
    * otherwise consider them released.
    */
-  #takingUp: readonly PartitionId[] = [];
+  #adding: readonly PartitionId[] = [];
   #target = new Map<string, PartitionId>();
   #inFlight = false;
   /** True if the in-flight heartbeat belongs to a membership that has since ended. */
-  #ignoreAnswer = false;
+  #ignoreResponse = false;
   #nextHeartbeatMs = Number.POSITIVE_INFINITY;
   /** True if the next heartbeat must include all fields, because the coordinator may not have their values. */
   #sendAll = true;
@@ -90,19 +90,19 @@ export class GroupMember {
   #failure: KafkaError | undefined;
   #joinedAtMs = 0;
   /** The time of the first UNRELEASED_INSTANCE_ID error since the join started. */
-  #nameTakenSinceMs: number | undefined;
+  #instanceIdInUseSinceMs: number | undefined;
   /** True if the owned partitions may differ from the target assignment. */
   #maybeStep = false;
   /** True while the consumer is executing a reconciliation step. */
   #stepping = false;
   /** The send times of the last successful heartbeat and of the in-flight heartbeat. */
-  #answeredSentMs = 0;
+  #lastSuccessSentMs = 0;
   #sentMs = 0;
   /**
    * True if the last heartbeat failed. The connection may then have closed at any time since the last
    * successful one.
    */
-  #isCutOff = false;
+  #mayBeDisconnected = false;
   /**
    * The coordinator's timeouts for removing a member that stops sending heartbeats and a member that
    * disconnects.
@@ -110,7 +110,7 @@ export class GroupMember {
   #sessionTimeoutMs = Number.POSITIVE_INFINITY;
   #disconnectGraceMs = Number.POSITIVE_INFINITY;
 
-  constructor(options: GroupMemberOptions) {
+  constructor(options: MemberOptions) {
     this.#options = options;
   }
 
@@ -134,15 +134,15 @@ export class GroupMember {
 
   /** The time (monotonic) of the next heartbeat. Infinite while one is in flight or the member is inactive. */
   get nextHeartbeatMs(): number {
-    const speaks = this.#phase === 'joining' || this.#phase === 'member';
-    return speaks && !this.#inFlight ? this.#nextHeartbeatMs : Number.POSITIVE_INFINITY;
+    const isActive = this.#phase === 'joining' || this.#phase === 'member';
+    return isActive && !this.#inFlight ? this.#nextHeartbeatMs : Number.POSITIVE_INFINITY;
   }
 
   /**
    * The request timeout for a heartbeat, kept short to detect half-open connections. It does not apply to a
    * join, which has no session to lose and would trigger another rebalance on each retry.
    */
-  get answerTimeoutMs(): number {
+  get heartbeatTimeoutMs(): number {
     return this.#phase === 'member'
       ? Math.min(this.#sessionTimeoutMs, SESSION_TIMEOUT_MS_MIN) / HEARTBEATS_PER_SESSION
       : Number.POSITIVE_INFINITY;
@@ -157,14 +157,17 @@ export class GroupMember {
   get ownsUntilMs(): number {
     if (this.#phase !== 'member') return Number.POSITIVE_INFINITY;
     const leaseMs = Math.min(this.#sessionTimeoutMs / 2, SESSION_TIMEOUT_MS_MIN);
-    return this.#answeredSentMs + (this.#isCutOff ? Math.min(this.#disconnectGraceMs, leaseMs) : leaseMs);
+    return (
+      this.#lastSuccessSentMs +
+      (this.#mayBeDisconnected ? Math.min(this.#disconnectGraceMs, leaseMs) : leaseMs)
+    );
   }
 
   /** The time (monotonic) at which the member considers its session expired and its partitions lost. */
   get lostAtMs(): number {
     if (this.#phase !== 'member' || (this.#owned.size === 0 && !this.#stepping))
       return Number.POSITIVE_INFINITY;
-    return this.#answeredSentMs + this.#sessionTimeoutMs;
+    return this.#lastSuccessSentMs + this.#sessionTimeoutMs;
   }
 
   /**
@@ -203,7 +206,7 @@ export class GroupMember {
       this.#phase = 'stalled';
       this.lossReason = `no poll within ${this.#options.maxPollIntervalMs} ms (maxPollIntervalMs)`;
       this.#maybeStep = true;
-      return this.#farewell();
+      return this.#leaveRequest();
     }
     const { groupId, memberId, instanceId, rackId, rebalanceTimeoutMs, serverAssignor } = this.#options;
     const all = this.#sendAll;
@@ -223,7 +226,7 @@ export class GroupMember {
     };
     // The coordinator may reassign any partition that this list omits. Drop such partitions from the target
     // assignment until a response assigns them again.
-    if (request.topicPartitions !== null) this.#forgetGrants();
+    if (request.topicPartitions !== null) this.#dropUnclaimedTargets();
     this.#sendAll = false;
     this.#sendOwned = false;
     this.#sendSubscription = false;
@@ -252,16 +255,16 @@ export class GroupMember {
     if (this.#isIgnored() || (this.#phase !== 'joining' && this.#phase !== 'member')) return;
     this.#phase = 'member';
     this.#epoch = response.memberEpoch;
-    this.#answeredSentMs = this.#sentMs;
-    this.#isCutOff = false;
+    this.#lastSuccessSentMs = this.#sentMs;
+    this.#mayBeDisconnected = false;
     if (response.sessionTimeoutMs > 0) this.#sessionTimeoutMs = response.sessionTimeoutMs;
     if (response.disconnectGraceMs > 0) this.#disconnectGraceMs = response.disconnectGraceMs;
     this.#intervalMs = response.heartbeatIntervalMs > 0 ? response.heartbeatIntervalMs : this.#intervalMs;
-    const hasNews = this.#sendOwned || this.#sendSubscription || this.#sendAll;
+    const hasChanges = this.#sendOwned || this.#sendSubscription || this.#sendAll;
     // Send the next heartbeat immediately if this response was read late, because `ownsUntilMs` counts from
     // the send time.
     const isLate = nowMs - this.#sentMs >= this.#intervalMs;
-    this.#nextHeartbeatMs = hasNews || isLate ? nowMs : nowMs + this.#intervalMs;
+    this.#nextHeartbeatMs = hasChanges || isLate ? nowMs : nowMs + this.#intervalMs;
     if (response.assignment === null) return;
     this.#target = new Map();
     this.#maybeStep = true;
@@ -280,11 +283,11 @@ export class GroupMember {
     this.#sendAll = true;
     if (this.#isIgnored()) return;
     if (this.#phase !== 'joining' && this.#phase !== 'member') return;
-    this.#isCutOff = true;
+    this.#mayBeDisconnected = true;
     this.lossReason = `a heartbeat failed: ${asError(error).message}`;
     if (mustRejoin(error)) {
       this.#lose(nowMs);
-    } else if (isRetriable(error) && !this.#isNameTaken(error as KafkaError, nowMs)) {
+    } else if (isRetriable(error) && !this.#isInstanceIdInUse(error as KafkaError, nowMs)) {
       this.#nextHeartbeatMs = retryAtMs;
     } else {
       this.#failure = error as KafkaError;
@@ -294,21 +297,23 @@ export class GroupMember {
     }
   }
 
-  #isNameTaken({ code }: KafkaError, nowMs: number): boolean {
+  #isInstanceIdInUse({ code }: KafkaError, nowMs: number): boolean {
     if (code !== 'UNRELEASED_INSTANCE_ID') return false;
-    this.#nameTakenSinceMs ??= nowMs;
-    return nowMs - this.#nameTakenSinceMs >= this.#options.sessionTimeoutMs + SUCCESSION_MARGIN_MS;
+    this.#instanceIdInUseSinceMs ??= nowMs;
+    return (
+      nowMs - this.#instanceIdInUseSinceMs >= this.#options.sessionTimeoutMs + INSTANCE_RELEASE_MARGIN_MS
+    );
   }
 
-  #forgetGrants(): void {
-    const takingUp = new Set(this.#takingUp.map(({ topicId, partition }) => keyOf(topicId, partition)));
+  #dropUnclaimedTargets(): void {
+    const adding = new Set(this.#adding.map(({ topicId, partition }) => keyOf(topicId, partition)));
     for (const key of this.#target.keys())
-      if (!this.#owned.has(key) && !takingUp.has(key)) this.#target.delete(key);
+      if (!this.#owned.has(key) && !adding.has(key)) this.#target.delete(key);
   }
 
   #isIgnored(): boolean {
-    const ignored = this.#ignoreAnswer;
-    this.#ignoreAnswer = false;
+    const ignored = this.#ignoreResponse;
+    this.#ignoreResponse = false;
     return ignored;
   }
 
@@ -317,7 +322,7 @@ export class GroupMember {
    * released them.
    */
   #lose(nowMs: number): void {
-    this.#ignoreAnswer = this.#inFlight;
+    this.#ignoreResponse = this.#inFlight;
     this.#target = new Map();
     this.#maybeStep = true;
     if (this.#owned.size > 0 || this.#stepping) this.#phase = 'fenced';
@@ -334,7 +339,7 @@ export class GroupMember {
     const step = this.#step();
     this.#maybeStep = step !== undefined;
     this.#stepping = step !== undefined;
-    this.#takingUp = step?.kind === 'assign' ? step.partitions : [];
+    this.#adding = step?.kind === 'assign' ? step.partitions : [];
     return step;
   }
 
@@ -344,7 +349,7 @@ export class GroupMember {
    */
   completed({ kind, partitions }: ReconciliationStep, nowMs: number): void {
     this.#stepping = false;
-    this.#takingUp = [];
+    this.#adding = [];
     for (const partition of partitions) {
       const key = keyOf(partition.topicId, partition.partition);
       if (kind === 'assign') this.#owned.set(key, partition);
@@ -376,11 +381,11 @@ export class GroupMember {
     this.#target = new Map();
     this.#epoch = JOIN_EPOCH;
     this.#sendAll = true;
-    return known ? this.#farewell() : undefined;
+    return known ? this.#leaveRequest() : undefined;
   }
 
   /** Builds the heartbeat that leaves the group. A static member leaves temporarily and keeps its assignment. */
-  #farewell(): ConsumerGroupHeartbeatRequest {
+  #leaveRequest(): ConsumerGroupHeartbeatRequest {
     const { groupId, memberId, instanceId } = this.#options;
     return {
       groupId,
@@ -400,7 +405,7 @@ export class GroupMember {
     this.membership = {};
     this.#failure = undefined;
     this.#joinedAtMs = nowMs;
-    this.#nameTakenSinceMs = undefined;
+    this.#instanceIdInUseSinceMs = undefined;
     this.#epoch = JOIN_EPOCH;
     this.#sendAll = true;
     this.#nextHeartbeatMs = nowMs;
@@ -408,7 +413,7 @@ export class GroupMember {
 
   #ownedByTopic(): { topicId: string; partitions: number[] }[] {
     const byTopic = new Map<string, number[]>();
-    for (const { topicId, partition } of [...this.#owned.values(), ...this.#takingUp]) {
+    for (const { topicId, partition } of [...this.#owned.values(), ...this.#adding]) {
       addTo(byTopic, topicId, partition);
     }
     return topicsOf(byTopic);
