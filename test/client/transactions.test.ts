@@ -126,13 +126,21 @@ test('a transaction fails if it commits offsets from before a rebalance', async 
 
 test('a consumer that has not joined its group yet adds nothing to a transaction', async () => {
   const client = cluster.client();
-  await client.admin().createTopic({ name: 'early' });
+  const admin = client.admin();
+  await admin.createTopic({ name: 'early' });
   const producer = client.producer({ transactionalId: 'early' });
   await producer.begin();
+  const empty = await admin.describeTransaction('early');
+  expect(empty).toMatchObject({ state: 'Empty', partitions: [] });
   const consumer = client.consumer({ ...IN_TRANSACTIONS, group: 'early' });
   consumer.subscribe('early');
+  expect(consumer.groupMetadata()).toBeUndefined();
   await producer.sendOffsets(consumer);
+  expect(await admin.describeTransaction('early')).toEqual(empty);
   await producer.commit();
+  // An EndTxn request would have changed the state and the producer epoch.
+  expect(await admin.describeTransaction('early')).toEqual(empty);
+  expect(await consumer.committed([{ topic: 'early', partition: 0 }])).toEqual([undefined]);
 });
 
 test('a new producer with the same transactional id fences the previous one', async () => {
@@ -210,8 +218,8 @@ test('a read_committed timestamp lookup ignores records of open transactions', a
   const offsetsAt = (timestamp: number) =>
     Promise.all(
       (['read_committed', 'read_uncommitted'] as const).map(async (isolationLevel) => {
-        const asked = [{ topic: 'times', partition: 0, timestamp }];
-        const [found] = await client.consumer({ isolationLevel }).offsetsForTimes(asked);
+        const requested = [{ topic: 'times', partition: 0, timestamp }];
+        const [found] = await client.consumer({ isolationLevel }).offsetsForTimes(requested);
         return found?.offset;
       }),
     );
