@@ -379,7 +379,7 @@ const FILL_MAX = 16;
  * Estimates the compression ratio of each topic from previous batches, as Kafka's producer does. The estimate
  * worsens quickly and improves slowly, because an oversized batch costs more than a small one.
  */
-class CompressionRatio {
+export class CompressionRatio {
   readonly #ratios = new Map<string, number>();
 
   /** Returns how many bytes of records make a batch of about `batchBytes`. */
