@@ -35,7 +35,7 @@ test('a rejected commit reports the partition and the cause', async () => {
   await client.admin().deleteTopics(['gone']);
   await expect(consumer.commitSync([{ ...gone, offset: 0 }])).rejects.toMatchObject({
     code: 'UNKNOWN_TOPIC_ID',
-    message: 'the offset of gone-0 was refused: the topic was deleted',
+    message: 'the offset commit for gone-0 was rejected: the topic was deleted',
   });
   // A commit without explicit offsets ignores deleted topics.
   await consumer.commitSync();

@@ -25,7 +25,7 @@ describe('text', () => {
 test('json rejects values whose contents would be lost, such as an unawaited promise', () => {
   const { serialize } = json();
   for (const value of [Promise.resolve(1), new Map([['a', 1]]), new Set([1]), new Error('gone'), /a/])
-    expect(() => serialize(value, 't')).toThrow(/JSON keeps nothing/);
+    expect(() => serialize(value, 't')).toThrow(/would be serialized as \{\}/);
   for (const value of [{}, [], { a: new Date(0) }, null, '', 0]) {
     expect(text(serialize(value, 't'))).toBe(JSON.stringify(value));
   }

@@ -72,8 +72,10 @@ test('an invalid config is rejected with the key and the problem', async () => {
     message: expect.stringContaining('limits.brokerHeartbeatMs'),
   });
   await expect(startCluster({ nodes: 2 as 1 })).rejects.toThrow('1 or 3, not 2');
-  await expect(startCluster({ storage: 'disk' as 'folder' })).rejects.toThrow("'memory' or a 'folder'");
-  await expect(startCluster({ topic: 'orders' } as never)).rejects.toThrow('takes no topic, only nodes');
+  await expect(startCluster({ storage: 'disk' as 'folder' })).rejects.toThrow("'memory' or 'folder'");
+  await expect(startCluster({ topic: 'orders' } as never)).rejects.toThrow(
+    'has no option topic; the options are nodes',
+  );
 });
 
 test('leaderOf and node explain a failed lookup', async () => {

@@ -13,7 +13,7 @@ async function work(cluster) {
   await consumer.poll(10_000);
 }
 
-async function refused(promise, words) {
+async function rejects(promise, words) {
   const error = await promise.then(
     () => undefined,
     (reason) => reason,
@@ -58,9 +58,9 @@ scenarios['a node killed while it starts'] = async () => {
 
 scenarios['a start that fails'] = async () => {
   for (const storage of ['memory', 'folder']) {
-    await refused(startCluster({ nodes: 3, storage, startTimeoutMs: 0 }), 'does not serve after 0 ms');
-    await refused(startCluster({ storage, topics: ['bad name'] }), 'bad name');
-    await refused(startCluster({ storage, config: { limits: { connectionsMax: 0 } } }), 'connectionsMax');
+    await rejects(startCluster({ nodes: 3, storage, startTimeoutMs: 0 }), 'is not ready after 0 ms');
+    await rejects(startCluster({ storage, topics: ['bad name'] }), 'bad name');
+    await rejects(startCluster({ storage, config: { limits: { connectionsMax: 0 } } }), 'connectionsMax');
   }
 };
 
@@ -70,7 +70,7 @@ scenarios['a port that was taken meanwhile'] = async () => {
   await node.kill();
   const thief = createServer();
   await new Promise((resolve) => thief.listen(Number(new URL(node.url).port), '127.0.0.1', resolve));
-  await refused(node.start(), 'EADDRINUSE');
+  await rejects(node.start(), 'EADDRINUSE');
   await new Promise((resolve) => thief.close(resolve));
   await node.start();
   await cluster.stop();
@@ -86,15 +86,15 @@ async function left() {
   return [...process.getActiveResourcesInfo().filter((kind) => kind !== 'Immediate'), ...listeners];
 }
 
-const folders = () => readdirSync(tmpdir()).filter((name) => name.startsWith('odradek-testing-'));
+const directories = () => readdirSync(tmpdir()).filter((name) => name.startsWith('odradek-testing-'));
 
 // Warm up first, so that stdio pipes and one-time initialization are not counted as leaks.
 await scenarios['1 with storage memory, clients open']();
-const [before, known] = [await left(), folders()];
+const [before, known] = [await left(), directories()];
 for (const [name, scenario] of Object.entries(scenarios)) {
   await scenario();
   const after = await left();
   for (const each of before) if (after.includes(each)) after.splice(after.indexOf(each), 1);
-  const newFolders = folders().filter((folder) => !known.includes(folder));
+  const newFolders = directories().filter((directory) => !known.includes(directory));
   console.log(JSON.stringify({ name, left: [...after, ...newFolders] }));
 }
