@@ -1,11 +1,11 @@
-/** Schemas as clients are told of them. */
+/** Response bodies that describe a schema. */
 
 import type { HttpCall } from '../transport/http-router.ts';
 import type { RegisteredSchema } from './schema.ts';
 
 type Asked = Pick<HttpCall, 'headers'>;
 
-/** The schema itself, as `GET /schemas/ids/{id}` tells it. */
+/** The response to `GET /schemas/ids/{id}`. */
 export const schemaTold = (
   { type, text, references, metadata, ruleSet, guid }: RegisteredSchema,
   asked: Asked,
@@ -18,7 +18,7 @@ export const schemaTold = (
   ...(ruleSet === undefined ? {} : { ruleSet }),
 });
 
-/** A version of a subject. */
+/** The response that describes one version of a subject. */
 export const versionTold = (registered: RegisteredSchema, asked: Asked) => {
   const { subject, version, id } = registered;
   return { subject, version, id, ...schemaTold(registered, asked) };
@@ -30,9 +30,12 @@ export const hintedSchemaTold = (registered: RegisteredSchema, asked: Asked) => 
   return { ...(knowsGuids(asked) && { subject, version }), ...schemaTold(registered, asked) };
 };
 
-/** The answer to who registers a schema. */
+/** The response to a registration. */
 export const registrationTold = (registered: RegisteredSchema, asked: Asked) =>
   knowsGuids(asked) ? versionTold(registered, asked) : { id: registered.id };
 
-/** Older clients fail on fields that they do not know. Newer ones say that they skip them. */
+/**
+ * Older clients fail on unknown fields such as `guid`. Newer clients send this header to declare that they
+ * ignore them.
+ */
 const knowsGuids = ({ headers }: Asked): boolean => headers['confluent-accept-unknown-properties'] === 'true';

@@ -1,4 +1,4 @@
-/** The compatibility levels: who must be able to read what, when a subject gets a new version. */
+/** Compatibility levels, which determine the checks that a new version of a subject must pass. */
 
 import { OBSTACLES_MAX } from './formats/effort.ts';
 import type { SchemaType } from './formats/format.ts';
@@ -18,7 +18,7 @@ export const DEFAULT_LEVEL: Level = 'BACKWARD';
 
 export const isLevel = (text: string): text is Level => (LEVELS as readonly string[]).includes(text);
 
-/** A schema that was read by the format of its type. */
+/** A schema as returned by the `parse` method of its format. */
 export interface ParsedSchema {
   readonly type: SchemaType;
   readonly parsed: unknown;
@@ -28,7 +28,7 @@ export interface EarlierSchema extends ParsedSchema {
   readonly version: number;
 }
 
-/** The reasons why `next` may not follow these versions, which are in their order; none if it may. */
+/** Lists the incompatibilities between `next` and the earlier versions, which must be sorted oldest first. */
 export function obstaclesTo(next: ParsedSchema, earlier: readonly EarlierSchema[], level: Level): string[] {
   const compared = level.endsWith('_TRANSITIVE') ? earlier : earlier.slice(-1);
   const [direction] = level.split('_');

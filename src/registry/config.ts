@@ -8,7 +8,7 @@ export const CONFIG_FIELDS = {
   compatibilityLevel: z.string(),
   /** The metadata property whose value divides the versions into groups. Only versions of one group are compared. */
   compatibilityGroup: z.string(),
-  /** The subject that this one stands for. */
+  /** The subject that this subject is an alias for. */
   alias: z.string(),
   normalize: z.boolean(),
   validateFields: z.boolean(),

@@ -1,4 +1,4 @@
-/** Decides about deletions: a soft deletion hides a version, and a permanent one may follow. Pure. */
+/** Plans deletions, without I/O. A soft delete hides a version, and must precede a permanent delete. */
 
 import { refusals } from './errors.ts';
 import {
@@ -56,9 +56,9 @@ export function deleteSubject(
 }
 
 /**
- * The records of a permanent deletion. A crash can separate them, so their order matters: the highest id is saved
- * first, a version goes before the older ones that it may refer to, and the subject exists until its config and mode
- * are gone, so that the request can be repeated.
+ * Returns the records of a permanent delete, ordered so that the request can be retried after a crash between
+ * any two. The highest id is saved first. Newer versions are deleted before the older ones that they may
+ * reference. The last version is deleted after the subject's config and mode.
  */
 function erasure(state: RegistryState, subject: string, versions: readonly RegisteredSchema[]): Change[] {
   const hasLastId = versions.some(({ id }) => id === state.lastId(contextOf(subject)));

@@ -1,6 +1,9 @@
 import type { RegisteredSchema } from './schema.ts';
 
-/** A refusal as Confluent's clients know it: the first three digits of a longer code are the HTTP status. */
+/**
+ * An error with a Confluent Schema Registry error code. The first three digits of the code are the HTTP
+ * status.
+ */
 export class RegistryError extends Error {
   override readonly name = 'RegistryError';
   readonly errorCode: number;
@@ -15,7 +18,7 @@ export class RegistryError extends Error {
   }
 }
 
-/** Confluent's code for a schema that its topic cannot hold. */
+/** Confluent's error code for a schema that is too large for a record of `_schemas`. */
 export const TOO_LARGE = 42209;
 
 export const refusals = {

@@ -1,6 +1,6 @@
 /**
- * The guid of a schema is the MD5 of its parts, in the order in which Confluent's registry digests them. So it is the same
- * in every registry, and records that name their schema by it can still be read after a move.
+ * The GUID of a schema is the MD5 of its parts, hashed in the same order as in Confluent's registry. It is
+ * therefore the same in every registry, and records that carry a GUID stay readable after a migration.
  */
 
 import { md5Of } from '../platform/crypto/digests.ts';
@@ -9,7 +9,7 @@ import { guidFromBytes } from '../protocol/uuid.ts';
 import { spend } from './formats/effort.ts';
 import type { Schema } from './schema.ts';
 
-/** Stands before metadata and rules, and for a rule that is turned off. */
+/** The marker that precedes the metadata and the rule set, and follows a disabled rule. */
 const MARK = '\x01';
 
 export function guidOf({ text, references, metadata, ruleSet }: Omit<Schema, 'type'>): string {
@@ -36,7 +36,7 @@ function ofRule(rule: unknown): string[] {
   return [...before, ...ofMap(params), ...after, ...(disabled === true ? [MARK] : [])];
 }
 
-/** Sets and maps count in the order of their texts and keys. */
+/** Sets are hashed in sorted order, and maps in the order of their keys. */
 const texts = (part: unknown): string[] =>
   [part]
     .flat()

@@ -1,6 +1,6 @@
 /**
- * Finds the version of a subject that a sent schema already is. Equal guids decide the usual case. A schema is also
- * found if another registry stored it in another spelling, or if the client wrote out its references. Pure.
+ * Finds the existing version of a subject that matches a submitted schema, usually by GUID. A schema also
+ * matches if another registry stored it with different formatting, or if the client inlined its references.
  */
 
 import { md5Of } from '../platform/crypto/digests.ts';
@@ -18,14 +18,14 @@ import type { RegistryState } from './state.ts';
 
 export interface Sought {
   readonly subject: string;
-  /** With its text in the form in which it would be stored. */
+  /** The schema, with its text in the form in which it would be stored. */
   readonly schema: Schema & Contract;
   readonly parsed: ParsedSchema;
   /** Also matches a stored schema that differs only in what normalization removes. */
   readonly isLoose: boolean;
 }
 
-/** Returns the newest of the candidates that is the sought schema. */
+/** Returns the newest candidate that matches the schema. */
 export function findVersion(
   state: RegistryState,
   sought: Sought,
@@ -35,7 +35,7 @@ export function findVersion(
   const identity = { type: schema.type, guid: guidOf(schema) };
   const exact = candidates.findLast((each) => isSame(each, identity));
   if (exact || candidates.length === 0) return exact;
-  // A long history must not use up the work that the registration itself needs.
+  // Use a separate budget, so that searching a long history cannot make the registration fail.
   return withSpareWork(() => {
     const version = propertyOf(schema, VERSION_PROPERTY);
     const contract = contractDigest(schema);
@@ -67,7 +67,10 @@ function contractDigest({ metadata, ruleSet }: Contract): string {
 
 const NO_CONTRACT = guidOf({ text: '', references: [], metadata: {}, ruleSet: {} });
 
-/** Equal for references that lead to the same versions, however they are written. Empty without references. */
+/**
+ * Returns a key that is equal for reference lists that resolve to the same versions. Empty if there are no
+ * references.
+ */
 function referencesKey(state: RegistryState, subject: string, { references }: Schema): string {
   const targets = references.map((reference) => {
     const target = state.referenceTarget(subject, reference);

@@ -1,10 +1,13 @@
-/** The metadata and the rule set of a schema: their shapes, and how defaults and overrides merge into them. Pure. */
+/** Validates the metadata and rule set of a schema, and merges defaults and overrides into them. */
 
 import * as z from 'zod';
 import { spend } from './formats/effort.ts';
 import type { Schema } from './schema.ts';
 
-/** Confluent's registry reads `{"major":2}` as `{"major":"2"}`. A fraction would lose its spelling. */
+/**
+ * Confluent's registry reads `{"major":2}` as `{"major":"2"}`. Fractions are rejected, because parsing may
+ * have changed their digits.
+ */
 const propertyValue = z.union([z.string(), z.int(), z.boolean()]).transform(String);
 
 export const metadataShape = z.looseObject({

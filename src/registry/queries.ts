@@ -1,4 +1,4 @@
-/** Finds the subjects and versions that a request names. Pure. */
+/** Resolves the subjects and versions that a request names. */
 
 import { refusals } from './errors.ts';
 import { flag } from './requests.ts';
@@ -12,12 +12,13 @@ import {
 } from './schema.ts';
 import type { RegistryState } from './state.ts';
 
-/** `:*:` in a prefix stands for every context. */
+/** In a subject prefix, `:*:` matches every context. */
 const ANY_CONTEXT = ':*:';
 
 /**
- * The subjects that a name can mean in a read, the likeliest first. Consumers do not know in which context a producer
- * registered, so a name without any context is also tried in the other contexts, as Confluent's registry does.
+ * Yields the subjects that a name can refer to in a read request, most likely first. Consumers do not know
+ * the producer's context, so an unqualified name is also tried in all other contexts, as in Confluent's
+ * registry.
  */
 export function* subjectsMeant(state: RegistryState, context: string, name: string): Generator<string> {
   const subject = state.resolve(context, name);
@@ -27,8 +28,9 @@ export function* subjectsMeant(state: RegistryState, context: string, name: stri
 }
 
 /**
- * The version that has an id. Ids are unique only within a context, so `hint`, a subject or a context, selects among
- * them. A subject that does not have the id is no error: a serializer may have used another subject name strategy.
+ * Finds a version by schema id. Ids are unique only within a context, which `hint` (a subject or a context)
+ * selects. It is not an error if the hinted subject lacks the id: the serializer may have used another
+ * subject name strategy.
  */
 export function versionWithId(
   state: RegistryState,
@@ -63,7 +65,7 @@ export function versionIn(
   return found;
 }
 
-/** Applies `deleted` and `deletedOnly` of a query. */
+/** Filters versions by the query parameters `deleted` and `deletedOnly`. */
 export function visibleOf(
   versions: readonly RegisteredSchema[],
   query: URLSearchParams,
@@ -83,7 +85,7 @@ export function prefixFilter(query: URLSearchParams, context: string): (subject:
     (isEverywhere || contextOf(subject) === itsContext) && unqualified(subject).startsWith(name);
 }
 
-/** The subjects that a query asks for. A subject counts as deleted when all of its versions are. */
+/** Lists the subjects that match a query. A subject counts as deleted when all its versions are. */
 export function subjectsIn(state: RegistryState, query: URLSearchParams, context: string): string[] {
   return state
     .subjects()

@@ -6,13 +6,16 @@ import { formatOf } from './formats/index.ts';
 import { LATEST, type RegisteredSchema, type Schema, type SchemaReference } from './schema.ts';
 import type { RegistryState } from './state.ts';
 
-/** A schema may build on others, those on further ones, and so on; beyond this many it is refused. */
+/** The maximum number of direct and transitive references of a schema. */
 export const REFERENCED_MAX = 1_000;
 
-/** The work of parsing a schema, however short it is. */
+/** The fixed cost of parsing a schema, in work units. */
 const SCHEMA_WORK = 100;
 
-/** Reads a schema with all that it refers to. @throws InvalidSchema, or RegistryError if a reference leads nowhere */
+/**
+ * Parses a schema with its transitive references.
+ * @throws InvalidSchema, or RegistryError if a reference cannot be resolved
+ */
 export function parse(
   state: RegistryState,
   subject: string,
@@ -33,10 +36,10 @@ export const pinned = (
 ): SchemaReference[] =>
   references.map((each) => ({ ...each, version: state.referenceTarget(subject, each)?.version ?? LATEST }));
 
-/** The query asks for the binary form that Protobuf has. */
+/** True if the query requests the binary form of a Protobuf schema. */
 export const isSerialized = (query: URLSearchParams): boolean => query.get('format') === 'serialized';
 
-/** The schema as a query asks for it. */
+/** Converts a schema to the format that the query requests. */
 export function inForm<T extends RegisteredSchema>(
   state: RegistryState,
   schema: T,
@@ -55,11 +58,11 @@ function assertLiveReferences(
   const deleted = references.find((each) => state.referenceTarget(subject, each)?.isDeleted);
   if (deleted)
     throw new InvalidSchema(
-      `the reference ${deleted.name} leads to version ${deleted.version} of ${deleted.subject}, which is deleted`,
+      `the reference ${deleted.name} points to version ${deleted.version} of ${deleted.subject}, which is deleted`,
     );
 }
 
-/** The texts of all referenced schemas, each behind those that it needs itself. */
+/** Returns the texts of all transitively referenced schemas, each after its dependencies. */
 function referencedTexts(
   state: RegistryState,
   referrer: string,
@@ -72,14 +75,14 @@ function referencedTexts(
     spend(1);
     if (found.has(spendOnText(name))) return;
     if (path.has(name))
-      throw refusals.invalidSchema(`it refers to itself by way of ${[...path, name].join(', ')}`);
+      throw refusals.invalidSchema(`it refers to itself through ${[...path, name].join(', ')}`);
     if (found.size + path.size >= REFERENCED_MAX)
       throw refusals.invalidSchema(`it has more than ${REFERENCED_MAX} references`);
     spendOnText(subject);
     const target = state.referenceTarget(from, reference);
     if (!target)
       throw refusals.invalidSchema(
-        `the reference ${name} leads to version ${version} of ${subject}, which is not there`,
+        `the reference ${name} points to version ${version} of ${subject}, which does not exist`,
       );
     path.add(name);
     for (const each of target.references) visit(target.subject, each);

@@ -20,7 +20,10 @@ const schemaValue = z.object({
 });
 const settings = z.looseObject({});
 
-/** The settings of a subject, of a context (`:.name:`), or of all (null). */
+/**
+ * The key of a config or mode record. `subject` is a subject, a context (`:.name:`), or null for the whole
+ * registry.
+ */
 const settingsKey = <T extends string>(keytype: T) =>
   z.object({ keytype: z.literal(keytype), subject: z.string().nullish() });
 
@@ -50,7 +53,7 @@ export interface Change {
   readonly value: string | null;
 }
 
-/** Reads a record; undefined if it is none of a registry's. */
+/** Parses a record of `_schemas`. Returns undefined if it is not a valid registry record. */
 export function readRecord(key: string | null, value: string | null): RegistryRecord | undefined {
   try {
     const read = { key: JSON.parse(key ?? 'null'), value: value === null ? null : JSON.parse(value) };
@@ -60,16 +63,17 @@ export function readRecord(key: string | null, value: string | null): RegistryRe
   }
 }
 
-/** Compaction compares the bytes of keys, so their fields stand in the order in which Confluent's stand. */
+/** Compaction compares keys byte by byte, so the fields must be in the same order as in Confluent's keys. */
 const keyOf = (keytype: string, subject: string | null, magic: number, version?: number): string =>
   JSON.stringify({ keytype, subject, ...(version === undefined ? {} : { version }), magic });
 
 /**
- * Other registries, and early releases of Confluent's, spell keys differently. A tombstone in our spelling would not
- * compact their record away, and once the tombstone itself expired, the deleted schema or config would be back.
+ * Tracks keys that other registries, including early Confluent releases, serialized differently. A tombstone
+ * with our key would not compact their record away, so the deleted schema or config would reappear when the
+ * tombstone expired.
  */
 export class KeySpellings {
-  /** The other spellings that have a value in the topic, oldest first, by our spelling. */
+  /** Maps our spelling of a key to its other spellings that still have a value in the topic, oldest first. */
   readonly #others = new Map<string, readonly string[]>();
 
   note(written: string, { key, value }: RegistryRecord): void {
@@ -92,7 +96,7 @@ export class KeySpellings {
   }
 }
 
-/** More than all registries together have used. */
+/** The number of spellings tracked per key. It exceeds the number that known registries have used. */
 const SPELLINGS_MAX = 8;
 
 export function schemaRecord(registered: RegisteredSchema): Change {
@@ -111,19 +115,22 @@ export function schemaRecord(registered: RegisteredSchema): Change {
   return { key: keyOf('SCHEMA', subject, 1, version), value: JSON.stringify(value) };
 }
 
-/** Takes a version away for good. */
+/** Returns the tombstone that deletes a version permanently. */
 export const schemaTombstone = (subject: string, version: number): Change => ({
   key: keyOf('SCHEMA', subject, 1, version),
   value: null,
 });
 
-/** Softly deletes all versions up to one. */
+/** Returns the record that soft-deletes all versions of a subject up to and including `version`. */
 export const subjectDeletion = (subject: string, version: number): Change => ({
   key: keyOf('DELETE_SUBJECT', subject, 0),
   value: JSON.stringify({ subject, version }),
 });
 
-/** Sets what holds for a subject, or for all if it is null. Without a value, that is forgotten. */
+/**
+ * Returns the record that sets the config or mode of a subject, or of the registry if `subject` is null. A
+ * null value deletes the setting.
+ */
 export const settingsRecord = (
   keytype: 'CONFIG' | 'MODE',
   subject: string | null,
@@ -131,8 +138,8 @@ export const settingsRecord = (
 ): Change => ({ key: keyOf(keytype, subject, 0), value: value && JSON.stringify(value) });
 
 /**
- * Keeps the highest id when its schema is deleted for good: compaction forgets that one, and its id must not be
- * given again. Confluent's registry skips records of this key, whatever their value is.
+ * Saves the highest ids before a permanent delete, so that an id is not reused after compaction has removed
+ * its schema. Confluent's registry ignores NOOP records.
  */
 export const lastIdRecord = (lastIds: Readonly<Record<string, number>>): Change => ({
   key: JSON.stringify({ keytype: 'NOOP', magic: 0 }),

@@ -1,4 +1,4 @@
-/** Decides what happens to a schema that a client registers, looks up or checks. Pure. */
+/** The logic of registration, lookup and compatibility requests, without I/O. */
 
 import {
   DEFAULT_LEVEL,
@@ -39,11 +39,11 @@ import {
 } from './schema.ts';
 import type { RegistryState } from './state.ts';
 
-/** A schema as a client sends it. An empty text stands for the schema of the latest version. */
+/** A schema as a client sends it. An empty text means the schema of the latest version. */
 export interface SentSchema extends Omit<Schema, keyof Contract>, Contract {
-  /** Only in mode IMPORT, where a registry moves in with its ids. */
+  /** The id to keep. Allowed only in IMPORT mode, which is used to migrate from another registry. */
   readonly id?: number;
-  /** The version that the schema has or gets. With `LATEST`, an older version does not count as the schema's. */
+  /** The version number to match or assign. With `LATEST`, only the latest existing version can match. */
   readonly version?: number;
 }
 
@@ -54,11 +54,11 @@ export interface Decision<T> {
 }
 
 export interface HowToRegister {
-  /** Compares schemas without what means nothing. */
+  /** Normalizes the schema before it is compared and stored. */
   readonly normalize?: boolean;
 }
 
-/** Gives the schema to its subject as a new version, unless one of the versions has it. */
+/** Adds the schema to the subject as a new version, unless an existing version matches it. */
 export function register(
   state: RegistryState,
   subject: string,
@@ -108,7 +108,7 @@ export function lookUp(
   throw refusals.schemaNotFound();
 }
 
-/** The reasons why a schema could not follow these versions under the config of the subject. */
+/** Lists the incompatibilities between a schema and the given versions, under the subject's config. */
 export function compatibilityWith(
   state: RegistryState,
   subject: string,
@@ -149,7 +149,7 @@ function versionFor(state: RegistryState, subject: string, sent: SentSchema, isI
 const idOf = (state: RegistryState, context: string, wanted: SchemaIdentity): number | undefined =>
   state.withGuid(wanted.guid).find((each) => isSame(each, wanted) && contextOf(each.subject) === context)?.id;
 
-/** A sent schema, parsed and completed by the config and the latest version of its subject. */
+/** A submitted schema, parsed and completed with defaults from the subject's config and latest version. */
 class Draft {
   readonly #state: RegistryState;
   readonly #subject: string;
@@ -162,10 +162,13 @@ class Draft {
   readonly #parsed: ParsedSchema;
   /** The contract that a new version would have. */
   readonly #contract: Contract;
-  /** Why the schema cannot become a new version. It may still be a stored one, from before the rule was enforced. */
+  /**
+   * The validation error, if any. It is deferred because the schema may match a version stored before the
+   * rule was enforced.
+   */
   #invalid: InvalidSchema | undefined;
 
-  /** @param isImport takes the schema as another registry has accepted it: nothing is added, normalized or validated */
+  /** @param isImport accepts the schema unchanged, without defaults, normalization or validation */
   constructor(state: RegistryState, subject: string, sent: SentSchema, how: HowToRegister, isImport = false) {
     this.#state = state;
     this.#subject = subject;
@@ -191,12 +194,15 @@ class Draft {
   /** Finds the version that a registration returns instead of adding one. */
   findRegistered(candidates: readonly RegisteredSchema[]): RegisteredSchema | undefined {
     const { defaultMetadata, overrideMetadata, defaultRuleSet, overrideRuleSet } = this.#config;
-    // A version from before the defaults and overrides were set does not stand for one that has them.
+    // If defaults or overrides are configured, a version that was stored without them must not match.
     const mustBeComplete = defaultMetadata ?? overrideMetadata ?? defaultRuleSet ?? overrideRuleSet;
     return this.#find(candidates, mustBeComplete === undefined, this.#isNormalized);
   }
 
-  /** Finds the schema where no version can be added, so a difference in spelling is no reason to fail. */
+  /**
+   * Finds the schema for a request that cannot add a version. Differences that normalization removes are
+   * ignored.
+   */
   lookUp(candidates: readonly RegisteredSchema[]): RegisteredSchema | undefined {
     const find = (parsed: ParsedSchema) => this.#find(candidates, true, true, parsed);
     const { type, parsed } = this.#parsed;
@@ -213,7 +219,7 @@ class Draft {
       throw new InvalidSchema(`the property ${name} begins with $$, which validateFields does not allow`);
   }
 
-  /** The reasons why the schema may not follow these versions. */
+  /** Lists the incompatibilities between this schema and the given versions. */
   obstacles(versions: readonly RegisteredSchema[]): string[] {
     const {
       compatibilityLevel: level = DEFAULT_LEVEL,
@@ -230,7 +236,10 @@ class Draft {
     ];
   }
 
-  /** The schema to store. As in Confluent's registry, the metadata names the version if the client did. */
+  /**
+   * Returns the schema to store. As in Confluent's registry, `confluent:version` is set if the client
+   * specified a version.
+   */
   asVersion(version: number): Schema {
     const { metadata, ruleSet } = this.#contract;
     const source = this.#sent.metadata ? this.#sent : contractOf(this.#latest ?? this.#sent);
@@ -264,7 +273,10 @@ class Draft {
     };
   }
 
-  /** Tries the contract as it was sent, if `asSent` allows, and then the completed one. */
+  /**
+   * Searches with the metadata and rules as sent (if `asSent` is true), and then with defaults and overrides
+   * applied.
+   */
   #find(
     candidates: readonly RegisteredSchema[],
     asSent: boolean,

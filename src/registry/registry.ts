@@ -1,14 +1,16 @@
 /**
- * A schema registry that Confluent's clients use unchanged. Begin here.
+ * A schema registry with the REST API of Confluent Schema Registry.
  *
- * - `registry.ts` answers HTTP requests by the table in `routes.ts`.
- * - `schemas-topic.ts` reads and writes `_schemas`, which holds everything; `records.ts` knows its records, and
- *   `state.ts` is the table that they fold into.
- * - `queries.ts` and `matching.ts` find; `registering.ts`, `deleting.ts`, `settings.ts` and `compatibility.ts` decide;
- *   `formats/` knows the languages.
- * - `topic-subjects.ts` serves the broker's validation of schema ids, which `serve.ts` connects.
+ * - `registry.ts` handles HTTP requests, using the route table in `routes.ts`.
+ * - `schemas-topic.ts` reads and writes `_schemas`, the topic that stores all state.
+ * - `records.ts` defines the records of that topic, and `state.ts` the in-memory view of them.
+ * - `queries.ts` and `matching.ts` look up schemas.
+ * - `registering.ts`, `deleting.ts`, `settings.ts` and `compatibility.ts` validate and plan changes.
+ * - `formats/` implements Avro, JSON Schema and Protobuf.
+ * - `topic-subjects.ts` implements broker-side schema id validation, which `serve.ts` connects.
  *
- * It is a client of its own cluster: may import `client/`, `transport/`, `protocol/` and `platform/`.
+ * The registry is a client of its own cluster. It may import `client/`, `transport/`, `protocol/` and
+ * `platform/`.
  */
 
 import type { OdradekClient } from '../client/index.ts';
@@ -28,7 +30,7 @@ import { type IsRegistered, isRegistered } from './topic-subjects.ts';
 
 const CONTENT_TYPE = 'application/vnd.schemaregistry.v1+json';
 const BODY_BYTES_MAX = 4 * 2 ** 20;
-/** A message quotes the input, and lists obstacles. */
+/** Error messages are truncated to this length, because they quote the input and list incompatibilities. */
 const MESSAGE_LENGTH_MAX = 20_000;
 
 type Ports = Pick<Platform, 'clock' | 'timers' | 'logger' | 'meter'>;
@@ -47,14 +49,14 @@ export class Registry {
     this.#defaultRouter = this.#routerFor(DEFAULT_CONTEXT);
   }
 
-  /** Reads what there is, so that the first request need not wait for it. */
+  /** Preloads `_schemas`, so that the first request does not wait for it. */
   async load(): Promise<void> {
-    await this.#topic.refresh().catch(() => {}); // the first request tells why
+    await this.#topic.refresh().catch(() => {}); // the first request retries and reports the error
   }
 
   /** Resolves once `inMemory` knows every schema that was registered before the call. The topic must exist. */
   async prepareValidation(): Promise<void> {
-    // The node that was asked for the topics may lag behind this one.
+    // The node that served the topic list may have older metadata than this node.
     if (!(await this.#topic.refresh())) throw new Error('the topic _schemas is not known to every node yet');
     for (const type of this.#topic.state.types()) await loadFormat(type);
   }
@@ -64,7 +66,7 @@ export class Registry {
     return this.#topic.peek((state) => check((rule, id) => isRegistered(state, rule, id)));
   }
 
-  /** Answers a request. Paths may begin with `/contexts/{context}`. */
+  /** Handles an HTTP request. The path may begin with `/contexts/{context}`. */
   async answer(request: HttpRequest): Promise<HttpResponse> {
     const [, name, rest] = /^\/contexts\/([\w.:%~-]+)(\/.*)$/.exec(request.url) ?? [];
     const context = name === undefined ? DEFAULT_CONTEXT : contextNamed(name);
@@ -124,7 +126,7 @@ const refusal = (errorCode: number, message: string, status: number): HttpRespon
   body: JSON.stringify({ error_code: errorCode, message }),
 });
 
-/** A context is called `.name`, and may be written without the dot or with the colons of subjects. */
+/** Normalizes a context name to `.name`. Clients also send `name` and `:.name:`. */
 function contextNamed(written: string): string {
   const name = written.replaceAll(/%3A/gi, ':').replace(/^:(.*):$/s, '$1');
   return name.startsWith('.') ? name : `.${name}`;

@@ -1,4 +1,4 @@
-/** Reads what clients of a schema registry send. */
+/** Parses and validates the bodies and query parameters of registry requests. */
 
 import * as z from 'zod';
 import { isLevel, LEVELS } from './compatibility.ts';
@@ -19,7 +19,7 @@ const BODY_VALUES_MAX = 100_000;
 const schemaRequest = z.object({
   schema: z.string().nullish(),
   schemaType: z.enum(['AVRO', 'JSON', 'PROTOBUF']).nullish(),
-  // The length is checked first, because each invalid item makes an issue.
+  // Check the length first, because zod allocates an error for each invalid item.
   references: z
     .array(z.unknown())
     .max(REFERENCED_MAX)
@@ -27,7 +27,7 @@ const schemaRequest = z.object({
     .nullish(),
   metadata: metadataShape.nullish(),
   ruleSet: ruleSetShape.nullish(),
-  // 0 stands for none, and so does -1 as an id.
+  // 0 means unset, as does an id of -1.
   id: z.int32().nullish(),
   version: z.int32().nullish(),
 });
@@ -40,9 +40,9 @@ export function jsonOf(body: Uint8Array): Record<string, unknown> {
     if (typeof read === 'object' && read !== null && !Array.isArray(read))
       return read as Record<string, unknown>;
   } catch (error) {
-    throw new RegistryError(BAD_REQUEST, `The body is no JSON: ${(error as Error).message}`);
+    throw new RegistryError(BAD_REQUEST, `The body is not valid JSON: ${(error as Error).message}`);
   }
-  throw new RegistryError(BAD_REQUEST, 'The body has to be a JSON object');
+  throw new RegistryError(BAD_REQUEST, 'The body must be a JSON object');
 }
 
 const [QUOTE, BACKSLASH, COMMA, ...BRACKETS] = [...'"\\,[{]}'].map((character) => character.charCodeAt(0));
@@ -90,7 +90,10 @@ export function schemaOf(body: Uint8Array): SentSchema {
   };
 }
 
-/** The level is accepted under the name that GET returns as well, so that a response can be sent back. */
+/**
+ * Parses a config update. It accepts `compatibilityLevel` as well as `compatibility`, so that a GET response
+ * can be sent back with PUT.
+ */
 export function configUpdateOf(body: Uint8Array): ConfigUpdate {
   const { compatibilityLevel, compatibility = compatibilityLevel, ...update } = jsonOf(body);
   for (const [name, shape] of Object.entries(CONFIG_FIELDS)) {
@@ -106,7 +109,7 @@ export function configUpdateOf(body: Uint8Array): ConfigUpdate {
   return { ...update, compatibilityLevel: compatibility && level };
 }
 
-/** The number of a version; undefined for the latest, which is `latest` or -1. */
+/** Parses a version number. Returns undefined for `latest` and -1. */
 export function versionOf(text: string): number | undefined {
   if (text === 'latest' || text === '-1') return undefined;
   const version = Number(text);
@@ -114,11 +117,11 @@ export function versionOf(text: string): number | undefined {
   return version;
 }
 
-/** Python's clients send `True`. */
+/** Reads a boolean query parameter. Case is ignored, because Python clients send `True`. */
 export const flag = (query: URLSearchParams, name: string): boolean =>
   query.get(name)?.toLowerCase() === 'true';
 
-/** A part of a long list: `offset` and `limit` of the query. A limit below 1 means none. */
+/** Paginates a list by the query parameters `offset` and `limit`. A limit below 1 means no limit. */
 export function page<T>(list: readonly T[], query: URLSearchParams): readonly T[] {
   const [offset, limit] = [Number(query.get('offset') ?? 0), Number(query.get('limit') ?? 0)];
   if (!Number.isInteger(offset) || offset < 0 || !Number.isInteger(limit))

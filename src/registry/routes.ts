@@ -1,4 +1,7 @@
-/** The routes of Confluent's registry. Each answers with a value that is sent as JSON, or throws a `RegistryError`. */
+/**
+ * The routes of the registry's REST API. Each handler returns a value that is sent as JSON, or throws a
+ * `RegistryError`.
+ */
 
 import { addTo } from '../client/grouping.ts';
 import type { HttpCall, HttpRoute } from '../transport/http-router.ts';
@@ -18,7 +21,7 @@ import type { SchemasTopic } from './schemas-topic.ts';
 import { configFor, deleteConfig, deleteMode, modeFor, setConfig, setMode } from './settings.ts';
 import type { RegistryState } from './state.ts';
 
-/** The raw text of a schema is the only answer that is no JSON value of ours. */
+/** A response body that is sent verbatim, without JSON encoding. */
 export class RawText {
   readonly text: string;
 
@@ -31,14 +34,14 @@ export interface RegistryRoute extends Pick<HttpRoute, 'method' | 'path'> {
   answer(call: HttpCall): unknown;
 }
 
-/** The release of Confluent's registry whose routes these are. */
+/** The Confluent Schema Registry release whose API is implemented. */
 const SPOKEN_VERSION = '7.9.0';
 
 const TYPES: readonly SchemaType[] = ['JSON', 'PROTOBUF', 'AVRO'];
 
 type Respond<Found> = (found: Found, call: HttpCall, state: RegistryState) => unknown;
 
-/** All routes for one context; `clusterId` tells the id of the cluster. */
+/** Returns all routes for one schema context. */
 export function registryRoutes(
   topic: SchemasTopic,
   context: string,
@@ -62,7 +65,10 @@ export function registryRoutes(
       return topic.read((state) => find(state, call));
     });
 
-  /** Responds with a version that `find` looks for under a name, and may find under another subject. */
+  /**
+   * Responds with the version that `find` returns. If it belongs to another subject than `name`, catches up
+   * with `_schemas` and searches again.
+   */
   const readVersion = async (
     call: HttpCall,
     name: string,
@@ -80,7 +86,7 @@ export function registryRoutes(
     );
     return response;
   };
-  /** Tries each subject that the path can mean, and fails as the first one did. */
+  /** Tries the subject in each candidate context. If all attempts fail, throws the first error. */
   const inAnyContext = (
     call: HttpCall,
     find: (state: RegistryState, subject: string) => RegisteredSchema,
@@ -175,7 +181,8 @@ export function registryRoutes(
     get('/schemas/guids/:guid', (state, call) => {
       const all = state.withGuid(call.params.guid ?? '');
       const local = all.find(({ subject }) => contextOf(subject) === context);
-      // The response names no subject, so references of another context must name theirs.
+      // The response has no subject from which to derive the context, so references in another context must
+      // be qualified.
       const found = local ?? (all[0] && withQualifiedReferences(all[0]));
       if (!found) throw refusals.schemaNotFound(call.params.guid);
       return schemaTold(inForm(state, found, call.query), call);
@@ -255,7 +262,10 @@ export function registryRoutes(
   ];
 }
 
-/** The schema that a client sends, with its language loaded. Without a text, the language is not known yet. */
+/**
+ * Parses the request body and loads its schema format. A request without schema text may need any format, so
+ * all are loaded.
+ */
 async function schemaIn({ body }: HttpCall): Promise<SentSchema> {
   const sent = schemaOf(body);
   for (const type of sent.text === '' ? TYPES : [sent.type]) await loadFormat(type);
@@ -294,13 +304,17 @@ function listSchemas(state: RegistryState, context: string, call: HttpCall): obj
     );
   return page(versions, query).map((each) => {
     const told = { ...versionTold(each, call), aliases: aliases.get(each.subject) };
-    // The response of this route alone can be larger than a record of the topic.
+    // Charge the work budget, because this is the only response that can be larger than one record of
+    // `_schemas`.
     spendOnText(JSON.stringify(told));
     return told;
   });
 }
 
-/** Sorted, because the order in which a node has read them depends on compaction, and pages must agree between nodes. */
+/**
+ * Lists the versions that share an id. They are sorted so that pagination agrees between nodes, whose read
+ * order depends on compaction.
+ */
 const sharingId = (state: RegistryState, { subject, id }: RegisteredSchema, query: URLSearchParams) =>
   visibleOf(state.withId(contextOf(subject), id), query).toSorted((a, b) =>
     a.subject === b.subject ? a.version - b.version : a.subject < b.subject ? -1 : 1,

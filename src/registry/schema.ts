@@ -1,21 +1,21 @@
 import type { SchemaType } from './formats/format.ts';
 
-/** The version number that stands for the latest version. */
+/** The version number that means the latest version. */
 export const LATEST = -1;
 
-/** A schema that this one uses, and the name under which it does. */
+/** A reference from one schema to another registered schema. */
 export interface SchemaReference {
   readonly name: string;
   readonly subject: string;
   readonly version: number;
 }
 
-/** Two schemas that are the same in all of this are one, and have one id. */
+/** The fields that identify a schema. Schemas that are equal in all of them share an id. */
 export interface Schema {
   readonly type: SchemaType;
   readonly text: string;
   readonly references: readonly SchemaReference[];
-  /** As stored, which can be any JSON. `contractOf` reads both. */
+  /** Stored metadata and rule sets can be any JSON. Use `contractOf` to read them. */
   readonly metadata?: unknown;
   readonly ruleSet?: unknown;
 }
@@ -25,24 +25,30 @@ export interface RegisteredSchema extends Schema {
   readonly subject: string;
   readonly version: number;
   readonly id: number;
-  /** The same for the same schema in every registry. */
+  /** A hash of the schema's content, equal in every registry. */
   readonly guid: string;
-  /** Softly deleted: nobody finds it who does not ask for deleted ones, but its id goes on working. */
+  /**
+   * True if soft-deleted. The version is hidden unless a request has `deleted=true`, but its id still
+   * resolves.
+   */
   readonly isDeleted: boolean;
 }
 
 export type SchemaIdentity = Pick<RegisteredSchema, 'type' | 'guid'>;
 
-/** The guid alone would take an Avro schema for a JSON Schema that has the same text. */
+/** Compares the type too, because an Avro schema and a JSON Schema with the same text have the same GUID. */
 export const isSame = (a: SchemaIdentity, b: SchemaIdentity): boolean =>
   a.guid === b.guid && a.type === b.type;
 
 const CONTEXT = /^:(\.[^:]*):/;
 export const DEFAULT_CONTEXT = '.';
-/** Has no subjects. Its config and mode apply where nothing else is set. */
+/** A context without subjects. Its config and mode are the defaults for all contexts. */
 export const GLOBAL_CONTEXT = '.__GLOBAL';
 
-/** Subjects with a name like `:.team:orders-value` live in a context, where ids are given on their own. */
+/**
+ * Returns the context of a subject, such as `.team` for `:.team:orders-value`. Each context has its own
+ * sequence of ids.
+ */
 export function contextOf(subject: string): string {
   return CONTEXT.exec(subject)?.[1] ?? DEFAULT_CONTEXT;
 }

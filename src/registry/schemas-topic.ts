@@ -1,7 +1,7 @@
 /**
- * The topic `_schemas`, which holds all that a registry knows. Every node reads it into memory, and any node may write,
- * on condition that the topic still ends where that node has read to. So no two of them ever decide about the same
- * state: who was outrun reads on, and decides anew.
+ * Reads and writes `_schemas`, the topic that stores all registry state. Every node reads it into memory. Any
+ * node may write, using optimistic concurrency: an append succeeds only if the log end offset is still the
+ * offset that the node has read up to. After a conflict, the node catches up and evaluates the request again.
  */
 
 import { ClientError, type Consumer, type OdradekClient, type Producer, string } from '../client/index.ts';
@@ -27,9 +27,9 @@ const PARTITION = { topic: TOPIC, partition: 0 };
 const REPLICAS_MAX = 3;
 const POLL_MS = 1_000;
 const FETCH_BYTES = 262_144;
-/** Whoever wants to know the newest state waits for so long before it hears that there is none to be had. */
+/** The timeout for writes and admin requests, after which the registry reports that it is unavailable. */
 const TIMEOUT_MS = 10_000;
-/** A read that already has a result waits only this long for a better one. */
+/** The time that a read with a fallback result waits for this node to catch up with the topic. */
 const CATCH_UP_MS = 1_000;
 const UNAVAILABLE = 50002;
 
@@ -44,10 +44,10 @@ export class SchemasTopic {
   #spellings = new KeySpellings();
   #reading: Consumer<string, string> | undefined;
   #opening: Promise<boolean> | undefined;
-  /** The offset behind the last record that `#state` has. */
+  /** The offset after the last record applied to `#state`. */
   #nextOffset = 0;
   #waiters: Waiter[] = [];
-  /** The last change of this node: one at a time, since only one could succeed. */
+  /** Serializes this node's changes, because concurrent conditional appends would conflict. */
   #lastChange: Promise<unknown> = Promise.resolve();
 
   constructor(
@@ -68,12 +68,12 @@ export class SchemasTopic {
     return this.#state;
   }
 
-  /** Looks in memory only. */
+  /** Queries the in-memory state without catching up with the topic. */
   peek<T>(find: (state: RegistryState) => T): T {
     return withLimits(this.#limits, () => find(this.#state));
   }
 
-  /** Looks in memory. What is not there is looked for once more in all that was written by now. */
+  /** Queries the in-memory state. On a miss, catches up with the topic and tries once more. */
   async read<T>(find: (state: RegistryState) => T): Promise<T> {
     const [state, nextOffset] = [this.#state, this.#nextOffset];
     try {
@@ -87,8 +87,8 @@ export class SchemasTopic {
   }
 
   /**
-   * Reads as `read` does, where `find` may settle for a fallback. What the request asked for may just have been
-   * registered on another node, so a fallback counts only after catching up, or if the topic is unavailable.
+   * Like `read`, for a `find` that may return a fallback. An exact match may have just been registered on
+   * another node, so the fallback is used only after catching up, or if the topic is unavailable.
    */
   async readWithFallback<T>(
     find: (state: RegistryState) => T,
@@ -109,16 +109,17 @@ export class SchemasTopic {
   }
 
   /**
-   * Resolves once all that was written before the call is in `state`; with false if the topic does not exist.
-   * @throws RegistryError if it is unavailable
+   * Resolves once `state` includes every record written before the call. Returns false if the topic does not
+   * exist.
+   * @throws RegistryError if the topic is unavailable
    */
   async refresh(): Promise<boolean> {
     try {
-      // An attempt that is under way may have listed the topics before this one was created.
+      // An attempt already in flight may have listed the topics before `_schemas` was created, so try again.
       if (!(await this.#opening) && !(await this.#open())) return false;
       const [end] = await this.#admin.listOffsets([PARTITION], 'latest');
       const endOffset = end?.offset ?? 0;
-      // Somebody deleted the topic and made it anew, or its end was lost.
+      // The topic was deleted and recreated, or its log was truncated.
       if (endOffset < this.#nextOffset)
         this.#startOver(`the topic ends at ${endOffset}, not at ${this.#nextOffset}`);
       const exists = await this.#open();
@@ -130,17 +131,21 @@ export class SchemasTopic {
   }
 
   /**
-   * Decides by the newest state, and writes what was decided before anybody else writes anything. `decide` may run
-   * several times, also between the records of one decision, and throws to refuse.
+   * Calls `decide` with the latest state and appends the resulting records, provided that no other node has
+   * written in between. After a conflict `decide` runs again, even if some records are already written. It
+   * throws to reject the request.
    */
   change<T>(decide: (state: RegistryState) => Decision<T>): Promise<T> {
     const changed = this.#lastChange.then(() => this.#change(decide));
-    this.#lastChange = changed.catch(() => {}); // the caller sees it
+    this.#lastChange = changed.catch(() => {}); // the caller receives the error through `changed`
     return changed;
   }
 
   async #change<T>(decide: (state: RegistryState) => Decision<T>): Promise<T> {
-    /** A decision that is partly written keeps its result, whatever is left to do. */
+    /**
+     * The first decision that was at least partly written. Its result is returned even if a retry writes the
+     * rest.
+     */
     let begun: Decision<T> | undefined;
     for (;;) {
       await this.refresh();
@@ -162,12 +167,15 @@ export class SchemasTopic {
       } catch (error) {
         if (isTooLarge(error)) throw refusals.tooLarge(error.message);
         if (!isOutrun(error)) throw unavailable(error);
-        this.#logger.debug({ topic: TOPIC, expectedEndOffset }, 'Somebody else wrote first, deciding anew');
+        this.#logger.debug(
+          { topic: TOPIC, expectedEndOffset },
+          'Another node wrote to _schemas first, retrying',
+        );
       }
     }
   }
 
-  /** Begins to read the topic, if there is one. Returns whether there is. */
+  /** Starts consuming the topic. Returns false if it does not exist. */
   #open(): Promise<boolean> {
     this.#opening ??= this.#tryToOpen().finally(() => {
       if (!this.#reading) this.#opening = undefined;
@@ -178,13 +186,14 @@ export class SchemasTopic {
   async #tryToOpen(): Promise<boolean> {
     const topics = await this.#admin.listTopics();
     if (!topics.some(({ name }) => name === TOPIC)) return false;
-    // Compaction drops what was aborted: nodes that had read it would know more than those that start later.
+    // Skip aborted records. Compaction removes them, so nodes that had applied them would disagree with nodes
+    // that start later.
     const consumer = this.#client.consumer({
       key: string,
       value: string,
       from: 'earliest',
       isolationLevel: 'read_committed',
-      // A start would otherwise fetch all of a large topic at once.
+      // Limit the fetch size, or startup would load a large topic into memory at once.
       maxPartitionFetchBytes: FETCH_BYTES,
       prefetchBytesMax: 2 * FETCH_BYTES,
     });
@@ -197,7 +206,7 @@ export class SchemasTopic {
     return true;
   }
 
-  /** A topic that is there already, from Confluent's registry for instance, is taken as it is. */
+  /** Creates `_schemas`. An existing topic, such as one copied from Confluent's registry, is left unchanged. */
   async #create(): Promise<void> {
     const { brokers } = await this.#admin.describeCluster();
     const replicationFactor = Math.min(brokers.length, REPLICAS_MAX);
@@ -224,7 +233,10 @@ export class SchemasTopic {
     }
   }
 
-  /** Skips what no registry has written, so that it cannot keep this one from reading on. */
+  /**
+   * Applies the next records. Invalid records and oversized batches are skipped, so that they cannot block
+   * the registry.
+   */
   async #poll(consumer: Consumer<string, string>): Promise<void> {
     try {
       const skipped: number[] = [];
@@ -238,7 +250,7 @@ export class SchemasTopic {
       if (skipped.length > 0)
         this.#logger.warn(
           { topic: TOPIC, offset: skipped[0], count: skipped.length },
-          'Skipped a record that is none of a registry',
+          'Skipped a record that is not a valid registry record',
         );
     } catch (error) {
       const limit = [error, asError(error).cause].find((each) => each instanceof BatchLimitError);
@@ -253,9 +265,9 @@ export class SchemasTopic {
     return new Promise((resolve, reject) => this.#waiters.push({ offset, resolve, reject }));
   }
 
-  /** Forgets what was read. The next request reads the topic from its start. */
+  /** Stops consuming. The next request rebuilds the state from the start of the topic. */
   #startOver(reason: string): void {
-    this.#logger.warn({ topic: TOPIC, reason }, 'Reading the schemas anew');
+    this.#logger.warn({ topic: TOPIC, reason }, 'Reloading the schemas from the start of the topic');
     void this.#reading?.close();
     this.#reading = undefined;
     this.#opening = undefined;

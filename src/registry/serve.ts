@@ -1,4 +1,7 @@
-/** Puts the registry of a node on its HTTP port, and on one of its own where the config names one. */
+/**
+ * Serves the schema registry under `/registry` on the node's HTTP port, and on `registry.port` if that is
+ * set.
+ */
 
 import { asError } from '../platform/as-error.ts';
 import type { HttpRequest, HttpResponse, Listener, Platform } from '../platform/ports.ts';
@@ -32,12 +35,12 @@ export interface RegistryHost {
     };
     readonly limits: { readonly regexSizeMax: number };
   };
-  /** Where the node serves clients. */
+  /** The port on which the node serves clients. */
   readonly port: number;
   readonly http: HttpRouter;
   hasTopic(name: string): Promise<boolean>;
   listenForHttp(options: HttpListenOptions): Promise<Listener>;
-  /** Judges callers by what they may do with the topic of the schemas. */
+  /** Authorizes callers by their ACLs on the `_schemas` topic. */
   readonly httpAccess: {
     refusal(
       request: HttpRequest,
@@ -66,7 +69,7 @@ export interface RegistryHost {
 const CLIENT_ID = 'schema-registry';
 const TOPIC = '_schemas';
 const WRITE = { operation: 'write', resourceType: 'topic', resource: TOPIC } as const;
-/** Refuses as the registry does. */
+/** Builds an error response in the registry's format. */
 const refused = (errorCode: number, message: string, headers = {}): HttpResponse => ({
   status: Number(String(errorCode).slice(0, 3)),
   contentType: 'application/json',
@@ -79,11 +82,14 @@ const reworded = ({ status, body, headers }: HttpResponse): HttpResponse =>
 
 const withoutSchemas = <Result>(check: (isRegistered: IsRegistered) => Result): Result => check(() => false);
 
-/** Returns the port of its own; undefined if it has none. Everything ends with the platform of the node. */
+/**
+ * Starts the registry, which runs until the node's platform is closed. Returns its dedicated port, if it has
+ * one.
+ */
 export async function serveRegistry(node: RegistryHost): Promise<number | undefined> {
   const { acls, loginRequired, clusterSecret, tls } = node.config.security;
   if ((acls || loginRequired) && clusterSecret === undefined && tls.nodeSubject === undefined) {
-    const message = 'The schema registry is closed: its nodes lack security.clusterSecret';
+    const message = 'The schema registry is disabled: set security.clusterSecret on the nodes';
     node.http.mount('registry', () => Promise.resolve(refused(40301, message)));
     node.schemaValidator.directory = {
       inMemory: withoutSchemas,
@@ -93,7 +99,7 @@ export async function serveRegistry(node: RegistryHost): Promise<number | undefi
   }
   let loading: Promise<Registry> | undefined;
   let created: Registry | undefined;
-  // Most clusters have no schemas: their nodes start sooner without the parsers of three languages.
+  // Load the registry lazily. Most clusters have no schemas, and their nodes start faster without it.
   const registry = () => {
     loading ??= create(node).then((instance) => {
       created = instance;
@@ -127,10 +133,10 @@ async function create({ config, port, platform }: RegistryHost): Promise<Registr
     import('./registry.ts'),
   ]);
   const { network: dialer, ...ports } = platform;
-  // The certificate of the node is for the name under which others know it.
+  // Connect to the advertised host, because that is the name in the node's TLS certificate.
   const address = addressText(config.advertisedHost ?? reachable(config.host), config.advertisedPort ?? port);
   const url = `${config.security.tls.certFile === undefined ? 'ws' : 'wss'}://${address}`;
-  // The registry belongs to the node, which has asked who its callers are.
+  // The registry authenticates with the cluster secret. The node has already authorized each HTTP caller.
   const { clusterSecret: password } = config.security;
   const sasl =
     password === undefined
@@ -143,19 +149,19 @@ async function create({ config, port, platform }: RegistryHost): Promise<Registr
   });
 }
 
-/** Java's client ends some paths with a slash, which makes no difference to Confluent's registry. */
+/** The Java client ends some paths with a slash, which Confluent's registry ignores. */
 const withoutLastSlash = (url: string): string => url.replace(/(?<=.)\/(?=\?|$)/, '');
 
-/** Looking for a schema in a subject, and checking one, are the only POSTs that change nothing. */
+/** Schema lookups and compatibility checks are the only read-only POST requests. */
 const QUESTIONS = /^(\/contexts\/[^/]+)?\/(subjects\/[^/]+|compatibility\/.+)$/;
 
 const isRead = ({ method, url }: HttpRequest): boolean =>
   /^(GET|HEAD)$/.test(method) || (method === 'POST' && QUESTIONS.test(url.split('?', 1)[0] ?? ''));
 
-/** Nobody connects to "all addresses". */
+/** Replaces a wildcard listen address with the loopback address. */
 const reachable = (host: string) => ({ '0.0.0.0': '127.0.0.1', '::': '::1' })[host] ?? host;
 
-/** The cluster does not need this port: where somebody else has it, the node warns and goes on. */
+/** Listens on `registry.port`. The port is optional, so a failure to bind it only logs a warning. */
 async function listen(
   node: RegistryHost,
   onHttp: (request: HttpRequest) => Promise<HttpResponse>,
@@ -170,7 +176,10 @@ async function listen(
     return listener.port;
   } catch (error) {
     const fields = { host, port, reason: asError(error).message };
-    logger.warn(fields, 'The schema registry has no port of its own, only /registry on the HTTP port');
+    logger.warn(
+      fields,
+      'Cannot listen on registry.port; the schema registry is served only at /registry on the HTTP port',
+    );
     return undefined;
   }
 }

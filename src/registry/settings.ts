@@ -1,4 +1,4 @@
-/** Config and mode: of a subject, of a context, or of the whole registry (`null`). Pure. */
+/** Reads and changes the config and mode of a subject, a context, or the whole registry (`null`). */
 
 import { DEFAULT_LEVEL } from './compatibility.ts';
 import { type SubjectConfig, storedConfig } from './config.ts';
@@ -20,7 +20,7 @@ export function assertWritable(state: RegistryState, subject: string | null): vo
     );
 }
 
-/** Merges an update into the stored config. The response calls `compatibilityLevel` `compatibility`. */
+/** Merges an update into the stored config. In the response, `compatibilityLevel` is named `compatibility`. */
 export function setConfig(
   state: RegistryState,
   subject: string | null,
@@ -36,7 +36,10 @@ export function setConfig(
   };
 }
 
-/** Returns the config that was set for a subject, with the level in effect; with `defaultToGlobal`, all that it inherits. */
+/**
+ * Returns the subject's own config and its effective compatibility level. `defaultToGlobal` adds all
+ * inherited fields.
+ */
 export function configFor(
   state: RegistryState,
   subject: string | null,

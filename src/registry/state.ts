@@ -1,4 +1,7 @@
-/** The records of `_schemas` as a table in memory. Pure: each node folds the same records into the same state. */
+/**
+ * The in-memory view of `_schemas`. It is deterministic: nodes that apply the same records have the same
+ * state.
+ */
 
 import { addTo } from '../client/grouping.ts';
 import { type SubjectConfig, storedConfig } from './config.ts';
@@ -22,12 +25,18 @@ const scopesOf = (subject: string): string[] =>
     : [inContext(GLOBAL_CONTEXT, ''), '', inContext(contextOf(subject), ''), subject];
 
 export class RegistryState {
-  /** The versions of each subject in their order. Most lists have one item, and a map or a set of it would take more memory than the schema. */
+  /**
+   * The versions of each subject, in ascending order. Arrays are used because most subjects have one version,
+   * and a Map would be larger than the schema.
+   */
   readonly #subjects = new Map<string, RegisteredSchema[]>();
-  /** All versions that have an id, by context and id. */
+  /** Versions indexed by context and schema id. */
   readonly #byId = new Map<string, Map<number, RegisteredSchema[]>>();
   readonly #byGuid = new Map<string, RegisteredSchema[]>();
-  /** The ids and guids in a list of `#subjects`, which is replaced when it changes. */
+  /**
+   * Caches the ids and GUIDs of each array in `#subjects`. A change replaces the array, which invalidates the
+   * entry.
+   */
   readonly #idsOf = new WeakMap<readonly RegisteredSchema[], ReadonlySet<number | string>>();
   readonly #types = new Set<SchemaType>();
   readonly #lastIds = new Map<string, number>();
@@ -60,12 +69,12 @@ export class RegistryState {
     }
   }
 
-  /** The subjects that have any version, deleted ones included, in the order of their names. */
+  /** Returns all subjects in sorted order, including soft-deleted ones. */
   subjects(): string[] {
     return [...this.#subjects.keys()].sort();
   }
 
-  /** All versions of a subject in their order, deleted ones included. */
+  /** Returns all versions of a subject in ascending order, including soft-deleted ones. */
   versions(subject: string): readonly RegisteredSchema[] {
     return [...(this.#subjects.get(subject) ?? [])];
   }
@@ -86,7 +95,7 @@ export class RegistryState {
     return alias ? this.qualify(contextOf(subject), alias) : subject;
   }
 
-  /** The subjects that are aliases, each with the subject that it stands for. */
+  /** Returns each alias with its target subject. */
   aliases(): (readonly [alias: string, subject: string])[] {
     const names = [...this.#configs].filter(([, { alias }]) => alias).map(([name]) => name);
     return names.sort().map((name) => [name, this.resolve(DEFAULT_CONTEXT, name)]);
@@ -110,7 +119,10 @@ export class RegistryState {
     return (typeof id === 'string' ? this.#byGuid.get(id) : this.#byId.get(DEFAULT_CONTEXT)?.get(id))?.[0];
   }
 
-  /** True if a version of the subject has this id or guid. Takes constant time, because every produced batch asks. */
+  /**
+   * True if a version of the subject has this id or GUID. Runs in constant time, because it is called for
+   * every produced batch.
+   */
   hasSchema(subject: string, id: number | string): boolean {
     const versions = this.#subjects.get(subject);
     if (!versions) return false;
@@ -119,7 +131,7 @@ export class RegistryState {
     return ids.has(id);
   }
 
-  /** The languages that schemas were written in. */
+  /** Returns the formats of the schemas read so far. */
   types(): SchemaType[] {
     return [...this.#types];
   }
@@ -128,7 +140,7 @@ export class RegistryState {
     return [...new Set([DEFAULT_CONTEXT, ...this.#byId.keys()])].sort();
   }
 
-  /** The highest id that was ever given in a context; 0 before the first. */
+  /** The highest id ever assigned in a context, or 0 if there is none. */
   lastId(context: string): number {
     return this.#lastIds.get(context) ?? 0;
   }
@@ -137,7 +149,7 @@ export class RegistryState {
     return Object.fromEntries(this.#lastIds);
   }
 
-  /** The version that a reference leads to. A subject without a context is in the context of the referrer. */
+  /** Resolves a reference. An unqualified subject is looked up in the context of the referrer. */
   referenceTarget(referrer: string, { subject, version }: SchemaReference): RegisteredSchema | undefined {
     const versions = this.#subjects.get(this.qualify(contextOf(referrer), subject));
     spend((versions?.length ?? 0) / 16);
@@ -157,7 +169,10 @@ export class RegistryState {
     );
   }
 
-  /** Returns the config that was set for exactly this subject or context; `null` names the one for all. */
+  /**
+   * Returns the config set on this subject or context, without inheritance. `null` selects the registry's
+   * config.
+   */
   configSetFor(subject: string | null): SubjectConfig | undefined {
     return this.#configs.get(subject ?? '');
   }
@@ -189,7 +204,7 @@ export class RegistryState {
       removeFrom(this.#byGuid, before.guid, before);
     }
     const behind = earlier.findLastIndex((each) => each.version < version) + 1;
-    // A list that is changed in place keeps room for sixteen more.
+    // Copy the array: growing it in place would make V8 reserve 16 spare slots.
     const versions = earlier.toSpliced(behind, before ? 1 : 0, ...(next ? [next] : []));
     if (next) {
       addTo(byId, next.id, next);

@@ -1,4 +1,7 @@
-/** Decides for the broker whether a schema belongs to the subject of a topic's keys or values. Pure. */
+/**
+ * Checks, for broker-side validation, that a schema is registered under the subject of a topic's keys or
+ * values.
+ */
 
 import { RegistryError } from './errors.ts';
 import { spend } from './formats/effort.ts';
@@ -26,7 +29,8 @@ export function isRegistered(
   const isUnder = (name: string): boolean => state.hasSchema(state.resolve(DEFAULT_CONTEXT, name), id);
   if (strategy === 'topic') return isUnder(`${topic}-${part}`);
   const schema = state.anyWith(id);
-  // The refresh that follows an unknown id loads the language.
+  // If the format is not loaded yet, the id counts as unknown. The broker then refreshes the registry, which
+  // loads it.
   const names = schema && hasFormat(schema.type) ? recordNames(state, schema) : [];
   spend(names.length);
   return names.some((name) => isUnder(strategy === 'record' ? name : `${topic}-${name}`));

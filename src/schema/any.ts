@@ -8,8 +8,8 @@ import { byTopic, subjectHints } from './subjects.ts';
 import { idIn, NO_TAG, tagIn } from './wire-format.ts';
 
 /**
- * Reads values in whichever language their schema is, and writes with the latest schema of the subject: for tools that know
- * neither.
+ * Creates a serde for any schema format. It reads each value with the schema that the record names, and
+ * writes with the latest schema of the subject. Use it in tools that do not know the format in advance.
  */
 export function anySchema(options: Omit<SchemaOptions, 'register'>): Serde<unknown> {
   const registry = registryOf(options.registry);

@@ -9,23 +9,26 @@ import { parsedSchema, type SchemaOptions, schemaSerde, type WholeSchema } from 
 
 export interface AvroOptions extends SchemaOptions {
   /**
-   * The schema as text or as an object. A producer writes with it, or with the latest of the subject if there is none. A
-   * consumer gets values as this schema has them, whatever version they were written with, or else as they were written.
+   * The Avro schema, as JSON text or an object. A producer writes with it, and a consumer uses it as the
+   * reader schema. If omitted, a producer uses the latest schema of the subject, and a consumer uses each
+   * record's writer schema.
    */
   readonly schema?: string | object;
-  /** The schemas of the registry that it uses. */
+  /** The registered schemas that `schema` references. */
   readonly references?: readonly SchemaReference[];
   /**
-   * Under the top-level schema `bytes`, reads every value as Confluent's serializers write it, without a length. By default
-   * a value that begins with the length of its remainder is read without it, as earlier releases wrote it.
+   * Applies when the top-level schema is `bytes`. If true, every value is read without a length prefix, as
+   * Confluent's serializers write it. By default, a prefix that equals the length of the remaining bytes is
+   * removed, because earlier releases wrote one.
    */
   readonly rawBytes?: boolean;
 }
 
 /**
- * Keys or values in Avro, with their schema in a registry: `client.producer({ value: avro<Order>({ registry, schema }) })`.
- * A record is an object, `bytes` and `fixed` are a `Uint8Array`, a `long` beyond 2^53 is a bigint. Logical types are handed
- * out as what they are stored as, such as milliseconds, unless `logicalTypes` is set.
+ * Creates a serde for Avro keys or values: `client.producer({ value: avro<Order>({ registry, schema }) })`.
+ *
+ * An Avro record maps to an object, `bytes` and `fixed` to a `Uint8Array`, and a `long` beyond 2^53 to a
+ * bigint. Logical types map to their underlying type, such as milliseconds, unless `logicalTypes` is set.
  */
 export function avro<T = unknown>({
   schema,
@@ -61,7 +64,7 @@ interface Named {
   readonly namespace?: string;
 }
 
-/** The full name of a record, by which subjects may be called. */
+/** Returns the full name of a record, for the record name strategies. */
 function nameIn(schema: Named | null): string {
   const { name = '', namespace = '' } = schema ?? {};
   return qualified(name, namespace);

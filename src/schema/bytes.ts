@@ -1,18 +1,21 @@
-/** The binary encoding of numbers, texts and bytes that Avro has (Avro 1.12, "Binary Encoding"); Protobuf's prefix uses it, too. */
+/**
+ * Avro's binary encoding of primitives (Avro 1.12, "Binary Encoding"). Protobuf message indexes use the same
+ * varints.
+ */
 
 import { readUtf8, utf8Bytes, writeUtf8 } from '../protocol/utf8.ts';
 import { writeVarlong } from '../protocol/varint.ts';
 
 const INITIAL_BYTES = 1024;
 const LONG_BYTES_MAX = 10;
-/** Views of shorter values are made once: each takes longer than to write such a value. */
+/** Views shorter than this are cached, because creating a view takes longer than encoding such a small value. */
 const VIEWS_MAX = 512;
 const FREE_VALUES_MAX = 100_000;
 const VALUES_PER_BYTE_MAX = 8;
 
 /**
- * A buffer that grows with what is written to it. Each method is handed the position to write at, and returns the one behind: engines
- * keep a local variable in a register, but not a field.
+ * A growable output buffer. Each write method takes a position and returns the next one, because V8 can keep
+ * a local variable in a register, but not a field.
  */
 export class Output {
   #bytes = new Uint8Array(INITIAL_BYTES);
@@ -23,7 +26,7 @@ export class Output {
     return this.#bytes.length;
   }
 
-  /** All that was written up to a position: a view, which the next value overwrites. */
+  /** Returns a view of the first `end` bytes. Writing the next value overwrites it. */
   upTo(end: number): Uint8Array {
     if (end >= VIEWS_MAX) return this.#bytes.subarray(0, end);
     this.#views[end] ??= this.#bytes.subarray(0, end);
@@ -63,7 +66,7 @@ export class Output {
     return at + bytes.length;
   }
 
-  /** A text behind its length. */
+  /** Writes a length-prefixed UTF-8 string. */
   text(at: number, text: string): number {
     const length = utf8Bytes(text);
     const start = this.long(at, length);
@@ -75,7 +78,7 @@ export class Output {
     return writeUtf8(this.reserve(at, 3 * text.length), at, text);
   }
 
-  /** Makes room for more bytes, and returns the buffer that has it. */
+  /** Ensures capacity for `count` bytes at `at`, and returns the buffer, which may have been reallocated. */
   reserve(at: number, count: number): Uint8Array {
     const end = at + count;
     if (end > this.#bytes.length) this.#grow(Math.max(end, 2 * this.#bytes.length));
@@ -92,10 +95,10 @@ export class Output {
 }
 
 export type Reader = (input: Input) => unknown;
-/** Writes a value at a position, and returns the one behind it. */
+/** Writes a value at a position, and returns the position after it. */
 export type Writer<T = unknown> = (value: T, output: Output, at: number) => number;
 
-/** Reads what an `Output` wrote. @throws RangeError at the end of the bytes */
+/** Reads Avro primitives from a buffer. Its methods throw a RangeError if the input is truncated. */
 export class Input {
   readonly #bytes: Uint8Array;
   #position: number;
@@ -115,7 +118,7 @@ export class Input {
     return this.#bytes[this.#position++] as number;
   }
 
-  /** A number, or a bigint where a number would lose digits. */
+  /** Reads a zig-zag varint. Returns a bigint if the value is not a safe integer. */
   long(): number | bigint {
     let low = 0;
     for (let shift = 0; shift < 28; shift += 7) {
@@ -141,7 +144,7 @@ export class Input {
     return Number.isSafeInteger(number) ? number : value;
   }
 
-  /** The length of a text or a list, which cannot be longer than what is left. */
+  /** Reads a length prefix, and checks that it does not exceed the remaining bytes. */
   length(): number {
     const length = Number(this.long());
     if (length < 0 || length > this.left)
@@ -163,14 +166,14 @@ export class Input {
     return new DataView(this.#bytes.buffer, this.#bytes.byteOffset + this.#position - length, length);
   }
 
-  /** A copy: the bytes belong to the batch that was fetched. */
+  /** Returns a copy, because the buffer belongs to the fetched batch. */
   raw(length: number): Uint8Array {
     if (length > this.left) throw new RangeError('the value ends too soon');
     this.#position += length;
     return this.#bytes.slice(this.#position - length, this.#position);
   }
 
-  /** A view of all that is left. */
+  /** Returns a view of the unread bytes. */
   rest(): Uint8Array {
     return this.#bytes.subarray(this.#position);
   }
@@ -183,7 +186,10 @@ export class Input {
     return text;
   }
 
-  /** Lists and maps are written in blocks, each behind the number of its items; a negative one is followed by its size. */
+  /**
+   * Iterates over an array or map. Each block starts with its item count; a negative count is followed by the
+   * block's size in bytes.
+   */
   forEachItem(read: () => void): void {
     for (let count = Number(this.long()); count !== 0; count = Number(this.long())) {
       if (count < 0) this.long();
@@ -192,7 +198,10 @@ export class Input {
     }
   }
 
-  /** Bounds the cost of decoding: nulls and empty records take no bytes, so a few bytes can stand for billions. */
+  /**
+   * Bounds the cost of decoding. Nulls and empty records occupy no bytes, so a tiny input can declare
+   * billions of values.
+   */
   countValues(count: number): void {
     this.#values += count;
     if (this.#values > FREE_VALUES_MAX + VALUES_PER_BYTE_MAX * this.#bytes.length)

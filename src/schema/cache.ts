@@ -2,13 +2,16 @@
 
 import type { SchemaId } from './wire-format.ts';
 
-/** In characters of schema text. The producer of a record chooses the schema that its readers load. */
+/**
+ * The cache size in characters of schema text. It is bounded because producers control which schemas a
+ * consumer loads.
+ */
 const CACHE_SIZE_MAX = 32_000_000;
 const ENTRY_SIZE_MIN = 2_000;
 
 /**
- * Loads each value once. A load that failed is tried again by the next who needs it. When the cache is full, it drops
- * the oldest values, which are loaded again on demand.
+ * A loading cache that evicts its oldest entries. Concurrent loads of a key are shared, and failures are not
+ * cached.
  */
 export class Cache<K, V> {
   readonly #load: (key: K) => Promise<V>;
@@ -16,7 +19,7 @@ export class Cache<K, V> {
   readonly #values = new Map<K, V>();
   #size = 0;
   readonly #loading = new Map<K, Promise<void>>();
-  /** Most values in a row need the same, which takes longer to find in a map. */
+  /** The last entry used. Consecutive records usually share a schema, so this saves a map lookup. */
   #latest: { readonly key: K; readonly value: V } | undefined;
 
   constructor(load: (key: K) => Promise<V>, sizeOf: (value: V) => number = () => 0) {
@@ -28,7 +31,7 @@ export class Cache<K, V> {
     return this.#latest?.key === key || this.#values.has(key);
   }
 
-  /** Undefined when the value is there. */
+  /** Loads a value. Returns undefined if it is already cached. */
   load(key: K): Promise<void> | undefined {
     if (this.has(key)) return undefined;
     let loading = this.#loading.get(key);
@@ -72,7 +75,7 @@ export class SchemaCache<V> {
     this.#cache = new Cache((key) => load(...(JSON.parse(key) as [SchemaId, string])), sizeOf);
   }
 
-  /** Undefined when the value is there. */
+  /** Loads a value. Returns undefined if it is already cached. */
   load(id: SchemaId, subject: string): Promise<void> | undefined {
     return this.#cache.load(this.#keyOf(id, subject));
   }

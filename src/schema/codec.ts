@@ -1,4 +1,4 @@
-/** What each schema language provides for tools: a decoder into the typed value model, and an encoder out of it. */
+/** The interface through which each schema format converts to and from the typed value model. */
 
 import type { RecordHeader } from '../protocol/record-batch-builder.ts';
 import type { ConformOptions } from '../values/conform.ts';
@@ -9,7 +9,8 @@ import type { Origin } from './wire-format.ts';
 
 export interface Codec {
   /**
-   * @param place holds what follows the schema id: Protobuf's message indexes. It is `payload` itself unless the id is in a header.
+   * @param indexes the Protobuf message indexes that follow the schema id; the same object as `payload`
+   * unless the id is in a header
    * @throws Error if the bytes are not a value of the schema
    */
   decode(payload: Input, place: Input, origin: Origin): Typed;
@@ -19,7 +20,7 @@ export interface Codec {
 
 interface Encoder {
   readonly type: Type;
-  /** Follows the schema id. */
+  /** The encoded Protobuf message indexes that follow the schema id. Empty for other formats. */
   readonly place: Uint8Array;
   /** Headers that every record of this schema needs. */
   headers?(isKey: boolean): readonly RecordHeader[];

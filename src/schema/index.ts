@@ -1,4 +1,7 @@
-/** `odradek/schema`: serializers whose schemas are in a registry, for producers and consumers in Node.js and in browsers. */
+/**
+ * Avro, JSON Schema and Protobuf serdes and a schema registry client, for Node.js and browsers.
+ * @module odradek/schema
+ */
 
 export { Decimal } from '../values/numbers.ts';
 export { Interval, TimeValue } from '../values/times.ts';

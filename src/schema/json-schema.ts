@@ -7,18 +7,18 @@ import type { SchemaReference } from './registry-client.ts';
 import { parsedSchema, type SchemaOptions, schemaSerde } from './serde.ts';
 
 export interface JsonSchemaOptions extends SchemaOptions {
-  /** The schema as text or as an object; the latest of the subject unless set. */
+  /** The JSON Schema, as text or an object. Defaults to the latest schema of the subject. */
   readonly schema?: string | object;
-  /** The schemas of the registry that it uses, under the URIs of its `$ref`s. */
+  /** The registered schemas that `schema` references. Each `name` is the URI of a `$ref`. */
   readonly references?: readonly SchemaReference[];
 }
 
-/** Text without a match has only numbers that a double holds. */
+/** Matches JSON that may contain a number that a double cannot hold exactly. */
 const MAYBE_INEXACT = /[\d.]{16}|\d[eE][+-]?\d{3}/;
 
 /**
- * Keys or values in JSON, each checked against its JSON Schema before it is written. An integer whose digits a number
- * would change is a bigint.
+ * Creates a serde for JSON keys or values. Values are validated against the JSON Schema when they are
+ * serialized, but not when they are deserialized. An integer that a `number` would round is read as a bigint.
  */
 export function jsonSchema<T = unknown>({
   schema,
@@ -34,7 +34,8 @@ export function jsonSchema<T = unknown>({
       writer: (whole) => {
         const validate = validatorOf(whole, own !== undefined);
         return (given, output, at) => {
-          // The schema judges the value that readers will see: without functions, and with dates as text.
+          // Validate the serialized form, which is what consumers see: functions are dropped and dates are
+          // strings.
           const json = jsonOf(given);
           const violation = validate(json);
           if (violation) throw new TypeError(`${violation.location}: ${violation.reason}`);

@@ -7,17 +7,18 @@ import type { SchemaReference } from './registry-client.ts';
 import { type SchemaOptions, schemaSerde } from './serde.ts';
 
 export interface ProtobufOptions extends SchemaOptions {
-  /** The source of a .proto file; the latest of the subject unless set. */
+  /** The source of a .proto file. Defaults to the latest schema of the subject. */
   readonly schema?: string;
-  /** The full name of the message that is written; the first of the file unless set. */
+  /** The full name of the message type to write. Defaults to the first message in the file. */
   readonly message?: string;
-  /** The schemas of the registry that it imports, under their paths. */
+  /** The registered schemas that `schema` imports. Each `name` is an import path. */
   readonly references?: readonly SchemaReference[];
 }
 
 /**
- * Keys or values in Protobuf. They are objects with the names of the fields in camelCase, as `@bufbuild/protobuf` has them: 64
- * bits are a bigint, bytes a `Uint8Array`. Producers also accept the names of the .proto file and Protobuf's JSON mapping.
+ * Creates a serde for Protobuf keys or values. Messages are objects in the form that `@bufbuild/protobuf`
+ * uses: field names are camelCase, 64-bit integers are bigints, and bytes are a `Uint8Array`. The serializer
+ * also accepts the field names of the .proto file and Protobuf's JSON mapping.
  */
 export function protobuf<T extends object = Record<string, unknown>>({
   schema,
@@ -29,7 +30,7 @@ export function protobuf<T extends object = Record<string, unknown>>({
     {
       own: schema === undefined ? undefined : { schema, schemaType: 'PROTOBUF', references },
       record: message ?? '',
-      // No parser for .proto files has to come along: the registry has one.
+      // Request binary descriptors from the registry, so that the client needs no .proto parser.
       form: 'serialized',
       writer: (whole) => {
         const file = new SchemaFile(whole);

@@ -1,4 +1,4 @@
-/** Asks a schema registry, ours or Confluent's, over HTTP. Works in Node.js and in browsers. */
+/** An HTTP client for the Confluent Schema Registry API. Works in Node.js and in browsers. */
 
 import { bytesOf, toBase64 } from '../protocol/scram.ts';
 import type { SchemaType } from '../registry/formats/format.ts';
@@ -11,15 +11,24 @@ export interface SchemaReference {
 
 export interface SchemaText {
   readonly schema: string;
-  /** The same for the same schema in every registry. Confluent's has guids since release 8. */
+  /**
+   * A hash of the schema that is equal in every registry. Set in responses; Confluent's registry provides it
+   * since release 8.
+   */
   readonly guid?: string;
-  /** AVRO unless set. */
+  /** The schema format. Defaults to `AVRO`. */
   readonly schemaType?: SchemaType;
   readonly references?: readonly SchemaReference[];
-  /** A new version without these inherits those of the latest version. */
+  /**
+   * The metadata of the schema's data contract. If omitted, a new version inherits it from the latest
+   * version.
+   */
   readonly metadata?: { readonly properties?: Readonly<Record<string, string>> };
   readonly ruleSet?: object;
-  /** In the response to a lookup by id with a subject: the subject that has the schema, with its context. */
+  /**
+   * The subject that contains the schema, including its context. Set in the response to a lookup by id with a
+   * subject.
+   */
   readonly subject?: string;
 }
 
@@ -29,7 +38,7 @@ export interface SchemaVersion extends SchemaText {
   readonly id: number;
 }
 
-/** The registry refused a request, or cannot be reached. `errorCode` is its own, such as 40401; 0 without an answer. */
+/** Thrown when the schema registry rejects a request or cannot be reached. */
 export class SchemaRegistryError extends Error {
   override readonly name = 'SchemaRegistryError';
   readonly errorCode: number;
@@ -45,16 +54,17 @@ export class SchemaRegistryError extends Error {
 
 export interface RegistryOptions {
   /**
-   * `http://127.0.0.1:8081`, or several separated by commas: the next one is asked when one does not answer. The first may
-   * hold the name and the password of a user: `http://alice:secret@127.0.0.1:8081`.
+   * The registry's URL, such as `http://127.0.0.1:8081`, or a comma-separated list that is tried in order
+   * until one responds. The first URL may contain credentials for HTTP Basic authentication:
+   * `http://alice:secret@127.0.0.1:8081`.
    */
   readonly url: string;
-  /** Sent with every request, such as `authorization`. */
+  /** HTTP headers to send with every request, such as `authorization`. */
   readonly headers?: Readonly<Record<string, string>>;
 }
 
 const CONTENT_TYPE = 'application/vnd.schemaregistry.v1+json';
-/** Only who skips fields that it does not know is told the guid of a schema. */
+/** The registry returns GUIDs only to clients that send `confluent-accept-unknown-properties`. */
 const HEADERS = {
   'content-type': CONTENT_TYPE,
   accept: CONTENT_TYPE,
@@ -80,8 +90,9 @@ export class SchemaRegistry {
   }
 
   /**
-   * The schema that has this id or guid.
-   * @param subject selects the context: ids are unique only within one
+   * Fetches a schema by id or GUID.
+   * @param form `serialized` returns a Protobuf schema as a base64 `FileDescriptorProto`
+   * @param subject selects the context in which a numeric id is looked up
    */
   schema(id: number | string, form?: 'serialized', subject?: string): Promise<SchemaText> {
     if (typeof id !== 'number') return this.#ask('GET', `/schemas/guids/${id}${inForm(form)}`);
@@ -105,21 +116,30 @@ export class SchemaRegistry {
     return this.#ask('GET', `${path(subject)}/versions/${version}${inForm(form)}`);
   }
 
-  /** Registers a schema unless the subject has it, and returns its id. @throws SchemaRegistryError 409 if it is incompatible */
+  /**
+   * Registers a schema under a subject and returns its id. If the subject already has the schema, returns the
+   * existing id.
+   * @throws SchemaRegistryError with code 409 if the schema is incompatible
+   */
   async register(subject: string, schema: SchemaText): Promise<number> {
     const { id } = await this.#ask<{ id: number }>('POST', `${path(subject)}/versions`, schema);
     return id;
   }
 
-  /** The id that a subject has a schema under. @throws SchemaRegistryError 40403 if it has not */
+  /**
+   * Looks up the id of a schema under a subject, without registering it.
+   * @throws SchemaRegistryError with code 40401 if the subject does not exist, or 40403 if it lacks the
+   * schema
+   */
   async idOf(subject: string, schema: SchemaText): Promise<number> {
     const { id } = await this.#ask<{ id: number }>('POST', path(subject), schema);
     return id;
   }
 
   /**
-   * The schemas that one refers to, each behind those that it needs itself.
-   * @param referrer the schema's subject. References that name no context are in its context.
+   * Fetches the direct and transitive references of a schema. Each is listed after its dependencies.
+   * @param form `serialized` returns Protobuf schemas as base64 descriptors
+   * @param referrer the schema's subject, whose context applies to unqualified references
    */
   async referenced(
     { references = [] }: SchemaText,
@@ -143,14 +163,17 @@ export class SchemaRegistry {
     return found;
   }
 
-  /** The reasons why the subject would refuse a schema; none if it would take it. */
+  /**
+   * Tests a schema against the subject's compatibility level without registering it. Returns the
+   * incompatibilities, or an empty array.
+   */
   async check(subject: string, schema: SchemaText): Promise<string[]> {
     const asked = `/compatibility${path(subject)}/versions?verbose=true`;
     const { messages = [] } = await this.#ask<{ messages?: string[] }>('POST', asked, schema);
     return messages;
   }
 
-  /** The level of a subject, or of all. */
+  /** Returns the effective compatibility level of a subject, or the global level if `subject` is omitted. */
   async compatibility(subject?: string): Promise<string> {
     return (await this.config(subject)).compatibilityLevel;
   }
@@ -159,30 +182,42 @@ export class SchemaRegistry {
     return this.setConfig({ compatibility: level }, subject);
   }
 
-  /** The config in effect for a subject, a context, or the whole registry. */
+  /** Returns the effective config of a subject or context, or the global config if `subject` is omitted. */
   config(
     subject?: string,
   ): Promise<{ readonly compatibilityLevel: string; readonly [field: string]: unknown }> {
     return this.#ask('GET', `/config${scope(subject)}?defaultToGlobal=true`);
   }
 
-  /** Changes the given fields of a config. `null` removes one. */
+  /**
+   * Updates the given config fields of a subject or context, or of the registry if `subject` is omitted.
+   * `null` removes a field.
+   */
   async setConfig(fields: Readonly<Record<string, unknown>>, subject?: string): Promise<void> {
     await this.#ask('PUT', `/config${scope(subject)}`, fields);
   }
 
-  /** The mode in effect, such as READWRITE. */
+  /**
+   * Returns the effective mode, such as `READWRITE`, of a subject, or the global mode if `subject` is
+   * omitted.
+   */
   async mode(subject?: string): Promise<string> {
     const { mode } = await this.#ask<{ mode: string }>('GET', `/mode${scope(subject)}?defaultToGlobal=true`);
     return mode;
   }
 
-  /** @param options `force` enters IMPORT although there are schemas */
+  /**
+   * Sets the mode, such as `READWRITE`, `READONLY` or `IMPORT`, of a subject, or the global mode if `subject`
+   * is omitted.
+   */
   async setMode(mode: string, subject?: string, { force = false }: { force?: boolean } = {}): Promise<void> {
     await this.#ask('PUT', `/mode${scope(subject)}?force=${force}`, { mode });
   }
 
-  /** Deletes a subject or one of its versions: softly, and for good when that was done before. Returns the versions. */
+  /**
+   * Deletes a subject or one of its versions, and returns the deleted version numbers. The default is a soft
+   * delete, after which the schema ids still resolve.
+   */
   async delete(
     subject: string,
     { version, permanent = false }: { version?: number; permanent?: boolean } = {},
@@ -219,7 +254,7 @@ export class SchemaRegistry {
       throw new SchemaRegistryError(errorCode, message);
     }
     const reason = failure instanceof Error ? ` (${failure.message})` : '';
-    throw new SchemaRegistryError(0, `no schema registry answers at ${this.#urls.join(', ')}${reason}`, {
+    throw new SchemaRegistryError(0, `no schema registry responds at ${this.#urls.join(', ')}${reason}`, {
       cause: failure,
     });
   }
@@ -228,23 +263,26 @@ export class SchemaRegistry {
 function urlOf(text: string): URL {
   const url = URL.canParse(text) ? new URL(text) : undefined;
   if (url && /^https?:$/.test(url.protocol)) return url;
-  throw new TypeError(`registry: "${text}" is no URL of a schema registry, such as http://127.0.0.1:8081`);
+  throw new TypeError(`registry: "${text}" is not a schema registry URL, such as http://127.0.0.1:8081`);
 }
 
-/** Confluent's registry and ours say why they refuse. A node has other pages beside its registry. */
+/**
+ * A registry includes a message in every error response. Without one, the URL probably points to something
+ * else.
+ */
 const noRegistry = (url: string, { status }: Response): string =>
-  `${url} answers ${status}, and not as a schema registry does. That of a node is at /registry, or on a port of its own`;
+  `${url} returned HTTP ${status} and does not appear to be a schema registry. A node serves its registry at /registry, or on registry.port`;
 
-/** RFC 7617, in UTF-8. */
+/** Builds an HTTP Basic authorization header (RFC 7617) in UTF-8. */
 const basic = (user: string, password: string): string => `Basic ${toBase64(bytesOf(`${user}:${password}`))}`;
 
-/** Protobuf has a binary form besides its source. */
+/** Returns the query string that requests the binary form of a Protobuf schema. */
 const inForm = (form: 'serialized' | undefined) => (form ? `?format=${form}` : '');
 
 /** `:.team:` for the subject `:.team:orders-value`; empty for a subject that names no context. */
 const contextPrefix = (subject: string): string => /^:\.[^:]*:/.exec(subject)?.[0] ?? '';
 
-/** The end of the path to the settings of a subject or a context; empty for those of the registry. */
+/** Returns the suffix of a `/config` or `/mode` path. Empty for the global settings. */
 const scope = (subject: string | undefined): string =>
   subject === undefined ? '' : `/${encodeURIComponent(subject)}`;
 

@@ -1,4 +1,4 @@
-/** The common part of the serializers of all languages: they register or find their schema, and remember it. */
+/** The part of the serdes that all formats share: registering, looking up and caching schemas. */
 
 import type { Serde } from '../client/index.ts';
 import { reusing } from '../client/serde.ts';
@@ -11,17 +11,24 @@ import { byTopic, type SubjectStrategy, subjectHints } from './subjects.ts';
 import { headerName, idBytes, idIn, NO_TAG, tagIn, tagOf } from './wire-format.ts';
 
 export interface SchemaOptions {
-  /** Where the schema registry is: its URL, or what to ask it with. */
+  /** The schema registry: a URL, connection options, or an existing client. */
   readonly registry: string | RegistryOptions | SchemaRegistry;
-  /** The serializer is for keys. */
+  /**
+   * Set to true if the serde is used for record keys. This selects the key's subject and header. Defaults to
+   * false.
+   */
   readonly isKey?: boolean;
-  /** Names the subject; `byTopic` unless set. */
+  /** The subject name strategy. Defaults to `byTopic`. */
   readonly subject?: SubjectStrategy;
-  /** Registers the schema of the producer; by default. Otherwise it has to be there. */
+  /**
+   * Whether the serializer registers its schema on first use. If false, the schema must already be
+   * registered. Defaults to true.
+   */
   readonly register?: boolean;
   /**
-   * The place where a record names its schema: in front of the value, unless set, or in a header, by its guid. The value is then
-   * as other readers know it. Consumers find both. Confluent's registry has guids since release 8.
+   * The location of the schema identifier. `value` (the default) prefixes the payload with the schema id.
+   * `header` puts the schema's GUID in a record header and leaves the payload without a prefix; with
+   * Confluent's registry this requires release 8. Deserializers accept both.
    */
   readonly idIn?: 'value' | 'header';
   /**
@@ -30,13 +37,14 @@ export interface SchemaOptions {
    */
   readonly strict?: boolean;
   /**
-   * Avro's logical types are a `Decimal`, `Date`, `TimeValue` or `Interval` rather than the bytes or the number that is stored.
-   * A JSON number with more digits than a double holds is a `Decimal`.
+   * If true, Avro logical types map to `Decimal`, `Date`, `TimeValue` or `Interval` instead of their
+   * underlying bytes or number, and a JSON fraction with more digits than a double holds is read as a
+   * `Decimal`. Defaults to false.
    */
   readonly logicalTypes?: boolean;
 }
 
-/** A schema with all that it refers to, each behind those that it needs itself. */
+/** A schema with its transitive references, each listed after its dependencies. */
 export interface WholeSchema {
   readonly text: string;
   readonly referenced: readonly { readonly name: string; readonly schema: string }[];
@@ -45,41 +53,47 @@ export interface WholeSchema {
 export const sizeOfSchema = ({ text, referenced }: WholeSchema): number =>
   referenced.reduce((sum, { schema }) => sum + schema.length, text.length);
 
-/** Reads a value. `place` is where that of the message follows the id of its schema. */
+/** Decodes a value. `indexes` is positioned at the Protobuf message indexes, after the schema id. */
 type Read<T> = (value: Input, place: Input, headers: readonly RecordHeader[]) => T;
 
-/** Reads a schema that is JSON. A type alone is a text within that: `'"string"'`. @throws TypeError if it is not */
+/**
+ * Parses the JSON text of a schema. A primitive Avro type needs its own quotes: `'"string"'`.
+ * @throws TypeError for invalid JSON
+ */
 export function parsedSchema(schema: string): unknown {
   try {
     return JSON.parse(schema);
   } catch (cause) {
     throw new TypeError(
-      `schema: ${schema.slice(0, 80)} is no JSON, which ${JSON.stringify(schema.slice(0, 80))} would be`,
+      `schema: ${schema.slice(0, 80)} is not valid JSON; a type name needs quotes, as in ${JSON.stringify(schema.slice(0, 80))}`,
       { cause },
     );
   }
 }
 
 export interface Language<T> {
-  /** The schema of the producer; without one, the latest of the subject is used. */
+  /** The schema that the application supplied. If undefined, the latest schema of the subject is used. */
   readonly own: SchemaText | undefined;
-  /** The name of what the schema describes, for subjects that are named by it. */
+  /** The record name, for the record name strategies. */
   readonly record: string;
-  /** The form in which it wants schemas from the registry; as they were written unless set. */
+  /** Set to fetch schemas from the registry in binary form instead of as source text. */
   readonly form?: 'serialized';
   writer(schema: WholeSchema): Writer<T>;
-  /** Follows the id of the schema: Protobuf has the place of the message in it there. */
+  /** Returns the encoded Protobuf message indexes that follow the schema id. */
   place?(schema: WholeSchema): Uint8Array;
   /** A header that every record of the schema needs. */
   marker?(schema: WholeSchema): RecordHeader | undefined;
-  /** Reads what was written with one schema as the producer's own has it. */
+  /**
+   * Builds a decoder for the writer schema `schema`. `own` is the reader schema, if the application supplied
+   * one.
+   */
   reader(schema: WholeSchema, own: WholeSchema | undefined): Read<T>;
 }
 
 interface Ready<T> {
   readonly tag: Uint8Array;
   readonly write: Writer<T>;
-  /** They replace headers of the same name. */
+  /** Headers to add to every record. They replace existing headers of the same name. */
   readonly headers: readonly RecordHeader[];
 }
 
@@ -107,7 +121,8 @@ export function schemaSerde<T>(language: Language<T>, options: SchemaOptions): S
     const found = await registry.schema(id, form, subject);
     const schema = await whole(found, subject);
     const named = isInHeader ? found.guid : id;
-    if (named === undefined) throw new TypeError('this registry has no guids: leave out idIn');
+    if (named === undefined)
+      throw new TypeError('this registry does not support schema GUIDs: omit the idIn option');
     const tag = tagOf(named, language.place?.(schema) ?? NOTHING);
     const headers = [
       isInHeader ? { key: headerName(isKey), value: tag } : [],
@@ -123,7 +138,8 @@ export function schemaSerde<T>(language: Language<T>, options: SchemaOptions): S
       try {
         return { read: language.reader(written, wanted), size };
       } catch (error) {
-        // The schemas do not fit, however often they are loaded. A consumer may skip such a record.
+        // The reader and writer schemas are incompatible, so a retry cannot help. A consumer may skip the
+        // record.
         throw Object.assign(asError(error), { retriable: false });
       }
     },
@@ -140,7 +156,7 @@ export function schemaSerde<T>(language: Language<T>, options: SchemaOptions): S
         written = undefined;
       }
       if (isInHeader) return output.upTo(write(value, output, 0));
-      // Values in a row have the same tag, and leave it where it is.
+      // Consecutive values usually have the same schema id prefix, which is then already in the buffer.
       if (written !== tag) output.raw(0, tag);
       written = tag;
       return output.upTo(write(value, output, tag.length));
@@ -155,12 +171,12 @@ export function schemaSerde<T>(language: Language<T>, options: SchemaOptions): S
     headersFor(topic, headers) {
       const needed = isInHeader || writers.has(topic) ? writers.get(topic).headers : [];
       if (headers.length === 0) return needed;
-      // Headers that were taken over from another record may still name the schema of that one.
+      // Headers copied from another record may still identify that record's schema, so remove those.
       const key = headerName(isKey);
       const isReplaced = (name: string) => name === key || needed.some((each) => each.key === name);
       return [...headers.filter((each) => !isReplaced(each.key)), ...needed];
     },
-    // A value without a schema is refused when it is read.
+    // A value without a schema id needs no loading. `deserialize` rejects it.
     prepareFor(bytes, topic, headers = []) {
       const tag = tagIn(bytes, headers, isKey);
       return tag && readers.load(idIn(tag), hintFor(topic));

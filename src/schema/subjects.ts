@@ -1,19 +1,28 @@
-/** Which subject the schema of a topic's values or keys belongs to: Confluent's three strategies. */
+/** Confluent's three subject name strategies. */
 
 interface Named {
   readonly topic: string;
-  /** The name of the record that the schema describes. */
+  /** The Avro full name, JSON Schema `title` or Protobuf `message` option. Empty if it is not known. */
   readonly record: string;
   readonly isKey: boolean;
 }
 
 export type SubjectStrategy = (of: Named) => string;
 
-/** `orders-value`: a topic has one kind of values. */
+/**
+ * Names the subject after the topic, such as `orders-value` or `orders-key` (Confluent's TopicNameStrategy).
+ * This is the default.
+ */
 export const byTopic: SubjectStrategy = ({ topic, isKey }) => `${topic}-${isKey ? 'key' : 'value'}`;
-/** `shop.Order`: the same for all topics. */
+/**
+ * Names the subject after the record type, such as `shop.Order`, in every topic (Confluent's
+ * RecordNameStrategy).
+ */
 export const byRecord: SubjectStrategy = ({ record }) => named(record);
-/** `orders-shop.Order`: several kinds in one topic. */
+/**
+ * Names the subject after the topic and the record type, such as `orders-shop.Order` (Confluent's
+ * TopicRecordNameStrategy).
+ */
 export const byTopicAndRecord: SubjectStrategy = ({ topic, record }) => `${topic}-${named(record)}`;
 
 function named(record: string): string {
@@ -24,8 +33,8 @@ function named(record: string): string {
 }
 
 /**
- * Returns the subject with which a reader looks up the ids of a topic's records. It selects the context. It is empty
- * where the strategy needs a record's name that the reader does not know.
+ * Returns a function that gives the subject to send with a schema id lookup, which selects the context. The
+ * subject is empty if the strategy needs a record name that the consumer does not know.
  */
 export function subjectHints(
   strategy: SubjectStrategy,

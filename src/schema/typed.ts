@@ -25,7 +25,7 @@ export interface SubjectEncoder<Id extends SchemaId = number> {
   readonly type: Type;
   readonly schemaId: Id;
   readonly schemaType: SchemaType;
-  /** What `encode` puts before the payload. */
+  /** The schema id prefix that `encode` writes before the payload. */
   readonly tag: Uint8Array;
   /** Add these to every record. */
   readonly headers: readonly RecordHeader[];

@@ -1,6 +1,6 @@
 /**
- * Confluent's wire format. A tag names the schema: by its id in front of the value, or by its guid in a header, which leaves
- * the value as it is.
+ * Confluent's wire format. A tag identifies the schema of a key or value. It is either a magic byte and
+ * schema id before the payload, or a magic byte and GUID in a record header.
  */
 
 import { readUint32, writeInt32 } from '../protocol/bytes.ts';
@@ -14,17 +14,17 @@ const GUID_BYTES = 17;
 
 export const NO_TAG = 'neither a header nor the beginning of the value names a schema';
 
-/** A number within its registry, or a guid, which is the same in all of them. */
+/** A numeric id, which is specific to one registry, or a GUID, which is equal in all registries. */
 export type SchemaId = number | string;
 
-/** Where a key or a value comes from. */
+/** The record context needed to find the schema of a key or value. */
 export interface Origin {
   readonly topic: string;
   readonly headers: readonly RecordHeader[];
   readonly isKey: boolean;
 }
 
-/** @param place follows the id: Protobuf has the place of the message within its schema there */
+/** @param indexes the encoded Protobuf message indexes that follow the id */
 export function tagOf(id: SchemaId, place: Uint8Array): Uint8Array {
   const length = typeof id === 'number' ? ID_BYTES : GUID_BYTES;
   const tag = new Uint8Array(length + place.length);
@@ -53,7 +53,7 @@ export function tagIn(
 export const idIn = (tag: Uint8Array): SchemaId =>
   tag[0] === ID ? readUint32(tag, 1) : guidFromBytes(tag.subarray(1, GUID_BYTES));
 
-/** The length of the id that a tag begins with; 0 if there is none. */
+/** Returns the length of a tag's magic byte and id, or 0 if the tag is invalid. */
 export function idBytes(tag: Uint8Array): number {
   if (tag[0] === ID && tag.length >= ID_BYTES) return ID_BYTES;
   return tag[0] === GUID && tag.length >= GUID_BYTES ? GUID_BYTES : 0;

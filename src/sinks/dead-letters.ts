@@ -1,4 +1,4 @@
-/** Records that can never be stored go to a topic of their own, each of them once. */
+/** Sends rejected records to the dead-letter topic, exactly once. */
 
 import type { Consumer, Odradek, TransactionalProducer } from '../client/node.ts';
 import { nodeRandom } from '../platform/crypto/random.ts';
@@ -6,13 +6,16 @@ import type { Logger, Meter } from '../platform/ports.ts';
 import { SINK_METRICS } from './metrics.ts';
 import type { RejectedRecord, SinkPartition } from './store.ts';
 
-/** What it has not sent by then is sent again. */
+/** The timeout for closing the producer. Uncommitted dead letters are sent again later. */
 const CLOSE_MS = 5_000;
-/** A reason may quote a value of any size. */
+/** Reasons are truncated to this length, because they may quote a value of any size. */
 const REASON_LENGTH_MAX = 1_000;
-/** For a topic that the sink creates: the default limit of a request, so that it takes what any other topic took. */
+/**
+ * `max.message.bytes` of a new dead-letter topic. It equals the default request size limit, so records of any
+ * topic fit.
+ */
 const MESSAGE_BYTES_MAX = 104_857_600;
-/** Errors with which a topic rejects a record, however often it is sent. */
+/** Produce errors that a retry of the same record cannot fix. */
 const REJECTIONS: readonly unknown[] = [
   'MESSAGE_TOO_LARGE',
   'RECORD_LIST_TOO_LARGE',
@@ -20,7 +23,7 @@ const REJECTIONS: readonly unknown[] = [
   'INVALID_TIMESTAMP',
 ];
 
-/** How much of its record a dead letter has. Each form is tried if the topic rejects the one before. */
+/** The forms of a dead letter, from most to least complete. If the topic rejects one, the next is tried. */
 const FORMS = ['whole', 'without-timestamp', 'reference'] as const;
 type Form = (typeof FORMS)[number];
 
@@ -38,12 +41,12 @@ export class DeadLetters {
   readonly #consumer: BytesConsumer;
   readonly #topic: string;
   /**
-   * The group tells whether this member may still commit, so the name need not outlive the process (KIP-447). While that lives, the
-   * same name ends a transaction whose outcome is not known.
+   * Random per process, because the consumer group fences zombies (KIP-447). The process reuses it, so that a
+   * new producer resolves any transaction whose outcome is unknown.
    */
   readonly #transactionalId: string;
   #producer: Promise<TransactionalProducer<TextOrBytes, TextOrBytes>> | undefined;
-  /** Resolves once the transaction before this one has ended: a producer has one at a time. */
+  /** Serializes transactions, because a producer can have only one open. */
   #last: Promise<unknown> = Promise.resolve();
 
   constructor(ports: Ports, consumer: BytesConsumer, topic: string) {
@@ -54,7 +57,7 @@ export class DeadLetters {
   }
 
   /**
-   * Sends the records and commits the offset behind them in one transaction, so that each gets there once. The `mark` goes with
+   * Produces the dead letters and commits the offset `next` in one transaction. `mark` is the metadata of
    * that offset.
    */
   send(
@@ -83,7 +86,7 @@ export class DeadLetters {
         if (!isRejection(error) || form === 'reference') throw error;
       }
       if (rejected.length === 1) continue;
-      // Only the record at fault may lose anything, so each half gets its own transaction.
+      // Bisect the batch, so that only the offending record falls back to a reduced form.
       const later = rejected.slice(rejected.length >> 1);
       await this.#send(partition, rejected.slice(0, -later.length), later[0]?.source.offset ?? next, mark);
       return this.#send(partition, later, next, mark);
@@ -111,10 +114,10 @@ export class DeadLetters {
     try {
       const producer = await this.#producer;
       await producer.transaction(async (tx) => {
-        // An attempt without an answer may have succeeded.
+        // An earlier attempt may have committed even though its response was lost.
         const [committed] = await this.#consumer.committed([partition]);
         if (committed && committed.offset >= next) return;
-        // It may also have sent the first half.
+        // An earlier attempt may also have committed only the first half of a bisected batch.
         const unsent = rejected.filter(({ source }) => source.offset >= (committed?.offset ?? 0));
         await tx.sendMany(unsent.map((record) => this.#letter(record, form)));
         const consumed = this.#consumer.consumed();
@@ -144,7 +147,7 @@ export class DeadLetters {
     return client.producer({ transactionalId: this.#transactionalId });
   }
 
-  /** The headers are those of Kafka Connect's dead letters, which tools know. */
+  /** Builds a dead letter with the same headers as Kafka Connect's, so that existing tools can read it. */
   #letter({ source, reason }: RejectedRecord, form: Form) {
     const { key, value, timestamp, topic, partition, offset } = source;
     const told = {
@@ -175,8 +178,9 @@ const isRejection = (error: unknown): boolean =>
   (('code' in error && REJECTIONS.includes(error.code)) || isRejection(error.cause));
 
 /**
- * A store that keeps its own position knows nothing of the records that were rejected since. So the offset of the group that
- * follows them has this mark, and counts for as long as the store is still where it was.
+ * Returns the offset metadata to commit with dead letters. Dead letters advance the group's offset but not a
+ * position kept in the store. The metadata records the store's position, and the group's offset takes
+ * precedence as long as that position is unchanged.
  */
 export const markOf = (position: number | undefined): string | null =>
   position === undefined ? null : `dead letters since ${position}`;

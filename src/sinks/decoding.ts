@@ -13,7 +13,7 @@ import type { RejectedRecord, SinkRecord, SinkValue } from './store.ts';
 type Form = CommonSettings['keys'];
 type Source = SinkRecord['source'];
 
-/** Reads the keys or the values of one form. */
+/** Decodes keys or values of one format: text, bytes, JSON or schema. */
 export interface Reader {
   /** Loads the schema of these bytes. Returns undefined if there is nothing to wait for. */
   prepareFor?(bytes: Uint8Array, source: Source): Promise<void> | undefined;
@@ -40,7 +40,7 @@ class ForwardedJson implements SinkValue {
     this.jsonBytes = source;
   }
 
-  /** Not kept: the garbage collector would copy the strings of a whole batch. */
+  /** The text is not cached, because the garbage collector would have to copy the strings of a whole batch. */
   get json(): string {
     return text(this.jsonBytes);
   }
@@ -117,7 +117,7 @@ export class Decoder {
       if (!this.#unwraps) return key;
       return key ? unwrappedKey(key) : value && deletedRow(value);
     } catch (cause) {
-      const reason = `the key does not have the form that the setting keys names: ${asError(cause).message}`;
+      const reason = `the key does not match the format in the keys setting: ${asError(cause).message}`;
       throw new ValueError('', reason, { cause });
     }
   }
@@ -133,7 +133,10 @@ async function readerOf(form: Form, registry: string, isKey: boolean): Promise<R
   };
 }
 
-/** A schema that the registry does not have will not come. @throws SchemaRegistryError for an outage, which will end */
+/**
+ * Waits for a schema to load. Returns a permanent error, such as an unknown id.
+ * @throws SchemaRegistryError for a registry outage, which is retried
+ */
 async function permanentFailureOf(loading: Promise<void>): Promise<Error | undefined> {
   try {
     await loading;

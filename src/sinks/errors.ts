@@ -6,20 +6,20 @@ export type SinkErrorCode =
   | 'STORE_REFUSES'
   | 'STORE_UNAVAILABLE';
 
-/** The advice for each code, which errors carry as `advice`. */
+/** The suggested remedy for each error code, also available as `SinkError.advice`. */
 export const SINK_ADVICE: Readonly<Record<SinkErrorCode, string>> = {
   DISK_FAILED:
-    'Make room in the folder for temporary files, or set TMPDIR to another one, and start the sink again.',
-  INVALID_CONFIG: 'Correct the keys that the message names.',
-  MISSING_PACKAGE: 'Install the package that the message names, beside odradek.',
+    'Free up space in the temporary directory, or set TMPDIR to another one, and restart the sink.',
+  INVALID_CONFIG: 'Correct the configuration keys that the message names.',
+  MISSING_PACKAGE: 'Install the package that the message names in the same project as odradek.',
   RECORD_REJECTED:
-    'Name a deadLetterTopic for such records, or correct the table, the mapping or the producer.',
+    'Set deadLetterTopic to divert such records, or correct the table, the mapping or the producer.',
   STORE_REFUSES:
-    'Correct the login, the rights or the table that the message names, and start the sink again.',
-  STORE_UNAVAILABLE: 'Start the sink again once the store answers: it goes on where it was.',
+    'Correct the credentials, permissions or table that the message names, and restart the sink.',
+  STORE_UNAVAILABLE: 'Restart the sink when the store is available again. It resumes where it stopped.',
 };
 
-/** It ends a sink: trying again would not help. `code` is stable, `advice` says what to do, `cause` what lies behind it. */
+/** A fatal error that stops a sink. `cause` holds the underlying error, if there is one. */
 export class SinkError extends Error {
   override readonly name = 'SinkError';
   readonly code: SinkErrorCode;

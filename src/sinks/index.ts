@@ -1,6 +1,6 @@
 /**
- * `odradek/sinks`: writes what is in topics to other stores, each record once. `sink.ts` reads, retries and commits for all of
- * them; each folder has one kind of store (`store.ts` says what it has to bring).
+ * Copies topics to PostgreSQL, OpenSearch, Elasticsearch, S3, Google Cloud Storage or HDFS, exactly once.
+ * @module odradek/sinks
  */
 
 import { silentLogger } from '../client/cluster/rpc.ts';
@@ -23,19 +23,29 @@ export { SINK_ADVICE, SinkError, type SinkErrorCode } from './errors.ts';
 export type { SinkConfig } from './kinds.ts';
 
 export interface RunningSink {
-  /** Rejects when the sink ends by itself: a store that stays away, or a record that can never be stored. */
+  /**
+   * Resolves after a graceful shutdown. Rejects if the sink fails, for example when the store is unavailable
+   * for longer than `retryMs`, or a record is rejected and no `deadLetterTopic` is set.
+   */
   readonly done: Promise<void>;
-  /** Stores what was read, commits, and leaves the group. */
+  /**
+   * Shuts down gracefully: writes buffered records, commits offsets and leaves the consumer group. Returns
+   * `done`.
+   */
   stop(): Promise<void>;
 }
 
 interface Options {
   readonly logger?: Logger;
-  /** Counts what the sink does; one of its own by default, which `metricsPort` serves. */
+  /** Receives the sink's metrics, which `metricsPort` serves. Defaults to a new Prometheus meter. */
   readonly meter?: Meter;
 }
 
-/** Opens the store, and writes to it until it is stopped. @throws SinkError where the config or the store will not do */
+/**
+ * Starts a sink. Resolves once the store is open; the sink then runs in the background until it is stopped or
+ * fails.
+ * @throws SinkError if the configuration is invalid or the store cannot be opened
+ */
 export async function sink(
   client: Odradek,
   config: SinkConfig,
@@ -48,7 +58,7 @@ export async function sink(
     settings.retryMs,
     new AbortController().signal,
     (error, waitMs) => {
-      logger.warn({ error: asError(error), waitMs }, 'The store does not open: the sink tries again');
+      logger.warn({ error: asError(error), waitMs }, 'Cannot open the store, retrying');
     },
   ).catch((error: unknown) => {
     closeMetrics();
@@ -56,7 +66,7 @@ export async function sink(
   });
   const running = new Sink(settings, { client, store, logger, meter }, kind.acceptsPartialRows);
   const done = running.run().finally(closeMetrics);
-  // Whoever waits hears of it; whoever does not must not lose the process.
+  // Prevent an unhandled rejection. Callers that await `done` still receive the error.
   done.catch(() => {});
   return {
     done,
@@ -68,8 +78,9 @@ export async function sink(
 }
 
 /**
- * Tells what a sink with this config would write: from where its group is to the present ends of the partitions. It stores and
- * commits nothing.
+ * Performs a dry run. Yields, as text, what the sink would write for the records between the group's
+ * committed offsets and the current end of each partition. Nothing is written or committed.
+ * @throws SinkError if the configuration is invalid
  */
 export async function* preview(client: Odradek, config: SinkConfig): AsyncGenerator<string> {
   const { kind, settings } = await parsed(config);
@@ -79,7 +90,10 @@ export async function* preview(client: Odradek, config: SinkConfig): AsyncGenera
 async function parsed({ kind: name, ...keys }: SinkConfig) {
   const kind = Object.hasOwn(kinds, name) ? ((await kinds[name]()) as SinkKind) : undefined;
   if (!kind)
-    throw new SinkError('INVALID_CONFIG', `kind is one of ${Object.keys(kinds).join(', ')}, not ${name}`);
+    throw new SinkError(
+      'INVALID_CONFIG',
+      `kind must be one of ${Object.keys(kinds).join(', ')}, not ${name}`,
+    );
   return { kind, settings: checkedSettings(kind.keys, keys) };
 }
 

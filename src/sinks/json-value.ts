@@ -1,6 +1,7 @@
 /**
- * JSON without a schema, as a store gets it. A sink holds whole batches, and keeping a `Map` for each of their objects nearly doubles
- * its CPU time per record. So JSON that JavaScript reads without loss is held as plain objects, and converted on each access.
+ * Decodes schemaless JSON for sinks. Keeping a `Map` for every object of a batch nearly doubles the CPU time
+ * per record, so JSON that `JSON.parse` reads losslessly is kept as plain objects and converted on each
+ * access.
  */
 
 import { parseJson } from '../values/json.ts';
@@ -19,7 +20,7 @@ export function jsonValueOf(json: string): SinkValue {
 
 /** If the value prints as the same text, then no digit, duplicate key or order of keys was lost. */
 function losslessPlainOf(json: string): Plain | undefined {
-  // Whitespace after the first colon rules that out.
+  // Skip pretty-printed JSON, which `JSON.stringify` would not reproduce.
   if (json[json.indexOf('":') + 2] === ' ') return undefined;
   try {
     const plain: Plain = JSON.parse(json);

@@ -4,12 +4,12 @@ import { SinkError } from './errors.ts';
 import type { CommonSettings, KindKeys } from './settings.ts';
 import type { SinkRecord, Store } from './store.ts';
 
-/** One kind of store: its keys in the config, and how it is opened. */
+/** A sink type, such as `postgres` or `s3`: its configuration keys and its store factory. */
 export interface SinkKind<Keys extends KindKeys = KindKeys> {
   readonly keys: Keys;
-  /** Its store can leave the `unavailable` fields of a value as they are. */
+  /** True if the store can update a row while leaving the `unavailable` fields unchanged. */
   readonly acceptsPartialRows?: boolean;
-  /** @throws SinkError where the config or the store's state will not do; other errors are tried again */
+  /** @throws SinkError for an invalid configuration or an unusable store. Other errors are retried. */
   open(settings: CommonSettings & z.infer<z.ZodObject<Keys>>, logger: Logger, meter?: Meter): Promise<Store>;
   /** The text of what would be written for these records, for `--dry-run`. */
   preview(
@@ -18,15 +18,18 @@ export interface SinkKind<Keys extends KindKeys = KindKeys> {
   ): string | Promise<string>;
 }
 
-/** Ties the type of the settings to the keys. */
+/** An identity function that lets TypeScript infer the settings type from `keys`. */
 export const kindOf = <Keys extends KindKeys>(kind: SinkKind<Keys>): SinkKind<Keys> => kind;
 
-/** Loads the client library of a store, which only those install who use it. @throws SinkError `MISSING_PACKAGE` */
+/**
+ * Loads a store's client library, which is an optional peer dependency.
+ * @throws SinkError `MISSING_PACKAGE`
+ */
 export async function peer<Library>(name: string, load: () => Promise<Library>): Promise<Library> {
   try {
     return await load();
   } catch (cause) {
-    // The library imports the package, and the programs of the commands require it.
+    // The error code differs between `import` (the library) and `require` (the bundled CLI).
     const isMissing =
       cause instanceof Error && 'code' in cause && /^(ERR_)?MODULE_NOT_FOUND$/.test(`${cause.code}`);
     if (!isMissing) throw cause;

@@ -19,7 +19,11 @@ type KindName = keyof typeof kinds;
 type KeysOf<Name extends KindName> =
   Awaited<ReturnType<(typeof kinds)[Name]>> extends SinkKind<infer Keys> ? Keys : never;
 
-/** The config of a sink: which kind it is, the keys of that kind, and those that all have. */
+/**
+ * The configuration of a sink. `kind` selects the store: `postgres`, `opensearch`, `elasticsearch`, `s3`,
+ * `gcs` or `hdfs`. Every sink requires `topics` and `group`. The keys are the same as in a sink's
+ * configuration file, and are listed in docs/reference/sinks.md.
+ */
 export type SinkConfig = {
   [Name in KindName]: { readonly kind: Name } & z.input<z.ZodObject<typeof commonKeys & KeysOf<Name>>>;
 }[KindName];

@@ -4,7 +4,10 @@ import type { Meter } from '../platform/ports.ts';
 import { SinkError } from './errors.ts';
 import type { CommonSettings } from './settings.ts';
 
-/** Answers `/metrics` until the returned function is called. @throws SinkError `INVALID_CONFIG` where it can't listen */
+/**
+ * Serves `/metrics`, and returns a function that stops the server.
+ * @throws SinkError `INVALID_CONFIG` if the port cannot be bound
+ */
 export async function serveMetrics(
   meter: Meter,
   { metricsPort, metricsHost }: Pick<CommonSettings, 'metricsPort' | 'metricsHost'>,

@@ -1,19 +1,19 @@
 import type { Metric } from '../platform/ports.ts';
 
-/** The metrics of a sink's process; docs/sinks.md lists them. */
+/** The metrics of a sink process, listed in docs/reference/sinks.md. */
 export const SINK_METRICS = {
   records: {
     name: 'odradek_sink_records_total',
     type: 'counter',
     labels: ['topic'],
-    help: 'Records that the store has taken',
-    worry: 'it stands still while the lag grows',
+    help: 'Records that the store has accepted',
+    worry: 'it stops increasing while the lag grows',
   },
   rejected: {
     name: 'odradek_sink_rejected_records_total',
     type: 'counter',
     labels: ['topic'],
-    help: 'Records that can never be stored, and went to the dead-letter topic',
+    help: 'Rejected records that were sent to the dead-letter topic',
     worry: 'it grows',
   },
   omitted: {
@@ -27,7 +27,7 @@ export const SINK_METRICS = {
     name: 'odradek_sink_tombstones_total',
     type: 'counter',
     labels: ['topic'],
-    help: 'Tombstones among the records that the store has taken',
+    help: 'Tombstones among the records that the store has accepted',
     worry: 'it grows in `mode: insert`, which skips them',
   },
   conflicts: {
@@ -40,7 +40,7 @@ export const SINK_METRICS = {
   retries: {
     name: 'odradek_sink_retries_total',
     type: 'counter',
-    help: 'Batches that the store did not take at once',
+    help: 'Retries after a failed operation, such as a batch write',
     worry: 'it keeps growing',
   },
   overtaken: {
@@ -51,14 +51,14 @@ export const SINK_METRICS = {
   writeSeconds: {
     name: 'odradek_sink_write_seconds',
     type: 'histogram',
-    help: 'Time in which the store took a batch',
+    help: 'Latency of writing a batch to the store, including retries',
     worry: 'its 0.99 quantile nears retryMs',
   },
   lag: {
     name: 'odradek_sink_lag_records',
     type: 'gauge',
     labels: ['topic', 'partition'],
-    help: 'Records in the log that are not in the store yet, of the partitions that this process has',
+    help: 'Records not yet written to the store, for each partition assigned to this process',
     worry: 'it keeps growing',
   },
 } satisfies Record<string, Metric>;

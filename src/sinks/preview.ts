@@ -1,4 +1,7 @@
-/** Reads on from where a group is, and tells what a sink would write: nothing is stored, committed or joined. */
+/**
+ * The dry run of a sink. It reads from the group's committed offsets without joining the group, writing or
+ * committing.
+ */
 
 import type { Consumer, Odradek, TopicPartition } from '../client/node.ts';
 import { Decoder } from './decoding.ts';
@@ -6,7 +9,7 @@ import type { SinkKind } from './kind.ts';
 import type { CommonSettings } from './settings.ts';
 import type { SinkRecord } from './store.ts';
 
-/** Ends at the present end of each partition. */
+/** Yields the preview text, up to the current end of each partition. */
 export async function* previewOf(
   client: Odradek,
   kind: SinkKind,
@@ -56,7 +59,10 @@ async function partitionsOf(
   );
 }
 
-/** The end is where it was at the first fetch of a partition, so that it is reached while others write. */
+/**
+ * Each end offset is fixed at the partition's first fetch, so that the preview finishes even while producers
+ * write.
+ */
 async function isAtEnd(
   consumer: Consumer,
   partitions: readonly TopicPartition[],

@@ -8,7 +8,10 @@ import { SinkError } from './errors.ts';
 const FIRST_WAIT_MS = 100;
 const WAIT_MS_MAX = 10_000;
 
-/** The group has gone on without this member, so that its partitions may be another's: it has to poll again. */
+/**
+ * True if the group has rebalanced without this member. Its partitions may have been reassigned, and it must
+ * poll to rejoin.
+ */
 export function isLeftBehind(error: unknown): boolean {
   if (!(error instanceof Error)) return false;
   const isRefused = error instanceof ClientError && error.code === 'COMMIT_FAILED';
@@ -16,9 +19,10 @@ export function isLeftBehind(error: unknown): boolean {
 }
 
 /**
- * Repeats what fails, at growing intervals.
- * @throws SinkError as it comes, or `STORE_UNAVAILABLE` after `retryMs`; ClientError `ABORTED` when the signal ends the wait, or
- * whatever says that the group went on without this process
+ * Retries `work` with exponential backoff. A `SinkError` or a loss of group membership is rethrown
+ * immediately.
+ * @throws SinkError `STORE_UNAVAILABLE` after `retryMs`
+ * @throws ClientError `ABORTED` if the signal is aborted
  */
 export async function retrying<T>(
   work: () => Promise<T>,

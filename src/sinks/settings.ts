@@ -1,4 +1,4 @@
-/** The keys that every kind of sink has, and the check of a whole config. */
+/** Defines the configuration keys common to all sinks, and validates a sink's configuration. */
 
 import * as z from 'zod';
 import { asError } from '../platform/as-error.ts';
@@ -6,7 +6,7 @@ import { nearest } from '../platform/text/nearest.ts';
 import { SinkError } from './errors.ts';
 
 const name = z.string().min(1);
-/** No topic has a slash in its name. */
+/** Matches `/PATTERN/`. This is unambiguous because topic names cannot contain a slash. */
 const PATTERN = /^\/(.+)\/$/;
 const topics = z.union([name, z.array(name).min(1)]).transform((given, context): string[] | RegExp => {
   if (typeof given !== 'string') return given;
@@ -20,49 +20,62 @@ const topics = z.union([name, z.array(name).min(1)]).transform((given, context):
   }
 });
 
-/** `describe` is the row of the key in docs/sinks.md. */
+/** The `describe` texts generate the table in docs/reference/sinks.md. */
 export const commonKeys = {
-  topics: topics.describe(
-    'The topic to read, a list of them, or `/PATTERN/` for all with a match in their name',
-  ),
-  group: name.describe('The consumer group; processes with the same one share the partitions'),
+  topics: topics.describe('A topic, a list of topics, or `/PATTERN/` for all topics whose name matches'),
+  group: name.describe('The consumer group; processes in the same group share the partitions'),
   keys: z
     .enum(['text', 'json', 'schema', 'bytes'])
     .default('text')
-    .describe('The form of the keys; with `unwrap`, that of the values unless set'),
+    .describe('The format of record keys; with `unwrap`, it defaults to the format of the values'),
   values: z
     .enum(['json', 'schema', 'text', 'bytes'])
     .default('json')
-    .describe('The form of the values; schema: as the schema registry knows them'),
+    .describe('The format of record values; `schema` decodes them with the schema registry'),
   unwrap: z
     .enum(['debezium'])
     .optional()
     .describe('Writes the row within each [change event](#debezium), and treats a delete as a tombstone'),
-  registry: z.string().optional().describe('The URL of the schema registry; that of the cluster unless set'),
-  from: z.enum(['earliest', 'latest']).default('earliest').describe('Where a new group begins to read'),
+  registry: z
+    .string()
+    .optional()
+    .describe('The URL of the schema registry; `odradek sink` defaults to the registry of the cluster'),
+  from: z
+    .enum(['earliest', 'latest'])
+    .default('earliest')
+    .describe('The position at which a new group starts to read'),
   deadLetterTopic: name
     .optional()
-    .describe('Gets the records that can never be stored; without it the first one ends the sink'),
-  batchRecords: z.int().min(1).max(100_000).default(5_000).describe('The most records of one batch'),
+    .describe(
+      'The topic for records that can never be stored; without it, the first such record stops the sink',
+    ),
+  batchRecords: z
+    .int()
+    .min(1)
+    .max(100_000)
+    .default(5_000)
+    .describe('The maximum number of records per batch'),
   retryMs: z
     .int()
     .min(0)
     .max(86_400_000)
     .default(240_000)
-    .describe('How long a store may refuse or be away before the sink ends, in milliseconds'),
+    .describe('The time for which the sink retries an unavailable store before it fails, in milliseconds'),
   metricsPort: z
     .int()
     .min(0)
     .max(65_535)
     .optional()
-    .describe('Answers `/metrics` for Prometheus on this port; 0 takes a free one'),
-  metricsHost: name.default('127.0.0.1').describe('The address to listen on for that; `0.0.0.0` for all'),
+    .describe('The port on which to serve `/metrics` for Prometheus; 0 picks a free port'),
+  metricsHost: name
+    .default('127.0.0.1')
+    .describe('The listen address for `metricsPort`; `0.0.0.0` listens on all interfaces'),
 };
 
 const commonSchema = z.strictObject(commonKeys);
 export type CommonSettings = z.infer<typeof commonSchema>;
 
-/** The keys of one kind of sink, beside the common ones. */
+/** The configuration keys specific to one sink type. */
 export type KindKeys = Readonly<Record<string, z.ZodType>>;
 
 /** @throws SinkError `INVALID_CONFIG` that names every key that is wrong */
@@ -114,7 +127,7 @@ function problemsOf(issue: z.core.$ZodIssue, known: readonly string[], input: un
   if (issue.code === 'unrecognized_keys')
     return issue.keys.map((key) => `${key} is an unknown key; did you mean ${nearest(key, known)}?`);
   const [key] = issue.path.map(String);
-  if (key === undefined) return [`a sink's config is a map of keys and values`];
+  if (key === undefined) return [`a sink's config must be a map of keys and values`];
   const isMissing = typeof input === 'object' && input !== null && !Object.hasOwn(input, key);
   return [isMissing ? `${key} is missing` : `${issue.path.join('.')}: ${issue.message}`];
 }

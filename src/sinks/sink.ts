@@ -1,4 +1,7 @@
-/** Reads topics as a member of a group, and writes what it reads to a store: the part that all kinds of sinks share. */
+/**
+ * The consume, retry and commit loop shared by all sinks. Each subdirectory implements the `Store` interface
+ * (`store.ts`) for one destination.
+ */
 
 import { isRetriable } from '../client/errors.ts';
 import { addTo } from '../client/grouping.ts';
@@ -17,23 +20,29 @@ import type { RejectedRecord, SinkPartition, SinkRecord, Store, Written } from '
 
 const POLL_MS = 1_000;
 const COMMIT_INTERVAL_MS = 1_000;
-/** Memory that waits in front of the store: it need not be more than a batch or two. */
+/** Limits the consumer's prefetch buffer. One or two batches are enough to keep the store busy. */
 const PREFETCH_BYTES_MAX = 4_194_304;
-/** Beyond the time in which a store may be away, a member that does not poll counts as stuck. */
+/**
+ * Added to `retryMs` to get the maximum poll interval, so that a retrying sink stays in its group. Also the
+ * close timeout.
+ */
 const SPARE_MS = 60_000;
-/** A sink runs no handler that could block it, so the partitions of a frozen one can move soon. */
+/**
+ * A short timeout reassigns a frozen sink's partitions quickly. It is safe because a sink runs no user code
+ * that could block heartbeats.
+ */
 const SESSION_TIMEOUT_MS = 6_000;
 
 type BytesConsumer = Consumer<Uint8Array, Uint8Array>;
 
-/** A partition that this process has now. */
+/** A partition currently assigned to this process. */
 interface Owned extends SinkPartition {
-  /** The offset behind the last record that was read. */
+  /** The offset after the last record read. */
   read: number;
-  /** Every record before it is stored for good, or rejected. */
+  /** Every record before this offset is durably stored or rejected. */
   stored: number;
   committed: number;
-  /** See `markOf`. */
+  /** The offset metadata to commit after dead letters. See `markOf`. */
   mark: string | null;
 }
 
@@ -51,7 +60,7 @@ export class Sink {
   readonly #consumer: BytesConsumer;
   readonly #deadLetters: DeadLetters | undefined;
   readonly #owned = new Map<string, Owned>();
-  /** The names of all topics that it has read. */
+  /** The topics that have ever been assigned to this process. */
   readonly #topics = new Set<string>();
   readonly #stop = new AbortController();
   #committedAtMs = 0;
@@ -64,7 +73,7 @@ export class Sink {
     const { group, batchRecords, retryMs, deadLetterTopic } = settings;
     this.#consumer = ports.client.consumer({
       group,
-      // A group that comes back after its records have expired goes on with the first that are left, whatever `from` says.
+      // If retention has deleted the committed offset, resume at the log start, regardless of `from`.
       autoOffsetReset: 'earliest',
       autoCommit: false,
       sessionTimeoutMs: SESSION_TIMEOUT_MS,
@@ -82,12 +91,12 @@ export class Sink {
     });
   }
 
-  /** Finishes what was read, commits, and leaves the group; `run` then resolves. */
+  /** Starts a graceful shutdown. `run` resolves after the sink has flushed, committed and left the group. */
   stop(): void {
     this.#stop.abort();
   }
 
-  /** @throws SinkError when the store, or a record, ends it */
+  /** @throws SinkError after a fatal store error, or for a rejected record if there is no dead-letter topic */
   async run(): Promise<void> {
     const { signal } = this.#stop;
     try {
@@ -112,21 +121,24 @@ export class Sink {
     if (this.#failure && !this.#isStop(this.#failure)) throw this.#failure;
   }
 
-  /** Stopped while the store was away: what it did not take comes again at the next start. */
+  /**
+   * True if `stop` interrupted a retry. That is not a failure: the unwritten records are read again at the
+   * next start.
+   */
   #isStop(error: unknown): boolean {
     return this.#stop.signal.aborted && error instanceof ClientError && error.code === 'ABORTED';
   }
 
   async #close(): Promise<void> {
     try {
-      // It calls `onRevoked`, where the last records are stored and committed.
+      // Closing calls `onRevoked`, which flushes and commits the last records.
       await this.#consumer.close({ timeoutMs: SPARE_MS });
     } catch (error) {
       this.#failure ??= error;
     }
     await this.#deadLetters?.close();
     await this.#ports.store.close().catch((error: unknown) => {
-      this.#ports.logger.warn({ error }, 'The store did not close in good order');
+      this.#ports.logger.warn({ error }, 'Failed to close the store');
     });
   }
 
@@ -135,8 +147,8 @@ export class Sink {
       return await this.#consumer.poll(POLL_MS, { signal: this.#stop.signal });
     } catch (error) {
       if (!(error instanceof ClientError)) throw error;
-      // Its partitions were given to others, or come back with the next poll.
-      if (error.code === 'MAX_POLL_INTERVAL_EXCEEDED') this.#warn(error, 'The sink joins its group again');
+      // The consumer has lost its partitions, and rejoins the group on the next poll.
+      if (error.code === 'MAX_POLL_INTERVAL_EXCEEDED') this.#warn(error, 'The sink is rejoining its group');
       else if (error.code !== 'ABORTED') throw error;
       return [];
     }
@@ -168,7 +180,8 @@ export class Sink {
       const isAfterDeadLetters = mark !== null && group?.metadata === mark;
       const offset = isAfterDeadLetters ? group?.offset : (own ?? group?.offset);
       if (offset !== undefined) this.#consumer.seek({ topic, partition, offset });
-      // A topic that was made again, or has got more partitions, is read from its start.
+      // `from: latest` applies only to a topic's first assignment. Added partitions and recreated topics are
+      // read from the start.
       else if (this.#settings.from === 'latest' && !this.#topics.has(topic)) this.#consumer.seekToEnd([at]);
       this.#owned.set(keyOf(at), {
         ...at,
@@ -177,14 +190,14 @@ export class Sink {
         committed: group?.offset ?? -1,
         mark: isAfterDeadLetters ? mark : null,
       });
-      logger.info({ topic, partition, offset }, 'The sink has a partition');
+      logger.info({ topic, partition, offset }, 'The sink was assigned a partition');
     }
     for (const { topic } of partitions) this.#topics.add(topic);
   }
 
   async #end(partitions: readonly TopicPartition[]): Promise<void> {
     try {
-      // After a failure, what is held back comes again.
+      // After a failure, do not flush. The buffered records will be read again.
       if (!this.#failure) await all(this.#ownedOf(partitions).map((owned) => this.#finish(owned)));
     } finally {
       await this.#commit().finally(() => this.#drop(partitions));
@@ -210,7 +223,7 @@ export class Sink {
     await all(
       Array.from(this.#owned.entries(), async ([key, owned]) => {
         const sources = read.get(key) ?? [];
-        // A store that holds records back is asked again, also when nothing comes.
+        // If the store has buffered records, call it even without new ones, so that it can flush on time.
         if (sources.length === 0 && owned.stored === owned.read) return;
         const last = sources.at(-1);
         if (last) owned.read = last.offset + 1;
@@ -218,7 +231,7 @@ export class Sink {
           await this.#write(owned, await this.#retrying(() => decoder.decode(sources)));
         } catch (error) {
           if (!isLeftBehind(error)) throw error;
-          this.#warn(error, 'The group went on without this process, which joins it again');
+          this.#warn(error, 'The group rebalanced without this process, rejoining');
           await this.#goTo(owned, owned.stored);
         }
       }),
@@ -232,7 +245,7 @@ export class Sink {
       let written = await this.#timed(() => this.#ports.store.write(owned, good));
       if (!written.isOvertaken) this.#count(owned, good, written);
       if (unreadable >= 0 && !written.isOvertaken && !written.rejected?.length) {
-        // What is held back has to be stored before an offset behind it is committed with the dead letters.
+        // Flush buffered records first, because the dead-letter transaction commits an offset after them.
         written = (await this.#finish(owned)) ?? written;
         if (!written.isOvertaken) written = rejectedFrom(rest.slice(unreadable));
       }
@@ -246,14 +259,14 @@ export class Sink {
     }
   }
 
-  /** Another process went on with this partition while this one stood still. */
+  /** Skips ahead after another process has written this partition's records while this one was stalled. */
   #onOvertaken(owned: Owned, offset: number): Promise<void> {
     const { logger, meter } = this.#ports;
     const { topic, partition } = owned;
     meter.counter(SINK_METRICS.overtaken).add();
     logger.warn(
       { topic, partition, offset },
-      'Another process has written these records: the sink goes on behind them',
+      'Another process has written these records; the sink resumes after them',
     );
     return this.#goTo(owned, offset);
   }
@@ -297,12 +310,15 @@ export class Sink {
 
   #commitFor(at: TopicPartition, offset: number, metadata: string): Promise<void> {
     const owned = this.#owned.get(keyOf(at));
-    // Otherwise this offset could be committed once more, without the metadata.
+    // Record the commit, so that the periodic commit does not overwrite its metadata.
     if (owned) owned.committed = offset;
     return this.#consumer.commitSync([{ ...at, offset, metadata }]);
   }
 
-  /** The group's offsets tell how far the sink is, and stores without a position of their own go on there. */
+  /**
+   * Commits the group's offsets. They show the sink's progress, and are the resume point for stores that keep
+   * no position.
+   */
   async #commit(): Promise<void> {
     this.#committedAtMs = nodeClock.monotonicMs();
     try {
@@ -311,14 +327,15 @@ export class Sink {
       );
       const news = [...this.#owned.values()].flatMap((owned) => {
         const { topic, partition, read, stored, mark } = owned;
-        // Behind the last record there may be the end of its transaction.
+        // If everything is stored, commit the consumer's position, which also skips trailing transaction
+        // markers.
         const offset = read === stored ? Math.max(stored, consumed.get(keyOf(owned)) ?? 0) : stored;
         return offset > owned.committed ? [{ owned, topic, partition, offset, metadata: mark }] : [];
       });
       if (news.length > 0) await this.#consumer.commitSync(news);
       for (const { owned, offset } of news) owned.committed = offset;
     } catch (error) {
-      // The next commit makes up for it, or that of whoever has the partitions by now.
+      // A later commit, by this process or the partition's new owner, covers these offsets.
       if (!isLeftBehind(error) && !isRetriable(error)) throw error;
       this.#warn(error, 'The offsets of the group were not committed');
     }
@@ -339,10 +356,7 @@ export class Sink {
   #retrying<T>(work: () => Promise<T>): Promise<T> {
     return retrying(work, this.#settings.retryMs, this.#stop.signal, (error, waitMs) => {
       this.#ports.meter.counter(SINK_METRICS.retries).add();
-      this.#ports.logger.warn(
-        { error: asError(error), waitMs },
-        'The store did not take a batch: the sink tries again',
-      );
+      this.#ports.logger.warn({ error: asError(error), waitMs }, 'A store operation failed, retrying');
     });
   }
 
@@ -351,7 +365,7 @@ export class Sink {
   }
 }
 
-/** Waits until all have ended, so that nothing is under way any more when one has failed. */
+/** Like `Promise.all`, but waits for every promise to settle, so that nothing is in flight when it throws. */
 async function all(works: readonly Promise<unknown>[]): Promise<void> {
   const failed = (await Promise.allSettled(works)).find(({ status }) => status === 'rejected');
   if (failed?.status === 'rejected') throw failed.reason;
@@ -359,7 +373,7 @@ async function all(works: readonly Promise<unknown>[]): Promise<void> {
 
 const isRejected = (record: SinkRecord | RejectedRecord): record is RejectedRecord => 'reason' in record;
 
-/** The rejected records with which these begin. */
+/** Returns a write result for the leading run of rejected records. */
 function rejectedFrom(records: readonly (SinkRecord | RejectedRecord)[]): Written {
   const end = records.findIndex((record) => !isRejected(record));
   const rejected = (end < 0 ? records : records.slice(0, end)).filter(isRejected);

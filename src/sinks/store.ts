@@ -1,17 +1,17 @@
-/** The part that each kind of sink brings: how records get into its store. Everything else is in `sink.ts`. */
+/** The interface between the sink loop (`sink.ts`) and a destination. */
 
 import type { ConsumerRecord, TopicPartition } from '../client/node.ts';
 import type { Decoded } from '../schema/typed.ts';
 import type { Typed } from '../values/type.ts';
 
-/** A partition of a topic that is there now: a later one of the same name has another id. */
+/** A partition with its topic id, which distinguishes a recreated topic from its predecessor. */
 export interface SinkPartition extends TopicPartition {
   readonly topicId: string;
-  /** The metadata of the committed offset at which this process took the partition over. */
+  /** The metadata of the committed offset at the time when the partition was assigned. */
   readonly metadata: string | null;
   /**
-   * Commits an offset before which every record is stored, with metadata for whoever has the partition next.
-   * @throws ClientError `COMMIT_FAILED` where that is another process by now: to be passed on
+   * Commits an offset, with metadata for the partition's next owner. Every earlier record must be stored.
+   * @throws ClientError `COMMIT_FAILED` if the partition has been reassigned. The store must propagate it.
    */
   commit(offset: number, metadata: string): Promise<void>;
 }
@@ -31,7 +31,7 @@ export interface SinkValue extends Typed {
   readonly unavailable?: readonly string[];
 }
 
-/** A record as a store gets it, decoded as the sink's `keys` and `values` say. */
+/** A record, decoded according to the `keys` and `values` settings. */
 export interface SinkRecord {
   readonly topic: string;
   readonly partition: number;
@@ -41,46 +41,64 @@ export interface SinkRecord {
   /** Null is a tombstone. */
   readonly typedValue: SinkValue | null;
   /**
-   * Decodes the key. Only a store that writes the key calls this, so an unused key cannot reject its record.
-   * @throws ValueError if the key does not have the form that `keys` names
+   * Decodes the key on demand, so that an invalid key rejects its record only if the store uses it.
+   * @throws ValueError if the key does not match the `keys` setting
    */
   typedKey(): SinkValue | null;
-  /** As it was read. Its bytes last until `write` has settled. */
+  /** The raw record. Its bytes are valid until `write` has settled. */
   readonly source: ConsumerRecord<Uint8Array, Uint8Array>;
 }
 
-/** A record that can never be stored, however often it is tried. */
+/** A record that the store rejects permanently. */
 export interface RejectedRecord {
   readonly source: SinkRecord['source'];
   readonly reason: string;
 }
 
 export interface Written {
-  /** Every record before this offset is stored for good, or among the rejected ones. A store may hold back the last ones for a larger file. */
+  /**
+   * Every record before this offset is durably stored or listed in `rejected`. The store may be buffering
+   * later records.
+   */
   readonly stored: number;
-  /** Where there are any, the records from `stored` on were not taken, and come again. */
+  /**
+   * If any records are rejected, the records from `stored` onward were not accepted, and the sink passes them
+   * again.
+   */
   readonly rejected?: readonly RejectedRecord[];
-  /** Another process has written to this partition meanwhile: nothing was taken, `drop` follows, and reading goes on at `stored`. */
+  /**
+   * True if another process has written to this partition. Nothing was accepted; the sink calls `drop` and
+   * resumes at `stored`.
+   */
   readonly isOvertaken?: boolean;
 }
 
 /**
- * Where records are written to. The sink calls it for one partition at a time, several partitions side by side. A call that
- * throws has taken nothing, and comes again with the same records, unless the error is a `SinkError`, which ends the sink.
+ * The destination of a sink. Calls are sequential within a partition and concurrent across partitions. A call
+ * that throws is retried with the same records, unless the error is a `SinkError`, which stops the sink.
  */
 export interface Store {
-  /** It writes `SinkValue.json` unchanged, so `value` is parsed only on access, which may throw a ValueError. */
+  /**
+   * True if the store writes `SinkValue.json` unchanged. `value` is then parsed only on access, which may
+   * throw a ValueError.
+   */
   readonly forwardsJson?: boolean;
   /**
-   * Where this partition goes on, for stores that keep that with their data. Undefined, or without this method: at the
-   * committed offset of the group.
+   * Returns the offset to resume at, for stores that keep it with their data. If undefined, the group's
+   * committed offset is used.
    */
   position?(partition: SinkPartition): Promise<number | undefined>;
-  /** Takes records in the order of their offsets. Without any, it is asked whether it is time to store those that it holds back. */
+  /**
+   * Writes or buffers records in offset order. An empty array lets the store flush buffered records that are
+   * due.
+   */
   write(partition: SinkPartition, records: readonly SinkRecord[]): Promise<Written>;
-  /** Stores what it holds back, since the partition leaves or a record is left out. By now it rejects none of them. */
+  /**
+   * Flushes buffered records before the partition is revoked or a record is skipped. It must not reject any
+   * of them.
+   */
   finish?(partition: SinkPartition): Promise<Written>;
-  /** Drops what it holds back: these records come again, here or elsewhere. */
+  /** Discards buffered records. This process or another will read them again. */
   drop?(partition: SinkPartition): Promise<void>;
   close(): Promise<void>;
 }

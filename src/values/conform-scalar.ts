@@ -21,7 +21,7 @@ export type ScalarType = Exclude<Type, { readonly kind: 'array' | 'map' | 'recor
 
 /** The value does not fit the type. */
 export class Mismatch {
-  /** The cause or the remedy. Empty where the value and the type say it all. */
+  /** The cause or the remedy. Empty if the value and the type explain the mismatch. */
   readonly detail: string;
 
   constructor(detail: string) {
@@ -78,7 +78,7 @@ function toNumber(given: Value, type: ScalarType, isText: boolean): Scalar | Mis
   let value = given;
   if (typeof value === 'string') {
     if (type.kind === 'float' && NOT_FINITE.includes(value)) return Number(value);
-    // These are printed as strings, so they are accepted as strings.
+    // `printJson` quotes decimals and 64-bit integers, so they are accepted as strings.
     const isQuotable = type.kind === 'decimal' || (type.kind === 'integer' && type.bits === 64);
     if (!isNumberText(value)) return new Mismatch(whyNoNumber(value));
     if (!isText && !isQuotable) return new Mismatch('write the number without quotes');
@@ -130,7 +130,7 @@ const EXAMPLES: Readonly<Record<TimeKind, string>> = {
   'local-timestamp': '2024-12-31T23:59:59',
 };
 
-/** Text is ISO 8601. A number counts the unit of the type. */
+/** Converts ISO 8601 text, or a number in the unit of the type, to a time. */
 function toTime(
   value: Value,
   kind: TimeKind,
@@ -158,7 +158,7 @@ function toTime(
   return isInRange ? converted : new Mismatch('it is out of range');
 }
 
-/** `20241231` and `20241231235959` are dates rather than counts. */
+/** Matches compact dates such as `20241231` and `20241231235959`, which must not be read as epoch times. */
 const COMPACT_DATE = /^(19|20)\d\d[01]\d[0-3]\d(\d{6})?$/;
 
 function timeOf(
@@ -170,7 +170,8 @@ function timeOf(
   if (value instanceof TimeValue) return value;
   if (typeof value === 'string') {
     if (!/^-?[1-9]\d{0,18}$|^0$/.test(value)) return TimeValue.parse(value);
-    // Counts beyond 2^53 are printed as strings. Spreadsheets count days from 1900, so a date in a table is never a count.
+    // JSON quotes only epoch times beyond 2^53. In CSV only timestamps may be numeric, because spreadsheets
+    // count days from 1900.
     const isCount = isText ? kind.endsWith('timestamp') : !Number.isSafeInteger(Number(value));
     return isCount && !COMPACT_DATE.test(value) ? new TimeValue(kind, BigInt(value), unit) : undefined;
   }

@@ -42,7 +42,10 @@ export function conform(value: Value, type: Type, options: ConformOptions = {}):
   return result;
 }
 
-/** Returned rather than thrown, and worded on demand, because unions try their branches. */
+/**
+ * A conversion error. Unions try many branches, so it is returned rather than thrown, and its message is
+ * built lazily.
+ */
 class Failure {
   readonly reason: () => string;
   readonly path: string;
@@ -64,7 +67,10 @@ type Result = Value | Failure;
 
 class Conversion {
   readonly #ignoresUnknown: boolean;
-  /** Without it, unions of recursive records take time exponential in the depth of the value. */
+  /**
+   * Memoizes branch attempts. Otherwise unions of recursive records take time exponential in the depth of the
+   * value.
+   */
   #tried: Map<Fields, Map<RecordType, Result>> | undefined;
   #strict: Conversion | undefined;
 
@@ -133,7 +139,10 @@ class Conversion {
     return record;
   }
 
-  /** An empty cell is how a table spells null, so null comes before the default there. */
+  /**
+   * Returns the value of a missing field. An empty CSV cell means null if the field is nullable, even if it
+   * has a default.
+   */
   #absent(field: Field, isEmpty: boolean): Result {
     if (isEmpty && isNullable(field.type)) return null;
     if (field.default !== undefined) return this.of(field.default, field.type, false);
@@ -144,7 +153,7 @@ class Conversion {
   #union(value: Value, type: UnionType, isText: boolean): Result {
     if (value === null) return isNullable(type) ? null : misfit(value, type);
     const candidates = candidatesFor(value, type, isText);
-    // A branch that keeps every field comes before one that drops some.
+    // Prefer a branch that keeps every field over one that drops unknown fields.
     if (this.#ignoresUnknown && candidates.length > 1) {
       this.#strict ??= new Conversion(false);
       const exact = this.#strict.#union(value, type, isText);
@@ -177,7 +186,7 @@ interface Candidate extends UnionBranch {
   readonly isText: boolean;
 }
 
-/** The ways to read a value of a union, the best first. */
+/** Lists the union branches to try for a value, best match first. */
 function candidatesFor(given: Value, { branches, isTagged }: UnionType, isText: boolean): Candidate[] {
   const value = given instanceof Branch ? given.value : given;
   const [tag] = isTagged && isFields(value) && value.size === 1 ? value : [];
@@ -191,7 +200,7 @@ function candidatesFor(given: Value, { branches, isTagged }: UnionType, isText: 
   ];
 }
 
-/** How far a type is from the natural reading of a value. Only the top level counts. */
+/** Scores how well a type matches a value; lower is better. Nested values are not inspected. */
 function distance(value: Value, type: Type): number {
   if (isFields(value)) {
     if (type.kind !== 'record') return type.kind === 'map' ? 0.5 : Number.MAX_SAFE_INTEGER;

@@ -1,4 +1,4 @@
-/** Adds and removes the apostrophes that keep a CSV cell text in a spreadsheet. Runs in browsers too. */
+/** Escapes CSV cells with apostrophes, so that spreadsheets treat them as text. Runs in browsers too. */
 
 /** The characters that begin a formula, with their full-width forms. */
 const FORMULA = '[=+\\-@\uff1d\uff0b\uff0d\uff20]';
@@ -10,14 +10,20 @@ const DIGITS_KEPT = 15;
 
 export const hasTooManyDigits = (number: string): boolean => number.replace(/\D/g, '').length > DIGITS_KEPT;
 
-/** Whether a spreadsheet would run a text, or change it as it does `007`, `1E5` and long ids. */
+/**
+ * True if a spreadsheet would evaluate the cell as a formula, or reformat it as it does `007`, `1E5` and long
+ * ids.
+ */
 function isAtRisk(cell: string): boolean {
   const text = cell.replace(/^'+/, '');
   if (text.trim() === '' || !Number.isFinite(Number(text))) return STARTS_FORMULA.test(text);
   return String(Number(text)) !== text || text.includes('e') || hasTooManyDigits(text);
 }
 
-/** Adds apostrophes, also to those that are already there, so that `unescapeCell` restores any text. */
+/**
+ * Escapes a cell. Text that already looks escaped gets another apostrophe, so that `unescapeCell` can restore
+ * any input.
+ */
 export const escapeCell = (text: string): string =>
   `${isAtRisk(text) ? "'" : ''}${text.replace(INNER_FORMULA, "$1'$2")}`;
 

@@ -1,7 +1,7 @@
 /** A value cannot be converted exactly. The message names the field, the value and the type. */
 export class ValueError extends TypeError {
   override readonly name = 'ValueError';
-  /** Leads to the field, such as `items[2].price`. Empty for the value as a whole. */
+  /** The path of the field, such as `items[2].price`. Empty for the top-level value. */
   readonly path: string;
   readonly reason: string;
 

@@ -1,4 +1,4 @@
-/** The JSON text form of values. What `printJson` prints, `parseJson` and `conform` turn into the same value again. */
+/** Parses and prints values as JSON. The output of `printJson` round-trips through `parseJson` and `conform`. */
 
 import { createScanner, type JSONScanner } from 'jsonc-parser';
 import { base64Of } from './base64.ts';

@@ -21,7 +21,7 @@ const NUMBER = /^(-?)(0|[1-9]\d*)(?:\.(\d+))?(?:[eE]([+-]?\d+))?$/;
 /** Whether a text is a number in JSON's syntax (RFC 8259, section 6). `007` and `1,5` are not. */
 export const isNumberText = (text: string): boolean => NUMBER.test(text);
 
-/** The number `unscaled * 10 ** -scale`. The scale is never negative. */
+/** An exact decimal number, equal to `unscaled * 10 ** -scale`. Serdes use it when `logicalTypes` is set. */
 export class Decimal {
   readonly unscaled: bigint;
   readonly scale: number;
@@ -55,7 +55,7 @@ export class Decimal {
     return String(this.unscaled < 0n ? -this.unscaled : this.unscaled).length;
   }
 
-  /** The same number with another scale, or undefined if digits would be lost. */
+  /** Returns the same number with another scale, or undefined if digits would be lost. */
   withScale(scale: number): Decimal | undefined {
     if (scale === this.scale) return this;
     const factor = 10n ** BigInt(Math.abs(scale - this.scale));
@@ -63,7 +63,10 @@ export class Decimal {
     return this.unscaled % factor === 0n ? new Decimal(this.unscaled / factor, scale) : undefined;
   }
 
-  /** Big-endian two's complement in as few bytes as possible, but at least `lengthMin`. */
+  /**
+   * Encodes the unscaled value as big-endian two's complement, in as few bytes as possible but at least
+   * `lengthMin`.
+   */
   toBytes(lengthMin = 1): Uint8Array {
     const magnitude = this.unscaled < 0n ? ~this.unscaled : this.unscaled;
     const length = Math.max(lengthMin, (magnitude.toString(2).length >> 3) + 1);
@@ -106,7 +109,7 @@ export function decimalOf(value: Numeric): Decimal | undefined {
   return typeof value === 'bigint' ? new Decimal(value, 0) : Decimal.parse(String(value));
 }
 
-/** A number where that is exact, otherwise a bigint. */
+/** Returns a number for a safe integer, and a bigint otherwise. */
 export function compactInteger(value: bigint): number | bigint {
   const number = Number(value);
   return Number.isSafeInteger(number) ? number : value;
@@ -131,12 +134,13 @@ export function shortestFloat32(value: number): number {
   return Number(stored.toPrecision(9));
 }
 
-/** `Number.prototype.toPrecision` accepts no more. */
+/** The largest argument that `Number.prototype.toPrecision` accepts. */
 const PRECISION_MAX = 100;
 
 /**
- * The float that holds every digit of a number, or undefined. Few decimals are binary fractions, so a float counts as
- * exact if it gives the same digits when it is printed with as many: 0.1 is a double, and 9007199254740993 is not.
+ * Converts a number to a float, or returns undefined if digits would be lost. The conversion counts as exact
+ * if the float prints the same digits at the same precision: 0.1 fits a double, and 9007199254740993 does
+ * not.
  */
 export function floatOf(value: Numeric, bits: 32 | 64): number | undefined {
   if (typeof value === 'number' && (bits === 64 || !Number.isFinite(value) || value === 0)) return value;

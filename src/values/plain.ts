@@ -1,12 +1,12 @@
-/** Converts between values and the plain objects of programs that handle JSON. */
+/** Converts between the value model and plain JavaScript objects. */
 
 import { ValueError } from './errors.ts';
 import { Decimal, NumberLiteral } from './numbers.ts';
 import { DEPTH_MAX, isFields, isList, type Value } from './value.ts';
 
 /**
- * True if a value has only what JSON and JavaScript agree on, so that `JSON.stringify` is exact. Numbers beyond 2^53 do not
- * count, because `JSON.parse` may have rounded them. The native functions are several times faster than ours.
+ * True if the native JSON functions, which are several times faster than ours, handle the value exactly.
+ * Numbers beyond 2^53 are excluded, because `JSON.parse` may have rounded them.
  */
 export function isOrdinary(value: unknown, depth = 0): boolean {
   if (typeof value === 'number') return Math.abs(value) <= Number.MAX_SAFE_INTEGER;
@@ -49,7 +49,10 @@ export function fromPlain(given: unknown, path = '', depth = 0): Value | undefin
 const unboxed = (value: unknown): unknown =>
   value instanceof String || value instanceof Number || value instanceof Boolean ? value.valueOf() : value;
 
-/** What `JSON.parse` would return for parsed JSON. `convert` decides on the numbers whose text a double does not reproduce. */
+/**
+ * Converts parsed JSON to plain objects, like `JSON.parse`. `convert` handles numbers whose text a double
+ * does not reproduce.
+ */
 export function toPlain(value: Value, convert: (literal: NumberLiteral) => unknown): unknown {
   if (value instanceof NumberLiteral) return convert(value);
   if (isList(value)) return value.map((item) => toPlain(item, convert));

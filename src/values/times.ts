@@ -14,7 +14,7 @@ export const NANOS_PER: Readonly<Record<TimeUnit | 'seconds' | 'days', bigint>> 
 /** A date, a time of day, an instant (`timestamp`), or a date and time without a zone (`local-timestamp`). */
 export class TimeValue {
   readonly kind: TimeKind;
-  /** Units since 1970-01-01T00:00:00, or since midnight. */
+  /** The number of `unit`s since 1970-01-01T00:00:00, or since midnight for a time of day. */
   readonly count: bigint;
   readonly unit: TimeUnit | 'days';
 
@@ -50,7 +50,7 @@ export class TimeValue {
     return this.count * NANOS_PER[this.unit];
   }
 
-  /** The same time in another unit, or undefined if digits would be lost. */
+  /** Returns the same time in another unit, or undefined if precision would be lost. */
   inUnit(unit: TimeUnit | 'days'): TimeValue | undefined {
     if (unit === this.unit) return this;
     const { nanos } = this;
@@ -59,12 +59,12 @@ export class TimeValue {
       : undefined;
   }
 
-  /** Drops what is finer than a millisecond. Dates and local timestamps are taken as UTC. */
+  /** Converts to a `Date`, rounding down to milliseconds. Dates and local timestamps are interpreted as UTC. */
   toDate(): Date {
     return new Date(Number(floorDivide(this.nanos, NANOS_PER.millis)));
   }
 
-  /** With 0, 3, 6 or 9 fractional digits, as in Protobuf's JSON mapping. Years outside 0 to 9999 have a sign. */
+  /** Formats the value in ISO 8601 with 0, 3, 6 or 9 fractional digits. Years outside 0 to 9999 have a sign. */
   toString(): string {
     const { nanos } = this;
     const days = floorDivide(nanos, NANOS_PER.days);

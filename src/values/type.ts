@@ -8,7 +8,7 @@ export type Type =
   | { readonly kind: 'any' | 'null' | 'boolean' | 'number' | 'uuid' | 'date' | 'interval' }
   /** `format` is JSON Schema's, such as `date-time`. The value remains a string. */
   | { readonly kind: 'string'; readonly format?: string }
-  /** `numbers` are Protobuf's, in the order of the symbols. */
+  /** For Protobuf, `numbers` holds the number of each symbol. */
   | { readonly kind: 'enum'; readonly symbols: readonly string[]; readonly numbers?: readonly number[] }
   | { readonly kind: 'bytes'; readonly size?: number }
   | IntegerType
@@ -20,14 +20,14 @@ export type Type =
   | RecordType
   | UnionType;
 
-/** Without `bits`, it has no limits, as in JSON Schema. */
+/** An integer type. Without `bits` it is unbounded, as in JSON Schema. */
 export interface IntegerType {
   readonly kind: 'integer';
   readonly bits?: 8 | 16 | 32 | 64;
   readonly isUnsigned?: boolean;
 }
 
-/** Without `scale`, each value has its own. */
+/** A decimal type. Without `scale`, each value carries its own scale. */
 export interface DecimalType {
   readonly kind: 'decimal';
   readonly precision?: number;
@@ -70,7 +70,7 @@ export interface UnionBranch {
 
 export interface Typed {
   readonly value: Value;
-  /** What the schema declares, also for fields that are null. `ANY` without a schema. */
+  /** The type that the schema declares, or `ANY` if there is no schema. */
   readonly type: Type;
 }
 
@@ -95,7 +95,7 @@ export function withoutNull(type: Type): Type {
   return second ? type : (first?.type ?? { kind: 'null' });
 }
 
-/** A type in words, for messages. */
+/** Describes a type for error messages. */
 export function describeType(type: Type): string {
   switch (type.kind) {
     case 'integer':
@@ -121,6 +121,6 @@ export function describeType(type: Type): string {
 
 const LISTED_MAX = 10;
 
-/** Names for a message, which stays short however many there are. */
+/** Lists up to ten names for an error message. */
 export const listed = (names: readonly string[]): string =>
   [...names.slice(0, LISTED_MAX), ...(names.length > LISTED_MAX ? ['...'] : [])].join(', ');

@@ -11,7 +11,7 @@ export type Scalar =
   | boolean
   | string
   | Uint8Array
-  /** Stands for its shortest decimal text. It may be NaN or infinite. */
+  /** Interpreted as its shortest decimal representation. It may be NaN or infinite. */
   | number
   /** An integer of a binary format: every 64-bit integer of Protobuf, and those of other formats beyond 2^53. */
   | bigint

@@ -1,8 +1,10 @@
 /**
- * Bounds the work that schemas cause. A few kilobytes can refer to megabytes, and pairs of types can be far more than
- * the types themselves. So code whose cost is not linear in its own input calls `spend` before it does the work.
+ * Bounds the CPU time spent on schemas. A small schema can reference megabytes of others, and a comparison
+ * can visit far more pairs of types than there are types. Code whose cost is not linear in its own input must
+ * therefore call `spend` first.
  *
- * The budget is ambient: all of that code is synchronous, and clients run the same parsers without a budget.
+ * The budget is module state, not a parameter: all such code is synchronous, and clients run the same parsers
+ * without a budget.
  */
 
 export interface SchemaLimits {
@@ -12,7 +14,7 @@ export interface SchemaLimits {
   readonly regexSizeMax?: number;
 }
 
-/** A limit on work is exceeded. The message names it. */
+/** Thrown when a work limit is exceeded. The message names the limit. */
 export class TooExpensive extends Error {
   override readonly name = 'TooExpensive';
 }
@@ -30,7 +32,7 @@ export function withLimits<Result>(jobLimits: SchemaLimits, job: () => Result): 
   try {
     return job();
   } catch (cause) {
-    // The nesting of each schema is limited, but a chain of references adds it up.
+    // The nesting depth of each schema is limited, but a chain of references can still overflow the stack.
     if (cause instanceof RangeError && cause.message.includes('call stack'))
       throw new TooExpensive('the schema and its references are nested too deeply', { cause });
     throw cause;
@@ -39,7 +41,10 @@ export function withLimits<Result>(jobLimits: SchemaLimits, job: () => Result): 
   }
 }
 
-/** Runs an optional job. All such jobs of a request share an extra half of its limit; undefined once that is spent. */
+/**
+ * Runs an optional job. The optional jobs of a request share a separate budget of `workMax / 2`. Returns
+ * undefined if it runs out.
+ */
 export function withSpareWork<Result>(job: () => Result): Result | undefined {
   const outerSpent = spent;
   spent = limits.workMax / 2 + spareSpent;
@@ -63,16 +68,16 @@ export function spend(units: number): void {
     );
 }
 
-/** Names of ordinary length are paid for by the text that contains them. */
+/** Names up to this length are not charged to the budget, because parsing their schema already was. */
 const FREE_NAME_LENGTH = 100;
 
-/** Pays for a name that was joined from parts: one long namespace makes every name within it long. */
+/** Charges the budget for a qualified name. One long namespace makes every name in it long. */
 export function spendOnName(name: string): string {
   spend(Math.max(0, name.length - FREE_NAME_LENGTH));
   return name;
 }
 
-/** Pays for copying or comparing a text, which every level of nesting may do again. */
+/** Charges the budget for copying or comparing a string, which may be repeated at every nesting level. */
 export function spendOnText(text: string): string {
   spend(text.length / 32);
   return text;
@@ -80,7 +85,7 @@ export function spendOnText(text: string): string {
 
 export const regexSizeMax = (): number | undefined => limits.regexSizeMax;
 
-/** Enough to see what is wrong. */
+/** The maximum number of incompatibilities to report. */
 export const OBSTACLES_MAX = 100;
 const OBSTACLE_LENGTH_MAX = 1_000;
 const MAX_STEPS = 100_000;
@@ -88,12 +93,12 @@ const MAX_DEPTH = 500;
 
 class TooComplex extends Error {}
 
-/** Limits one comparison of two schemas. Beyond it they count as incompatible. */
+/** Limits the steps and depth of one schema comparison. Schemas that exceed a limit count as incompatible. */
 export class Effort {
   #steps = 0;
   #depth = 0;
 
-  /** Compares, and tells so if it would take too long. */
+  /** Runs a comparison, and reports an exceeded limit as an incompatibility. */
   static limit(compare: (effort: Effort) => readonly string[]): readonly string[] {
     try {
       return compare(new Effort())
@@ -105,7 +110,7 @@ export class Effort {
     }
   }
 
-  /** One step, which may consist of others. */
+  /** Runs and counts one step of the comparison. Steps can nest. */
   step<Result>(run: () => Result): Result {
     spend(10);
     this.#steps++;
@@ -117,16 +122,16 @@ export class Effort {
   }
 }
 
-/** The first obstacles, each once. */
+/** Caps the length of the list and removes duplicates. */
 export const distinctObstacles = (obstacles: readonly string[]): readonly string[] => [
   ...new Set(obstacles.slice(0, OBSTACLES_MAX).map(spendOnText)),
 ];
 
-/** Keeps the beginning and the end of a long message: the place, and the reason. */
+/** Shortens a long message in the middle, to keep the path at its start and the reason at its end. */
 export const abridged = (text: string, lengthMax: number): string =>
   text.length <= lengthMax ? text : `${text.slice(0, lengthMax / 2)}...${text.slice(-lengthMax / 2)}`;
 
-/** The first of many names, for a message. */
+/** Lists up to ten names for an error message. */
 export function enumerate(names: readonly string[]): string {
   const rest = names.length - 10;
   return spendOnText(`${names.slice(0, 10).join(', ')}${rest > 0 ? ` and ${rest} more` : ''}`);

@@ -1,9 +1,9 @@
-/** The languages in which schemas are written, each behind the same few questions. Pure: no topic, no HTTP. */
+/** The common interface of the schema formats. Implementations do no I/O. */
 
-/** Confluent's names of the languages. */
+/** A schema format, as named by the `schemaType` field of the registry API. */
 export type SchemaType = 'AVRO' | 'JSON' | 'PROTOBUF';
 
-/** Another schema that this one uses: under the name of an Avro type, the URI of a `$ref`, or the path of an import. */
+/** A referenced schema. `name` is an Avro type name, a `$ref` URI or a Protobuf import path. */
 export interface ReferencedText {
   readonly name: string;
   readonly schema: string;
@@ -12,34 +12,40 @@ export interface ReferencedText {
 export interface SchemaFormat<Parsed = unknown> {
   readonly type: SchemaType;
   /**
-   * Reads a schema. Its references come with all that they refer to themselves, in an order in which each comes behind
-   * those that it needs. A new schema must keep rules that were not always enforced, such as defaults of the right type;
-   * one that is stored already may break them.
+   * Parses a schema. `references` must include transitive references, each after its dependencies. A `new`
+   * schema is validated strictly. A `stored` one may break rules that were not always enforced, such as the
+   * types of defaults.
    * @throws InvalidSchema
    */
   parse(text: string, references: readonly ReferencedText[], origin?: 'new' | 'stored'): Parsed;
-  /** The text under which a schema is stored and compared: two that only differ in white space are the same. */
+  /** Returns the text that is stored and compared. It does not depend on the white space of the input. */
   canonical(parsed: Parsed): string;
-  /** The same without what means nothing, such as the order of attributes (`normalize=true`). */
+  /**
+   * Returns the text for `normalize=true`, which also removes insignificant differences such as attribute
+   * order.
+   */
   normalized(parsed: Parsed): string;
   /**
-   * The same text for schemas that are equal whatever the order of their attributes, and whether they refer to a type
-   * or define it. Only Avro has one: its libraries reorder attributes and write out references.
+   * Returns a text that depends neither on attribute order nor on whether a type is referenced or inlined.
+   * Only Avro needs this, because its client libraries reorder attributes and inline references.
    */
   resolved?(parsed: Parsed): string;
-  /** The schema without what earlier releases and Confluent's registry do not store, so that a lookup finds it there. */
+  /**
+   * Drops details that earlier releases and Confluent's registry do not store, so that lookups match schemas
+   * stored by them.
+   */
   asFormerlyStored?(parsed: Parsed): Parsed;
   /** The names of the top-level fields. */
   fieldNames(parsed: Parsed): readonly string[];
   /** The names that serializers derive a subject from under a record name strategy. */
   recordNames(parsed: Parsed): readonly string[];
-  /** The binary form of the schema in base64, for clients that ask for `format=serialized`. Only Protobuf has one. */
+  /** Returns the binary form of the schema in base64, for `format=serialized`. Protobuf only. */
   serialized?(parsed: Parsed): string;
-  /** The reasons why a reader with one schema cannot read all that was written with another; none if it can. */
+  /** Lists the reasons why `reader` cannot read all data written with `writer`. Empty if they are compatible. */
   obstacles(reader: Parsed, writer: Parsed): readonly string[];
 }
 
-/** The text is no schema of its language. The message says where, and why. */
+/** Thrown for a schema that is not valid in its format. The message gives the location and the reason. */
 export class InvalidSchema extends Error {
   override readonly name = 'InvalidSchema';
 }

@@ -1,6 +1,5 @@
 import type { SchemaFormat, SchemaType } from './format.ts';
 
-/** The languages by Confluent's names of them. */
 const LOADERS: Readonly<Record<SchemaType, () => Promise<SchemaFormat>>> = {
   AVRO: async () => (await import('./avro/index.ts')).avro,
   JSON: async () => (await import('./json-schema/index.ts')).jsonSchema,
@@ -8,7 +7,10 @@ const LOADERS: Readonly<Record<SchemaType, () => Promise<SchemaFormat>>> = {
 };
 const formats = new Map<SchemaType, SchemaFormat>();
 
-/** Loads a language for `formatOf`. Most registries read schemas in one of them, and lookups need none. */
+/**
+ * Loads a format for `formatOf`. Formats load lazily, because most registries use only one and lookups by id
+ * need none.
+ */
 export async function loadFormat(type: SchemaType): Promise<void> {
   if (!formats.has(type)) formats.set(type, await LOADERS[type]());
 }

@@ -1,6 +1,6 @@
 /**
- * JSON as it was written: numbers keep their digits (`1.0`, or a long above 2^53), and members keep their order even
- * where a name looks like a number. Two schemas are the same if their texts are.
+ * A lossless JSON parser, needed because schemas are compared by their text. Numbers keep their digits
+ * (`1.0`, or a long above 2^53), and object members keep their order even if their names are numeric.
  */
 import { spend, spendOnText } from './effort.ts';
 import { InvalidSchema } from './format.ts';
@@ -11,9 +11,9 @@ interface JsonNumber {
   readonly digits: string;
 }
 
-/** A record of `_schemas` cannot hold more, and no schema that people write comes near it. */
+/** The maximum length of a schema. A longer one would not fit in a record of `_schemas`. */
 const MAX_LENGTH = 1_000_000;
-/** Far beyond what people write, and far from the end of the stack. */
+/** Well above the depth of real schemas, and well below a stack overflow. */
 const MAX_DEPTH = 500;
 
 const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*|true|false|null|[[\]{}:,]/g;
@@ -27,7 +27,7 @@ export function readJson(text: string): Json {
   } catch (error) {
     throw new InvalidSchema(`not JSON: ${(error as Error).message}`);
   }
-  // The text is known to be JSON from here on, so that its tokens need no further check.
+  // `JSON.parse` has validated the text, so the tokens need no further checks.
   const tokens = text.match(TOKEN) ?? [];
   let next = 0;
   const take = (): string => tokens[next++] as string;
@@ -76,7 +76,7 @@ export function writeJson(json: Json): string {
   return isNumber(json) ? json.digits : JSON.stringify(json);
 }
 
-/** The same text for values that differ only in the order of members. */
+/** Serializes JSON with sorted object keys. */
 export function sortedJson(json: Json): string {
   spend(1);
   if (isArray(json)) return spendOnText(`[${json.map(sortedJson).join()}]`);
@@ -87,7 +87,7 @@ export function sortedJson(json: Json): string {
   );
 }
 
-/** The beginning of a text, for messages. */
+/** Returns the first 80 characters of a value, for error messages. */
 export function excerpt(json: Json): string {
   const text = writeJson(json);
   return text.length > 80 ? `${text.slice(0, 80)}...` : text;

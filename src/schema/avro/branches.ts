@@ -1,4 +1,4 @@
-/** Remembers the branch of a union that an object was read as. A property would change the object's shape. */
+/** The union branch of each decoded object. A WeakMap avoids adding a property to the object. */
 
 const branches = new WeakMap<object, string>();
 
@@ -8,7 +8,7 @@ export function rememberBranch<T>(value: T, name: string): T {
 }
 
 /**
- * The full name of the record type that an object was written as, where a union has several record or map types.
- * Writing the same object again keeps that branch.
+ * Returns the full name of the union branch that a decoded object was written as. It is defined only for
+ * unions with several record or map types. Serializing the same object again keeps that branch.
  */
 export const avroBranch = (value: object): string | undefined => branches.get(value);

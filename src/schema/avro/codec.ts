@@ -1,4 +1,4 @@
-/** Avro for tools: a decoder into the value model, and an encoder out of it. */
+/** Converts between Avro and the typed value model, for the CLI, the console and sinks. */
 
 import { parseAvro } from '../../registry/formats/avro/parse.ts';
 import { conform } from '../../values/conform.ts';
@@ -20,7 +20,8 @@ export function avroCodec({ text, referenced }: WholeSchema): Codec {
     decode(payload, _, { headers, isKey }) {
       const input = isBytes ? withLength(payload, isMarkedRaw(headers, isKey)) : payload;
       const value = decode(input, 0);
-      // Some producers send their whole buffer, which ends in zeros. Anything else was written with another schema.
+      // Some producers pad the value with zeros. Any other trailing bytes mean that it was written with
+      // another schema.
       if (input.left > 0 && input.rest().some((byte) => byte !== 0))
         throw new RangeError(`${input.left} bytes follow the value, so it was written with another schema`);
       return { value, type };
@@ -38,7 +39,7 @@ export function avroCodec({ text, referenced }: WholeSchema): Codec {
   };
 }
 
-/** Reads one value and leaves the input at the next, as the blocks of a container file need. */
+/** Returns a decoder for consecutive values, as found in the blocks of an Avro container file. */
 export function avroDecoder(schema: string): (input: Input) => Typed {
   const avro = parseAvro(schema, [], 'stored').type;
   const type = modelOf(avro);

@@ -96,7 +96,7 @@ function recordDecoder(type: RecordType, known: Map<AvroType, Decode>): Decode {
     }
     return record;
   };
-  // A record may contain itself, so it is known before its fields are.
+  // A record may be recursive, so cache its decoder before building those of its fields.
   known.set(type, decodeRecord);
   for (const field of type.fields) fields.push({ name: field.name, decode: decoderOf(field.type, known) });
   return decodeRecord;
@@ -109,7 +109,7 @@ function within(name: string, error: unknown): ValueError {
   return error.path.length > PATH_LENGTH_MAX ? error : new ValueError(`${name}.${error.path}`, error.reason);
 }
 
-/** Names the branch wherever the value's text alone would be read as another one. */
+/** Wraps a decoded value in a `Branch` if its JSON text alone would be read back as a different union branch. */
 function branchDecoder(union: UnionType, branch: AvroType, decode: Decode): Decode {
   const name = branchName(branch);
   const named =
@@ -144,9 +144,9 @@ function branchDecoder(union: UnionType, branch: AvroType, decode: Decode): Deco
 
 interface Census {
   readonly names: ReadonlySet<string>;
-  /** How many records have each set of field names. */
+  /** The number of record branches for each set of field names. */
   readonly shapes: ReadonlyMap<string, number>;
-  /** How many branches are printed as a string or a number. */
+  /** The number of branches that are printed as a string or a number. */
   readonly scalars: number;
 }
 

@@ -1,4 +1,4 @@
-/** The defaults of Avro's fields, which a schema spells in JSON (Avro 1.12, "Complex Types"). */
+/** Converts the JSON defaults of Avro fields to values (Avro 1.12, "Complex Types"). */
 
 import type { AvroType, UnionType } from '../../registry/formats/avro/types.ts';
 import { isArray, isNumber, isObject, type Json } from '../../registry/formats/json.ts';
@@ -30,7 +30,7 @@ function matches(type: AvroType, json: Json): boolean {
 
 const isInteger = (digits: string): boolean => /^-?\d{1,20}$/.test(digits);
 
-/** A default that is neither a list nor an object, as it is stored. */
+/** Converts a scalar default to its underlying Avro type, ignoring logical types. */
 export function scalarDefault(
   type: AvroType,
   json: Json,
@@ -43,12 +43,12 @@ export function scalarDefault(
   if (typeof json !== 'string') return json;
   // JSON has no number for NaN and the infinities.
   if (type.type === 'float' || type.type === 'double') return Number(json);
-  // Each character stands for a byte.
+  // In a default for `bytes` or `fixed`, each character encodes one byte.
   const isBytes = type.type === 'bytes' || type.type === 'fixed';
   return isBytes ? Uint8Array.from(json, (character) => character.charCodeAt(0)) : json;
 }
 
-/** A default as programs get it. */
+/** Converts a default to the plain JavaScript value that the deserializer returns. */
 export function plainDefault(type: AvroType, json: Json, logicalTypes: boolean): unknown {
   const of = (each: AvroType, item: Json): unknown => plainDefault(each, item, logicalTypes);
   if (type.type === 'union') {

@@ -59,7 +59,7 @@ function create(type: AvroType, known: Map<AvroType, Encode>): Writer<never> {
           end = encode((record as Fields).get(name) as Value, output, end);
         return end;
       };
-      // A record may contain itself, so it is known before its fields are.
+      // A record may be recursive, so cache its encoder before building those of its fields.
       known.set(type, encodeRecord);
       for (const field of type.fields)
         fields.push({ name: field.name, encode: encoderOf(field.type, known) });

@@ -1,4 +1,4 @@
-/** Decides which Avro type a program's value belongs to. */
+/** Matches plain JavaScript values to Avro types and union branches. */
 
 import type { AvroType, RecordType, UnionType } from '../../registry/formats/avro/types.ts';
 import { Mismatch } from '../../values/conform-scalar.ts';
@@ -13,8 +13,9 @@ import { storedValue } from './rich-values.ts';
 type Choice = readonly [number, unknown];
 
 /**
- * Returns the branches of a union to try for a value, the best first. A branch that would drop more of the value than
- * another is not among them. As in Avro's JSON encoding, an object with one key may name its branch: `{ string: 'Ada' }`.
+ * Returns a function that lists the union branches to try for a value, best match first. Only the branches
+ * that drop the fewest fields are listed. As in Avro's JSON encoding, an object with one key may name its
+ * branch: `{ string: 'Ada' }`.
  */
 export function branchesFor(
   { branches }: UnionType,
@@ -28,7 +29,7 @@ export function branchesFor(
     let index = branches.findIndex((branch) => fits(branch, value));
     if (index < 0)
       index = logicals.findIndex((each) => each && !(storedValue(each, value) instanceof Mismatch));
-    // A logical type says why the value does not fit.
+    // Nothing matches, so pick a branch with a logical type: its writer gives a more specific error.
     if (index < 0 && value !== null && value !== undefined) index = logicals.findIndex((each) => each);
     if (names[index] === 'float' && double >= 0 && Math.fround(value as number) !== value) index = double;
     return index < 0 ? [] : [[index, value]];
@@ -52,7 +53,10 @@ export function branchesFor(
   };
 }
 
-/** A map comes after a record that has exactly the fields of the value. */
+/**
+ * Scores how well a record or map type matches an object. A map ranks just below a record with exactly the
+ * object's fields.
+ */
 function distance(type: AvroType, value: Record<string, unknown>): { dropped: number; absent: number } {
   if (type.type !== 'record') return { dropped: 0, absent: 0.5 };
   const absent = type.fields.filter(({ name }) => value[name] === undefined).length;
@@ -60,7 +64,7 @@ function distance(type: AvroType, value: Record<string, unknown>): { dropped: nu
 }
 
 export function unknownFields({ fields }: RecordType, value: Record<string, unknown>): string[] {
-  // The fields of a record are properties, so it would get none of a map's entries.
+  // Record fields are read as properties, so every entry of a `Map` would be dropped.
   if (value instanceof Map) return [...value.keys()].map(String);
   const isKnown = (key: string, index: number) =>
     fields[index]?.name === key || fields.some(({ name }) => name === key);
@@ -73,7 +77,7 @@ const isRich = (value: object): boolean =>
   value instanceof TimeValue ||
   value instanceof Interval;
 
-/** Looks at a value itself, and at the names in a record, not at what is in it. An absent value is null. */
+/** Checks a value against a type without descending into nested values. `undefined` counts as null. */
 export function fits(type: AvroType, value: unknown): boolean {
   switch (type.type) {
     case 'null':

@@ -1,4 +1,4 @@
-/** Avro's logical types (Avro 1.12, "Logical Types"): what a stored number or byte string means. */
+/** Converts between Avro's logical types and their underlying types (Avro 1.12, "Logical Types"). */
 
 import { guidFromBytes, guidToBytes } from '../../protocol/uuid.ts';
 import type { AvroType } from '../../registry/formats/avro/types.ts';
@@ -14,7 +14,7 @@ export type Stored = number | bigint | string | Uint8Array;
 export interface LogicalType {
   readonly type: ScalarType;
   fromStored(stored: Stored): Scalar;
-  /** The value conforms to `type`. */
+  /** Converts a value, which must conform to `type`, to the underlying type. */
   toStored(value: Scalar): Stored;
 }
 
@@ -83,7 +83,7 @@ function time(type: ScalarType & { readonly kind: TimeValue['kind'] }, unit: Tim
     type,
     fromStored(stored) {
       const value = new TimeValue(type.kind, BigInt(stored as number | bigint), unit);
-      // A count beyond one day has no text as a time of day.
+      // A value outside 00:00 to 24:00 is not a valid time of day, so it stays a number.
       const isCount = type.kind === 'time' && (value.count < 0n || value.nanos >= NANOS_PER.days);
       return isCount ? stored : value;
     },
@@ -91,7 +91,7 @@ function time(type: ScalarType & { readonly kind: TimeValue['kind'] }, unit: Tim
   };
 }
 
-/** By the name of the logical type and the type that it is stored as. */
+/** Logical types without parameters, keyed by their name and underlying type. */
 const SIMPLE = new Map<string, LogicalType>([
   ['big-decimal bytes', BIG_DECIMAL],
   ['duration fixed12', DURATION],

@@ -1,6 +1,9 @@
 import type { AvroType, NamedType } from '../../registry/formats/avro/types.ts';
 
-/** A value that is not of its type. The records and lists around it add where it stands. */
+/**
+ * Thrown for a value that does not match its Avro type. Enclosing records and arrays prepend their part of
+ * the path.
+ */
 export class Misfit extends TypeError {
   readonly #reason: string;
   #path = '';
@@ -9,7 +12,7 @@ export class Misfit extends TypeError {
   constructor(type: AvroType, value: unknown, detail = '') {
     const wanted = type.type === 'union' ? 'value of its union' : 'name' in type ? nameOf(type) : type.type;
     const given = value === undefined ? 'missing' : `${JSON.stringify(value, bigints)?.slice(0, 80)}`;
-    const reason = `is ${given}, which is no ${wanted}${detail && `: ${detail}`}`;
+    const reason = `is ${given}, which is not a valid ${wanted}${detail && `: ${detail}`}`;
     super(`the value ${reason}`);
     this.#reason = reason;
   }

@@ -40,7 +40,7 @@ function create(avro: AvroType): Type {
       return { kind: 'union', branches, isTagged: true };
     }
     case 'record': {
-      // A record may contain itself, so it is known before its fields are.
+      // A record may be recursive, so cache its type before converting its fields.
       const fields: Field[] = [];
       const record: Type = { kind: 'record', name: avro.name, fields };
       known.set(avro, record);

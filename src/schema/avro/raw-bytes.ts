@@ -1,7 +1,7 @@
 /**
- * Under the top-level schema `bytes`, Confluent's serializers write the bytes without their length. Earlier releases of
- * ours wrote the length, so a value that begins with the length of its remainder is ambiguous. It is read as one of those
- * releases, unless a header marks it as raw.
+ * With the top-level schema `bytes`, Confluent's serializers omit Avro's length prefix, but earlier Odradek
+ * releases wrote it. A value that starts with the length of its remaining bytes is therefore ambiguous. It is
+ * treated as length-prefixed unless a header marks it as raw.
  */
 
 import type { RecordHeader } from '../../protocol/record-batch-builder.ts';

@@ -1,6 +1,6 @@
 /**
- * Makes a function that reads values written with one Avro type as values of another (Avro 1.12, "Schema Resolution"). It is
- * made like a writer.
+ * Builds functions that decode data of a writer schema into plain values of a reader schema (Avro 1.12,
+ * "Schema Resolution").
  */
 
 import { avroObstacles } from '../../registry/formats/avro/resolution.ts';
@@ -14,12 +14,12 @@ import { recordReader } from './records.ts';
 import { richValue } from './rich-values.ts';
 
 interface Context {
-  /** By the written type, then by the wanted one. */
+  /** The readers built so far, by writer type and then by reader type. */
   readonly known: Map<AvroType, Map<AvroType, Reader>>;
   readonly logicalTypes: boolean;
 }
 
-/** @throws TypeError when no value of the one type can be read as the other */
+/** @throws TypeError if no value of the writer's type can be read as the reader's type */
 export function readerOf(
   written: AvroType,
   wanted: AvroType,
@@ -34,7 +34,7 @@ function resolve(written: AvroType, wanted: AvroType, context: Context): Reader 
   known.set(written, ofWritten);
   const existing = ofWritten.get(wanted);
   if (existing) return existing;
-  // A type may contain itself, so it is known before it is whole.
+  // A type may be recursive, so cache a forwarding function before building the real reader.
   let reader: Reader = () => undefined;
   ofWritten.set(wanted, (input) => reader(input));
   reader = create(written, wanted, context);
@@ -43,7 +43,7 @@ function resolve(written: AvroType, wanted: AvroType, context: Context): Reader 
   return reader;
 }
 
-/** A stored number has the writer's unit or scale, whatever the reader declares. */
+/** Converts logical types. The writer schema's unit or scale takes precedence over the reader schema's. */
 function enriched(read: Reader, written: AvroType, wanted: AvroType): Reader {
   const asWanted = richValue(wanted);
   if (!asWanted) return read;
@@ -54,16 +54,16 @@ function enriched(read: Reader, written: AvroType, wanted: AvroType): Reader {
 
 function create(written: AvroType, wanted: AvroType, context: Context): Reader {
   if (written.type === 'union') {
-    // A branch that cannot be read matters only when a value of it comes.
+    // Resolve branches lazily: an incompatible branch is an error only if a value uses it.
     const readers = written.branches.map((branch) => lazily(() => resolve(branch, wanted, context)));
     return (input) => {
       const reader = readers[Number(input.long())];
-      if (!reader) throw new RangeError('a value of a branch that its union does not have');
+      if (!reader) throw new RangeError('the union branch index is out of range');
       return reader(input);
     };
   }
   if (wanted.type === 'union') {
-    // The branch that was written comes before one that it could be promoted to.
+    // Prefer the branch with the writer's type over one that requires a promotion.
     const same = wanted.branches.filter((each) => branchName(each) === branchName(written));
     const branch = [...same, ...wanted.branches].find((each) => each === written || canRead(each, written));
     if (!branch) throw unreadable(written, wanted);
@@ -123,19 +123,22 @@ function resolvedReader(written: RecordType, wanted: RecordType, context: Contex
   });
   const missing = wanted.fields.filter((field) => !written.fields.some(({ name }) => isOf(name)(field)));
   const withoutValue = missing.find((field) => field.default === undefined);
-  if (withoutValue) throw new TypeError(`the field ${withoutValue.name} is not written, and has no default`);
+  if (withoutValue)
+    throw new TypeError(
+      `the field ${withoutValue.name} is missing from the writer schema, and has no default`,
+    );
   const defaults = missing.map((field) => ({
     name: field.name,
     read: () => plainDefault(field.type, field.default as Json, context.logicalTypes),
   }));
-  // Fields stand in the order of the wanted type, whatever order they were written in.
+  // The result has the field order of the reader schema.
   const names = wanted.fields.map(({ name }) => name);
   const read = recordReader(names, [...steps, ...defaults]);
   if (
     written.fields.some(({ type }) => type.type !== 'null' && type.type !== 'record' && type.type !== 'fixed')
   )
     return read;
-  // Such a record may take no bytes at all.
+  // This record may be encoded in zero bytes, so count its fields to bound the cost of decoding.
   return (input) => {
     input.countValues(names.length);
     return read(input);
@@ -155,7 +158,7 @@ function symbolReader(written: EnumType, wanted: EnumType): Reader {
   };
 }
 
-/** Numbers may be read as wider ones, and text as bytes and back. */
+/** Applies Avro's type promotions: to a wider numeric type, and between string and bytes. */
 function promoted(written: AvroType, wanted: AvroType): Reader {
   if (!canRead(wanted, written)) throw unreadable(written, wanted);
   if (written.type === 'string') return (input) => input.raw(input.length());

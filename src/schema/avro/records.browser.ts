@@ -4,17 +4,17 @@ import { within } from './misfit.ts';
 
 export type RecordWriter = Writer<Readonly<Record<string, unknown>>>;
 
-/** Reads a field. One without a name is read to get past it. */
+/** Reads one field. If `name` is undefined, the field is read and discarded. */
 export interface ReadStep {
   readonly name: string | undefined;
   readonly read: Reader;
 }
 
-/** Makes the writer of a record from those of its fields. */
+/** Combines the writers of a record's fields into a writer of the record. */
 export function recordWriter(fields: readonly Field[], writers: readonly Writer[]): RecordWriter {
   const names = fields.map(({ name }) => name);
   return (value, output, at) => {
-    // Most objects have their fields in the order of the schema. Engines list them faster than they find each by its name.
+    // Most objects have their keys in schema order. `Object.values` is then faster than a lookup per name.
     const keys = Object.keys(value);
     const isInOrder = names.every((name, index) => name === keys[index]);
     const values = isInOrder ? Object.values(value) : names.map((name) => value[name]);
@@ -29,7 +29,7 @@ export function recordWriter(fields: readonly Field[], writers: readonly Writer[
   };
 }
 
-/** Makes the reader of a record whose fields stand in the order of `names`, in whatever order they are read. */
+/** Builds a record reader. `steps` is in wire order, and `names` gives the key order of the result. */
 export function recordReader(names: readonly string[], steps: readonly ReadStep[]): Reader {
   const empty: Record<string, unknown> = Object.fromEntries(names.map((name) => [name, undefined]));
   return (input) => {

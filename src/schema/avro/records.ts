@@ -1,7 +1,7 @@
 /**
- * Engines find a field that stands in the source many times faster than one whose name they are handed, so the source of these functions
- * is generated. Names are the only text of the schema in it, as quoted strings. Pages may forbid that: the browser's build has
- * `records.browser.ts` in place of this file.
+ * Generates code for record readers and writers, because V8 accesses a constant property name many times
+ * faster than a variable one. Quoted field names are the only schema text in the code. A Content Security
+ * Policy may forbid code generation, so the browser build uses `records.browser.ts` instead.
  */
 
 import type { Field } from '../../registry/formats/avro/types.ts';
@@ -10,10 +10,10 @@ import { within } from './misfit.ts';
 import * as inBrowsers from './records.browser.ts';
 
 const INT_BYTES_MAX = 5;
-/** V8 optimizes no function of more than 60 kB of bytecode, which twice as many integers take. */
+/** V8 does not optimize functions above 60 kB of bytecode, a size that about 400 integer fields reach. */
 const FIELDS_MAX = 200;
 
-/** Integers of 32 bits are written in place, all else by `writers`. */
+/** Generates a record writer. It encodes 32-bit integers inline, and calls `writers` for all other values. */
 export function recordWriter(fields: readonly Field[], writers: readonly Writer[]): inBrowsers.RecordWriter {
   if (fields.length > FIELDS_MAX) return inBrowsers.recordWriter(fields, writers);
   const reserve = `bytes = output.reserve(at, ${INT_BYTES_MAX * fields.length});`;
@@ -48,7 +48,7 @@ export function recordReader(names: readonly string[], steps: readonly inBrowser
   const fields = names.map((name) => {
     const step = steps.findLastIndex((each) => each.name === name);
     const value = step < 0 ? 'undefined' : `v${step}`;
-    // In a literal, this name alone would set the prototype.
+    // In an object literal, `__proto__` sets the prototype unless it is a computed key.
     return name === '__proto__' ? `['__proto__']: ${value}` : `${JSON.stringify(name)}: ${value}`;
   });
   const source = `return (input) => {
@@ -59,7 +59,10 @@ export function recordReader(names: readonly string[], steps: readonly inBrowser
   return generated(source, named) ?? inBrowsers.recordReader(names, steps);
 }
 
-/** Runs source that knows some values by their names. Undefined where Node.js forbids it (--disallow-code-generation-from-strings). */
+/**
+ * Evaluates `source` with the variables in `named`. Returns undefined under
+ * --disallow-code-generation-from-strings.
+ */
 function generated<T>(source: string, named: Readonly<Record<string, unknown>>): T | undefined {
   try {
     return new Function(...Object.keys(named), source)(...Object.values(named)) as T;
@@ -68,7 +71,7 @@ function generated<T>(source: string, named: Readonly<Record<string, unknown>>):
   }
 }
 
-/** Writes an integer as a zig-zag varint, if it has no more than 32 bits. */
+/** Returns code that writes a 32-bit integer as a zig-zag varint. */
 const intSource = (value: string): string => `
   if (typeof ${value} === 'number' && (${value} | 0) === ${value}) {
     bits = ((${value} << 1) ^ (${value} >> 31)) >>> 0;

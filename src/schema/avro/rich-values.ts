@@ -1,4 +1,7 @@
-/** The values of logical types for programs that set `logicalTypes`. */
+/**
+ * Converts Avro logical types to and from `Date`, `Decimal` and similar classes, for the `logicalTypes`
+ * option.
+ */
 
 import type { AvroType } from '../../registry/formats/avro/types.ts';
 import { conformScalar, Mismatch } from '../../values/conform-scalar.ts';
@@ -6,7 +9,10 @@ import { TimeValue } from '../../values/times.ts';
 import type { Scalar } from '../../values/value.ts';
 import { type LogicalType, logicalTypeOf, type Stored } from './logical-types.ts';
 
-/** A `Date` wherever it is exact by the type. */
+/**
+ * Returns the converter for a logical type. Only `date` and `timestamp-millis` become a `Date`, which holds
+ * them exactly.
+ */
 export function richValue(type: AvroType): ((stored: unknown) => unknown) | undefined {
   const logical = logicalTypeOf(type);
   if (!logical) return undefined;
@@ -20,7 +26,10 @@ export function richValue(type: AvroType): ((stored: unknown) => unknown) | unde
   };
 }
 
-/** Bytes are taken as they are stored. A number is a decimal's value, and a time's count. */
+/**
+ * Converts a value to the underlying Avro type. Bytes pass through. A number is the value of a decimal, or a
+ * time in the type's unit.
+ */
 export function storedValue({ type, toStored }: LogicalType, value: unknown): Stored | Mismatch {
   if (value instanceof Uint8Array) return value;
   let given = value;
@@ -28,7 +37,7 @@ export function storedValue({ type, toStored }: LogicalType, value: unknown): St
     if (Number.isNaN(value.getTime())) return new Mismatch('the date is invalid');
     const instant = new TimeValue('timestamp', BigInt(value.getTime()), 'millis');
     const days = type.kind === 'date' ? instant.inUnit('days') : instant;
-    if (!days) return new Mismatch('a date is midnight in UTC');
+    if (!days) return new Mismatch('a date must be midnight in UTC');
     given = type.kind === 'date' ? new TimeValue('date', days.count, 'days') : instant;
   }
   const conformed = conformScalar(given as Scalar, type, false);

@@ -17,8 +17,8 @@ interface Field {
 }
 
 /**
- * The type of the values of an Avro schema that the compiler knows word for word, since it is `as const`:
- * `avro<AvroValue<typeof schema>>({ registry, schema })`. A type that is mentioned by its name is `unknown`.
+ * Infers the TypeScript type of values from an Avro schema declared `as const`: `avro<AvroValue<typeof
+ * schema>>({ registry, schema })`. A reference to a named type is inferred as `unknown`.
  */
 export type AvroValue<Schema> = Schema extends keyof Primitives
   ? Primitives[Schema]

@@ -1,6 +1,6 @@
 /**
- * Makes a function that writes the values of an Avro type. It is put together of closures, and in Node.js of generated source for
- * records: a page with a strict content security policy could not run that.
+ * Builds functions that encode plain JavaScript values as Avro. They are composed of closures, except that
+ * Node.js uses generated code for records (see `records.ts`).
  */
 
 import { nearest } from '../../platform/text/nearest.ts';
@@ -21,7 +21,7 @@ interface Context {
   readonly logicalTypes: boolean;
 }
 
-/** @throws TypeError from the writer, when a value is not of its type */
+/** Builds a writer. The writer throws a TypeError for a value that does not match the type. */
 export function writerOf(
   type: AvroType,
   { strict = false, logicalTypes = false }: Partial<Omit<Context, 'known'>> = {},
@@ -33,7 +33,7 @@ function build(type: AvroType, context: Context): Writer {
   const { known } = context;
   const existing = known.get(type);
   if (existing) return existing;
-  // A type may contain itself, so it is known before it is whole.
+  // A type may be recursive, so cache a forwarding function before building the real writer.
   let writer: Writer = (_, __, at) => at;
   known.set(type, (value, output, at) => writer(value, output, at));
   writer = create(type, context);
@@ -125,7 +125,7 @@ function create(type: AvroType, context: Context): Writer {
 
 function fieldWriter({ name, type, default: standard }: Field, context: Context): Writer {
   const write = build(type, context);
-  // Every object inherits names such as `constructor`.
+  // An inherited property such as `constructor` must count as an absent field.
   const inherited = ({} as Record<string, unknown>)[name];
   if (standard === undefined && inherited === undefined) return write;
   let writeDefault: Writer | undefined;
@@ -153,7 +153,7 @@ function unionWriter(type: UnionType, context: Context): Writer {
   };
 }
 
-/** Rejects what the writer would drop or round. */
+/** Wraps a writer so that it rejects values whose fields it would drop or whose numbers it would round. */
 function strictly(type: AvroType, write: Writer): Writer {
   const lossOf = (value: unknown): string | undefined => {
     if (type.type === 'record') return isObject(value) ? unknownField(type, value) : undefined;

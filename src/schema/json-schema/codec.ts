@@ -1,4 +1,7 @@
-/** JSON Schema for tools. Decoded values are not validated, as with Confluent's deserializers by default. */
+/**
+ * Converts between JSON Schema records and the typed value model. Like Confluent's deserializers by default,
+ * it does not validate when decoding.
+ */
 
 import { conform } from '../../values/conform.ts';
 import { ValueError } from '../../values/errors.ts';
@@ -31,7 +34,7 @@ export function jsonSchemaCodec(schema: WholeSchema): Codec {
   };
 }
 
-/** `items[2].price` for `#/items/2/price`. */
+/** Converts a JSON pointer such as `#/items/2/price` to `items[2].price`. */
 function pathOf(location: string): string {
   const steps = location.split('/').slice(1);
   const names = steps.map((step) => decodeURI(step).replaceAll('~1', '/').replaceAll('~0', '~'));

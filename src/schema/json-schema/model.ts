@@ -1,6 +1,6 @@
 /**
- * Derives a type of the value model from a JSON Schema. The type accepts at least what the schema accepts, and is `any`
- * where the model has nothing closer: the validator has the last word.
+ * Derives a type of the value model from a JSON Schema. The type may be more permissive than the schema
+ * (`any` if nothing closer exists), so values must still be validated.
  */
 
 import { ANY, type Field, nullable, type Type } from '../../values/type.ts';
@@ -34,7 +34,7 @@ class Derivation {
     if (!isKeywords(schema)) return ANY;
     const existing = this.#known.get(schema);
     if (existing) return existing;
-    // Ends cycles of references. A record replaces this before it derives its fields.
+    // This placeholder breaks reference cycles. A record replaces it before deriving its fields.
     this.#known.set(schema, ANY);
     const type = this.#derive(
       schema,
@@ -79,7 +79,10 @@ class Derivation {
     return type;
   }
 
-  /** Generators spell an optional value as a choice between it and null, and annotate a reference with `allOf`. */
+  /**
+   * Unwraps two patterns that schema generators emit: a choice between one type and null, and an `allOf` with
+   * a single member.
+   */
   #combined({ oneOf, anyOf, allOf }: Keywords, document: unknown): Type {
     const choices = oneOf ?? anyOf ?? allOf;
     if (!Array.isArray(choices)) return ANY;

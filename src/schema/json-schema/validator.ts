@@ -12,7 +12,10 @@ export interface Violation {
   readonly reason: string;
 }
 
-/** @param isTrusted the schema is the application's own. The latest of a subject may be anybody's. */
+/**
+ * @param isTrusted true if the application supplied the schema. Regular expressions in a schema from the
+ * registry are limited in size.
+ */
 export function validatorOf(
   { text, referenced }: WholeSchema,
   isTrusted: boolean,

@@ -1,6 +1,6 @@
 /**
- * Decodes Protobuf into typed values. The library's `fromBinary` is not exact enough for tools: it reads a field of another
- * wire type as garbage, replaces invalid UTF-8 in proto2, and reorders the integer keys of maps.
+ * Decodes Protobuf into typed values. `fromBinary` of `@bufbuild/protobuf` is not exact enough: it misreads a
+ * field with an unexpected wire type, replaces invalid UTF-8 in proto2, and reorders integer map keys.
  */
 
 import { BinaryReader, BinaryWriter, WireType } from '@bufbuild/protobuf/wire';
@@ -19,7 +19,10 @@ import {
   within,
 } from './layout.ts';
 
-/** A value, or the encoded parts of a message: one that occurs several times is merged, which equals concatenating them. */
+/**
+ * A decoded value, or the encoded occurrences of a message field. Protobuf merges repeated occurrences, which
+ * equals concatenating them.
+ */
 type Pending = Value | Uint8Array[];
 
 export class Decoder {
@@ -156,7 +159,7 @@ function clearOthers({ byNumber }: Layout, { desc }: Slot, found: (Pending | und
     if (other !== desc) found[(byNumber.get(other.number) as Slot).index] = undefined;
 }
 
-/** A number that its enum does not name remains a number. */
+/** Converts an enum number to its symbol. An unknown number is returned unchanged. */
 function named({ symbols }: Slot, value: Scalar): Scalar {
   if (!symbols) return value;
   if (value === 0 && symbols.typeName === NULL_VALUE) return null;

@@ -78,7 +78,8 @@ class Encoding {
       try {
         this.#field(slot, field.value, isText, depth);
       } catch (error) {
-        // The fields of a mapped message are not in the input.
+        // A well-known type given as a single value has no field names in the input, so omit them from the
+        // error path.
         throw mapping && fields !== value ? error : within(field.name, error);
       }
     }
@@ -130,7 +131,10 @@ class Encoding {
     return given;
   }
 
-  /** A key that names no field. The shapes of `@bufbuild/protobuf` are accepted: `$typeName`, and `{ case, value }` for a oneof. */
+  /**
+   * Handles a key that is not a field name. Accepts the conventions of `@bufbuild/protobuf`: `$typeName`, and
+   * `{ case, value }` for a oneof.
+   */
   #other({ desc, byName }: Layout, key: string, value: Value): Given | undefined {
     if (key === UNKNOWN || (key === '$typeName' && value === desc.typeName)) return undefined;
     const oneof = desc.oneofs.find(({ name, localName }) => key === name || key === localName);
@@ -207,7 +211,7 @@ class Encoding {
 const misfit = (value: Value, type: string, detail = ''): ValueError =>
   new ValueError('', `${excerpt(value)} does not fit ${type}${detail && `: ${detail}`}`);
 
-/** Null leaves a field unset, unless null is one of its values. */
+/** True if the input leaves the field unset. Null does, except for `google.protobuf.Value` and `NullValue`. */
 function isAbsent({ shape, message, symbols, scalar }: Slot, value: Value, isText: boolean): boolean {
   const isSingle = shape === 'single';
   if (value === null) {
@@ -215,12 +219,12 @@ function isAbsent({ shape, message, symbols, scalar }: Slot, value: Value, isTex
     return isText || !isSingle || (typeName !== 'google.protobuf.Value' && typeName !== NULL_VALUE);
   }
   if (!isText || value !== '') return false;
-  // An empty cell is a value only of strings and bytes, and of their wrappers.
+  // An empty CSV cell means unset, except for strings, bytes and their wrapper types.
   const { kind } = (message?.slots.length === 1 ? message.type : message ? undefined : scalar.type) ?? {};
   return !isSingle || (kind !== 'string' && kind !== 'bytes');
 }
 
-/** Reads a cell of a table. Nested values are JSON there. */
+/** Parses a CSV cell for a field. Nested values are written as JSON. */
 function cellOf({ shape, message, scalar }: Slot, cell: Value): Value {
   if (typeof cell !== 'string') return cell;
   const type = message?.type ?? scalar.type;
@@ -255,7 +259,7 @@ const standardBase64 = (text: string): string =>
     .replaceAll('_', '/')
     .padEnd(4 * Math.ceil(text.length / 4), '=');
 
-/** Only the canonical spelling is accepted, so that two keys never become one. */
+/** Parses a map key. Only the canonical spelling is accepted, so that two different keys cannot collide. */
 function keyOf(name: string, { type }: ScalarCodec): Scalar {
   const key = conformScalar(name, type, true);
   if (!(key instanceof Mismatch) && String(key) === name) return key as Scalar;

@@ -22,7 +22,8 @@ export class SchemaFile {
 
   constructor({ text, referenced }: WholeSchema) {
     const imported = new Map(referenced.map(({ name, schema }) => [name, descriptorOf(schema, name)]));
-    // No import has an empty path, whereas the name in the descriptor can be that of an import.
+    // Name the root file with the empty path, because the name in its descriptor could collide with an
+    // import.
     this.#registry = linked([descriptorOf(text, '')], (path) => imported.get(path) ?? builtInFile(path));
     this.#file = this.#registry.getFile('') as DescFile;
     this.layouts = new Layouts(this.#registry);
@@ -42,8 +43,9 @@ export class SchemaFile {
   }
 
   /**
-   * Reads message indexes from `place`. They count the entry types of maps, as protoc does. Confluent's Java serializer with a
-   * normalized schema and earlier releases of this one do not count them. That reading applies where only it fits the payload.
+   * Reads the message indexes and returns the message type that they select. The indexes count map entry
+   * types, as protoc does. Confluent's Java serializer (with a normalized schema) and earlier Odradek
+   * releases skip those types, so their numbering is used if it alone matches the payload.
    */
   messageAt(place: Input, payload: Input): Layout {
     const length = place.length();
@@ -75,7 +77,7 @@ function declaresAll({ byNumber }: Layout, payload: Input): boolean {
   return true;
 }
 
-/** The encoded message indexes. A single zero stands for the first message of the file. */
+/** Encodes the message indexes of a type. A single zero is shorthand for the first message of the file. */
 export function messageIndexes(message: DescMessage): Uint8Array {
   const indexes: number[] = [];
   for (let at: DescMessage | undefined = message; at; at = at.parent)

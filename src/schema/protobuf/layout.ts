@@ -1,4 +1,4 @@
-/** What the decoder and the encoder need to know about each message type, computed once from its descriptor. */
+/** Per-message field tables for the decoder and encoder, computed once from each descriptor. */
 
 import {
   type DescEnum,
@@ -31,15 +31,15 @@ export function checkNesting(depth: number): void {
 export interface Layout {
   readonly desc: DescMessage;
   readonly type: Type;
-  /** Set if values have another form than an object of fields. */
+  /** Set for well-known types that map to a single value, such as `Timestamp`. */
   readonly mapping: Mapping | undefined;
-  /** In the order of declaration, then the extensions. */
+  /** The fields in declaration order, followed by the extensions. */
   readonly slots: readonly Slot[];
-  /** In ascending order, which is the order on the wire. */
+  /** Fields by number, in ascending order, which is the order on the wire. */
   readonly byNumber: ReadonlyMap<number, Slot>;
-  /** By JSON name, and by the name in the .proto file. */
+  /** Fields by JSON name and by their name in the .proto file. */
   readonly byName: ReadonlyMap<string, Slot>;
-  /** The same, but the camelCase property of the library's messages takes precedence. */
+  /** Like `byName`, but the camelCase property names of `@bufbuild/protobuf` take precedence. */
   readonly byProperty: ReadonlyMap<string, Slot>;
 }
 
@@ -48,14 +48,14 @@ export interface Slot {
   readonly desc: DescField | DescExtension;
   /** The position among `slots`. */
   readonly index: number;
-  /** The key in values. */
+  /** The field's key in decoded values. */
   readonly name: string;
   readonly shape: 'single' | 'list' | 'map';
-  /** Unless the field has presence, a decoder cannot tell its zero value from an absent field. */
+  /** True if an unset field can be distinguished from its zero value. */
   readonly hasPresence: boolean;
   readonly isRequired: boolean;
   readonly isPacked: boolean;
-  /** Of one item, or of one entry of a map. */
+  /** The wire type of one value, list item or map entry. */
   readonly wireType: WireType;
   /** An enum is an int32. Unused for messages. */
   readonly scalar: ScalarCodec;
@@ -64,12 +64,15 @@ export interface Slot {
   readonly key: ScalarCodec | undefined;
 }
 
-/** A field of another wire type is an unknown field. A list of numbers may be packed or not, whatever the schema says. */
+/**
+ * True if the field accepts this wire type; otherwise the data counts as an unknown field. Numeric lists are
+ * accepted both packed and unpacked.
+ */
 export const isReadAs = (slot: Slot, wireType: WireType): boolean =>
   wireType === slot.wireType ||
   (slot.shape === 'list' && !slot.message && wireType === WireType.LengthDelimited);
 
-/** Prepends a field's name or an item's `[index]` to the path of an error, as it leaves that field or item. */
+/** Prepends a field name or `[index]` to the path of an error. */
 export function within(step: string, error: unknown): ValueError {
   if (!(error instanceof ValueError))
     return new ValueError(step, error instanceof Error ? error.message : String(error), { cause: error });
@@ -114,7 +117,7 @@ export class Layouts {
     const byName = new Map<string, Slot>();
     const byProperty = new Map<string, Slot>();
     const layout = { desc, type, mapping, slots, byNumber, byName, byProperty };
-    // A message can contain itself, so its layout is known before its fields are.
+    // A message may be recursive, so cache its layout before adding its fields.
     this.#layouts.set(desc, layout);
     for (const field of [...desc.fields, ...(this.#extensions.get(desc) ?? [])]) {
       const slot = this.#slot(field, slots.length, nameOf(field));

@@ -1,7 +1,10 @@
 import { create, createFileRegistry, type FileRegistry } from '@bufbuild/protobuf';
 import { type FileDescriptorProto, FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
 
-/** Links files with all that they import. The library's own resolver misorders files that are imported along two paths. */
+/**
+ * Links files with their transitive imports. The resolver of `@bufbuild/protobuf` misorders files that are
+ * imported along two paths.
+ */
 export function linked(
   roots: Iterable<FileDescriptorProto>,
   resolve: (path: string) => FileDescriptorProto | undefined,

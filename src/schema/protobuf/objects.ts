@@ -1,6 +1,6 @@
 /**
- * Turns the objects that programs send into typed values. They have the shapes of `@bufbuild/protobuf`, or the names and forms
- * of Protobuf's JSON mapping. A value that does not fit is forwarded, so that the encoder reports the cause.
+ * Converts application objects, in the form of `@bufbuild/protobuf` or of Protobuf's JSON mapping, to typed
+ * values. Invalid values pass through, so that the encoder reports the error.
  */
 
 import type { UnknownField } from '@bufbuild/protobuf';
@@ -17,7 +17,7 @@ type Plain = Readonly<Record<string, unknown>>;
 export class ObjectReader {
   readonly #isStrict: boolean;
 
-  /** @param isStrict otherwise a number becomes the nearest 32-bit float */
+  /** @param isStrict if false, a number in a `float` field is rounded to 32 bits */
   constructor(isStrict: boolean) {
     this.#isStrict = isStrict;
   }
@@ -46,7 +46,10 @@ export class ObjectReader {
     return fields;
   }
 
-  /** The value of a key that names no field. That of an unknown key is not read: it may be anything, even cyclic. */
+  /**
+   * Converts the value of a key that is not a field name. Values of unknown keys are not traversed, because
+   * they may be cyclic.
+   */
   #other({ desc, byProperty }: Layout, key: string, given: unknown, depth: number): Value {
     if (key === UNKNOWN) return Array.isArray(given) ? encoded(given) : untyped(given, depth);
     if (!desc.oneofs.some(({ name, localName }) => key === name || key === localName)) return null;
@@ -69,14 +72,14 @@ export class ObjectReader {
     if (message) return given === null ? null : this.message(message, given, depth + 1);
     if (typeof given === 'string' || typeof given === 'bigint') return given;
     if (typeof given === 'number') {
-      // The shortest text of such a number has other last digits than the number itself.
+      // Beyond 2^53, `String(number)` may print other digits than the exact value, so convert to a bigint.
       if (type.kind === 'integer' && !Number.isSafeInteger(given) && Number.isInteger(given))
         return BigInt(given);
       const isRounded = type.kind === 'float' && type.bits === 32 && !this.#isStrict;
       return isRounded && Number.isFinite(Math.fround(given)) ? Math.fround(given) : given;
     }
     if (type.kind === 'bytes' && Array.isArray(given) && given.every(isByte)) return new Uint8Array(given);
-    // Such as the `Long` of protobufjs.
+    // Accept 64-bit integer objects, such as the `Long` of protobufjs.
     if (type.kind === 'integer' && isObject(given) && 'low' in given && 'high' in given) return String(given);
     return untyped(given, depth);
   }
@@ -95,7 +98,10 @@ const isObject = (value: unknown): value is Plain =>
 
 const plain = (object: Plain): Plain => (object instanceof Map ? Object.fromEntries(object) : object);
 
-/** A class may have getters for its fields. What a message of the library inherits are the defaults of unset fields. */
+/**
+ * Lists the keys to encode. Class instances may expose fields through inherited getters. `@bufbuild/protobuf`
+ * messages inherit only the defaults of unset fields, which are skipped.
+ */
 function keysOf({ desc }: Layout, object: Plain): readonly string[] {
   const own = Object.keys(object);
   if (Object.getPrototypeOf(object) === Object.prototype || '$typeName' in object) return own;
@@ -117,8 +123,8 @@ function untyped(given: unknown, depth: number): Value {
 const JSON_KINDS: Readonly<Record<string, string>> = { structValue: 'Struct', listValue: 'ListValue' };
 
 /**
- * The library hands out a `Struct` as plain JSON, but a `Value` as `{ kind: { case, value } }`, a `ListValue` as `{ values }`,
- * and a `Struct` within those as `{ fields }`.
+ * Converts the JSON well-known types. `@bufbuild/protobuf` represents a `Struct` as plain JSON, a `Value` as
+ * `{ kind: { case, value } }`, a `ListValue` as `{ values }`, and a `Struct` nested in those as `{ fields }`.
  */
 function jsonOf(name: string, given: unknown, depth: number, isWithinValue = false): Value {
   checkNesting(depth);

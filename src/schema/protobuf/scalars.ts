@@ -10,7 +10,10 @@ export interface ScalarCodec {
   readonly type: LogicalType;
   readonly wireType: WireType;
   readonly zero: Scalar;
-  /** Whether a value can be written as it is. This spares most values the general conversion, which is slower than the writing. */
+  /**
+   * True if the value can be written without conversion. This is a fast path: converting costs more than
+   * writing.
+   */
   holds(value: Value): boolean;
   read(reader: BinaryReader): Scalar;
   /** The value must conform to `type`. */
@@ -95,6 +98,8 @@ export const SCALARS: Readonly<Record<ScalarType, ScalarCodec>> = {
   },
 };
 
-/** Whether a field without presence leaves the value out. Negative zero is written. */
+/**
+ * True for a default value, which a field without presence omits on the wire. Negative zero is not a default.
+ */
 export const isZero = (value: Scalar): boolean =>
   value instanceof Uint8Array ? value.length === 0 : !value && !Object.is(value, -0) && !Number.isNaN(value);

@@ -1,4 +1,4 @@
-/** Messages that stand for one value, such as a time or a number, and not for an object of fields. */
+/** Maps well-known message types, such as `Timestamp` and the wrappers, to and from single values. */
 
 import { create, type DescMessage, fromJson, toJson } from '@bufbuild/protobuf';
 import { DurationSchema, FieldMaskSchema, isWrapperDesc } from '@bufbuild/protobuf/wkt';
@@ -13,17 +13,27 @@ import { SCALARS } from './scalars.ts';
 
 export interface Mapping {
   readonly type: Type;
-  /** Every object is data, so the message cannot be given as an object of its fields. */
+  /**
+   * True for `Struct`, `Value` and `ListValue`, where an input object is always JSON data and never the
+   * message's own fields.
+   */
   readonly isJson?: boolean;
-  /** Returns undefined unless `toFields` turns the value into the same fields. The message then remains an object. */
+  /**
+   * Converts the message to a single value. Returns undefined if that would not round-trip, and the message
+   * then stays an object.
+   */
   toValue(fields: Fields): Value | undefined;
-  /** Returns undefined for an object that holds the fields themselves. @throws ValueError */
+  /**
+   * Converts a single value to the message's fields. Returns undefined if the input already is an object of
+   * those fields.
+   * @throws ValueError
+   */
   toFields(value: Value): Fields | undefined;
 }
 
 export function mappingOf(desc: DescMessage): Mapping | undefined {
   if (isWrapperDesc(desc)) return wrapper(SCALARS[desc.fields[0].scalar].type);
-  // A schema may define another message under one of these names.
+  // Match the field names too, because a schema may define a different message with a well-known name.
   return MAPPINGS.get(`${desc.typeName}(${desc.fields.map(({ name }) => name)})`);
 }
 
@@ -40,11 +50,11 @@ const wrapper = (type: Type): Mapping => ({
 
 const TIME_EXAMPLES = { timestamp: '2024-12-31T23:59:59Z', date: '2024-12-31', time: '23:59:59.5' } as const;
 
-/** Counts are rejected: Protobuf's JSON mapping has none, so their unit would be a guess. */
+/** Parses a date or time. Numbers are rejected, because Protobuf's JSON mapping defines no unit for them. */
 function timeOf(value: Value, kind: TimeKind & keyof typeof TIME_EXAMPLES): TimeValue {
   const time = typeof value === 'string' ? TimeValue.parse(value) : value;
   if (time instanceof TimeValue && time.kind === kind) return time;
-  // The shared conversion names causes such as a missing time zone.
+  // Let `conform` throw if it can, because it reports specific causes such as a missing time zone.
   if (!isNumeric(value)) conform(value, kind === 'date' ? { kind } : { kind, unit: 'nanos' });
   throw misfit(value, kind, `write it as ${TIME_EXAMPLES[kind]}`);
 }
@@ -151,7 +161,10 @@ const fieldMask: Mapping = {
   },
 };
 
-/** Confluent's serializers store the number of digits as the precision. Another one is kept in the name of a branch. */
+/**
+ * Confluent's serializers set `precision` to the number of digits. Any other precision is preserved in a
+ * `Branch` named `precision=N`.
+ */
 const PRECISION = /^precision=(\d+)$/;
 
 const decimal: Mapping = {
@@ -162,7 +175,8 @@ const decimal: Mapping = {
     // A byte has fewer than 3 digits, so the text stays within what `Decimal.parse` accepts.
     if (scale < 0 || Math.max(scale + 3, 3 * bytes.length) > DIGITS_MAX) return undefined;
     const number = Decimal.fromBytes(bytes, scale);
-    // Java rounds to a precision that is too small, and other clients do not.
+    // Keep the raw fields if `precision` is too small for the value: Java rounds such a value, and other
+    // clients do not.
     if (number.toBytes().length !== bytes.length || (precision > 0 && precision < number.precision))
       return undefined;
     return precision === number.precision ? number : new Branch(`precision=${precision}`, number);

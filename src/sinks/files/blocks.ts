@@ -1,4 +1,4 @@
-/** Memory in which small parts are joined before they are written. All files of this process share it, so that it stays small. */
+/** A small process-wide pool of buffers in which lines are joined before they are written to a file. */
 
 const BLOCK_BYTES = 1_048_576;
 const BLOCKS = 4;
@@ -11,7 +11,10 @@ let made = 0;
 /** Text, or its UTF-8. */
 export type Line = string | Uint8Array;
 
-/** Hands the lines on in larger blocks of UTF-8, each with its line feed. The memory of a block is used again once `write` has settled. */
+/**
+ * Encodes lines as UTF-8 with line feeds, and passes them to `write` in large blocks. A block is reused once
+ * `write` has settled.
+ */
 export async function joined(
   lines: readonly Line[],
   write: (block: Uint8Array) => Promise<void>,

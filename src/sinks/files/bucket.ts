@@ -2,10 +2,13 @@ import { asError } from '../../platform/as-error.ts';
 import { SinkError } from '../errors.ts';
 import { AccessDenied } from './place.ts';
 
-/** The status with which a store refused, and the reason if no repetition helps. */
+/** The HTTP status of a failed request, and a reason if the failure is permanent. */
 export type Rejection = readonly [status: unknown, reason: string | undefined];
 
-/** Returns a function that makes requests about a bucket. It returns the status instead of throwing where it is the expected one. */
+/**
+ * Returns a wrapper for bucket requests that converts permanent failures to a `SinkError`. An `expected`
+ * error status is returned instead of thrown.
+ */
 export const requestsAbout =
   (bucket: string, rejectionOf: (error: Error) => Rejection) =>
   async <Answer, Expected extends number = never>(

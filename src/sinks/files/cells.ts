@@ -9,7 +9,10 @@ import { describeType } from '../../values/type.ts';
 import { bare, type Fields, isFields, isList, type Value } from '../../values/value.ts';
 import { type ColumnType, type LeafType, type StructType, UNDECLARED } from './column-types.ts';
 
-/** Survives `v8.serialize`. Times are counts, decimals are unscaled, and `{ text }` is a JSON number. */
+/**
+ * A Parquet value in a form that survives `v8.serialize`. Times are integers, decimals are unscaled, and `{
+ * text }` is a JSON number.
+ */
 export type Cell =
   | null
   | boolean
@@ -65,7 +68,8 @@ function leafOf(
   path: string,
 ): Cell {
   if (type.kind === 'float' && isNumeric(value)) {
-    // Only binary formats declare 32 bits, and their values have no more.
+    // Rounding to 32 bits below loses nothing: only Avro and Protobuf declare such floats, and their values
+    // already have 32 bits.
     const float = doubleOf(value);
     if (float === undefined) throw misfit(value, 'double', path, 'it would be rounded');
     return type.bits === 32 ? Math.fround(float) : float;
@@ -83,7 +87,7 @@ function leafOf(
     return isInt32 ? Number(result.count) : result.count;
   }
   if (type.kind === 'integer' && type.bits === 64) return BigInt(result as number | bigint);
-  // Statistics compare the text, and must order it like the bytes.
+  // Column statistics compare UUIDs as text. In lower case, that order equals the byte order.
   return type.kind === 'uuid' ? String(result).toLowerCase() : (result as Cell);
 }
 
@@ -93,7 +97,10 @@ const INT64_MAX = 2n ** 63n - 1n;
 const isReadable = ({ unit, count }: TimeValue): boolean =>
   unit !== 'millis' || count === INT64_MAX || BigInt.asIntN(64, count * 1_000n) === count * 1_000n;
 
-/** Like `floatOf`, but an integer must be the double itself: 12345678901234567000 would be read as 12345678901234567168. */
+/**
+ * Like `floatOf`, but an integer must be exactly representable: 12345678901234567000 would be read back as
+ * 12345678901234567168.
+ */
 export function doubleOf(value: Numeric): number | undefined {
   const double = floatOf(value, 64);
   if (double === undefined || typeof value === 'number' || !isWrittenAsInteger(value)) return double;
@@ -113,7 +120,10 @@ function misfit(value: Value, type: string, path: string, detail = ''): ValueErr
   return new ValueError(path, `${reason} (content: record and format: json keep such values)`);
 }
 
-/** A cell as hyparquet-writer takes it. Its structs are objects, where a name such as `constructor` must not be inherited. */
+/**
+ * Converts a cell for hyparquet-writer. Structs have no prototype, so that a field such as `constructor` is
+ * not inherited.
+ */
 export function writable(cell: Cell | undefined, type: ColumnType): unknown {
   if (cell === undefined || cell === null) return null;
   if (type.kind === 'list') return (cell as readonly Cell[]).map((item) => writable(item, type.items));

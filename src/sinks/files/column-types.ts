@@ -44,7 +44,7 @@ export const PRECISION_MAX = 38;
 /** Named types that use each other expand exponentially. A larger column is written as JSON. */
 const NODES_MAX = 1_000;
 
-/** @param root the record that has the column, which is recursive if the column contains it */
+/** @param root the record that contains the column, used to detect recursion */
 export function columnTypeOf(declared: Type, nanosAs: 'nanos' | 'micros', root?: RecordType): ColumnType {
   let nodes = 0;
   const enclosing = new Set(root && [root]);
@@ -101,7 +101,10 @@ function leafTypeOf(type: Type, nanosAs: TimeUnit): LeafType {
   }
 }
 
-/** The type that holds the cells of both unchanged. Structs gain each other's fields; other types must be equal. */
+/**
+ * Merges two column types, or returns undefined if they conflict. Structs get the union of their fields;
+ * other types must be equal.
+ */
 export function merged(one: ColumnType, other: ColumnType): ColumnType | undefined {
   if (one === other) return one;
   if (one.kind !== other.kind) return undefined;

@@ -1,4 +1,4 @@
-/** The metadata of a file: it tells every process what is in it. */
+/** The object metadata of a sink file: its consumer group, topic and end offset. Recovery depends on it. */
 
 import { SinkError } from '../errors.ts';
 import type { SinkPartition } from '../store.ts';
@@ -8,7 +8,7 @@ import type { Metadata } from './place.ts';
 export interface Contents {
   readonly group: string;
   readonly topicId: string;
-  /** The offset behind the last record. */
+  /** The offset after the last record in the file. */
   readonly next: number;
 }
 
@@ -16,14 +16,14 @@ export const metadataOf = (
   { group, topicId, next }: Contents,
   valueTypes: Directory['valueTypes'],
 ): Metadata => ({
-  // S3 takes nothing but ASCII.
+  // S3 metadata must be ASCII.
   'odradek-group': encodeURIComponent(group),
   'odradek-topic-id': topicId,
   'odradek-next-offset': String(next),
   'odradek-value-types': valueTypes,
 });
 
-/** Files of releases without the value types are legacy. */
+/** Files from releases that did not write this metadata key have legacy value types. */
 export const hasLogicalTypes = (metadata: Metadata): boolean => metadata['odradek-value-types'] === 'logical';
 
 /** @throws SinkError `STORE_REFUSES` for a file that no sink of this group has written */
@@ -32,16 +32,19 @@ export function contentsOf(name: string, metadata: Metadata, group: string): Con
     (key) => metadata[`odradek-${key}`],
   );
   if (owner === encodeURIComponent(group) && next !== '') return { group, topicId, next: Number(next) };
-  const whose = owner === '' ? 'no sink' : `the group ${decodeURIComponent(owner)}`;
+  const whose = owner === '' ? 'another program' : `the group ${decodeURIComponent(owner)}`;
   throw new SinkError(
     'STORE_REFUSES',
-    `${name} is there already, of ${whose}: each group needs a folder of its own`,
+    `${name} already exists and was written by ${whose}: set a different folder for each group`,
   );
 }
 
 const ANNOUNCEMENT = 'next file: ';
 
-/** Goes with the committed offset from before a file is created until the records in it are committed. */
+/**
+ * Returns the offset metadata that names the next file. It is committed before the upload, so that a new
+ * partition owner can check for the file.
+ */
 export const announcementOf = (name: string): string => ANNOUNCEMENT + name;
 
 export const announcedIn = ({ metadata }: SinkPartition): string | undefined =>

@@ -26,7 +26,7 @@ export async function directoryOf(
   logger: Logger,
 ): Promise<Directory> {
   const { format, compression } = settings;
-  // The legacy form is decoded from the whole record, so an unwrapped row has none.
+  // Legacy values are decoded from the raw record, so they cannot be combined with `unwrap`.
   const isLogical = settings.valueTypes === 'logical' || settings.unwrap !== undefined;
   const first = isLogical ? undefined : await firstFile(place, topic, settings);
   const isLegacy = !isLogical && (settings.valueTypes === 'legacy' || first?.isLogical === false);
@@ -48,7 +48,7 @@ export async function directoryOf(
   };
 }
 
-/** The first file of this format that a sink has written. Readers take their schema from it too. */
+/** Finds the topic's first sink file in this format. Query engines take their schema from that file too. */
 async function firstFile(place: Place, topic: string, { folder, format }: FileSinkSettings) {
   const ending = format === 'json' ? /\.jsonl(\.gz|\.zst)?$/ : /\.parquet$/;
   for await (const name of place.list(folderOf(folder, topic))) {
@@ -59,10 +59,13 @@ async function firstFile(place: Place, topic: string, { folder, format }: FileSi
   return undefined;
 }
 
-/** A Parquet file ends with its footer, the length of that in four bytes, and four magic bytes. */
+/** A Parquet file ends with a 4-byte footer length and 4 magic bytes. */
 const TRAILER_BYTES = 8;
 
-/** A file that cannot be read must not stop the sink. S3 also denies reading one in an archive storage class. */
+/**
+ * Lists the DOUBLE columns of a Parquet file. An unreadable file, such as one in an S3 archive storage class,
+ * only causes a warning.
+ */
 async function doubleColumnsOf(place: Place, name: string, logger: Logger): Promise<string[]> {
   const { parquetMetadata, parquetSchema } = await import('hyparquet');
   const unknown = (error: unknown): string[] => {

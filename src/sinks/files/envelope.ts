@@ -1,4 +1,7 @@
-/** What `content: record` writes around a value. Bytes that are not UTF-8 go to a separate field, so no field changes its type. */
+/**
+ * The record fields that `content: record` writes with each value. Non-UTF-8 bytes go to separate base64
+ * fields, so that every field has one type.
+ */
 
 import { isUtf8 } from 'node:buffer';
 import { text } from '../../client/node.ts';
@@ -7,7 +10,7 @@ import type { Fields, Value } from '../../values/value.ts';
 import type { SinkRecord } from '../store.ts';
 import type { Content } from './format.ts';
 
-/** @throws ValueError if the key is not the JSON or the schema value that `keys` names */
+/** @throws ValueError if the key does not match the `keys` setting */
 export function envelopeOf(record: SinkRecord, keys: Content['keys']): Map<string, Value> {
   const { partition, offset, timestamp, source } = record;
   const fields = new Map<string, Value>([

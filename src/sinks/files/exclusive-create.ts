@@ -12,7 +12,10 @@ const KEY = 'odradek-check';
 /** Another sink that starts at the same time may remove the file between two attempts. */
 const ATTEMPTS_MAX = 8;
 
-/** Creates a probe file beside the directories of the topics, until the store rejects that. @throws SinkError `STORE_REFUSES` */
+/**
+ * Checks that the store rejects overwrites and keeps metadata, by creating the same probe file repeatedly.
+ * @throws SinkError `STORE_REFUSES`
+ */
 export async function checkExclusiveCreate(place: Place, folder: string, logger: Logger): Promise<void> {
   const name = pathIn(folder, PROBE);
   let metadata: Metadata | undefined;
@@ -42,7 +45,10 @@ export async function checkExclusiveCreate(place: Place, folder: string, logger:
     );
 }
 
-/** Undefined if the store never rejects a file that exists. */
+/**
+ * Creates the probe file until the store rejects it, and returns its metadata. Returns undefined if every
+ * attempt succeeds.
+ */
 async function metadataOnceRejected(place: Place, name: string): Promise<Metadata | undefined> {
   const content = await ScratchFile.create();
   try {

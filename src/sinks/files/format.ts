@@ -1,4 +1,4 @@
-/** The part that each file format brings: JSON lines, Parquet. */
+/** The interface that each file format (JSON Lines, Parquet) implements. */
 
 import type { CommonSettings } from '../settings.ts';
 import type { SinkRecord } from '../store.ts';
@@ -7,7 +7,7 @@ import type { ScratchFile } from './scratch-file.ts';
 export interface Content {
   readonly keys: CommonSettings['keys'];
   readonly values: CommonSettings['values'];
-  /** The value alone, or the record around it as well. */
+  /** Whether to write only the value, or also the key, partition, offset, timestamp and headers. */
   readonly content: 'value' | 'record';
 }
 
@@ -23,18 +23,21 @@ export interface Format<Row = unknown> {
 export interface FileWriter<Row = unknown> {
   /** The size so far, roughly. */
   readonly bytes: number;
-  /** Returns how many rows it took. The others belong in the next file. An empty file takes at least one. */
+  /**
+   * Returns the number of rows accepted; the rest belong in the next file. An empty file accepts at least
+   * one.
+   */
   append(rows: readonly Row[]): Promise<number>;
-  /** The whole file; undefined where none of the records left anything in it. */
+  /** Finishes the file and returns it, or returns undefined if it is empty. */
   end(): Promise<ScratchFile | undefined>;
-  /** Lets go of it before its end. */
+  /** Discards the unfinished file. */
   drop(): Promise<void>;
 }
 
-/** How the files in the directory of one topic are written. */
+/** The format settings for the files in one topic's directory. */
 export interface Directory {
   readonly format: Format;
-  /** The end of the names, such as `.jsonl.gz`. */
+  /** The file name extension, such as `.jsonl.gz`. */
   readonly ending: string;
   readonly valueTypes: 'logical' | 'legacy';
 }

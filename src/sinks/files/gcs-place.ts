@@ -16,9 +16,10 @@ export class GcsPlace implements Place {
     this.#ask = requestsAbout(this.#bucket.name, rejectionOf);
   }
 
-  /** @throws SinkError where the bucket can't be used */
+  /** @throws SinkError if the bucket cannot be used */
   async check(): Promise<void> {
-    // Whoever may write objects need not have the right to look at the bucket itself.
+    // List objects, because a principal that can write them may lack permission to read the bucket's
+    // metadata.
     await this.#ask(() => this.#bucket.getFiles({ maxResults: 1, autoPaginate: false }));
   }
 
@@ -41,7 +42,7 @@ export class GcsPlace implements Place {
   }
 
   async tail(name: string, length: number): Promise<Buffer> {
-    // An empty object has no range.
+    // A range request for an empty object fails with 416.
     const found = await this.#ask(() => this.#bucket.file(name).download({ end: -length }), 416);
     return found === 416 ? Buffer.alloc(0) : found[0].subarray(-length);
   }

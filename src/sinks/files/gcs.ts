@@ -4,7 +4,7 @@ import { contentTypeOf } from './directory.ts';
 import { fileKeys, previewOf } from './settings.ts';
 import { FileStore } from './store.ts';
 
-/** Without an answer, the sink tries again. */
+/** The request timeout, after which the sink retries. */
 const ANSWER_MS_MAX = 300_000;
 
 const keys = {
@@ -12,7 +12,7 @@ const keys = {
   endpoint: z
     .string()
     .optional()
-    .describe('The URL of an emulator, which asks for no credentials; Google’s unless set'),
+    .describe('The URL of an emulator that needs no credentials; defaults to Google Cloud Storage'),
   ...fileKeys,
 };
 
@@ -25,7 +25,7 @@ export const gcs = kindOf({
     const { endpoint } = settings;
     const storage = new Storage({
       ...(endpoint === undefined ? {} : { apiEndpoint: endpoint }),
-      // The sink itself tries again, and says so.
+      // The sink does its own retries, and logs them.
       retryOptions: { autoRetry: false },
       timeout: ANSWER_MS_MAX,
     });

@@ -9,16 +9,16 @@ import { SinkError } from '../errors.ts';
 import { AccessDenied, type Metadata, type Place } from './place.ts';
 import type { ScratchFile } from './scratch-file.ts';
 
-/** An attribute of a file, which has the metadata in JSON. */
+/** The extended attribute that stores a file's metadata as JSON. */
 const ATTRIBUTE = 'user.odradek';
-/** In front of a value in base64. */
+/** The WebHDFS prefix for an attribute value in base64. */
 const BASE64 = '0s';
 const CREATED = 201;
-/** The time for a whole file. */
+/** The timeout for transferring a whole file. */
 const UPLOAD_MS_MAX = 600_000;
 
 interface Options {
-  /** Of the name nodes; one of them is active. */
+  /** The URLs of the name nodes, one of which is active. */
   readonly urls: readonly string[];
   readonly user: string | undefined;
   /** A name node that has not responded after this time counts as unavailable. */
@@ -38,8 +38,8 @@ interface Listing {
 }
 
 /**
- * A folder of HDFS, by its REST API (WebHDFS). A file can be created only piece by piece there, so it is written under another
- * name, in a folder that readers pass over, and then renamed, which fails where the name is taken.
+ * An object store on HDFS, accessed through WebHDFS. Uploads are not atomic, so a file is written to a
+ * temporary directory that readers ignore, and then renamed. The rename fails if the target exists.
  */
 export class HdfsPlace implements Place {
   readonly #options: Options;
@@ -49,7 +49,7 @@ export class HdfsPlace implements Place {
     this.#options = options;
   }
 
-  /** @throws SinkError where it can't be used */
+  /** @throws SinkError if HDFS denies access */
   async check(): Promise<void> {
     await this.#ask('GET', '', { op: 'GETFILESTATUS' });
   }
@@ -66,7 +66,7 @@ export class HdfsPlace implements Place {
       flag: 'CREATE',
     });
     const renamed = await this.#ask('PUT', temporary, { op: 'RENAME', destination: `/${name}` });
-    // With it goes all that processes left there which died before they came so far.
+    // This also removes partial uploads left by crashed processes.
     await this.#ask('DELETE', folder, { op: 'DELETE', recursive: 'true' });
     return (JSON.parse(renamed.body.toString()) as { readonly boolean: boolean }).boolean;
   }
@@ -112,11 +112,11 @@ export class HdfsPlace implements Place {
 
   async close(): Promise<void> {}
 
-  /** The name node says which data node takes the bytes. */
+  /** Uploads a file to the data node that the name node redirects to. */
   async #upload(name: string, content: ScratchFile): Promise<void> {
     const { location } = await this.#ask('PUT', name, { op: 'CREATE', overwrite: 'false' }, 307);
     const url = new URL(location ?? '');
-    // A data node says 100 Continue unasked, which `fetch` takes for an error.
+    // Data nodes send an unsolicited 100 Continue, which `fetch` treats as an error.
     const upload = (url.protocol === 'https:' ? https : http).request(url, {
       method: 'PUT',
       headers: { 'content-type': 'application/octet-stream', 'content-length': content.bytes },
@@ -186,7 +186,7 @@ function exceptionIn(body: string): RemoteException | undefined {
   try {
     return (JSON.parse(body) as { readonly RemoteException?: RemoteException }).RemoteException;
   } catch {
-    // It is a page for people.
+    // The body is not JSON, for example an HTML error page.
     return undefined;
   }
 }

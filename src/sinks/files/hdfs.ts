@@ -5,7 +5,7 @@ import { fileKeys, previewOf } from './settings.ts';
 import { FileStore } from './store.ts';
 
 const keys = {
-  url: z.string().min(1).describe('The HTTP address of the name node, or of each, with commas between'),
+  url: z.string().min(1).describe('The HTTP URL of the name node, or a comma-separated list of name nodes'),
   user: z.string().optional().describe('The user that the files belong to'),
   nameNodeTimeoutMs: z
     .int()

@@ -15,10 +15,13 @@ import {
   TIMESTAMP_MILLIS,
 } from './column-types.ts';
 
-/** What a legacy directory expects of a column. A value of another kind widens it. */
+/** The expected type of a column with `valueTypes: legacy`. A value of another type widens the column. */
 export type Hint = 'boolean' | 'integer' | 'double' | 'timestamp' | 'string' | 'bytes';
 
-/** Lists and objects are their JSON text. @throws ValueError */
+/**
+ * Converts a value to a cell of an inferred column. Lists and objects become JSON text.
+ * @throws ValueError
+ */
 export function inferredCellOf(value: Value, path: string): Cell {
   if (typeof value === 'string') return encodable(value, path);
   if (isFields(value) || isList(value) || value instanceof Branch) return printJson(value);
@@ -47,7 +50,7 @@ export class InferredColumn {
     if (typeof cell === 'string') this.#kinds.add('string');
     else if (typeof cell === 'boolean') this.#kinds.add('boolean');
     else if (cell instanceof Uint8Array) this.#kinds.add('bytes');
-    // Legacy directories have the upper half of Protobuf's uint64 as text.
+    // With legacy value types, a Protobuf uint64 of 2^63 or more is stored as text.
     else if (typeof cell === 'bigint' && BigInt.asIntN(64, cell) !== cell) this.#kinds.add('string');
     else this.#addNumber(cell as number | bigint | NumberLiteral);
   }
@@ -61,7 +64,7 @@ export class InferredColumn {
     const text = String(value);
     const isNegative = text.startsWith('-');
     if (typeof value === 'number' && Number.isFinite(value) && !text.includes('e')) {
-      // A plain fraction needs no bigint.
+      // Fast path: count the digits of a plain fraction without creating a bigint.
       const point = text.indexOf('.');
       this.#isInt64 = false;
       this.#widen(
@@ -96,7 +99,7 @@ export class InferredColumn {
   }
 }
 
-/** A cell of an inferred column as hyparquet-writer takes it, once the type is known. */
+/** Converts a cell of an inferred column for hyparquet-writer, once the column's type is final. */
 export function fitted(cell: Cell | undefined, type: LeafType): unknown {
   if (cell === undefined || cell === null) return null;
   const value = typeof cell === 'object' && 'text' in cell ? new NumberLiteral(cell.text) : (cell as Value);

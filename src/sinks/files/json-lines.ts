@@ -9,7 +9,10 @@ const LINE_FEED = 0x0a;
 const CARRIAGE_RETURN = 0x0d;
 const OPENING_BRACE = 0x7b;
 
-/** One record per line, in JSON. A row is the line without its end. A tombstone alone has none. */
+/**
+ * The JSON Lines format. A row is one line without its line feed. With `content: value`, a tombstone produces
+ * no row.
+ */
 export function jsonLines(settings: Content, compression: Compression): Format<Line | undefined> {
   return {
     rowOf: (record) => lineOf(record, settings),

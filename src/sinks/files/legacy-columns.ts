@@ -6,11 +6,17 @@ import type { Hint } from './inferred-column.ts';
 
 export type Hints = ReadonlyMap<string, Hint>;
 
-/** The columns that Avro and JSON Schema declare in a legacy directory. Only top-level fields and primitive types count. */
+/**
+ * Derives column types from Avro and JSON schemas for `valueTypes: legacy`. Only top-level fields and
+ * primitive types are considered.
+ */
 export class LegacyColumns {
   readonly #ofSchema: Cache<SchemaId, Hints>;
   readonly #doubles: Hints;
-  /** The cache may evict a schema that a batch still needs, and other partitions prepare their batches meanwhile. */
+  /**
+   * Keeps the columns of each prepared record, because loads for other partitions may evict its schema from
+   * the cache.
+   */
   readonly #ofRecord = new WeakMap<SinkRecord['source'], Hints>();
 
   /** @param doubles columns that are DOUBLE whatever number type the schema gives them */

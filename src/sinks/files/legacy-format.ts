@@ -2,7 +2,7 @@ import type { SinkRecord } from '../store.ts';
 import type { Content, Format } from './format.ts';
 import { LegacyValues } from './legacy-values.ts';
 
-/** Hands a format the keys and values of schemas in their legacy form. */
+/** Wraps a format so that it receives Avro and Protobuf keys and values in their legacy representation. */
 export async function withLegacyValues<Row>(
   format: Format<Row>,
   { keys, values, content, registry = '' }: Content & { readonly registry?: string | undefined },

@@ -1,4 +1,7 @@
-/** From a record to the cells of its Parquet row, with `valueTypes: legacy`: the columns that the directory's older files have. */
+/**
+ * Converts records to Parquet rows for `valueTypes: legacy`, with the same columns as files of earlier
+ * releases.
+ */
 
 import type { Logger } from '../../platform/ports.ts';
 import { ValueError } from '../../values/errors.ts';
@@ -71,7 +74,7 @@ export function legacyRows(
   };
 }
 
-/** `2.0` is an integer in these directories. */
+/** With legacy value types, `2.0` counts as an integer. */
 function withoutZeroFraction(value: Value): Value {
   const integer = value instanceof NumberLiteral ? integerOf(value) : undefined;
   return typeof integer === 'number' ? integer : value;

@@ -1,6 +1,7 @@
 /**
- * Avro and Protobuf as the deserializers of `odradek/schema` return them: times are counts, decimals are bytes, enums of
- * Protobuf are numbers. Directories and indexes that were started in this form break if they get another.
+ * Decodes Avro and Protobuf for `valueTypes: legacy`, as the `odradek/schema` deserializers do: times and
+ * Protobuf enums are numbers, and decimals are bytes. Directories and indexes that already hold such values
+ * must keep that representation.
  */
 
 import type { Deserializer } from '../../client/node.ts';
@@ -37,7 +38,7 @@ export class LegacyValues {
       const bytes = source[this.#part];
       const load = () => bytes && this.#deserializer.prepareFor?.(bytes, source.topic, source.headers);
       try {
-        // The language of a new schema is loaded first, and then the schema.
+        // A new schema may need two loads: one to find its format, and one to build its reader.
         for (let loading = load(); loading; loading = load()) await loading;
       } catch (error) {
         // After any other failure, the record is rejected when it is decoded.

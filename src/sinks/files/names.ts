@@ -1,4 +1,7 @@
-/** Names that Hive, Spark, Athena, DuckDB and BigQuery read columns from, with Kafka Connect's names for the files. */
+/**
+ * Builds file paths from Hive-style partition directories, which Spark, Athena, DuckDB and BigQuery also
+ * read, and Kafka Connect's file names.
+ */
 
 export type Span = 'hour' | 'day' | 'none';
 
@@ -10,10 +13,10 @@ const SPAN_MS: Readonly<Record<Span, number>> = {
 };
 /** The end of the year 9999. */
 const TIME_MS_MAX = 253_402_300_799_999;
-/** As many as the largest offset has, so that names sort by it. */
+/** Offsets are zero-padded to this width, so that file names sort by offset. */
 const OFFSET_DIGITS = 20;
 
-/** The time (see `timeOf`) from which on a record belongs into another file than one of `timestamp`. */
+/** Returns the end of the hour or day that contains `timestamp`. Records from that time on start a new file. */
 export function endOf(span: Span, timestamp: number): number {
   if (span === 'none') return Number.POSITIVE_INFINITY;
   return (Math.floor(timeOf(timestamp) / SPAN_MS[span]) + 1) * SPAN_MS[span];
@@ -26,7 +29,7 @@ interface First {
   readonly timestamp: number;
 }
 
-/** The name of a file by its first record, without its ending. */
+/** Returns the path of a file, without its extension, from its first record. */
 export function nameOf(folder: string, span: Span, { topic, partition, offset, timestamp }: First): string {
   const [day = '', time = ''] = new Date(timeOf(timestamp)).toISOString().split('T');
   const folders = { none: [], day: [`day=${day}`], hour: [`day=${day}`, `hour=${time.slice(0, 2)}`] }[span];
@@ -45,9 +48,9 @@ export function partitionKeysOf(folder: string, span: Span): string[] {
 export const pathIn = (folder: string, name: string): string =>
   [...folder.split('/').filter(Boolean), name].join('/');
 
-/** The folder of a topic, with a slash at its end. */
+/** Returns the directory of a topic, with a trailing slash. */
 export const folderOf = (folder: string, topic: string): string => pathIn(folder, `${topic}/`);
 
-/** Producers may have set any time, or none: such a record counts as a late one. */
+/** Maps a missing or out-of-range timestamp to 0, so that the record is treated as late. */
 export const timeOf = (timestamp: number): number =>
   timestamp >= 0 && timestamp <= TIME_MS_MAX ? timestamp : 0;

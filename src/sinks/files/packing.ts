@@ -13,11 +13,11 @@ export async function compressorOf(compression: Compression): Promise<(bytes: Ui
   return (bytes) => codecOf(id).compress(bytes);
 }
 
-/** Compresses what it is given into a scratch file. Calls do not overlap. */
+/** Compresses appended bytes into a scratch file. Calls must not overlap. */
 export interface PackedFile {
-  /** As of the compressed content, but for a part that is still being compressed. */
+  /** The compressed size so far, excluding data that the compressor still buffers. */
   readonly bytes: number;
-  /** The bytes are taken when it resolves, and their memory may be used again. */
+  /** The caller may reuse `bytes` once the promise resolves. */
   append(bytes: Uint8Array): Promise<void>;
   end(): Promise<ScratchFile>;
   drop(): Promise<void>;
@@ -31,20 +31,23 @@ export async function packed(compression: Compression): Promise<PackedFile> {
     get bytes() {
       return file.bytes;
     },
-    // Frames of zstd may follow each other.
+    // Concatenated zstd frames form a valid stream.
     append: (bytes) => file.append(compress(bytes)),
     end: async () => file,
     drop: () => file.close(),
   };
 }
 
-/** One stream, since some readers stop behind the first of several. Threads of Node.js compress it. */
+/**
+ * Writes a single gzip member, because some readers stop after the first. Compression runs on Node's thread
+ * pool.
+ */
 function gzipped(file: ScratchFile): PackedFile {
   const gzip = createGzip();
   const written = (async () => {
     for await (const chunk of gzip) await file.append(chunk);
   })();
-  // Whoever appends next, or ends the file, hears of it.
+  // The next `append` or `end` reports the error.
   written.catch(() => {});
   return {
     get bytes() {

@@ -8,14 +8,14 @@ import type { Rows } from './rows.ts';
 import { ScratchFile } from './scratch-file.ts';
 import { type Column, type Row, Table } from './table.ts';
 
-/** The rows of a group are in memory while they are written. */
+/** Limits the size of a row group, which is held in memory while it is written. */
 const GROUP_BYTES = 8_388_608;
 const GROUP_CELLS = 1_000_000;
 const CODECS = { none: 'UNCOMPRESSED', gzip: 'GZIP', zstd: 'ZSTD' } as const;
-/** Parquet has no file without columns, and objects without fields are rows too. */
+/** A Parquet file needs at least one column. This one is used if every row is an empty object. */
 const PLACEHOLDER: Column = { name: 'value', type: { kind: 'null' }, convert: () => null };
 
-/** One file at a time is made of its rows, however many are due. */
+/** Serializes Parquet encoding, so that the process builds only one file at a time. */
 let turn: Promise<unknown> = Promise.resolve();
 
 interface Settings {
@@ -28,8 +28,9 @@ interface Settings {
 type Spooled = readonly [bytes: number, cells: readonly (Cell | undefined)[]];
 
 /**
- * Parquet. Rows wait in a scratch file until all are known, and the columns with them; then they are read again, group by
- * group. Files and groups end at a row, never at the end of a batch, because the rows of a file determine its inferred types.
+ * The Parquet format. Rows are spooled to a scratch file until the columns are known, and are then encoded
+ * one row group at a time. Size limits are checked per row, not per batch, so that the inferred types of a
+ * file do not depend on batching.
  */
 export function parquet(library: typeof Library, rows: Rows, settings: Settings): Format<Row | undefined> {
   return {

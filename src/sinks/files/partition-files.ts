@@ -1,4 +1,4 @@
-/** The files of one partition: one is being filled, and the one before may still be on its way to its place. */
+/** Writes the files of one partition. One file is filled while the previous one may still be uploading. */
 
 import { nodeClock } from '../../platform/time/clock.ts';
 import { ValueError } from '../../values/errors.ts';
@@ -18,22 +18,25 @@ interface FileSettings {
 }
 
 interface OpenFile {
-  /** Without its ending. */
+  /** The path without its extension. */
   readonly name: string;
   readonly first: number;
   readonly writer: FileWriter;
   readonly dueAtMs: number;
-  /** Records from this time on belong into the next file. */
+  /** Records with this timestamp or a later one belong in the next file. */
   readonly spanEndsAt: number;
 }
 
-/** A file that is whole. */
+/** A complete file that is being uploaded. */
 interface Sending {
   readonly name: string;
   readonly first: number;
   readonly next: number;
   readonly content: ScratchFile;
-  /** Resolves with the offset behind the file that is there then. Undefined after a failure. */
+  /**
+   * Resolves with the end offset of the stored file, which another process may have written. Undefined after
+   * a failure.
+   */
   attempt: Promise<number> | undefined;
   isSettled: boolean;
 }
@@ -43,13 +46,13 @@ export class PartitionFiles {
   readonly #place: Place;
   readonly #directory: Directory;
   readonly #settings: FileSettings;
-  /** The name, without its ending, that an earlier owner of the partition was about to write to. */
+  /** The path, without extension, that the previous owner of the partition was about to upload. */
   #announced: string | undefined;
   #hasBegun = false;
   #open: OpenFile | undefined;
   #sending: Sending | undefined;
   #stored = 0;
-  /** The offset behind the last record that was taken. */
+  /** The offset after the last accepted record. */
   #next = 0;
 
   constructor(partition: SinkPartition, place: Place, directory: Directory, settings: FileSettings) {
@@ -60,12 +63,13 @@ export class PartitionFiles {
   }
 
   /**
-   * Looks for the file that the last owner announced. If it is there, its records are stored, although that process did not live to
-   * commit them. If not, the next file gets this name: should the other one still be on its way, only one of them is created.
+   * Recovers the position from the file that the previous owner announced in its offset commit. If the file
+   * exists, the sink resumes after it. Otherwise the next file reuses that name, so that only one upload
+   * succeeds if the old one is still in flight.
    */
   async position(): Promise<number | undefined> {
     const name = announcedIn(this.#partition);
-    // Once this process writes, its position is that of the group.
+    // After this process has started writing, the group's committed offset is authoritative.
     if (name === undefined || this.#hasBegun) return undefined;
     const metadata = await this.#place.metadata(name);
     const { group, folder } = this.#settings;
@@ -79,7 +83,7 @@ export class PartitionFiles {
 
   async write(records: readonly SinkRecord[]): Promise<Written> {
     const { format } = this.#directory;
-    // After a failure, records come again that are in the file already.
+    // A retried batch may contain records that are already in the file.
     const fresh = records.filter(({ offset }) => offset >= this.#next);
     await format.prepare?.(fresh);
     const { rows, rejected } = rowsOf(format, fresh);
@@ -121,7 +125,7 @@ export class PartitionFiles {
     this.#sending = undefined;
     this.#next = 0;
     await open?.writer.drop();
-    // It need not be waited for: whoever has the partition next finds the file, or creates it first.
+    // Do not wait for the upload. The partition's next owner either finds the file or creates it first.
     const attempt = sending?.attempt ?? Promise.resolve();
     void attempt.catch(() => {}).then(() => sending?.content.close());
   }
@@ -156,7 +160,10 @@ export class PartitionFiles {
     return writer.bytes >= this.#settings.fileBytes || nodeClock.monotonicMs() >= dueAtMs;
   }
 
-  /** Sends the open file on its way, once the one before has arrived: whoever finds a file relies on all before it. */
+  /**
+   * Finishes the open file and starts its upload. The previous upload must complete first, because recovery
+   * assumes that files have no gaps.
+   */
   async #end(): Promise<void> {
     if (!this.#open) return;
     await this.#sent();
@@ -176,7 +183,7 @@ export class PartitionFiles {
     sending.attempt.then(settle, settle);
   }
 
-  /** Waits for the file that is on its way. One that failed is sent again. */
+  /** Waits for the upload in flight, or retries it if it has failed. */
   async #sent(): Promise<void> {
     const sending = this.#sending;
     if (!sending) return;
@@ -193,18 +200,18 @@ export class PartitionFiles {
     const { topicId } = this.#partition;
     const { group } = this.#settings;
     const { ending, valueTypes } = this.#directory;
-    // A topic that was deleted and made again may have left a file of this name.
+    // A deleted topic of the same name may have left a file at this path. If so, append the topic id.
     for (const each of [name, `${name}+${topicId}`].map((without) => without + ending)) {
-      // This fails where the partition is another process's by now.
+      // The commit fails if the partition has been reassigned, which fences this process.
       await this.#partition.commit(first, announcementOf(each));
       if (await this.#place.create(each, content, metadataOf({ group, topicId, next }, valueTypes)))
         return next;
       const metadata = await this.#place.metadata(each);
-      if (!metadata) throw new Error(`${each} was there, and is gone`);
+      if (!metadata) throw new Error(`${each} existed during the upload, but has since been deleted`);
       const found = contentsOf(each, metadata, group);
       if (found.topicId === topicId) return found.next;
     }
-    throw new Error(`${name} is there, of another topic`);
+    throw new Error(`${name} already exists and belongs to another topic`);
   }
 }
 
@@ -225,7 +232,7 @@ function rowsOf(format: Format, records: readonly SinkRecord[]) {
   return { rows, rejected };
 }
 
-/** Another process has created the file: reading goes on behind its last record. */
+/** Thrown when another process has already created the file. The sink resumes after that file's last record. */
 class Overtaken extends Error {
   readonly next: number;
 

@@ -1,4 +1,4 @@
-/** The part that each kind of place for files brings: S3, Google Cloud Storage, HDFS. */
+/** The interface that S3, Google Cloud Storage and HDFS implement for the file sinks. */
 
 import { SinkError } from '../errors.ts';
 import type { ScratchFile } from './scratch-file.ts';
@@ -6,16 +6,13 @@ import type { ScratchFile } from './scratch-file.ts';
 export type Metadata = Readonly<Record<string, string>>;
 
 export interface Place {
-  /**
-   * Creates a file with this content, whole or not at all. Returns false, and leaves everything as it is, where there is one of
-   * that name.
-   */
+  /** Creates a file atomically. Returns false, and changes nothing, if the name already exists. */
   create(name: string, content: ScratchFile, metadata: Metadata): Promise<boolean>;
-  /** The metadata of a file; undefined where there is none of that name. */
+  /** Returns the metadata of a file, or undefined if the file does not exist. */
   metadata(name: string): Promise<Metadata | undefined>;
   /** The last bytes of a file. */
   tail(name: string, length: number): Promise<Buffer>;
-  /** The names of the files below a directory, whose name ends with a slash. They are fetched as they are consumed. */
+  /** Lists the files under a directory, recursively and lazily. `directory` must end with a slash. */
   list(directory: string): AsyncIterable<string>;
   /** Removes a file, if it exists. */
   remove(name: string): Promise<void>;

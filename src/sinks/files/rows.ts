@@ -1,4 +1,4 @@
-/** From a record to the cells of its Parquet row, with `valueTypes: logical`. */
+/** Converts records to Parquet rows for `valueTypes: logical`. */
 
 import { ValueError } from '../../values/errors.ts';
 import { type Type, withoutNull } from '../../values/type.ts';
@@ -27,7 +27,7 @@ export interface RowSettings extends Content {
   readonly nanosAs: 'nanos' | 'micros';
 }
 
-/** A tombstone alone has no row. */
+/** Converts records to rows. With `content: value`, a tombstone produces no row. */
 export type Rows = Omit<Format<Row | undefined>, 'begin'>;
 
 type Columns = ReadonlyMap<string, ColumnType>;
@@ -59,7 +59,7 @@ export function logicalRows(settings: RowSettings): Rows {
   const ofType = new WeakMap<Type, Columns>();
   return {
     rowOf(record) {
-      // Each access may convert the value.
+      // Read `value` only once: it may be a getter that converts on each access.
       const value = record.typedValue?.value ?? null;
       if (record.typedValue === null || value === null) return undefined;
       const type = withoutNull(record.typedValue.type);
@@ -71,7 +71,7 @@ export function logicalRows(settings: RowSettings): Rows {
   };
 }
 
-/** @throws ValueError if the record alone exceeds the limit */
+/** @throws ValueError if this record alone exceeds `inferredColumnsMax` */
 export function checkedRow(
   { source }: SinkRecord,
   declared: Declared,
@@ -86,7 +86,7 @@ export function checkedRow(
         `the value has ${count} undeclared fields, and inferredColumnsMax is ${inferredColumnsMax}`,
       );
   }
-  // An empty record counts too.
+  // Add one byte, so that empty records also count toward the file size.
   return { declared, cells, bytes: 1 + (source.key?.length ?? 0) + (source.value?.length ?? 0) };
 }
 
@@ -97,8 +97,9 @@ function columnsOf(type: Type, { nanosAs }: RowSettings): Columns {
 }
 
 /**
- * Readers take `day=2026-12-24` in a path for a column, and fail on a field of that name or hide it. Such a field gets an
- * underscore: `day_`. So does `day_` itself, which keeps all names distinct. DuckDB and Hive ignore case.
+ * Renames fields that collide with partition columns. Query engines derive a column from `day=2026-12-24` in
+ * a path, and reject or hide a field of that name. `day` therefore becomes `day_`, and `day_` becomes
+ * `day__`. Matching ignores case, as DuckDB and Hive do.
  */
 function columnNamer(partitionKeys: readonly string[]): (field: string) => string {
   const stem = (name: string) => name.toLowerCase().replace(/(?<!_)_+$/, '');
@@ -116,7 +117,10 @@ function columnNamer(partitionKeys: readonly string[]): (field: string) => strin
 
 const COLUMN_OF_FORM = { text: STRING, bytes: BYTES, json: JSON_TEXT, schema: JSON_TEXT };
 
-/** They depend on the configuration alone, so every record fits and all files have the same columns. */
+/**
+ * Returns the columns for `content: record`. They depend only on the configuration, so all files have the
+ * same columns.
+ */
 function envelopeColumns({ keys, values }: Content): Columns {
   const header = new Map([
     ['key', STRING],

@@ -17,7 +17,7 @@ import type { ScratchFile } from './scratch-file.ts';
 /** The names of directory buckets (S3 Express One Zone) and of their access points, as the SDK recognizes them. */
 const DIRECTORY_BUCKET = /--xa?-s3$/;
 
-/** A bucket of Amazon S3, or of another store that speaks its protocol and knows `If-None-Match`. */
+/** A bucket in Amazon S3, or in an S3-compatible store that supports `If-None-Match`. */
 export class S3Place implements Place {
   readonly #client: S3Client;
   readonly #bucket: string;
@@ -31,16 +31,17 @@ export class S3Place implements Place {
     this.#ask = requestsAbout(bucket, rejectionOf);
   }
 
-  /** @throws SinkError where the bucket can't be used */
+  /** @throws SinkError if the bucket cannot be used */
   async check(): Promise<void> {
-    // Neither is asked of the network before a request is made, and no repetition brings them.
+    // Resolve the region and credentials first. If either is missing, retrying cannot help.
     await this.#client.config.region().catch(refused);
     await this.#client.config.credentials().catch(refused);
     await this.#ask(() => this.#client.send(new HeadBucketCommand({ Bucket: this.#bucket })));
   }
 
   async create(name: string, content: ScratchFile, metadata: Metadata): Promise<boolean> {
-    // Directory buckets reject Content-MD5, and many other stores know no other checksum.
+    // Directory buckets reject Content-MD5, but it is the only checksum that many S3-compatible stores
+    // support.
     const checksum = DIRECTORY_BUCKET.test(this.#bucket)
       ? { ChecksumCRC32: await crc32Of(content) }
       : { ContentMD5: content.md5 };
@@ -71,7 +72,7 @@ export class S3Place implements Place {
 
   async tail(name: string, length: number): Promise<Buffer> {
     const get = new GetObjectCommand({ Bucket: this.#bucket, Key: name, Range: `bytes=-${length}` });
-    // An empty object has no range.
+    // A range request for an empty object fails with 416.
     const found = await this.#ask(() => this.#client.send(get), 416);
     const bytes = found === 416 ? undefined : await found.Body?.transformToByteArray();
     return Buffer.from(bytes ?? []).subarray(-length);
@@ -103,7 +104,7 @@ export class S3Place implements Place {
   }
 }
 
-/** Big-endian, in base64. */
+/** Returns the file's CRC32 as S3 expects it: big-endian, in base64. */
 async function crc32Of(content: ScratchFile): Promise<string> {
   let sum = 0;
   for await (const chunk of content.read()) sum = crc32(chunk, sum);

@@ -5,21 +5,26 @@ import { fileKeys, previewOf } from './settings.ts';
 import { FileStore } from './store.ts';
 
 const CONNECT_MS_MAX = 10_000;
-/** Without a byte in either direction, the sink tries again. */
+/** The idle timeout of a connection, after which the sink retries. */
 const SILENCE_MS_MAX = 60_000;
 
 const keys = {
   bucket: z.string().min(1).describe('The bucket to write to'),
-  region: z.string().optional().describe('Its region; that of the environment or of `~/.aws` unless set'),
-  endpoint: z.string().optional().describe('The URL of a store that is not Amazon’s'),
+  region: z
+    .string()
+    .optional()
+    .describe('The region of the bucket; defaults to the region in the environment or in `~/.aws`'),
+  endpoint: z.string().optional().describe('The URL of an S3-compatible store; defaults to Amazon S3'),
   forcePathStyle: z
     .boolean()
     .default(false)
-    .describe('Names the bucket in the path of a URL instead of its host, as most other stores want it'),
+    .describe(
+      'Puts the bucket name in the URL path instead of the host name, as most S3-compatible stores require',
+    ),
   ...fileKeys,
 };
 
-/** Files in a bucket of Amazon S3, or of a store that speaks its protocol. */
+/** The sink for Amazon S3 and S3-compatible stores. */
 export const s3 = kindOf({
   keys,
   async open(settings, logger) {
@@ -30,9 +35,9 @@ export const s3 = kindOf({
       ...(region === undefined ? {} : { region }),
       ...(endpoint === undefined ? {} : { endpoint }),
       forcePathStyle,
-      // The sink itself tries again, and says so.
+      // The sink does its own retries, and logs them.
       maxAttempts: 1,
-      // The MD5 of a file goes with it. Other stores do not know the newer sums.
+      // Uploads already carry a checksum, and many S3-compatible stores do not support the SDK's newer ones.
       requestChecksumCalculation: 'WHEN_REQUIRED',
       responseChecksumValidation: 'WHEN_REQUIRED',
       // Without a logger, the SDK prints a warning for every failed upload, also for the expected 412.

@@ -7,8 +7,8 @@ import { asError } from '../../platform/as-error.ts';
 import { SinkError } from '../errors.ts';
 
 /**
- * A file in the folder for temporary ones, where records wait until there are enough of them. It has lost its name as soon as it
- * is open, so that the system removes it whatever becomes of this process.
+ * A temporary file that buffers records until they are uploaded. It is unlinked right after it is opened, so
+ * the operating system frees it even if the process crashes.
  */
 export class ScratchFile {
   readonly #handle: FileHandle;
@@ -35,7 +35,7 @@ export class ScratchFile {
     return this.#bytes;
   }
 
-  /** In base64. Nothing can be appended after it. */
+  /** The MD5 of the content, in base64. Nothing can be appended after this has been read. */
   get md5(): string {
     this.#md5 ??= this.#digest.digest('base64');
     return this.#md5;
@@ -52,7 +52,10 @@ export class ScratchFile {
     this.#bytes += chunk.length;
   }
 
-  /** The whole content, as often as it is asked for: unlike a stream of the file itself, it can be destroyed without closing that. */
+  /**
+   * Returns a new stream of the whole content. Destroying the stream leaves the file open, so an upload can
+   * be retried.
+   */
   read(): Readable {
     return Readable.from(this.#chunks(), { objectMode: false });
   }
@@ -76,7 +79,10 @@ export class ScratchFile {
 
 const READ_BYTES = 262_144;
 
-/** Records that waited in a file are lost to this process when it can't be written, so that no repetition helps. */
+/**
+ * Makes I/O errors fatal. The buffered records are lost to this process, so retrying the current batch would
+ * not be enough.
+ */
 async function attempt<T>(work: () => Promise<T>): Promise<T> {
   try {
     return await work();

@@ -6,26 +6,31 @@ import { jsonLines } from './json-lines.ts';
 import { nameOf } from './names.ts';
 import { COMPRESSIONS } from './packing.ts';
 
-/** S3 takes no larger file at once. */
+/** The maximum size of a single S3 upload. */
 const FILE_BYTES_MAX = 5_000_000_000;
 
-/** The keys that all kinds of places for files have. */
+/** The configuration keys shared by the S3, GCS and HDFS sinks. */
 export const fileKeys = {
-  folder: z.string().default('topics').describe('The folder for the files of this group, and of no other'),
+  folder: z
+    .string()
+    .default('topics')
+    .describe('The directory to write to; each consumer group needs its own'),
   timeFolders: z
     .enum(['hour', 'day', 'none'])
     .default('hour')
-    .describe('Each hour or day (UTC) has a folder, by the time of the first record of a file'),
-  format: z.enum(['json', 'parquet']).default('json').describe('JSON lines, or Parquet'),
+    .describe('Partitions files into directories by the hour or day (UTC) of their first record'),
+  format: z.enum(['json', 'parquet']).default('json').describe('The file format: JSON Lines or Parquet'),
   content: z
     .enum(['value', 'record'])
     .default('value')
-    .describe('The value alone, or with its key, partition, offset, timestamp and headers'),
+    .describe(
+      '`value` writes only the value; `record` adds the key, partition, offset, timestamp and headers',
+    ),
   valueTypes: z
     .enum(['auto', 'logical', 'legacy'])
     .default('auto')
     .describe(
-      'How typed values are written; `auto` continues as the first file of the topic, and is `logical` without one',
+      'The representation of typed values; `auto` follows the first existing file of the topic, or uses `logical` if there is none',
     ),
   nanosAs: z
     .enum(['nanos', 'micros'])
@@ -37,27 +42,29 @@ export const fileKeys = {
     .int()
     .min(1)
     .default(1_000)
-    .describe('The most Parquet columns of one file that no schema declares; a record with more is rejected'),
+    .describe(
+      'The maximum number of Parquet columns per file that no schema declares; a record with more is rejected',
+    ),
   compression: z
     .enum(COMPRESSIONS)
     .default('gzip')
-    .describe('The compression of the lines, or of the pages of Parquet'),
+    .describe('The compression codec for JSON Lines files or Parquet pages'),
   fileBytes: z
     .int()
     .min(1)
     .max(FILE_BYTES_MAX)
     .default(67_108_864)
-    .describe('A file that has grown to this size is stored; for Parquet, that of its records'),
+    .describe('The size in bytes at which a file is uploaded; for Parquet, the size of its source records'),
   fileMs: z
     .int()
     .min(1)
     .default(600_000)
-    .describe('A file is stored when its first record was read so long ago, in milliseconds'),
+    .describe('The time from reading the first record of a file until the file is uploaded, in milliseconds'),
 };
 
 export type FileSinkSettings = z.infer<z.ZodObject<typeof fileKeys>> & CommonSettings;
 
-/** Each record as a line of JSON with logical types, after the directory that it would go to. */
+/** Formats records for `--dry-run`: the target directory, followed by the record as JSON with logical types. */
 export function previewOf(settings: FileSinkSettings, records: readonly SinkRecord[]): string {
   const format = jsonLines(settings, 'none');
   const texts = records.map((record) => {

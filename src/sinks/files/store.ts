@@ -1,6 +1,6 @@
 /**
- * Files of records in an object store or a file system. Records wait in a scratch file until there are enough of them; then it
- * gets its place, whole, and only if no process has written these records before (`partition-files.ts`).
+ * Writes records as files to an object store. Records are buffered in a scratch file, which is uploaded
+ * atomically and only if no other process has written the same records (see `partition-files.ts`).
  */
 
 import type { Logger } from '../../platform/ports.ts';
@@ -60,7 +60,7 @@ export class FileStore implements Store {
   async #filesOf(partition: SinkPartition): Promise<PartitionFiles> {
     const directory = await this.#directoryOf(partition.topic);
     const key = keyOf(partition);
-    // After `drop`, a partition may go on without asking for its position again.
+    // Create the entry on demand: after `drop`, the sink may write again without calling `position`.
     const files =
       this.#files.get(key) ?? new PartitionFiles(partition, this.#place, directory, this.#settings);
     this.#files.set(key, files);

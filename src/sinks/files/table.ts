@@ -9,7 +9,7 @@ export type Declared = ReadonlyMap<string, ColumnType | Hint>;
 
 export interface Row {
   readonly declared: Declared;
-  /** By the name of the column. */
+  /** Cells by column name. */
   readonly cells: ReadonlyMap<string, Cell>;
   /** The size of the record. */
   readonly bytes: number;
@@ -37,7 +37,10 @@ export class Table {
     this.#inferredColumnsMax = inferredColumnsMax;
   }
 
-  /** Returns the cells in the order of the columns, or undefined if the row needs another file. That changes nothing. */
+  /**
+   * Adds a row and returns its cells in column order. Returns undefined, leaving the table unchanged, if the
+   * row needs a new file.
+   */
   add({ declared, cells }: Row): (Cell | undefined)[] | undefined {
     let added = 0;
     for (const [name, cell] of cells) {

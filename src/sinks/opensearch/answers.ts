@@ -1,9 +1,9 @@
-/** The answers of the store: which are final, which are worth another try, and which end the sink. */
+/** Classifies OpenSearch responses as success, a rejected document, a retriable error or a fatal error. */
 
 import { asError } from '../../platform/as-error.ts';
 import { SinkError } from '../errors.ts';
 
-/** What the store says of one operation. */
+/** The result of one operation in a bulk response. */
 export interface Answer {
   readonly status: number;
   readonly error?: Reason;
@@ -16,12 +16,15 @@ interface Reason {
 }
 
 /**
- * These have the status of a bad document, but concern the whole index. The patterns match from the start of the error, because
- * that of a bad document quotes its values.
+ * Errors that have status 400 but concern the whole index. The pattern is anchored, because a document's
+ * error may quote arbitrary values.
  */
 const WRONG_INDEX =
   /^(invalid_index_name_exception|illegal_argument_exception: (only write ops with an op_type of create|no write index|Document ID is not supported))/;
-/** An operator, a lifecycle policy or free disk space ends these states. */
+/**
+ * Index errors that are retried, because an operator, a lifecycle policy or freed disk space can resolve
+ * them.
+ */
 const UNAVAILABLE_INDEX =
   /^(index_closed_exception|cluster_block_exception|(validation|illegal_argument)_exception: (\[\w+\] Reason: )?Validation Failed: .*(maximum( \w+)? shards open|total shards))/;
 
@@ -29,12 +32,12 @@ const UNAVAILABLE_INDEX =
 export const isConflict = ({ status }: Answer): boolean => status === 409;
 
 /**
- * Returns undefined once the document is there, and a text where it never will be. An error tells that it may be taken later, a
- * `SinkError` that no other document would be taken either.
+ * Classifies the result of an operation. Returns undefined for success, a reason if the document is rejected
+ * permanently, an `Error` if it should be retried, and a `SinkError` if the sink must stop.
  */
 export function verdictOf(answer: Answer): undefined | string | Error {
   const { status, error } = answer;
-  // To delete what is not there is 404, and no error.
+  // Deleting a missing document returns 404 without an `error`, which counts as success.
   if (!error || isConflict(answer)) return undefined;
   const reason = reasonOf(error);
   if (status === 429 || status >= 500 || UNAVAILABLE_INDEX.test(reason)) return new Error(reason);
@@ -45,21 +48,21 @@ export function verdictOf(answer: Answer): undefined | string | Error {
 const reasonOf = ({ type, reason, caused_by: cause }: Reason): string =>
   `${type}: ${reason}${cause ? ` (${reasonOf(cause)})` : ''}`;
 
-/** The library's error of a whole request. */
+/** Returns the HTTP status of a failed request, if there was a response. */
 export const statusOf = (error: unknown): number | undefined =>
   error instanceof Error && 'statusCode' in error ? Number(error.statusCode) : undefined;
 
 /**
- * The error of a request that failed: a `SinkError` if it would fail again, as with a wrong password. That of the library stays
- * behind: it has the whole request in it, with the key of the user.
+ * Converts a request error; a permanent one, such as a wrong password, becomes a `SinkError`. The client
+ * library's error is not attached as the cause, because it contains the request's credentials.
  */
 export function failureOf(error: unknown): Error {
   const status = statusOf(error);
   const { message } = asError(error);
-  const told = status === undefined ? message : `the store answers ${status}: ${message}`;
+  const told = status === undefined ? message : `the store returned HTTP ${status}: ${message}`;
   const isRefused =
     status !== undefined && status < 500 && ![408, 429].includes(status) && !UNAVAILABLE_INDEX.test(message);
-  // An unknown CA, another host's certificate, or one out of date; and what signs requests to Amazon is not installed.
+  // Certificate errors and a missing AWS signing package are permanent too.
   return isRefused || /certificate|altnames|Missing '@aws-sdk/i.test(message)
     ? new SinkError('STORE_REFUSES', told)
     : new Error(told);

@@ -4,12 +4,12 @@ import type { Operation } from './operations.ts';
 
 /** Larger requests are no faster, and cost the store memory. */
 const REQUEST_BYTES = 5_000_000;
-/** The store works on one request with one core: a batch makes several, which it takes side by side. */
+/** The store processes a request on one core, so a batch is split into several concurrent requests. */
 const REQUEST_OPERATIONS = 1_000;
-/** More at once would fill the queues of a small store, which then refuses. */
+/** More concurrent requests would overflow the queues of a small cluster. */
 const REQUESTS_MAX = 5;
 
-/** Gets the answer to an operation, or why its request failed. */
+/** Receives the result of an operation, or the error of its request. */
 type Settle = (operation: Operation, answer: Answer | Error) => void;
 
 interface Waiting {
@@ -18,7 +18,7 @@ interface Waiting {
   readonly settle: Settle;
 }
 
-/** Sends operations in few requests: all that arrive while others are on their way go together. */
+/** Coalesces the operations of all partitions into bulk requests, and limits the number in flight. */
 export class Bulk {
   readonly #client: Client;
   readonly #waiting: Waiting[] = [];
@@ -38,7 +38,7 @@ export class Bulk {
         settle(operation, answer);
         if (--left === 0) resolve();
       };
-      // Those of other partitions come in the same turn.
+      // Defer sending by a microtask, so that operations of other partitions can join the request.
       if (this.#waiting.length === 0) Promise.resolve().then(() => this.#next());
       for (const operation of operations)
         this.#waiting.push({ operation, bytes: Buffer.byteLength(operation.lines), settle: settleOne });
@@ -80,7 +80,7 @@ export class Bulk {
     }
     for (const [index, { operation, settle }] of waiting.entries()) {
       const [answer] = Object.values(items[index] ?? {});
-      settle(operation, answer ?? new Error('the store gave no answer to a document'));
+      settle(operation, answer ?? new Error('the bulk response has no result for a document'));
     }
   }
 
@@ -91,7 +91,7 @@ export class Bulk {
       this.#waiting.unshift(...waiting);
       return;
     }
-    const reason = 'larger than the store takes in one request';
+    const reason = 'the document exceeds the request size limit of the store';
     const answer = isTooLarge ? { status: 413, error: { type: 'too_large', reason } } : failureOf(error);
     for (const { operation, settle } of waiting) settle(operation, answer);
   }

@@ -1,4 +1,4 @@
-/** The source of a document, from the value of its record, and the id of an upsert, from the key. */
+/** Builds a document's `_source` from the record value and, for upserts, its `_id` from the key. */
 
 import { ValueError } from '../../values/errors.ts';
 import { excerpt, printJson, scalarText } from '../../values/json.ts';
@@ -29,7 +29,7 @@ export class Documents {
   }
 
   static async create(given: DocumentSettings): Promise<Documents> {
-    // The legacy form is decoded from the whole record, so an unwrapped row has none.
+    // Legacy values are decoded from the raw record, so they cannot be combined with `unwrap`.
     const settings: DocumentSettings = given.unwrap ? { ...given, valueTypes: 'logical' } : given;
     const { keys, values, registry = '', mode, valueTypes } = settings;
     const legacy = (part: 'key' | 'value', isSchema: boolean) =>
@@ -55,15 +55,15 @@ export class Documents {
   idOf(record: SinkRecord): string {
     const typed = record.typedKey();
     const key = (this.#legacyKeys ? this.#legacyKeys.of(typed, record) : typed)?.value ?? null;
-    if (key === null) throw new ValueError('', 'it has no key to name its document');
+    if (key === null) throw new ValueError('', 'the record has no key to use as the document id');
     const id = this.#settings.valueTypes === 'legacy' ? legacyIdOf(key) : logicalIdOf(key);
     const bytes = Buffer.byteLength(id);
     if (bytes === 0 || bytes > ID_BYTES_MAX)
       throw new ValueError(
         '',
-        `its key names its document, and has to have 1 to ${ID_BYTES_MAX} bytes, not ${bytes}`,
+        `the key is the document id, and must have 1 to ${ID_BYTES_MAX} bytes, not ${bytes}`,
       );
-    // The store would replace it, and so give different keys one id.
+    // The store would replace a lone surrogate, so different keys could get the same id.
     if (/\p{Surrogate}/u.test(id)) throw new ValueError('', `its key ${excerpt(id)} has a lone surrogate`);
     return id;
   }
@@ -79,9 +79,10 @@ export class Documents {
     // JSON is forwarded unchanged. Its line breaks can only be white space.
     const json = typed.json?.trim().replaceAll('\n', ' ') ?? this.#printed(typed, record);
     if (json === 'null') return undefined;
-    if (!json.startsWith('{')) throw new ValueError('', 'its value is no map of fields');
+    if (!json.startsWith('{')) throw new ValueError('', 'the value is not an object');
     if (time === undefined) return json;
-    // The search saves parsing most documents. An escape could spell the name too.
+    // The regular expression avoids parsing most documents. It also matches Unicode escapes, which could
+    // spell `@timestamp`.
     if (/@timestamp|\\u/.test(json) && isFields(typed.value) && typed.value.has('@timestamp')) return json;
     const rest = json.slice(1).trimStart();
     return `{"@timestamp":"${time}"${rest === '}' ? '' : ','}${rest}`;
@@ -91,7 +92,8 @@ export class Documents {
     const { values, valueTypes } = this.#settings;
     if (values === 'text') return printJson(new Map([['message', typed.value]]));
     if (valueTypes === 'logical') return printJson(typed.value);
-    // Existing mappings have numbers for times and Protobuf's enums, and no objects for the branches of unions.
+    // Legacy index mappings expect numbers for times and Protobuf enums, and union values without a wrapper
+    // object.
     if (typed.schemaType === 'PROTOBUF')
       return printJson(this.#legacyValues?.of(typed, record)?.value ?? null);
     return printJson(withoutBranches(typed.value), { times: 'epoch' });
@@ -113,7 +115,10 @@ function logicalIdOf(key: Value): string {
   return isScalar && !(key instanceof NumberLiteral) ? scalarText(key) : printJson(normalized(key));
 }
 
-/** Existing documents have the ids that JavaScript prints: `1.0` is `1`, and names that are integers come first. */
+/**
+ * Normalizes a key as `JSON.parse` would, to match existing document ids: `1.0` becomes `1`, and integer
+ * property names come first.
+ */
 function normalized(key: Value): Value {
   if (isList(key)) return key.map(normalized);
   if (isFields(key))

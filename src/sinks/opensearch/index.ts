@@ -9,16 +9,19 @@ import { Documents } from './documents.ts';
 import { HAS_TIME, INDEX_NAME, operationOf } from './operations.ts';
 import { OpenSearchStore } from './store.ts';
 
-/** The store itself waits up to a minute for a shard that is away. */
+/** Longer than the minute that OpenSearch itself waits for an unavailable shard. */
 const REQUEST_TIMEOUT_MS = 90_000;
 
 const keys = {
   url: z
     .union([z.url().transform((one) => [one]), z.array(z.url()).min(1)])
-    .describe('Where the store answers, such as https://search.example:9200, or a list of its nodes'),
-  username: z.string().optional().describe('Who writes'),
-  password: z.string().optional().describe('The password of that user'),
-  apiKey: z.string().optional().describe('A key of Elasticsearch, in base64, instead of a user'),
+    .describe('The URL of the cluster, such as https://search.example:9200, or a list of node URLs'),
+  username: z.string().optional().describe('The user name for HTTP Basic authentication'),
+  password: z.string().optional().describe('The password for HTTP Basic authentication'),
+  apiKey: z
+    .string()
+    .optional()
+    .describe('An Elasticsearch API key in base64, used instead of a user name and password'),
   awsRegion: z
     .string()
     .optional()
@@ -34,22 +37,26 @@ const keys = {
   caFile: z.string().optional().describe("A file with the certificate of the store's CA, in PEM"),
   index: z
     .string()
-    .regex(INDEX_NAME, 'it may have {topic}, {date}, {month} and {year}, and no other braces')
+    .regex(INDEX_NAME, 'the only placeholders allowed are {topic}, {date}, {month} and {year}')
     .default('{topic}')
     .describe(
-      'The index, or data stream, to write to. It may have parts of the record: `{topic}`, and its time in UTC as `{date}` (2026.12.24), `{month}` or `{year}`',
+      'The index or data stream to write to. It may contain `{topic}`, and the record timestamp in UTC as `{date}` (2026.12.24), `{month}` or `{year}`',
     ),
   mode: z
     .enum(['insert', 'upsert', 'stream'])
     .default('insert')
-    .describe('Which document a record becomes: see below'),
+    .describe(
+      'The [write mode](../guides/sink-opensearch.md#write-modes): one document per record, one per key, or a data stream',
+    ),
   valueTypes: z
     .enum(['legacy', 'logical'])
     .default('legacy')
-    .describe('How values and keys with a schema are written; `logical` suits new indexes: see below'),
+    .describe(
+      'The [representation](values.md#opensearch-documents) of keys and values that have a schema; use `logical` for new indexes',
+    ),
 };
 
-/** Documents in OpenSearch or Elasticsearch, by the bulk API that both have. */
+/** The sink for OpenSearch and Elasticsearch. It uses their common bulk API. */
 export const openSearch = kindOf({
   keys,
   async open(settings, logger, meter = silentMeter) {
@@ -78,7 +85,7 @@ export const openSearch = kindOf({
     const client = new Client({
       nodes: url,
       ...signer,
-      // A request that fails is repeated by the sink, which says so.
+      // The sink does its own retries, and logs them.
       maxRetries: 0,
       requestTimeout: REQUEST_TIMEOUT_MS,
       ...(username !== undefined && password !== undefined ? { auth: { username, password } } : {}),
@@ -88,7 +95,8 @@ export const openSearch = kindOf({
     try {
       await client.info();
     } catch (error) {
-      // A user who may only write has no right to ask for the version, and Amazon's serverless kind tells none.
+      // Ignore 403 and 404: a write-only user may not read cluster info, and OpenSearch Serverless lacks this
+      // endpoint.
       if (![403, 404].includes(statusOf(error) ?? 0)) {
         await client.close();
         throw failureOf(error);

@@ -1,11 +1,11 @@
-/** From a record to its lines in a bulk request. */
+/** Converts a record to an operation of a bulk request. */
 
 import { ValueError } from '../../values/errors.ts';
 import type { RejectedRecord, SinkRecord } from '../store.ts';
 import type { DocumentSettings, Documents } from './documents.ts';
 
 export interface Target {
-  /** The name of the index, with places for parts of the record: see `PLACES`. */
+  /** The index name, which may contain `PLACEHOLDERS`. */
   readonly index: string;
   readonly mode: DocumentSettings['mode'];
   readonly documents: Documents;
@@ -15,17 +15,17 @@ export interface Operation {
   readonly record: SinkRecord;
   readonly index: string;
   readonly id: string;
-  /** Its one or two lines, each with its end. */
+  /** The action line and, except for a delete, the document line. Each ends with a line feed. */
   readonly lines: string;
 }
 
 const PLACES = ['topic', 'date', 'month', 'year'];
 export const INDEX_NAME = new RegExp(`^([^{}]|\\{(${PLACES.join('|')})\\})+$`);
 export const HAS_TIME = /\{(date|month|year)\}/;
-/** Beyond the year 9999 dates have another form. */
+/** After the year 9999, `toISOString` uses a different format. */
 const LAST_MS = Date.UTC(9999, 11, 31);
 
-/** Returns undefined where there is nothing to do. Requires `Documents.prepare`. */
+/** Returns undefined for a tombstone outside upsert mode. Call `Documents.prepare` first. */
 export function operationOf(
   record: SinkRecord,
   topicId: string,
@@ -45,7 +45,7 @@ export function operationOf(
       return { record, index, id, lines: linesOf({ create: { _index: index, _id: id } }, document) };
     }
     const id = documents.idOf(record);
-    // The store then takes nothing older than what it has.
+    // With the offset as the external version, an older record cannot overwrite a newer one.
     const action = { _index: index, _id: id, version: offset, version_type: 'external' };
     const lines = document === undefined ? linesOf({ delete: action }) : linesOf({ index: action }, document);
     return { record, index, id, lines };
@@ -63,7 +63,7 @@ function indexOf(template: string, topic: string, time: string): string {
     month: date.slice(0, 7),
     year: date.slice(0, 4),
   };
-  // Names of indices have no capitals, those of topics may.
+  // Index names must be lower case, unlike topic names.
   return template.replace(/\{(\w+)\}/g, (_, part: string) => parts[part] ?? '').toLowerCase();
 }
 

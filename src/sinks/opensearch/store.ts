@@ -8,7 +8,7 @@ import { failureOf, isConflict, verdictOf } from './answers.ts';
 import { Bulk } from './bulk.ts';
 import { type Operation, operationOf, type Target } from './operations.ts';
 
-/** A search returns no more. */
+/** The maximum number of hits that one search returns. */
 const FOUND_MAX = 10_000;
 
 interface Ports {
@@ -17,16 +17,18 @@ interface Ports {
   readonly meter: Meter;
 }
 
-/** A document has the same id whenever its record comes, so that it is there once. */
+/**
+ * Writes records to OpenSearch. Document ids are deterministic, so a redelivered record creates no duplicate.
+ */
 export class OpenSearchStore implements Store {
   readonly forwardsJson = true;
   readonly #ports: Ports;
   readonly #bulk: Bulk;
   readonly #target: Target;
   readonly #batchRecords: number;
-  /** Offsets of a batch that is tried again whose documents were taken. */
+  /** For each partition, the offsets in the current batch that are already written. A retry skips them. */
   readonly #taken = new Map<string, Set<number>>();
-  /** How many records in a row were new to the data stream. */
+  /** For each partition, the number of consecutive records that were not yet in the data stream. */
   readonly #new = new Map<string, number>();
 
   constructor(ports: Ports, { batchRecords, ...target }: Target & { readonly batchRecords: number }) {
@@ -70,7 +72,7 @@ export class OpenSearchStore implements Store {
       failed.delete(operation);
       conflicts.delete(operation);
     }
-    // In the other modes, a conflict means that this very record is stored.
+    // In the other modes, a conflict only means that the same record was already written.
     if (this.#target.mode === 'upsert') this.#report(conflicts);
     const failures = [...failed.values()];
     const [failure] = failures;
@@ -78,7 +80,7 @@ export class OpenSearchStore implements Store {
       this.#new.delete(key);
       throw (
         failures.find((error) => error instanceof SinkError) ??
-        new Error(`${failures.length} documents were not taken: ${failure.message}`)
+        new Error(`${failures.length} documents were not written: ${failure.message}`)
       );
     }
     this.#taken.delete(key);
@@ -108,8 +110,9 @@ export class OpenSearchStore implements Store {
   }
 
   /**
-   * A data stream that has rolled over knows only the ids of its newest index, and would take a document twice. So the records
-   * that may have been written before are looked for: after a start or a failure, until a whole batch of them is new.
+   * Searches a data stream for records that are already written. A data stream detects duplicate ids only in
+   * its newest backing index, so a rollover could cause duplicates. The search runs after a start or a
+   * failure, until a full batch of records is new.
    */
   async #findTaken(key: string, operations: readonly Operation[], taken: Set<number>): Promise<void> {
     const known = this.#new.get(key) ?? 0;
@@ -142,8 +145,9 @@ export class OpenSearchStore implements Store {
 }
 
 /**
- * The operations whose document a later record of the batch has replaced or deleted. Requests run in parallel, so their conflicts
- * mean nothing. A retry could even restore a deleted document, whose version the store forgets after `index.gc_deletes`.
+ * Returns the operations whose document was replaced or deleted by a later record of the batch. Their
+ * conflicts are expected, because requests run in parallel. They must not be retried: after
+ * `index.gc_deletes`, a retry could restore a deleted document.
  */
 function supersededAmong(operations: readonly Operation[], applied: readonly Operation[]): Operation[] {
   if (operations.length === 0) return [];

@@ -6,7 +6,7 @@ import { type Row, type RowSettings, rowOf } from './rows.ts';
 import { SHAPE, type Shape } from './statement.ts';
 import type { Column, Table } from './table.ts';
 
-/** PostgreSQL takes up to a gigabyte; the sink has it in its memory. */
+/** Limits the JSON of a batch to save memory in the sink. PostgreSQL would accept up to 1 GB. */
 const CHARACTERS_MAX = 4_194_304;
 /** Each shape is a statement that PostgreSQL has to plan. */
 const SHAPES_MAX = 64;
@@ -17,19 +17,22 @@ const UPSERTS_MAX = 1_000;
 const NEEDS_ESCAPES = /["\\\0-\x1f]/;
 
 export interface Batch {
-  /** How many of the given records it has. */
+  /** The number of input records that the batch covers. */
   readonly count: number;
   readonly json: string;
   readonly shapes: readonly Shape[];
-  /** The first row, which explains an error once it is the only one. */
+  /** The first row, used to diagnose an error once the batch has been narrowed to one record. */
   readonly first: Row | undefined;
-  /** The next record, if it cannot be a row. */
+  /** Set if the record after the batch cannot be converted to a row. */
   readonly rejected?: RejectedRecord;
-  /** What the next record needs, if the table lacks columns or does not exist. */
+  /** Set if the record after the batch requires new columns or a new table. */
   readonly newColumns?: readonly Column[];
 }
 
-/** Takes as many records as fit, up to one that the table cannot take as it is. */
+/**
+ * Builds a batch from the leading records. It stops at a size limit, or before a record that is invalid or
+ * requires a table change.
+ */
 export function batchOf(records: readonly SinkRecord[], table: Table, settings: RowSettings): Batch {
   const labels = table.columns.map(({ index }) => `,"c${index}":`);
   const countMax = settings.mode === 'upsert' ? UPSERTS_MAX : records.length;
@@ -45,7 +48,7 @@ export function batchOf(records: readonly SinkRecord[], table: Table, settings: 
     try {
       row = rowOf(record, table, settings);
     } catch (error) {
-      // The conversion is pure, so it would fail again.
+      // The conversion is deterministic, so reject the record instead of retrying.
       return { ...batch(), rejected: { source: record.source, reason: asError(error).message } };
     }
     if (row && (row.newColumns.length > 0 || table.origin === 'planned'))

@@ -5,7 +5,7 @@ import type { Typed } from '../../values/type.ts';
 import { type Type, withoutNull } from '../../values/type.ts';
 import { bare } from '../../values/value.ts';
 
-/** A type without its domains. */
+/** A column type, with domains resolved to their base types. */
 export interface ColumnType {
   /** The name in `pg_type` of a built-in type, such as `int4`; otherwise `array`, `range`, `multirange`, `composite` or `other`. */
   readonly kind: string;
@@ -13,9 +13,9 @@ export interface ColumnType {
   readonly sql: string;
   /** PostgreSQL's encoding of a length, precision or scale; -1 without one. */
   readonly modifier: number;
-  /** Of an array, a range or a multirange. */
+  /** The element type of an array, range or multirange. */
   readonly element?: ColumnType;
-  /** Of a composite type, in their order. */
+  /** The attributes of a composite type, in order. */
   readonly attributes?: ReadonlyMap<string, ColumnType>;
 }
 
@@ -27,7 +27,7 @@ export interface CatalogType {
   readonly class: string;
   /** The base of a domain, the element of an array, the subtype of a range, or the range of a multirange. */
   readonly inner: string | null;
-  /** Of a domain. */
+  /** The type modifier of a domain. */
   readonly modifier: number;
   readonly attributes: readonly (readonly [name: string, oid: string, modifier: number])[] | null;
 }
@@ -83,7 +83,7 @@ function declaredKind(type: Type): string | undefined {
   return type.bits === undefined || (type.bits === 64 && type.isUnsigned) ? 'numeric' : 'int8';
 }
 
-/** A number may be whole in one record and not in the next. */
+/** Infers a column type from a value. Numbers become `numeric`, because a later record may have a fraction. */
 function guessedKind(value: Typed['value']): string | undefined {
   if (value === null) return undefined;
   if (typeof value === 'string') return 'text';
@@ -91,6 +91,9 @@ function guessedKind(value: Typed['value']): string | undefined {
   return isNumeric(value) ? 'numeric' : 'jsonb';
 }
 
-/** Whether a guess can have chosen this type, and it would convert text. */
+/**
+ * True for types that the sink may have inferred from a value, and to which PostgreSQL would silently convert
+ * a string.
+ */
 export const isGuessable = ({ kind, modifier }: ColumnType): boolean =>
   kind === 'bool' || (kind === 'numeric' && modifier < 0);

@@ -8,7 +8,7 @@ const BOUND = String.raw`${QUOTED}|[^,()[\]"\\]*`;
 const RANGE = String.raw`([[(])(${BOUND}),(${BOUND})([\])])`;
 const ONE_RANGE = new RegExp(`^${RANGE}$`, 's');
 const EACH_RANGE = new RegExp(`${RANGE}|empty`, 'gs');
-/** PostgreSQL's limit. */
+/** PostgreSQL's maximum number of array dimensions. */
 const DIMENSIONS_MAX = 6;
 
 export const quotedElement = (text: string): string => `"${text.replace(/["\\]/g, '\\$&')}"`;

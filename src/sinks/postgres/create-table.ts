@@ -1,13 +1,13 @@
 import type { Database } from './database.ts';
 import { stateOf } from './sql-states.ts';
 
-/** A row of the catalog, the table, or the type of its rows is there already. */
+/** True for the errors of creating a table that exists: a duplicate catalog row, table or row type. */
 export const isDuplicate = (error: unknown): boolean =>
   ['23505', '42P07', '42710'].includes(stateOf(error) ?? '');
 
 /**
- * Makes a table unless it exists. `IF NOT EXISTS` does not see one that another process makes at the same moment, and then fails as
- * it does when the name is taken for good. A second attempt tells which it was.
+ * Creates a table unless it exists. `IF NOT EXISTS` can still fail with a duplicate error if another process
+ * creates the table concurrently. One retry distinguishes that race from a real name conflict.
  */
 export async function createTable(database: Database, table: string, columns: string): Promise<void> {
   const statement = `CREATE TABLE IF NOT EXISTS ${table} (${columns})`;

@@ -1,11 +1,17 @@
-/** The connections to PostgreSQL. Nothing outlives a transaction in their sessions, so a connection pooler may be in between. */
+/**
+ * Manages the connections to PostgreSQL. No session state outlives a transaction, so connection poolers are
+ * supported.
+ */
 
 import type { Pool, PoolClient } from 'pg';
 import { asError } from '../../platform/as-error.ts';
 import { faultOf, stateOf } from './sql-states.ts';
 
 export class Database {
-  /** One for each way to connect that `sslmode` allows. The last that worked is first. */
+  /**
+   * One pool for each transport (TLS or plaintext) that `sslmode` allows. The pool that connected last is
+   * tried first.
+   */
   #pools: readonly Pool[];
 
   constructor(pools: readonly Pool[]) {
@@ -16,13 +22,13 @@ export class Database {
     return this.#using(async (client) => (await client.query(text, values)).rows);
   }
 
-  /** Runs a `DO` block in a transaction in which a setting has this value. */
+  /** Runs a `DO` block in a transaction, passing `value` to it through a transaction-local setting. */
   runBlock(block: string, setting: string, value: string): Promise<void> {
     return this.#using(async (client) => {
       await client.query('BEGIN ISOLATION LEVEL READ COMMITTED');
       try {
         await client.query('SELECT set_config($1, $2, true) IS NULL', [setting, value]);
-        // One message, so that a process that freezes holds no lock.
+        // Send the block and COMMIT in one message, so that a frozen sink process cannot hold locks.
         await client.query(`${block}; COMMIT`);
       } catch (error) {
         if (isUsableAfter(error)) await client.query('ROLLBACK');
@@ -37,7 +43,7 @@ export class Database {
 
   async #using<T>(work: (client: PoolClient) => Promise<T>): Promise<T> {
     const client = await this.#connect();
-    // The query fails too. Without a listener, the event would end the process.
+    // An unhandled 'error' event would crash the process. The query reports the same error.
     const ignore = (): void => {};
     client.on('error', ignore);
     let isBroken = false;
@@ -60,12 +66,12 @@ export class Database {
         this.#pools = [pool, ...this.#pools.filter((other) => other !== pool)];
         return client;
       } catch (error) {
-        // An outage says nothing about TLS.
+        // A transient failure is no reason to switch between TLS and plaintext.
         if (faultOf(error) === 'again') throw error;
         failures.push(error);
       }
     }
-    // A wrong password says more than that the other way is not offered.
+    // Prefer a specific error, such as a wrong password, over one saying that a transport is not allowed.
     throw (
       failures.find((error) => !/does not support SSL|pg_hba/.test(asError(error).message)) ?? failures.at(-1)
     );

@@ -14,7 +14,7 @@ const NUMBER_KINDS = ['int2', 'int4', 'int8', 'numeric'];
 
 export class RecordFields {
   readonly values: Fields;
-  /** It is not an object, and `values` has it under the given name. */
+  /** True if the value is not an object. `values` then holds it under `scalarName`. */
   readonly isScalar: boolean;
   readonly #type: Type;
   readonly #isProtobuf: boolean;
@@ -42,7 +42,10 @@ export class RecordFields {
     return this.#type.kind === 'record' ? fieldsByName(this.#type).get(name)?.oneof : undefined;
   }
 
-  /** The value of a field in the form of its column: a UUID may be 16 bytes, a Protobuf enum a number, and a oneof `{ case, value }`. */
+  /**
+   * Adapts a value to its column: a UUID may become 16 bytes, a Protobuf enum a number, and a oneof member `{
+   * case, value }`.
+   */
   valueFor(column: Column, name: string, value: Value): Value {
     if (
       column.type.kind === 'bytea' &&

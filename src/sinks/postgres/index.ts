@@ -8,10 +8,10 @@ import { connectionsFor } from './ssl-modes.ts';
 import { PostgresStore } from './store.ts';
 import { identifierFault } from './table.ts';
 
-/** Hosted databases allow few connections. A partition uses one at a time, so that more of them would hardly be faster. */
+/** Kept low because hosted databases allow few connections. Each partition uses only one at a time. */
 const CONNECTIONS_MAX = 3;
 const CONNECT_TIMEOUT_MS = 10_000;
-/** A connection that was lost without a word is found by this. */
+/** This timeout detects connections that were dropped silently. */
 const STATEMENT_TIMEOUT_MS = 60_000;
 
 const name = z.string().superRefine((given, context) => {
@@ -22,8 +22,10 @@ const names = z.array(name).min(1);
 
 const keys = {
   url: z.string().min(1).describe('The database: `postgres://user:password@host:5432/name?sslmode=require`'),
-  table: name.optional().describe('The table to write to; that with the name of the topic unless set'),
-  schema: name.optional().describe('The schema of the table; the first of the search path unless set'),
+  table: name.optional().describe('The table to write to; defaults to the topic name'),
+  schema: name
+    .optional()
+    .describe('The schema of the table; defaults to the first schema in the search path'),
   mode: z
     .enum(['insert', 'upsert'])
     .default('insert')
@@ -32,10 +34,8 @@ const keys = {
     ),
   primaryKey: names
     .optional()
-    .describe(
-      'For `upsert`: the columns that tell rows apart; those of the primary key of the table unless set',
-    ),
-  columns: names.optional().describe('The fields to write; all unless set'),
+    .describe('For `upsert`: the columns that identify a row; defaults to the primary key of the table'),
+  columns: names.optional().describe('The fields to write; defaults to all fields'),
   valueTypes: z
     .enum(['auto', 'logical', 'legacy'])
     .default('auto')
@@ -44,7 +44,7 @@ const keys = {
     ),
 };
 
-/** Rows in tables of PostgreSQL, whose positions are committed with them. */
+/** The PostgreSQL sink. It commits rows and their offsets in the same transaction. */
 export const postgres = kindOf({
   keys,
   acceptsPartialRows: true,
@@ -59,7 +59,7 @@ export const postgres = kindOf({
         query_timeout: STATEMENT_TIMEOUT_MS,
         keepAlive: true,
       });
-      // Without a listener, the loss of an idle connection would end the process.
+      // Without an error listener, losing an idle connection would crash the process.
       return pool.on('error', (error) => logger.info({ error }, 'PostgreSQL closed an idle connection'));
     });
     const store = new PostgresStore(new Database(pools), settings, logger);

@@ -1,6 +1,6 @@
 /**
- * Nested values as earlier releases wrote them to JSON columns: Avro's times are counts and its decimals are bytes, and Protobuf's
- * enums are numbers. Queries on such a column would break if its later rows had another form.
+ * Represents nested values in JSON columns as earlier releases did: Avro times and Protobuf enums are
+ * numbers, and Avro decimals are bytes. Changing the representation within a column would break queries.
  */
 
 import { NANOS_PER, TimeValue } from '../../values/times.ts';
@@ -9,7 +9,10 @@ import type { LegacyValues } from '../files/legacy-values.ts';
 import type { SinkRecord } from '../store.ts';
 import { VALUE_COLUMN } from './fields.ts';
 
-/** By the names of their columns. Undefined for JSON, which has only one form. @throws ValueError */
+/**
+ * Returns the legacy values by column name. Undefined for JSON records, which have no legacy form.
+ * @throws ValueError
+ */
 export function legacyFieldsOf(record: SinkRecord, legacy: LegacyValues): Fields | undefined {
   const given = legacy.of(record.typedValue, record);
   if (!given || given === record.typedValue) return undefined;
@@ -17,7 +20,7 @@ export function legacyFieldsOf(record: SinkRecord, legacy: LegacyValues): Fields
   return isFields(value) ? value : new Map([[VALUE_COLUMN, value]]);
 }
 
-/** A Timestamp is text, except within a list. */
+/** Removes `$typeName` and `$unknown`. A Timestamp becomes text, except inside a list. */
 function withoutInternals(value: Value, isInList = false): Value {
   if (isList(value)) return value.map((item) => withoutInternals(item, true));
   if (!isFields(value)) return value;

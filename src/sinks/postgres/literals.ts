@@ -31,7 +31,10 @@ const NOT_FINITE = new Map([
   ['NEGATIVE_INFINITY', '-Infinity'],
 ]);
 
-/** Null is SQL's NULL. @throws ValueError with `path`, unless the type holds the value exactly */
+/**
+ * Converts a value to a literal of the type, or to null for SQL NULL.
+ * @throws ValueError if the type cannot hold the value exactly
+ */
 export function literalOf(given: Value, type: ColumnType, isDebezium: boolean, path: string): string | null {
   const value = bare(given);
   if (value === null) return null;
@@ -46,7 +49,10 @@ export function literalOf(given: Value, type: ColumnType, isDebezium: boolean, p
 /** Whether PostgreSQL can store this text, as a value or as a name. */
 export const isStorable = (text: string): boolean => !NOT_TEXT.test(text);
 
-/** Whether the modifier of the type is checked here. Those of intervals, bit strings and extensions are not. */
+/**
+ * True if this module enforces the type's length or precision. It does not for intervals, bit strings and
+ * extension types.
+ */
 export const checksModifier = ({ kind, element }: ColumnType): boolean =>
   element ? checksModifier(element) : kind !== 'interval' && CONVERTERS.has(kind);
 
@@ -87,11 +93,11 @@ const textLiteral: Converter = (value, { kind, modifier }) => {
   return fits ? text : new Mismatch(`the limit is ${lengthMax} characters`);
 };
 
-/** The type's own input function decides. */
+/** Other types are passed as text, which PostgreSQL validates. */
 const otherLiteral: Converter = plainText;
 
 function numberLiteral(value: Bare, type: ScalarType, isDebezium: boolean): string | Mismatch {
-  // A time keeps the count of its unit.
+  // In a numeric column, a time is stored as a number in its own unit, such as milliseconds.
   const number = conformScalar(value instanceof TimeValue ? value.count : value, type, true);
   if (!(number instanceof Mismatch)) return scalarText(number as Scalar);
   return isDebezium && typeof value === 'string' ? DEBEZIUM_DECIMAL : number;
@@ -211,7 +217,7 @@ function containerLiteral(
     const at = `${path}[${index}]`;
     if (!isArray) return literalOf(item, element, isDebezium, at) ?? 'NULL';
     if (isList(item) && !isJson(element) && !element.element) return literalOf(item, type, isDebezium, at);
-    // The elements of an array's text form are text forms too.
+    // In an array literal, JSON elements are already JSON text and must not be encoded again.
     const isJsonText = typeof value === 'string' && typeof item === 'string' && isJson(element);
     return isJsonText ? quotedElement(item) : quoted(item, at, 'NULL');
   });

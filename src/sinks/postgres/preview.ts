@@ -1,4 +1,7 @@
-/** What `--dry-run` prints for a record. It does not connect, so it knows nothing about the table. */
+/**
+ * Formats a record for `--dry-run`. A dry run does not connect to the database, so the table's columns are
+ * not checked.
+ */
 
 import { ValueError } from '../../values/errors.ts';
 import { printJson } from '../../values/json.ts';

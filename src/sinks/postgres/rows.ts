@@ -22,11 +22,11 @@ export type RowSettings = TableSettings &
 export interface Row {
   /** `write` inserts or upserts. `update` and `delete-existing` reject the record if there is no such row. */
   readonly action: 'write' | 'update' | 'delete' | 'delete-existing';
-  /** By the index of the column. Null is NULL; undefined is a field that the record lacks. */
+  /** Literals by column index. Null is SQL NULL; undefined means that the record lacks the field. */
   readonly literals: readonly (string | null | undefined)[];
   /** Columns that an `update` leaves as they are. */
   readonly unchanged: readonly Column[];
-  /** Columns that the table needs before it can take this row. */
+  /** Columns that must be added to the table before this row can be written. */
   readonly newColumns: readonly Column[];
 }
 
@@ -34,7 +34,10 @@ const NONE: readonly never[] = [];
 /** The start of a JSON object or string, or the magic byte of a schema id. */
 const ENCODED_KEY = /^\s*[{"]|^\0/;
 
-/** The JSON `null` counts as one. Its text is compared, because `value` may be computed on access. */
+/**
+ * A JSON `null` also counts as a tombstone. The text is checked first, because reading `value` may trigger a
+ * conversion.
+ */
 export const isTombstone = ({ typedValue: given }: SinkRecord): boolean =>
   !given || (given.json === undefined ? given.value === null : given.json.trim() === 'null');
 
@@ -74,12 +77,15 @@ class RowBuilder implements Row {
       if (this.#table.origin === 'sink') this.#checkGuess(column, name, bare(value));
       this.#set(column, name, value);
     }
-    // A schema may declare fields that this record lacks.
+    // When adding columns, also add those that the schema declares but this record lacks.
     if (this.newColumns.length > 0) for (const name of fields.declared) this.#columnFor(fields, name, null);
     if (given.unavailable) this.#keep(given.unavailable);
   }
 
-  /** The key fills the columns that the value lacks. It is decoded only if it may have any. */
+  /**
+   * Fills the columns that the value lacks from the record key. A text or bytes key is decoded only if the
+   * primary key is incomplete.
+   */
   addKey(record: SinkRecord): void {
     const { keys } = this.#settings;
     const isComplete = this.#missingKey() === undefined;
@@ -100,7 +106,8 @@ class RowBuilder implements Row {
       if (!(error instanceof ValueError)) throw error;
       throw new ValueError(error.path, `${error.reason} (the key is read with keys: ${keys})`);
     }
-    // A tombstone whose key was read in the wrong form would delete nothing, without an error.
+    // The key looks like JSON or schema data but was read as text. Require a matching row, or the delete
+    // would silently do nothing.
     if (this.action === 'delete' && keys === 'text' && ENCODED_KEY.test(String(key?.value)))
       this.action = 'delete-existing';
   }
@@ -168,7 +175,7 @@ class RowBuilder implements Row {
   #set(column: Column, name: string, value: Value): void {
     if (column.generated) {
       if (bare(value) === null) return;
-      // An insert can override an identity, but no update can.
+      // An INSERT can override a GENERATED ALWAYS identity column, but an UPDATE cannot.
       const { primaryKey } = this.#table;
       const isWritable = primaryKey.length === 0 || primaryKey.includes(column.name);
       if (column.generated === 'expression' || !isWritable)
@@ -188,5 +195,5 @@ class RowBuilder implements Row {
   }
 }
 
-/** PostgreSQL's limit. */
+/** PostgreSQL's maximum number of columns per table. */
 const COLUMNS_MAX = 1_600;

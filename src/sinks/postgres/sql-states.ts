@@ -1,9 +1,9 @@
-/** Errors of PostgreSQL and of the way to it (PostgreSQL's manual, appendix A: error codes). */
+/** Classifies PostgreSQL and connection errors (PostgreSQL manual, Appendix A, "Error Codes"). */
 
 import { asError } from '../../platform/as-error.ts';
 import { SinkError } from '../errors.ts';
 
-/** `again`: it may go by itself. `record`: a row that can never be stored. `config`: until somebody changes something. */
+/** `again`: transient, so retry. `record`: the row can never be stored. `config`: an operator must intervene. */
 export type Fault = 'again' | 'record' | 'config';
 
 const BY_STATE: Readonly<Record<string, Fault>> = {
@@ -11,19 +11,22 @@ const BY_STATE: Readonly<Record<string, Fault>> = {
   '21': 'record', // cardinality, in a trigger
   '22': 'record', // data, such as a number that is too large
   '23': 'record', // constraint
-  '25': 'again', // state of the transaction: a standby that is about to take over only reads
+  '25': 'again', // invalid transaction state, such as a read-only standby during failover
   '40': 'again', // deadlock, serialization
-  '44': 'record', // the check of a view
+  '44': 'record', // a view's WITH CHECK OPTION
   '53': 'again', // resources: connections, memory, disk
-  '54': 'record', // limits, such as that of an index
+  '54': 'record', // limits, such as the size of an index entry
   '55': 'again', // locked, or in use
   '57': 'again', // shutdown, start, timeout
-  '58': 'again', // the system around it
+  '58': 'again', // system errors, such as I/O
   P0: 'record', // raised by a trigger
-  XX: 'again', // internal, also those of connection poolers
+  XX: 'again', // internal errors, including those of connection poolers
 };
 
-/** Without a state, the connection failed. These failures stay as long as the URL. */
+/**
+ * Matches connection errors (without a SQLSTATE) that persist until the URL's TLS or authentication settings
+ * change.
+ */
 const BY_URL = /^(ERR_TLS|ERR_SSL|DEPTH_ZERO|SELF_SIGNED|UNABLE_TO|CERT_|ERR_INVALID)|SSL|SASL|certificate/i;
 
 /** The routine that reports the errors of PL/pgSQL's `RAISE`. */
@@ -53,7 +56,10 @@ export function mayBeCausedByRecord(error: unknown): boolean {
   return state !== undefined && (faultOf(error) !== 'again' || state === 'XX000');
 }
 
-/** A constraint of a table, a `RAISE` and a missing privilege need no further search for their cause. */
+/**
+ * True for a constraint violation, a `RAISE` or a missing privilege, whose message already identifies the
+ * cause.
+ */
 export function namesItsCause(error: unknown): boolean {
   const { table, routine } = asError(error) as Error & Partial<Record<'table' | 'routine', string>>;
   return table !== undefined || routine === RAISE || stateOf(error) === '42501';
@@ -64,7 +70,7 @@ export function reasonOf(error: unknown): string {
   return detail ? `${message} (${detail})` : message;
 }
 
-/** Throws an error on, as a `SinkError` if trying again would not help. */
+/** Rethrows an error, as a fatal `SinkError` if it is a configuration problem. */
 export function ending(error: unknown): never {
   if (error instanceof SinkError || faultOf(error) !== 'config') throw error;
   throw new SinkError('STORE_REFUSES', reasonOf(error), { cause: error });

@@ -27,13 +27,13 @@ export function connectionsFor(url: string, env: NodeJS.ProcessEnv): PoolConfig[
     parameters.delete(name);
     return value || undefined;
   };
-  // These spellings belong to the package `pg`.
+  // `ssl=` and `sslmode=no-verify` are specific to the `pg` package, so let it interpret the URL.
   const isOfPg = parameters.has('ssl') && !parameters.has('sslmode');
   if (isOfPg || parameters.get('sslmode') === 'no-verify') return [{ connectionString: url }];
   const rootFile = take('sslrootcert') ?? defaultFile('root.crt');
   const mode = take('sslmode') ?? (rootFile === 'system' ? 'verify-full' : 'prefer');
   const attempts = ATTEMPTS.get(mode);
-  if (!attempts) throw invalid(`sslmode is one of ${[...ATTEMPTS.keys()].join(', ')}, not ${mode}`);
+  if (!attempts) throw invalid(`sslmode must be one of ${[...ATTEMPTS.keys()].join(', ')}, not ${mode}`);
   if (rootFile === 'system' && mode !== 'verify-full')
     throw invalid('sslrootcert=system requires sslmode=verify-full');
   if (mode === 'verify-ca' && !rootFile) throw invalid('sslmode=verify-ca requires sslrootcert');

@@ -1,6 +1,6 @@
 /**
- * The SQL of a batch: one PL/pgSQL block that moves the position and applies the rows in their order. Upserts run one by one
- * within it, because merging them would hide what constraints, defaults and triggers do with each.
+ * Builds the SQL for a batch: one PL/pgSQL block that advances the stored offset and applies the rows in
+ * order. Upserts run individually, so that constraints, defaults and triggers apply to every record.
  */
 
 import { UNAVAILABLE } from '../debezium.ts';
@@ -20,18 +20,18 @@ export interface Move {
   readonly sink: string;
   readonly topicId: string;
   readonly partition: number;
-  /** Where this process knows the position; undefined if there is none. */
+  /** The position that this process expects to be stored, or undefined if it expects none. */
   readonly from: number | undefined;
   readonly to: number;
 }
 
-/** The field of a row with the number of its shape. The literal of column 0 is in `c0`. */
+/** The JSON field that holds the index of a row's `Shape`. Column values are in `c0`, `c1` and so on. */
 export const SHAPE = 's';
-/** A block has no parameters, so the rows are in this setting, which lasts for the transaction. */
+/** A `DO` block cannot have parameters, so the rows are passed in this transaction-local setting. */
 export const ROWS_SETTING = 'odradek.rows';
-/** The SQLSTATE if the position is not where this process knows it. */
+/** The SQLSTATE raised if the stored position differs from the expected one. */
 export const OVERTAKEN = 'OD001';
-/** The SQLSTATE if the table is not as this process knows it. */
+/** The SQLSTATE raised if the table's columns have changed since this process read them. */
 export const TABLE_CHANGED = 'OD002';
 
 const ROW = 'odradek_row';

@@ -14,8 +14,9 @@ import { Tables } from './tables.ts';
 export type PostgresSettings = CommonSettings & TableSettings;
 
 /**
- * Rows and the position behind them are committed by one transaction, so each record has its effect once. The position only moves on
- * from where this process knows it, so one that stood still while another took over writes nothing.
+ * Writes to PostgreSQL exactly once, by committing rows and the partition's next offset in one transaction.
+ * The offset is updated with compare-and-set, which fences a stalled process whose partition has been
+ * reassigned.
  */
 export class PostgresStore implements Store {
   readonly #database: Database;
@@ -24,7 +25,10 @@ export class PostgresStore implements Store {
   readonly #positionsTable: string;
   readonly #positions = new Map<string, number | undefined>();
   readonly #tables: Tables;
-  /** The most records of the next transaction: fewer around one that PostgreSQL rejects, until it is found. */
+  /**
+   * The batch size limit of each partition. It is halved after a failure, to isolate the record that
+   * PostgreSQL rejects.
+   */
   readonly #sizes = new Map<string, number>();
   #legacy: LegacyValues | undefined;
   #hasSkippedTombstone = false;
@@ -37,7 +41,7 @@ export class PostgresStore implements Store {
     this.#positionsTable = this.#tables.qualified('odradek_positions');
   }
 
-  /** Makes the table of positions. */
+  /** Creates the `odradek_positions` table if it does not exist. */
   async open(): Promise<void> {
     const found = await this.#database.query('SELECT WHERE to_regclass($1) IS NOT NULL', [
       this.#positionsTable,
@@ -63,7 +67,7 @@ export class PostgresStore implements Store {
     const position = (): number => this.#positions.get(key) ?? 0;
     this.#warnOfTombstones(records);
     for (;;) {
-      // An earlier attempt or step may have written the first of them.
+      // Skip the records that an earlier attempt or iteration has written.
       const stored = position();
       const start = records.findIndex(({ offset }) => offset >= stored);
       if (start < 0) return { stored };
@@ -80,7 +84,10 @@ export class PostgresStore implements Store {
     return this.#database.close();
   }
 
-  /** Writes the first records, or prepares that. Returns something only if `write` ends here. */
+  /**
+   * Writes one batch, or alters the table for it. Returns a result if `write` must stop, or undefined to
+   * continue.
+   */
   async #step(partition: SinkPartition, records: readonly SinkRecord[]): Promise<Written | undefined> {
     const { topic } = partition;
     const table = await this.#tables.of(topic);
@@ -97,7 +104,7 @@ export class PostgresStore implements Store {
     } catch (error) {
       if (!mayBeCausedByRecord(error)) throw error;
       if (await this.#hasChanged(topic, table)) return undefined;
-      // The table was changed back, or was read in between.
+      // Retry: the change was reverted, or the cached definition was read while it was in progress.
       if (stateOf(error) === TABLE_CHANGED) return undefined;
       const [first] = records;
       if (count > 1 || !first) {
@@ -106,12 +113,15 @@ export class PostgresStore implements Store {
       }
       return rejection({ source: first.source, reason: await this.#reasonFor(error, table, batch.first) });
     }
-    // The table may have been changed for this very record.
+    // Reload the table before rejecting the record, because it may have been altered to accept it.
     if (rejected && (await this.#hasChanged(topic, table))) rejected = undefined;
     return rejected && rejection(rejected);
   }
 
-  /** Only a table with legacy columns pays for decoding twice. An unwrapped row has no legacy form. */
+  /**
+   * Prepares legacy decoding, which decodes each record a second time, if the table has legacy columns. It
+   * does not apply with `unwrap`.
+   */
   async #legacyFor({ columns }: Table, records: readonly SinkRecord[]): Promise<LegacyValues | undefined> {
     const { values, unwrap, registry = '' } = this.#settings;
     if (values !== 'schema' || unwrap || !columns.some(({ isLegacy }) => isLegacy)) return undefined;
@@ -126,7 +136,7 @@ export class PostgresStore implements Store {
     return fingerprint !== known.fingerprint || origin !== known.origin;
   }
 
-  /** Returns something only if another process has moved the position meanwhile. */
+  /** Commits a batch. Returns a result only if another process has moved the position. */
   async #commit(
     partition: SinkPartition,
     table: Table,
@@ -149,7 +159,7 @@ export class PostgresStore implements Store {
     } catch (error) {
       if (stateOf(error) !== OVERTAKEN) throw error;
       const position = (await this.position(partition)) ?? 0;
-      // An earlier attempt, whose response was lost, may have got as far.
+      // If the position is already `to`, an earlier attempt may have committed and lost its response.
       if (position !== to) return { stored: position, isOvertaken: true };
     }
     this.#positions.set(key, to);
@@ -157,8 +167,9 @@ export class PostgresStore implements Store {
   }
 
   /**
-   * PostgreSQL does not name the column of an invalid literal, and some types report one with the state of a broken statement. So
-   * each literal is tried alone. @throws the error itself if the row is not its cause
+   * Finds the column that caused an error by casting each literal separately. PostgreSQL does not name the
+   * column, and some types report an invalid literal as a syntax error.
+   * @throws the original error if the row did not cause it
    */
   async #reasonFor(error: unknown, table: Table, row: Row | undefined): Promise<string> {
     for (const column of namesItsCause(error) ? [] : table.columns) {

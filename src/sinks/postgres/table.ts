@@ -1,4 +1,4 @@
-/** A table as the sink sees it, and the names that PostgreSQL can give to its columns. */
+/** The sink's model of a table, and validation of column names. */
 
 import type { ColumnType } from './column-types.ts';
 import { isStorable, NAME_BYTES_MAX } from './literals.ts';
@@ -14,32 +14,35 @@ export interface TableSettings {
 
 export interface Column {
   readonly name: string;
-  /** Its place in `Table.columns`. */
+  /** The index in `Table.columns`. */
   readonly index: number;
   readonly type: ColumnType;
   /** The type in SQL, with its modifier or domain: `character varying(20)`. */
   readonly declared: string;
   /** PostgreSQL supplies a value if a record has none. */
   readonly hasDefault: boolean;
-  /** A JSON column that takes nested values in the form of earlier releases. */
+  /** True for a JSON column that stores nested values in the representation of earlier releases. */
   readonly isLegacy?: boolean;
   /** `GENERATED ALWAYS`, as an identity or from an expression. */
   readonly generated?: 'identity' | 'expression' | undefined;
 }
 
 export interface Table {
-  /** Quoted, with its schema. */
+  /** The quoted table name, qualified with the schema if one is configured. */
   readonly name: string;
-  /** Only those that the setting `columns` gives to the sink. */
+  /** The columns to write. If the `columns` setting is present, only those and the primary key. */
   readonly columns: readonly Column[];
   readonly byName: ReadonlyMap<string, Column>;
   /** Empty in `mode: insert`. */
   readonly primaryKey: readonly string[];
-  /** `planned` does not exist yet. The sink adds columns to all but `foreign` tables. */
+  /**
+   * `planned`: not created yet. `sink`: created by the sink, which may add columns. `foreign`: created by the
+   * user, and never altered.
+   */
   readonly origin: 'planned' | 'sink' | 'foreign';
-  /** Includes those of foreign keys. */
+  /** True if the table has triggers, including the internal ones of foreign keys. */
   readonly hasTriggers: boolean;
-  /** Changes with every change of the columns. */
+  /** A hash of the column definitions, used to detect changes to the table. */
   readonly fingerprint: string;
 }
 

@@ -8,12 +8,12 @@ import { isJson } from './literals.ts';
 import { fingerprintOf } from './statement.ts';
 import { type Column, identifierFault, quoted, type Table, type TableSettings } from './table.ts';
 
-/** A table with this comment gets further columns as records bring them. */
+/** The comment on tables that the sink created. The sink adds columns only to such tables. */
 const MADE_HERE = 'Made by odradek sink';
-/** Marks the JSON columns of such a table that were not created by an earlier release. */
+/** The comment on JSON columns that use logical value types. Columns created by earlier releases lack it. */
 const LOGICAL = 'valueTypes: logical';
 
-/** One query, so that the fingerprint belongs to the columns. */
+/** Reads the columns and their fingerprint in one query, so that they are consistent. */
 const TABLE = `
   SELECT c.relhastriggers AS "hasTriggers", obj_description(c.oid, 'pg_class') AS comment,
     ${fingerprintOf('$1')} AS fingerprint,
@@ -80,7 +80,10 @@ export class Tables {
     return table;
   }
 
-  /** Adds columns, and creates the table with them if it is only planned. Another process may be faster. */
+  /**
+   * Adds columns, or creates the table if it does not exist. Tolerates another process doing the same
+   * concurrently.
+   */
   async extend(topic: string, table: Table, columns: readonly Column[]): Promise<void> {
     const { name, origin, primaryKey } = table;
     const definitions = columns.map((column) => `${quoted(column.name)} ${column.declared}`);
@@ -91,7 +94,8 @@ export class Tables {
     if (origin !== 'planned') {
       const additions = definitions.map((definition) => `ADD COLUMN IF NOT EXISTS ${definition}`);
       await this.#database.query(`ALTER TABLE ${name} ${additions.join(', ')}${comments}`);
-      // The server's encoding may need more bytes for a name than UTF-8 does.
+      // Check that the table changed: a name may have been truncated if it is longer in the server's encoding
+      // than in UTF-8.
       if ((await this.reload(topic)).fingerprint === table.fingerprint)
         throw refusal(`the table ${name} did not get the columns ${definitions.join(', ')}`);
       return;
@@ -142,7 +146,7 @@ export class Tables {
     return { name, columns, byName, primaryKey, origin, hasTriggers, fingerprint };
   }
 
-  /** These types, and all types within them. */
+  /** Loads the given types, and all types nested in them, from the catalog. */
   async #types(oids: readonly string[]): Promise<Map<string, CatalogType>> {
     const catalog = new Map<string, CatalogType>();
     for (let wanted = oids; wanted.length > 0; ) {

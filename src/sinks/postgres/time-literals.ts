@@ -1,6 +1,7 @@
 /**
- * The one rule for times: text is ISO 8601, a number counts milliseconds since 1970, and a time without a zone is in UTC.
- * PostgreSQL's own parser would guess at other text, drop zones and round fractions.
+ * Converts dates and times to literals. Text must be ISO 8601, a number is milliseconds since 1970, and a
+ * time without a zone is UTC. PostgreSQL's own parser would guess at other text, drop zones and round
+ * fractions.
  */
 
 import { Mismatch } from '../../values/conform-scalar.ts';
@@ -10,7 +11,7 @@ import type { Value } from '../../values/value.ts';
 import type { ColumnType } from './column-types.ts';
 
 const DIGITS_MAX = 6;
-/** Text that PostgreSQL reads as it is meant. Most timestamps have this form, and need no arithmetic. */
+/** Matches the common UTC timestamp format, which can be passed to PostgreSQL unchanged. */
 const PLAIN_UTC = /^[1-9]\d{3}-\d\d-\d\dT(?:[01]\d|2[0-3]):[0-5]\d:[0-5]\d(?:\.\d{1,6})?Z$/;
 const TIME_WITH_ZONE = /^(\d\d:[\d:.]+)(Z|[+-]\d\d(?::?\d\d)?)?$/i;
 const YEAR_1_NANOS = -62_135_596_800n * NANOS_PER.seconds;
@@ -19,7 +20,10 @@ const YEAR_10000_NANOS = 253_402_300_800n * NANOS_PER.seconds;
 /** Debezium writes `infinity` as a time at the end of Java's range. */
 const INFINITE_DATE_NANOS = 2_146_000_000n * NANOS_PER.days;
 const INFINITE_TIMESTAMP_NANOS = 9_223_372_000_000n * NANOS_PER.seconds;
-/** Smaller counts of microseconds are plausible as milliseconds too: up to the year 2286, or within a day. */
+/**
+ * Below these limits a number could be either microseconds or milliseconds (up to the year 2286, or within
+ * one day).
+ */
 const AMBIGUOUS_TIMESTAMP_MAX = 10n ** 13n;
 const AMBIGUOUS_TIME_MAX = 86_400_000n;
 
@@ -72,7 +76,10 @@ function nanosOfCount(value: Numeric, type: ColumnType, isDebezium: boolean): bi
   return new Mismatch('a number counts milliseconds, and this one is outside the years 1 to 9999');
 }
 
-/** Debezium chooses the unit by the type of the source column, which a mirror shares. */
+/**
+ * Debezium's time unit depends on the type of the source column. The target column is assumed to have the
+ * same type.
+ */
 function nanosOfDebeziumCount(value: Numeric, { kind, modifier }: ColumnType): bigint | Mismatch {
   const count = decimalOf(value)?.withScale(0)?.unscaled;
   if (count === undefined) return new Mismatch('it is not a whole number');
@@ -96,7 +103,7 @@ function lostDigits(nanos: bigint, { modifier }: ColumnType): Mismatch | undefin
   return new Mismatch(`the column keeps only ${digits} fractional digits of a second`);
 }
 
-/** ISO 8601 has a year 0 and signs; PostgreSQL has 1 BC. */
+/** Converts ISO 8601 years to PostgreSQL's notation, in which the year 0 is 1 BC. */
 function withEra(iso: string): string {
   const [, signed = '', rest = ''] = /^([+-]?\d+)(.*)$/.exec(iso) ?? [];
   const year = Number(signed);

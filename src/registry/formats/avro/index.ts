@@ -1,4 +1,4 @@
-/** Avro schemas (Avro 1.12), as Confluent's registry stores and judges them. */
+/** The Avro 1.12 schema format, with the canonical form and compatibility rules of Confluent's registry. */
 import type { SchemaFormat } from '../format.ts';
 import { parseAvro } from './parse.ts';
 import { avroObstacles } from './resolution.ts';

@@ -2,7 +2,7 @@
 import { spendOnName } from '../effort.ts';
 
 export function qualified(name: string, namespace: string): string {
-  // A name with a dot is a full one. Without a namespace there is no dot.
+  // A name that contains a dot is already fully qualified.
   return name.includes('.') || namespace === ''
     ? name.replace(/^\./, '')
     : spendOnName(`${namespace}.${name}`);

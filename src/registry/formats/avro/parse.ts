@@ -1,4 +1,4 @@
-/** Reads the types of an Avro schema, and refuses what breaks the rules (Avro 1.12, "Schema Declaration"). */
+/** Parses and validates an Avro schema (Avro 1.12, "Schema Declaration"). */
 import { spend, spendOnText } from '../effort.ts';
 import { InvalidSchema, type ReferencedText } from '../format.ts';
 import { excerpt, isArray, isNumber, isObject, type Json, type JsonObject, readJson } from '../json.ts';
@@ -38,9 +38,12 @@ export function parseAvro(
 }
 
 class TypeReader {
-  /** Types by their full name. A schema may use one that was defined before, also by a referenced schema. */
+  /** The types defined so far, including those of referenced schemas, by full name. */
   readonly #known: Map<string, NamedType>;
-  /** Refuses names and defaults that break Avro's rules. Registries have not always done so. */
+  /**
+   * Whether to reject invalid names and defaults. Stored schemas may contain them, because older registries
+   * accepted them.
+   */
   readonly #strict: boolean;
   /** Records whose fields are being read. */
   readonly #open = new Set<AvroType>();
@@ -50,11 +53,11 @@ class TypeReader {
     this.#strict = strict;
   }
 
-  /** @param path leads to the type, for messages */
+  /** @param path the location of the type in the schema, for error messages */
   read(json: Json, namespace: string, path: string): AvroType {
     if (typeof json === 'string') return this.#find(json, namespace, path);
     if (isArray(json)) return this.#union(json, namespace, path);
-    if (!isObject(json)) throw new InvalidSchema(`${path}: ${excerpt(json)} is no type`);
+    if (!isObject(json)) throw new InvalidSchema(`${path}: ${excerpt(json)} is not a type`);
     const type = json.get('type');
     const primitive = PRIMITIVES.find((each) => each === type);
     if (primitive) return { type: primitive, extra: rest(json, TYPE_ATTRIBUTES) };
@@ -91,9 +94,10 @@ class TypeReader {
     const branches = json.map((each) => this.read(each, namespace, path));
     const seen = new Set<string>();
     for (const branch of branches) {
-      if (branch.type === 'union') throw new InvalidSchema(`${path}: a union directly within a union`);
+      if (branch.type === 'union')
+        throw new InvalidSchema(`${path}: a union cannot directly contain another union`);
       const name = 'name' in branch ? branch.name : branch.type;
-      if (seen.has(name)) throw new InvalidSchema(`${path}: ${name} is twice in the union`);
+      if (seen.has(name)) throw new InvalidSchema(`${path}: ${name} appears twice in the union`);
       seen.add(name);
     }
     return { type: 'union', branches };
@@ -117,7 +121,7 @@ class TypeReader {
       doc: optionalText(json, 'doc'),
       extra: rest(json, type === 'enum' ? ENUM_ATTRIBUTES : TYPE_ATTRIBUTES),
     };
-    // A type may use itself, so it is known before its fields are.
+    // A record may be recursive, so its name is registered before its fields are parsed.
     const existing = this.#known.get(name);
     const define = <T extends NamedType>(defined: T): T => {
       if (!existing) this.#known.set(name, defined);
@@ -140,10 +144,10 @@ class TypeReader {
   }
 
   #readFields(fields: Field[], json: Json, namespace: string, record: string): void {
-    if (!isArray(json)) throw new InvalidSchema(`${record}: "fields" is no array`);
+    if (!isArray(json)) throw new InvalidSchema(`${record}: "fields" must be an array`);
     const seen = new Set<string>();
     for (const each of json) {
-      if (!isObject(each)) throw new InvalidSchema(`${record}: ${excerpt(each)} is no field`);
+      if (!isObject(each)) throw new InvalidSchema(`${record}: ${excerpt(each)} is not a field`);
       const name = text(each, 'name', record);
       const path = `${record}.${name}`;
       this.#checkName(name, path);
@@ -152,12 +156,12 @@ class TypeReader {
       const type = this.read(required(each, 'type', path), namespace, path);
       const standard = each.get('default');
       if (this.#strict && standard !== undefined && !this.#accepts(type, standard)) {
-        throw new InvalidSchema(`${path}: the default ${excerpt(standard)} is no ${describe(type)}`);
+        throw new InvalidSchema(`${path}: the default ${excerpt(standard)} is not a valid ${describe(type)}`);
       }
       const order = each.get('order') ?? 'ascending';
       const known = ORDERS.find((one) => typeof order === 'string' && one === order.toLowerCase());
       if (!known)
-        throw new InvalidSchema(`${path}: the order ${excerpt(order)} is none of ${ORDERS.join(', ')}`);
+        throw new InvalidSchema(`${path}: the order ${excerpt(order)} is not one of ${ORDERS.join(', ')}`);
       fields.push({
         name,
         type,
@@ -173,10 +177,11 @@ class TypeReader {
   #symbols(json: JsonObject, path: string): Pick<EnumType, 'symbols' | 'default'> {
     const symbols = strings(required(json, 'symbols', path), `${path}: "symbols"`);
     for (const symbol of symbols) this.#checkName(symbol, path);
-    if (new Set(symbols).size < symbols.length) throw new InvalidSchema(`${path}: a symbol is there twice`);
+    if (new Set(symbols).size < symbols.length)
+      throw new InvalidSchema(`${path}: the enum has a duplicate symbol`);
     const standard = optionalText(json, 'default');
     if (standard !== undefined && !symbols.includes(standard)) {
-      throw new InvalidSchema(`${path}: the default ${standard} is none of its symbols`);
+      throw new InvalidSchema(`${path}: the default ${standard} is not one of its symbols`);
     }
     return { symbols, default: standard };
   }
@@ -187,7 +192,7 @@ class TypeReader {
     }
   }
 
-  /** True if the JSON is a value of the type, as defaults write it. For a union any of its types will do. */
+  /** True if `json` is a valid default for the type. The default of a union may match any branch. */
   #accepts(type: AvroType, json: Json): boolean {
     spend(type.type === 'record' ? 1 + type.fields.length : 1);
     switch (type.type) {
@@ -215,7 +220,7 @@ class TypeReader {
       case 'union':
         return type.branches.some((branch) => this.#accepts(branch, json));
       case 'record': {
-        // A record within itself would have no end.
+        // A default whose type is the enclosing record would recurse infinitely.
         if (!isObject(json) || this.#open.has(type)) return false;
         return type.fields.every((field) => {
           const value = json.get(spendOnText(field.name));
@@ -232,7 +237,7 @@ function isInteger(json: Json, bits: number): boolean {
   return BigInt.asIntN(bits, value) === value;
 }
 
-/** Most types have no other attributes, and schemas are many. */
+/** Shared by all types without extra attributes, to save memory. */
 const NONE: JsonObject = new Map();
 
 function rest(json: JsonObject, known: readonly string[]): JsonObject {
@@ -248,7 +253,7 @@ function required(json: JsonObject, name: string, path: string): Json {
 
 function text(json: JsonObject, name: string, path: string): string {
   const value = required(json, name, path);
-  if (typeof value !== 'string') throw new InvalidSchema(`${path}: "${name}" is no string`);
+  if (typeof value !== 'string') throw new InvalidSchema(`${path}: "${name}" must be a string`);
   return value;
 }
 
@@ -263,7 +268,7 @@ function aliases(json: JsonObject, path: string): string[] {
 
 function strings(json: Json, subject: string): readonly string[] {
   if (!isArray(json) || !json.every((each) => typeof each === 'string')) {
-    throw new InvalidSchema(`${subject} is no array of strings`);
+    throw new InvalidSchema(`${subject} must be an array of strings`);
   }
   return json;
 }
@@ -271,7 +276,7 @@ function strings(json: Json, subject: string): readonly string[] {
 function size(json: JsonObject, path: string): number {
   const value = required(json, 'size', path);
   if (!isNumber(value) || !isInteger(value, 32) || value.digits.startsWith('-')) {
-    throw new InvalidSchema(`${path}: "size" is no number of bytes`);
+    throw new InvalidSchema(`${path}: "size" must be a non-negative integer`);
   }
   return Number(value.digits);
 }

@@ -1,7 +1,7 @@
 /**
- * Which values written with one schema a reader with another can read (Avro 1.12, "Schema Resolution"). The verdicts are
- * those of Apache Avro's SchemaCompatibility, which Confluent's registry asks: names count without their namespace, and
- * logical types not at all.
+ * Checks whether a reader schema can read data of a writer schema (Avro 1.12, "Schema Resolution"). The
+ * results match Apache Avro's SchemaCompatibility, which Confluent's registry uses: namespaces and logical
+ * types are ignored.
  */
 import { distinctObstacles, Effort, enumerate, spend, spendOnText } from '../effort.ts';
 import { shortName } from './names.ts';
@@ -14,7 +14,7 @@ import {
   type RecordType,
 } from './types.ts';
 
-/** Types that a value may be read as, besides its own. */
+/** The reader types that each writer type can be promoted to. */
 const PROMOTIONS: Partial<Record<AvroType['type'], readonly AvroType['type'][]>> = {
   int: ['long', 'float', 'double'],
   long: ['float', 'double'],
@@ -32,9 +32,15 @@ export function avroObstacles(reader: AvroSchema, writer: AvroSchema): readonly 
 }
 
 class Comparison {
-  /** Fields that no reader can fill: they are an obstacle even where another type of a union would fit. */
+  /**
+   * Reader fields that match several writer fields. They are incompatible even if another union branch would
+   * match.
+   */
   readonly ambiguous: string[] = [];
-  /** Obstacles between a reader's type and a writer's. While a pair is compared it counts as readable, which ends recursion. */
+  /**
+   * Results by reader type and writer type. A pair counts as compatible while it is being compared, so that
+   * recursion terminates.
+   */
   readonly #compared = new Map<AvroType, Map<AvroType, readonly string[]>>();
   readonly #effort: Effort;
 
@@ -51,7 +57,7 @@ class Comparison {
     if (before) return before;
     compared.set(writer, []);
     const obstacles = this.#effort.step(() => this.#types(reader, writer, path));
-    // A type that is used in many places has its obstacles once.
+    // Report each incompatibility once, even if the type is used in many places.
     const distinct = distinctObstacles(obstacles);
     compared.set(writer, distinct);
     return distinct;
@@ -63,7 +69,7 @@ class Comparison {
     if (reader.type === 'union') {
       if (reader.branches.some((branch) => this.compare(branch, writer, path).length === 0)) return [];
       return [
-        `${path}: ${describe(writer)} can be read as none of ${enumerate(reader.branches.map(describe))}`,
+        `${path}: ${describe(writer)} cannot be read as any of ${enumerate(reader.branches.map(describe))}`,
       ];
     }
     if (reader.type === 'array' && writer.type === 'array')
@@ -97,11 +103,14 @@ class Comparison {
     const byName = new Map(writer.fields.map((field) => [field.name, field]));
     return reader.fields.flatMap((field) => {
       const here = `${path}.${field.name}`;
-      // The writer's fields that this one may stand for.
+      // Find the writer fields that match this field by name or alias.
       spend(8 + 2 * field.aliases.length);
       const names = new Set([field.name, ...field.aliases].map(spendOnText));
       const [written, ...others] = [...names].flatMap((name) => byName.get(name) ?? []);
-      if (!written) return field.default === undefined ? [`${here}: not written, and it has no default`] : [];
+      if (!written)
+        return field.default === undefined
+          ? [`${here}: missing from the writer schema, and it has no default`]
+          : [];
       if (others.length === 0) return this.compare(field.type, written.type, here);
       const found = enumerate([written, ...others].map(({ name }) => name));
       this.ambiguous.push(`${here}: more than one written field has its name or an alias of it: ${found}`);
@@ -115,5 +124,5 @@ function missingSymbols(reader: EnumType, writer: EnumType, path: string): reado
   const known = new Set(reader.symbols);
   const missing = writer.symbols.filter((symbol) => !known.has(spendOnText(symbol)));
   if (missing.length === 0 || reader.default !== undefined) return [];
-  return [`${path}: the reader knows no ${enumerate(missing)}, and the enum has no default`];
+  return [`${path}: the reader lacks ${enumerate(missing)}, and the enum has no default`];
 }

@@ -1,6 +1,6 @@
 /**
- * The texts of an Avro schema, attribute by attribute as Apache Avro writes them for Confluent's registry: a schema
- * that came from there is found again by its text.
+ * Serializes Avro schemas exactly as Apache Avro does in Confluent's registry, so that a schema migrated from
+ * there can be looked up by its text.
  */
 import { spendOnName, spendOnText } from '../effort.ts';
 import type { Json } from '../json.ts';
@@ -10,11 +10,11 @@ import type { AvroSchema, AvroType, Field, NamedType } from './types.ts';
 
 export const canonicalAvro = ({ type, references }: AvroSchema): string => writeType(type, among(references));
 
-/** Attributes without a meaning of their own in a fixed order, aliases too, and no empty documentation. */
+/** Sorts extra attributes and aliases, and omits an empty `doc` of a named type. */
 export const normalizedAvro = ({ type, references }: AvroSchema): string =>
   writeType(type, among(references), true);
 
-/** Normalized, with every referenced type written out, and with sorted members in the values of attributes. */
+/** The normalized text, with referenced types inlined and the keys of attribute values sorted. */
 export const resolvedAvro = ({ type }: AvroSchema): string => writeType(type, () => false, true, sortedJson);
 
 function among(names: readonly string[]): (name: string) => boolean {
@@ -22,12 +22,12 @@ function among(names: readonly string[]): (name: string) => boolean {
   return (name) => set.has(name);
 }
 
-/** The text of a type alone, with all others by their names. */
+/** Serializes the definition of one type. Other named types appear only by name. */
 export const writeDefinition = (type: NamedType): string => writeType(type, (name) => name !== type.name);
 
 type Members = readonly (readonly [name: string, text: string | undefined])[];
 
-/** @param isKnown tells for which types the name is enough, as it is for those written before */
+/** @param isKnown returns true for types that are written by name, without their definition */
 function writeType(
   type: AvroType,
   isKnown: (name: string) => boolean,
@@ -103,7 +103,7 @@ function writeType(
 /** The logical type and its parameters come first. */
 const rank = (name: string): number => (['logicalType', 'precision', 'scale'].indexOf(name) + 4) % 4;
 
-/** A short name means the type in the namespace around it, unless it is also the word for a kind of type. */
+/** Omits the namespace if it is the enclosing one, unless the short name is an Avro type keyword. */
 function relativeName(name: string, namespace: string): string {
   const short = shortName(spendOnName(name));
   return namespaceOf(name) === namespace && !TYPE_WORDS.has(short) ? short : name;

@@ -9,7 +9,7 @@ export type AvroType = PrimitiveType | ArrayType | MapType | UnionType | NamedTy
 export type NamedType = RecordType | EnumType | FixedType;
 
 interface Attributes {
-  /** Attributes that Avro does not define for a type; logical types are among them. */
+  /** Attributes other than the type's standard ones, including `logicalType`. */
   readonly extra: JsonObject;
 }
 interface PrimitiveType extends Attributes {
@@ -28,14 +28,14 @@ export interface UnionType {
   readonly branches: readonly AvroType[];
 }
 interface Named extends Attributes {
-  /** With its namespace, as are the aliases. */
+  /** The fully qualified name. Aliases are fully qualified too. */
   readonly name: string;
   readonly aliases: readonly string[];
   readonly doc: string | undefined;
 }
 export interface RecordType extends Named {
   readonly type: 'record';
-  /** Declared as `error`, which means the same outside of protocols. */
+  /** True if declared as `error`, which is equivalent to `record` outside Avro protocols. */
   readonly isError: boolean;
   readonly fields: readonly Field[];
 }
@@ -59,11 +59,11 @@ export interface Field extends Attributes {
 
 export interface AvroSchema {
   readonly type: AvroType;
-  /** The names of the referenced schemas, which its text mentions without their definitions. */
+  /** The names of types that are defined in referenced schemas. */
   readonly references: readonly string[];
 }
 
-/** A type in words, for messages. */
+/** Describes a type for error messages. */
 export function describe(type: AvroType): string {
   if (type.type === 'union') return `union of ${enumerate(type.branches.map(describe))}`;
   return 'name' in type ? `${type.type} ${type.name}` : type.type;

@@ -1,6 +1,7 @@
 /**
- * Arrays and objects: what a reader says of an item or property that the writer did not mention depends on what else the
- * writer allowed. An open content model allows all, a closed one nothing, and a partially open one what fits a schema.
+ * Compatibility of arrays and objects. Whether an item or property can be added or removed depends on the
+ * content model: an open model allows any undeclared member, a closed model allows none, and a partially open
+ * model allows those that match a schema.
  */
 import { enumerate, spend, spendOnText } from '../effort.ts';
 import { at, type Compare, compareLimits, type Obstacle } from './obstacles.ts';
@@ -9,7 +10,7 @@ import type { ArrayShape, ObjectShape, Rest, Shape } from './shapes.ts';
 export function compareArrays(reader: ArrayShape, writer: ArrayShape, compare: Compare): readonly Obstacle[] {
   const obstacles = [...compareLimits(reader.limits, writer.limits)];
   if (reader.isUnique && !writer.isUnique)
-    obstacles.push({ path: '', why: 'the reader asks for unique items' });
+    obstacles.push({ path: '', why: 'the reader requires unique items' });
   if (reader.every && writer.every) obstacles.push(...at('[]', compare(reader.every, writer.every)));
   else if (reader.every)
     obstacles.push({ path: '[]', why: 'the writer allows any item, the reader does not' });
@@ -30,7 +31,7 @@ export function compareArrays(reader: ArrayShape, writer: ArrayShape, compare: C
   return [...obstacles, ...at('[]', compareRest(reader, writer, 'item', compare))];
 }
 
-/** Names are matched with patterns at most this often. */
+/** The maximum number of matches of property names against `patternProperties` for one pair of objects. */
 const MAX_MATCHES = 100_000;
 
 export function compareObjects(
@@ -54,7 +55,7 @@ export function compareObjects(
           : removed(from as Shape, restOf(reader, name), compare);
     obstacles.push(...at(`.${name}`, found));
     const wasRequired = from !== undefined && writer.required.has(name);
-    // An open content model has been told of already.
+    // If the writer has an open content model, `added` has already handled the new property.
     if (
       to &&
       reader.required.has(name) &&
@@ -86,7 +87,10 @@ function compareDependencies(
     const before = writer.dependentNames.get(spendOnText(name));
     const more = [...required].filter((each) => !before?.has(spendOnText(each)));
     if (!before || more.length > 0)
-      obstacles.push({ path: `.${name}`, why: `the reader asks for ${enumerate(more)} beside it` });
+      obstacles.push({
+        path: `.${name}`,
+        why: `the reader also requires ${enumerate(more)} when it is present`,
+      });
   }
   for (const [name, schema] of reader.dependentSchemas) {
     spend(2);
@@ -95,13 +99,13 @@ function compareDependencies(
     else
       obstacles.push({
         path: `.${name}`,
-        why: 'the reader has a schema for objects with it, the writer has none',
+        why: 'the reader has a dependent schema for it, the writer has none',
       });
   }
   return obstacles;
 }
 
-/** The schema that holds where nothing is said in particular. */
+/** The content model, which applies to undeclared items and properties. */
 type Content = 'open' | 'closed' | Shape;
 
 function restOf(shape: ArrayShape | ObjectShape, name?: string): Content {
@@ -117,7 +121,7 @@ function restOf(shape: ArrayShape | ObjectShape, name?: string): Content {
   return shape.kind === 'object' && shape.patterns.length > 0 ? 'closed' : 'open';
 }
 
-/** The reader has a schema for what the writer did not mention. */
+/** Checks an item or property that only the reader declares. */
 function added(shape: Shape, before: Content, compare: Compare): readonly Obstacle[] {
   if (before === 'closed') return [];
   if (before !== 'open') return compare(shape, before);
@@ -126,14 +130,14 @@ function added(shape: Shape, before: Content, compare: Compare): readonly Obstac
     : [{ path: '', why: 'new to the reader, while the writer allowed anything there' }];
 }
 
-/** The reader does not mention what the writer had a schema for. */
+/** Checks an item or property that only the writer declares. */
 function removed(shape: Shape, now: Content, compare: Compare): readonly Obstacle[] {
   if (now === 'open') return [];
   if (now !== 'closed') return compare(now, shape);
   return shape.kind === 'nothing' ? [] : [{ path: '', why: 'written, but the reader does not allow it' }];
 }
 
-/** Compares what is said of all the others. */
+/** Compares the rules for additional and unevaluated items or properties. */
 function compareRest(reader: Rest, writer: Rest, what: string, compare: Compare): readonly Obstacle[] {
   const stricter = [
     {

@@ -1,7 +1,7 @@
 /**
- * Whether all that one JSON schema allows is allowed by another, by the rules that Confluent documents for its registry.
- * They look at each keyword alone, and keep to the safe side: where an object may have any further property, it may have
- * had one by the name of a new property.
+ * Checks JSON Schema compatibility by the rules that Confluent documents for its registry. The rules compare
+ * each keyword separately and are conservative. For example, adding a property to an open content model is
+ * incompatible, because old data may already use that name.
  */
 import { Effort, enumerate, spend, spendOnText } from '../effort.ts';
 import { compareArrays, compareObjects } from './collections.ts';
@@ -10,12 +10,13 @@ import type { CombinedShape, NumberShape, Shape, StringShape } from './shapes.ts
 
 const HOLDERS = new Set<Shape['kind']>(['array', 'object', 'combined', 'not']);
 
-/** Enough to see what is wrong. */
+/** The maximum number of incompatibilities to keep for one pair of subschemas. */
 const MAX_OBSTACLES = 20;
 
 export function jsonSchemaObstacles(reader: Shape, writer: Shape): readonly string[] {
   return Effort.limit((effort) => {
-    // Recursive schemas are assumed to fit where they meet themselves. If some then do not fit, another pass knows of them.
+    // A pass assumes that a pair is compatible when it reaches that pair recursively. If it then finds new
+    // incompatible pairs, the assumption may be wrong, so the comparison is repeated with those results.
     let before = new Pairs();
     for (;;) {
       const pass = new Pass(effort, before);
@@ -28,7 +29,7 @@ export function jsonSchemaObstacles(reader: Shape, writer: Shape): readonly stri
   });
 }
 
-/** The outcome of comparing a pair, or that it is still being compared. */
+/** The result of comparing a pair of schemas, or 'open' while the comparison is in progress. */
 type Result = readonly Obstacle[] | 'open';
 
 class Pairs {
@@ -51,7 +52,7 @@ class Pairs {
 }
 
 class Pass {
-  /** True if a recursive pair was taken for readable. */
+  /** True if this pass assumed that a recursive pair is compatible. */
   hasAssumed = false;
   readonly pairs = new Pairs();
   readonly #effort: Effort;
@@ -65,7 +66,7 @@ class Pass {
   readonly compare: Compare = (reader, writer) => {
     spend(2);
     const [to, from] = [resolved(reader), resolved(writer)];
-    // Only what holds other schemas can be recursive, or take long.
+    // Schemas without subschemas are cheap to compare and cannot recurse, so they are not memoized.
     if (!HOLDERS.has(to.kind) && !HOLDERS.has(from.kind))
       return this.#effort.step(() => this.#judge(to, from));
     const result = this.pairs.get(to, from);
@@ -101,7 +102,7 @@ class Pass {
     }
     if (reader.kind === 'reference' || writer.kind === 'reference') {
       const { name } = (reader.kind === 'reference' ? reader : writer) as { readonly name: string };
-      return [{ path: '', why: `the schema ${name}, to which it refers, is not known` }];
+      return [{ path: '', why: `the referenced schema ${name} is not known` }];
     }
     if (reader.kind === 'string' && writer.kind === 'string') return compareStrings(reader, writer);
     if (reader.kind === 'number' && writer.kind === 'number') return compareNumbers(reader, writer);
@@ -110,9 +111,9 @@ class Pass {
     if (reader.kind === 'object' && writer.kind === 'object')
       return compareObjects(reader, writer, this.compare);
     if (reader.kind === 'not' && writer.kind === 'not') {
-      // The reader may refuse less than the writer did.
+      // The direction is reversed under `not`: the reader may exclude fewer values than the writer.
       const refusesMore = this.compare(writer.refused, reader.refused).length > 0;
-      return refusesMore ? [{ path: '', why: 'the reader refuses more by "not" than the writer' }] : [];
+      return refusesMore ? [{ path: '', why: 'the reader excludes more with "not" than the writer' }] : [];
     }
     if ((reader.kind === 'enum' || reader.kind === 'const') && reader.kind === writer.kind) {
       spend(writer.values.size);
@@ -137,7 +138,7 @@ class Pass {
     if (reader.by === 'allOf' && to.length > from.length) {
       obstacles.push({
         path: '',
-        why: `the reader asks for ${to.length} schemas at once, the writer for ${from.length}`,
+        why: `the reader requires ${to.length} schemas in allOf, the writer ${from.length}`,
       });
     }
     if (writer.by !== 'allOf' && from.length > to.length) {
@@ -157,19 +158,25 @@ class Pass {
     return obstacles;
   }
 
-  /** The obstacles of a part that no part of the reader can take: those of the part that is most like it. */
+  /**
+   * Explains why a writer subschema matches no reader subschema, preferably by comparing it with one of the
+   * same kind.
+   */
   #unmatched(part: Shape, candidates: readonly Shape[]): readonly Obstacle[] {
     const { kind } = resolved(part);
     const alike = candidates.filter((candidate) => resolved(candidate).kind === kind);
     const obstacles = [...alike, ...candidates].map((candidate) => this.compare(candidate, part));
     return (
-      obstacles.find(({ length }) => length > 0) ?? [{ path: '', why: `no place for ${describe(part)}` }]
+      obstacles.find(({ length }) => length > 0) ?? [
+        { path: '', why: `the reader has no alternative for ${describe(part)}` },
+      ]
     );
   }
 }
 
 /**
- * Matches rows with columns of their own, as many as possible (by augmenting paths), and returns the rows that are left.
+ * Computes a maximum bipartite matching of rows to columns with augmenting paths, and returns the unmatched
+ * rows.
  */
 function unmatchedRows(fits: readonly (readonly boolean[])[], columns: number): number[] {
   const rowOf = new Array<number | undefined>(columns).fill(undefined);
@@ -186,7 +193,7 @@ function unmatchedRows(fits: readonly (readonly boolean[])[], columns: number): 
   return fits.flatMap((_, row) => (place(row, new Set()) ? [] : [row]));
 }
 
-/** The shape that a reference stands for. One that leads to itself asks for nothing. */
+/** Follows references to their target. A cycle of references allows any value. */
 function resolved(shape: Shape): Shape {
   if (shape.kind !== 'reference') return shape;
   const seen = new Set<Shape>();
@@ -209,7 +216,7 @@ function compareStrings(reader: StringShape, writer: StringShape): readonly Obst
     ...limits,
     {
       path: '',
-      why: `the reader asks for the pattern ${reader.pattern}, the writer ${writer.pattern === undefined ? 'for none' : `for ${writer.pattern}`}`,
+      why: `the reader requires the pattern ${reader.pattern}, the writer ${writer.pattern ?? 'none'}`,
     },
   ];
 }
@@ -222,19 +229,19 @@ function compareNumbers(reader: NumberShape, writer: NumberShape): readonly Obst
   if (divisor !== undefined && (multiple === undefined || !isMultiple(multiple, divisor))) {
     obstacles.push({
       path: '',
-      why: `the reader asks for a multiple of ${divisor}, the writer ${multiple === undefined ? 'does not' : `of ${multiple}`}`,
+      why: `the reader requires a multiple of ${divisor}, the writer ${multiple === undefined ? 'does not' : `of ${multiple}`}`,
     });
   }
   return obstacles;
 }
 
-/** Decimals such as 0.3 and 0.1 have no exact quotient. */
+/** Uses a tolerance, because a quotient such as 0.3 / 0.1 is not exact in floating point. */
 function isMultiple(value: number, divisor: number): boolean {
   const quotient = value / divisor;
   return Math.abs(quotient - Math.round(quotient)) < 1e-9;
 }
 
-/** A shape in words, for messages. */
+/** Describes a shape for error messages. */
 function describe(shape: Shape): string {
   const whole = resolved(shape);
   if (whole.kind === 'combined') return whole.by;

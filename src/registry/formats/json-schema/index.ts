@@ -1,4 +1,7 @@
-/** JSON schemas of drafts 4, 6, 7, 2019-09 and 2020-12, as Confluent's registry stores and judges them. */
+/**
+ * The JSON Schema format (drafts 4, 6, 7, 2019-09 and 2020-12), with the canonical form and compatibility
+ * rules of Confluent's registry.
+ */
 import { InvalidSchema, type SchemaFormat } from '../format.ts';
 import { isObject, type Json, readJson, sortedJson, writeJson } from '../json.ts';
 import { jsonSchemaObstacles } from './compatibility.ts';
@@ -16,7 +19,7 @@ export const jsonSchema: SchemaFormat<JsonSchema> = {
   parse(text, references, origin = 'new') {
     const json = readJson(text);
     if (!isObject(json) && typeof json !== 'boolean')
-      throw new InvalidSchema('a schema is an object, true or false');
+      throw new InvalidSchema('a schema must be an object, true or false');
     const draft = isObject(json) ? String(json.get('$schema') ?? '') : '';
     if (origin === 'new') checkJsonSchema(JSON.parse(text), draft);
     const isModern = /draft\/20/.test(draft);

@@ -5,10 +5,10 @@ import { Ajv2020 } from 'ajv/dist/2020.js';
 import AjvDraft4 from 'ajv-draft-04';
 import { InvalidSchema } from '../format.ts';
 
-/** Formats of texts, such as that of `$id`, have never been enforced. */
+/** The `format` keyword, such as the URI syntax of `$id`, is not enforced. */
 const OPTIONS: Options = { strict: false, validateFormats: false, logger: false };
 
-/** Duplicates do no harm, and to look for them among thousands of values takes seconds. */
+/** Disables `uniqueItems`. Duplicates are harmless, and the check takes seconds for thousands of values. */
 function lenient<Validator extends Ajv>(ajv: Validator): Validator {
   ajv.removeKeyword('uniqueItems');
   return ajv;
@@ -20,7 +20,7 @@ interface Draft {
   readonly validator: () => Pick<Ajv, 'validate' | 'errors'>;
 }
 
-/** Draft 6 is a part of draft 7, which is also meant where a schema names none. */
+/** Draft 7 is a superset of draft 6, and is the default for a schema without `$schema`. */
 const DRAFT_7: Draft = {
   url: /draft-0[67]/,
   metaSchema: 'http://json-schema.org/draft-07/schema',
@@ -51,10 +51,10 @@ export function checkJsonSchema(schema: unknown, draft: string): void {
   const ajv = validator();
   if (ajv.validate(metaSchema, schema)) return;
   const [error] = ajv.errors ?? [];
-  throw new InvalidSchema(`#${error?.instancePath}: ${error?.message ?? 'no JSON schema'}`);
+  throw new InvalidSchema(`#${error?.instancePath}: ${error?.message ?? 'not a valid JSON Schema'}`);
 }
 
-/** A validator takes a while to be made, so that each is made when a schema first needs it. */
+/** Creates a validator on first use, because compiling a meta-schema is slow. */
 function once<Made>(make: () => Made): () => Made {
   let made: Made | undefined;
   return () => {

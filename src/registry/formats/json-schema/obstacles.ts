@@ -1,20 +1,20 @@
 import { spend } from '../effort.ts';
 import type { Shape } from './shapes.ts';
 
-/** Why a reader cannot read all that was written, and the path to the value, from the shapes that were compared. */
+/** One reason why a reader cannot read a writer's data. `path` is relative to the compared schemas. */
 export interface Obstacle {
   readonly path: string;
   readonly why: string;
 }
 export type Compare = (reader: Shape, writer: Shape) => readonly Obstacle[];
 
-/** Leads from the value around to the one that was compared. */
+/** Prepends a segment to the path of each incompatibility. */
 export function at(path: string, obstacles: readonly Obstacle[]): readonly Obstacle[] {
   spend(2 * obstacles.length);
   return obstacles.map((obstacle) => ({ ...obstacle, path: path + obstacle.path }));
 }
 
-/** A reader may not be stricter than the writer was. */
+/** Reports each limit, such as `maxLength`, that is stricter for the reader than for the writer. */
 export function compareLimits(
   reader: ReadonlyMap<string, number>,
   writer: ReadonlyMap<string, number>,

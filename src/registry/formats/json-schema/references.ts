@@ -1,18 +1,18 @@
 /**
- * Finds what a `$ref` refers to: by address, anchor or JSON pointer, within the schema and those that were sent along.
- * Nothing is ever fetched.
+ * Resolves a `$ref` by URI, anchor or JSON pointer, within the schema and its registered references. Nothing
+ * is fetched from the network.
  */
 import { spend, spendOnName } from '../effort.ts';
 import type { ReferencedText } from '../format.ts';
 import { isArray, isObject, type Json, type JsonObject, readJson } from '../json.ts';
 
-/** Where a schema without an address of its own counts as being. */
+/** The base URI of a schema without `$id`. */
 const HOME = 'schema://registry/';
 
 export class References {
-  /** Schemas by their address, with the anchor if they have one. */
+  /** Schemas by URI, including the anchor if there is one. */
   readonly #targets = new Map<string, Json>();
-  /** The address against which references in an object resolve. */
+  /** The base URI for the references in each object. */
   readonly #bases = new Map<JsonObject, string>();
 
   constructor(root: Json, references: readonly ReferencedText[]) {
@@ -29,7 +29,7 @@ export class References {
   find(reference: string, from: JsonObject): Json | undefined {
     const address = resolve(reference, this.#bases.get(from) ?? HOME);
     if (address === undefined) return undefined;
-    // Meta-schemas say only that a value is a schema.
+    // A reference to a meta-schema is treated as allowing any value.
     if (/^https?:\/\/json-schema\.org\/draft/.test(address)) return true;
     const [document = '', fragment = ''] = address.split('#');
     if (!fragment.startsWith('/')) return this.#targets.get(fragment === '' ? document : address);
@@ -40,7 +40,7 @@ export class References {
     return found;
   }
 
-  /** Returns the address that the schema gives itself, or else the one where it was found. */
+  /** Indexes a schema and returns its base URI: its `$id` if it has one, otherwise `address`. */
   #add(json: Json, address: string): string {
     this.#targets.set(address, json);
     const legacy = isObject(json) && /draft-04/.test(String(json.get('$schema') ?? ''));
@@ -80,6 +80,6 @@ function decode(fragment: string): string {
 function child(json: Json | undefined, step: string): Json | undefined {
   if (isArray(json)) return json[Number(step)];
   if (!isObject(json)) return undefined;
-  // Confluent's registry finds what is under the older name too.
+  // Like Confluent's registry, fall back from `$defs` to its older name, `definitions`.
   return json.get(step) ?? (step === '$defs' ? json.get('definitions') : undefined);
 }

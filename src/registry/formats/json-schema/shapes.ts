@@ -1,6 +1,7 @@
 /**
- * A JSON schema by the kinds of values that it describes. Keywords for several kinds, or beside `allOf` and the like, make
- * several shapes that must all fit.
+ * Parses a JSON schema into shapes, the form that compatibility checks use. A shape constrains one kind of
+ * value. A schema that mixes keywords of several kinds, or adds keywords to a combinator, becomes an `allOf`
+ * of several shapes.
  */
 
 import {
@@ -39,7 +40,7 @@ export interface NumberShape extends Limited {
   readonly isInteger: boolean;
   readonly multipleOf: number | undefined;
 }
-/** The rest of an array or object, beyond the items or properties that have a schema of their own. */
+/** The rules for undeclared items or properties. */
 export interface Rest {
   /** `additionalItems` or `additionalProperties`: `false`, a schema, or neither. */
   readonly additional: Shape | false | undefined;
@@ -68,7 +69,7 @@ export interface CombinedShape {
 interface Reference {
   readonly kind: 'reference';
   readonly name: string;
-  /** Filled in when all is read. It stays empty where the schema was stored without what it refers to. */
+  /** Set after the whole schema is parsed. Stays empty if a stored schema has an unresolvable reference. */
   readonly target: { shape?: Shape };
 }
 
@@ -83,7 +84,7 @@ const KEYWORDS = {
   number: 'minimum maximum exclusiveMinimum exclusiveMaximum multipleOf'.split(' '),
   string: 'minLength maxLength pattern'.split(' '),
 };
-/** A shape takes this many units of work, however short its text is. */
+/** The work units charged for each shape, regardless of the length of its text. */
 const SHAPE_WORK = 10;
 
 const UNCOMPARED = ['if', 'then', 'else', 'contains', 'propertyNames'];
@@ -91,7 +92,7 @@ const UNCOMPARED = ['if', 'then', 'else', 'contains', 'propertyNames'];
 type Family = keyof typeof KEYWORDS;
 const FAMILIES = Object.keys(KEYWORDS) as Family[];
 
-/** @throws InvalidSchema if a reference leads nowhere, unless the schema was `stored` with it */
+/** @throws InvalidSchema if a reference cannot be resolved, unless `stored` is true */
 export function readShape(root: Json, references: References, isModern: boolean, stored: boolean): Shape {
   const shapes = new Map<Json, Shape>();
   const open: (readonly [Reference, JsonObject])[] = [];
@@ -128,7 +129,7 @@ export function readShape(root: Json, references: References, isModern: boolean,
       if (typeof name !== 'string') continue;
       const reference: Reference = { kind: 'reference', name, target: {} };
       open.push([reference, json]);
-      // Up to draft 7 what stands beside a reference is ignored.
+      // Up to draft 7, the siblings of `$ref` are ignored.
       if (!isModern) return [plain(reference)];
       parts.push(reference);
     }
@@ -164,7 +165,7 @@ export function readShape(root: Json, references: References, isModern: boolean,
     const declared: Kind[] = isArray(type)
       ? [{ kind: 'combined', by: 'anyOf', parts: kinds.map(plain) }]
       : kinds;
-    // Keywords for another kind of value than the declared ones are shapes of their own.
+    // Keywords that apply to a type not listed in `type` become separate shapes.
     const others = FAMILIES.filter(
       (family) =>
         !kinds.some(({ kind }) => kind === family) && KEYWORDS[family].some((keyword) => json.has(keyword)),
@@ -202,7 +203,7 @@ export function readShape(root: Json, references: References, isModern: boolean,
     const items = json.get('items');
     const prefix = json.get('prefixItems') ?? items;
     const first = isArray(prefix) ? prefix : [];
-    // Since draft 2020-12 `items` stands for the rest where there is a prefix.
+    // Since draft 2020-12, `items` applies to the elements after `prefixItems`.
     const rest = json.has('prefixItems') ? items : json.get('additionalItems');
     const contained = isModern && json.has('contains') ? [['minContains', 1] as const] : [];
     return {
@@ -262,8 +263,8 @@ export function readShape(root: Json, references: References, isModern: boolean,
 }
 
 /**
- * Compiles a pattern when it is first needed. One that RE2 does not know matches nothing. A new schema is rejected at
- * once if a pattern is too large, or no later version could be compared with it.
+ * Compiles a pattern on first use. A pattern that RE2 does not support matches nothing. A new schema with an
+ * oversized pattern is rejected immediately, because no later version could be compared with it.
  */
 function matcher(pattern: string, stored: boolean): (name: string) => boolean {
   const sizeMax = regexSizeMax() ?? REGEX_SIZE_MAX;
@@ -287,7 +288,7 @@ function matcher(pattern: string, stored: boolean): (name: string) => boolean {
   return matches;
 }
 
-/** Numbers that are equal for equal JSON. Each value is written once, however deep it is. */
+/** Returns a function that assigns equal ids to equal JSON values. It serializes each nested value only once. */
 function identities(): (json: Json) => number {
   const byText = new Map<string, number>();
   const known = new Map<Json, number>();

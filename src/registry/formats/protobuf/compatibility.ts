@@ -1,6 +1,6 @@
 /**
- * Whether messages written with one .proto file can be read with another, by the rules that Confluent documents for its
- * registry. Fields are known by their numbers, so that names may change; values must keep their encoding on the wire.
+ * Checks Protobuf compatibility by the rules that Confluent documents for its registry. Fields are matched by
+ * number, so they may be renamed, but their wire encoding must not change.
  */
 import { distinctObstacles, Effort, enumerate, spend, spendOnName } from '../effort.ts';
 import { byOneof, type Field, type Message, nested, type ProtoFile } from './syntax.ts';
@@ -11,7 +11,7 @@ interface Side {
   readonly types: Types;
 }
 
-/** Kinds of numbers that are encoded alike. */
+/** Groups of scalar types that are compatible on the wire. */
 const ENCODINGS: Readonly<Record<string, string>> = {
   ...Object.fromEntries(
     ['int32', 'int64', 'uint32', 'uint64', 'bool', 'enum'].map((type) => [type, 'integer']),
@@ -30,7 +30,7 @@ class Comparison {
   readonly #reader: Side;
   readonly #writer: Side;
   readonly #effort: Effort;
-  /** Messages that have been compared, or are being compared further out. */
+  /** Pairs of messages whose comparison is finished or in progress. */
   readonly #seen = new Map<Message, Set<Message>>();
 
   constructor(reader: Side, writer: Side, effort: Effort) {
@@ -145,7 +145,7 @@ class Comparison {
     if (toEncoding !== fromEncoding) return mismatch;
     if (toEncoding !== 'message') return [];
     if ((to?.name ?? reader) !== (from?.name ?? writer)) return mismatch;
-    // Messages of the files themselves are compared with them.
+    // Only imported messages need comparing here. `files` compares the messages that the two files declare.
     if (!to?.message || !from?.message || !(to.isImported || from.isImported)) return [];
     return this.#message(to.message, from.message, to.fullName, from.fullName, path);
   }
@@ -161,8 +161,8 @@ function encoding(name: string, type: Type | undefined): string {
 }
 
 /**
- * At most one field of a oneof is set, so a reader may not put fields into one that could be set together. Nor may it take
- * a field out: it would then see a oneof without a value.
+ * At most one field of a oneof is set, so the reader must not combine fields that the writer could set
+ * together. It must not remove a field from a oneof either, or it would see a oneof without a value.
  */
 function compareOneofs(reader: Message, writer: Message, path: string): string[] {
   const obstacles: string[] = [];
@@ -179,10 +179,10 @@ function compareOneofs(reader: Message, writer: Message, path: string): string[]
   const oneofs = new Set(reader.oneofs.map(({ name }) => name));
   for (const [name, fields] of byOneof(writer)) {
     const missing = fields.filter(({ number }) => !after.has(number));
-    // A oneof that is gone as a whole is no loss.
+    // Removing a whole oneof with all its fields is compatible.
     if (!oneofs.has(name) && missing.length === fields.length) continue;
     for (const field of missing) {
-      obstacles.push(`${path}.${field.name}: the reader misses this field of the oneof ${name}`);
+      obstacles.push(`${path}.${field.name}: the reader lacks this field of the oneof ${name}`);
     }
     const kept = fields.flatMap(({ number }) => after.get(number) ?? []);
     // A oneof may be renamed, and one with a single field may become that field.

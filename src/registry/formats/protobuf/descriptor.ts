@@ -1,11 +1,10 @@
 /**
- * The binary form of a .proto file, a FileDescriptorProto in base64. Clients whose language knows types by their
- * descriptors register it, and ask for it with `format=serialized`. Options that a schema defines itself are left out, except
- * for Confluent's.
+ * The binary form of a .proto file: a FileDescriptorProto in base64. Some clients register schemas in this
+ * form, and request it with `format=serialized`. Custom options are omitted, except for Confluent's.
  */
 import descriptor from 'protobufjs/ext/descriptor.js';
 import { InvalidSchema } from '../format.ts';
-/** The members of descriptor.proto that a schema has. Enums are by their names. */
+/** The subset of descriptor.proto that the registry uses. Enum values are represented by name. */
 export interface FileDescriptor {
   readonly name?: string;
   readonly package?: string;

@@ -1,4 +1,7 @@
-/** Protobuf schemas (proto2, proto3 and editions), as Confluent's registry stores and judges them. */
+/**
+ * The Protobuf schema format (proto2, proto3 and editions), with the canonical form and compatibility rules
+ * of Confluent's registry.
+ */
 import { asError } from '../../../platform/as-error.ts';
 import { spend, TooExpensive } from '../effort.ts';
 import { InvalidSchema, type SchemaFormat } from '../format.ts';
@@ -42,20 +45,20 @@ export const protobuf: SchemaFormat<ProtobufSchema> = {
   obstacles: protobufObstacles,
 };
 
-/** Forgets which nested messages were declared ahead of a map or group. */
+/** Discards the declaration order of nested messages relative to maps and groups. */
 const unordered = (message: Message): Message => ({
   ...message,
   nestedNames: [],
   messages: message.messages.map(unordered),
 });
 
-/** Parsing a character takes this many units of work, because protobufjs reads the text as well. */
+/** Work units per character. The text is parsed twice: by this module and by protobufjs. */
 const CHARACTER_WORK = 2;
 
 function read(text: string): ProtoFile {
   checkLength(text);
   spend(CHARACTER_WORK * text.length);
-  // No .proto file does without punctuation, but base64 does.
+  // A .proto file always contains punctuation, which distinguishes it from a descriptor in base64.
   if (!/^[A-Za-z0-9+/\s]+(?:=+\s*)?$/.test(text)) return readProto(text);
   const source = converted(() => writeProto(readDescriptor(text)));
   checkLength(source);

@@ -1,6 +1,6 @@
 /**
- * Confluent's own option, which documents and tags fields (confluent/meta.proto). Clients encrypt what is tagged, so that it
- * has to be in the binary form as well, unlike other options that a schema defines itself.
+ * Confluent's custom option for documenting and tagging fields (confluent/meta.proto). Clients encrypt fields
+ * according to their tags, so this is the one custom option that the binary form must preserve.
  */
 import protobuf from 'protobufjs';
 import descriptor from 'protobufjs/ext/descriptor.js';

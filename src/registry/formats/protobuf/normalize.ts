@@ -1,4 +1,7 @@
-/** The same .proto file for all that mean the same: types by their full names, and in order what has no order. */
+/**
+ * Normalizes a .proto file: fully qualifies type names, and sorts the declarations whose order is
+ * insignificant.
+ */
 import {
   byOneof,
   type Enum,
@@ -27,7 +30,7 @@ export function normalizeProto(file: ProtoFile, types: Types): ProtoFile {
       oneofs: type.oneofs
         .map((oneof) => ({ ...oneof, options: sortOptions(oneof.options) }))
         .sort((a, b) => firstOf(a.name) - firstOf(b.name)),
-      // Clients count messages to tell which one a value is, so these keep their order.
+      // Records identify their message type by its index, so messages keep their order.
       messages: type.messages.map((each) => message(each, scope)),
       enums: type.enums.map(enumeration),
       extensions: type.extensions.map((each) => extension(each, scope)),
@@ -89,12 +92,12 @@ const unsigned = (number: number): number => number >>> 0;
 const sortOptions = (options: readonly Option[]): readonly Option[] =>
   [...options].sort((a, b) => compare(a.name, b.name));
 
-/** One statement for each number, range or name. */
+/** Splits `reserved` and `extensions` statements into one per number, range or name, and sorts them. */
 const sortRanges = (ranges: readonly string[]): readonly string[] =>
   ranges
     .flatMap((range) => {
       const [keyword = ''] = range.split(' ');
-      // Options of extensions belong to all of their ranges.
+      // A statement with options is not split, because the options apply to all its ranges.
       if (range.includes('[')) return [range];
       return range
         .slice(keyword.length + 1)

@@ -74,7 +74,7 @@ function message(type: MessageDescriptor, syntax: Syntax): Message {
     name: type.name,
     visibility: visibilityOf(type),
     fields,
-    // The compiler makes up a oneof for each optional field of proto3.
+    // Skip the synthetic oneof that protoc generates for each optional proto3 field.
     oneofs: oneofDecl
       .filter(({ name }) => members.has(name))
       .map((each) => ({ name: each.name, options: options(each.options, 'OneofOptions') })),
@@ -166,10 +166,10 @@ const service = (service: ServiceDescriptor): Service => ({
 const reservedNames = (names: readonly string[] = [], syntax: Syntax): readonly string[] =>
   names.map((name) => (syntax.startsWith('edition') ? `reserved ${name}` : `reserved "${name}"`));
 
-/** The largest number of a field. */
+/** The largest valid field number. */
 const MAX = 536_870_911;
 
-/** @param beyond how far the end lies behind the last number */
+/** @param beyond 1 if the end of a range is exclusive, 0 if it is inclusive */
 const ranges = (keyword: string, ranges: readonly Range[] = [], beyond: number): readonly string[] =>
   ranges.map(({ start = 0, end = 0 }) => {
     const last = end - beyond;

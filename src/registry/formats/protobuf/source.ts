@@ -1,4 +1,7 @@
-/** Reads the text of a .proto file. protobufjs judges whether it is valid; this keeps what protobufjs drops, such as the order. */
+/**
+ * Parses a .proto file. protobufjs validates the text, and this parser keeps what protobufjs drops, such as
+ * declaration order.
+ */
 
 import protobuf from 'protobufjs';
 import { spend, spendOnName, spendOnText } from '../effort.ts';
@@ -17,17 +20,20 @@ import {
   type Service,
 } from './syntax.ts';
 
-/** A comment or string without its end still matches, or the search would start again at each later opening. */
+/**
+ * Unterminated comments and strings also match. Otherwise each later opening delimiter would rescan the rest
+ * of the text.
+ */
 const TOKEN =
   /\/\/[^\n]*|\/\*[\s\S]*?(?:\*\/|$)|("[^"\\]*(?:\\.[^"\\]*)*"?|'[^'\\]*(?:\\.[^'\\]*)*'?|\.?\d(?:[eE][+-]|[\w.])*|[\w.]+|\S)/g;
 
-/** Messages in messages, and braces in options. */
+/** The maximum nesting depth of messages and of option values. */
 const MAX_DEPTH = 100;
 
-/** The time that protobufjs takes grows with the square of the fields of a message. */
+/** Parse time in protobufjs is quadratic in the number of fields of a message. */
 const MAX_FIELDS = 3_000;
 
-/** `message A { ... }`, or what stands before a semicolon. */
+/** A block such as `message A { ... }`, or a statement that ends with a semicolon. */
 interface Statement {
   readonly head: readonly string[];
   readonly body: readonly Statement[] | undefined;
@@ -79,7 +85,7 @@ function readStatements(text: string): readonly Statement[] {
     const statements: Statement[] = [];
     while (next < tokens.length && tokens[next] !== '}') {
       const head: string[] = [];
-      // Braces within the value of an option belong to it.
+      // Braces inside an option value do not open a block.
       let open = 0;
       let deepest = 0;
       while (next < tokens.length) {
@@ -117,7 +123,7 @@ function readStatements(text: string): readonly Statement[] {
   return block(0);
 }
 
-/** protobufjs indexes what is declared by its full name. */
+/** Charges the work budget for the full name under which protobufjs indexes each declaration. */
 function spendOnFullNames(statements: readonly Statement[], scope: string): void {
   for (const { head, body } of statements) {
     spendOnName(scope);
@@ -126,8 +132,8 @@ function spendOnFullNames(statements: readonly Statement[], scope: string): void
 }
 
 /**
- * The fields of all `extend` blocks may join one message, where protobufjs compares each with the others. While
- * their message is unknown, it tries them again for each message that is declared.
+ * Charges the work budget for `extend` blocks. Their fields may all join one message, where protobufjs
+ * compares them pairwise. It also retries unresolved extensions after each message declaration.
  */
 function spendOnExtensions(statements: readonly Statement[]): void {
   const flat = (block: readonly Statement[]): Statement[] =>
@@ -137,7 +143,10 @@ function spendOnExtensions(statements: readonly Statement[]): void {
   spend((fields * (fields + bodies(all, 'message').length)) / 2);
 }
 
-/** protobufjs copies a repeated option for each of its values, and keeps the whole path of each value. */
+/**
+ * Charges the work budget for options: protobufjs copies a repeated option once per value, and stores the
+ * full path of each value.
+ */
 function spendOnOptions(tokens: readonly string[], depth: number): void {
   const longestName = tokens.reduce(
     (most, token) => (/^["']/.test(token) ? most : Math.max(most, token.length)),
@@ -146,7 +155,10 @@ function spendOnOptions(tokens: readonly string[], depth: number): void {
   spend(tokens.length ** 2 / 200 + (tokens.length * longestName * depth) / 32);
 }
 
-/** protobufjs compares each option of a block with the others, and each member with everything that is reserved. */
+/**
+ * Charges the work budget for a block: protobufjs compares its options pairwise, and each member with every
+ * reserved name and number.
+ */
 function spendOnMembers(statements: readonly Statement[]): void {
   const options = bodies(statements, 'option').length;
   const reserved = bodies(statements, 'reserved').reduce((sum, { head }) => sum + head.length, 0);
@@ -160,7 +172,7 @@ const countFields = (statements: readonly Statement[]): number =>
     0,
   );
 
-/** The parts that files and messages may both hold. */
+/** Parses the declarations that can appear in both files and messages. */
 function scope(statements: readonly Statement[]) {
   return {
     messages: bodies(statements, 'message').map(({ head, body }) => ({
@@ -247,7 +259,7 @@ const KEYWORDS = new Set('message enum extend option oneof reserved extensions'.
 const fieldsOf = (statements: readonly Statement[]): readonly Field[] =>
   statements.filter(({ head }) => !isKeyword(head) && head.includes('=')).map(field);
 
-/** A type may have the name of a keyword, and then the name of the field and `=` follow. */
+/** Distinguishes a keyword from a field type of the same name, which is followed by a field name and `=`. */
 const isKeyword = (head: readonly string[]): boolean =>
   KEYWORDS.has(head[0] as string) && (head[0] === 'option' || head[2] !== '=');
 
@@ -282,7 +294,10 @@ function option(tokens: readonly string[]): Option {
   return { name: tokens.slice(0, at).join(''), value: valueText(tokens.slice(at + 1)) };
 }
 
-/** The value in one line, with strings in double quotes and joined as the compiler joins them. */
+/**
+ * Formats an option value on one line. Strings get double quotes, and adjacent strings are concatenated as in
+ * protoc.
+ */
 function valueText(tokens: readonly string[]): string {
   const texts: string[] = [];
   for (const token of tokens) {
@@ -317,7 +332,7 @@ const valuesOf = (statements: readonly Statement[], keyword: string): string[] =
 
 const unquoted = (tokens: readonly string[]): string => valueText(tokens).replace(/^"|"$/g, '');
 
-/** Splits at a token that is within no brackets. */
+/** Splits tokens at each separator that is outside brackets. */
 function split(tokens: readonly string[], separator: string): string[][] {
   const parts: string[][] = [[]];
   let open = 0;

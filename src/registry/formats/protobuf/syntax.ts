@@ -1,6 +1,9 @@
-/** The parts of a .proto file. What has no meaning for compatibility, such as the values of options, is kept as text. */
+/**
+ * The syntax tree of a .proto file. Parts that do not affect compatibility, such as option values, are kept
+ * as text.
+ */
 export interface ProtoFile {
-  /** Files that don't tell are in proto2. */
+  /** Empty if the file does not declare a syntax, which means proto2. */
   readonly syntax: '' | 'proto2' | 'proto3' | `edition ${string}`;
   readonly package: string;
   readonly imports: readonly Import[];
@@ -25,7 +28,7 @@ export interface Message {
   readonly name: string;
   readonly visibility?: Visibility;
   readonly fields: readonly Field[];
-  /** Names and options; the fields are among those of the message. */
+  /** The name and options of each oneof. Its fields are in `fields`. */
   readonly oneofs: readonly Oneof[];
   readonly messages: readonly Message[];
   /**
@@ -47,10 +50,10 @@ export interface Field {
   readonly name: string;
   readonly number: number;
   readonly label: '' | 'optional' | 'required' | 'repeated';
-  /** As it was written; maps are `map<key, value>`. */
+  /** The type as written in the source. Maps are `map<key, value>`. */
   readonly type: string;
   readonly oneof: string | undefined;
-  /** The content of a group, whose message has the name of the type. */
+  /** The message that a proto2 group declares. Its name equals `type`. */
   readonly group: Message | undefined;
   readonly options: readonly Option[];
 }
@@ -77,7 +80,7 @@ export interface Service {
 }
 export interface Method {
   readonly name: string;
-  /** The type, behind `stream` if there are many. */
+  /** The type name, prefixed with `stream` for a streaming request. */
   readonly request: string;
   readonly response: string;
   readonly options: readonly Option[];
@@ -93,11 +96,11 @@ export const nested = ({
   ...[...fields, ...extensions.flatMap((each) => each.fields)].flatMap(({ group }) => group ?? []),
 ];
 
-/** The name of a field in JSON, unless it has an option that tells another. */
+/** The default JSON name of a field, used if it has no `json_name` option. */
 export const jsonName = (name: string): string =>
   name.replace(/_+(.?)/g, (_, letter: string) => letter.toUpperCase());
 
-/** The compiler's name for the messages of a map. */
+/** The name that protoc gives to the entry message of a map field. */
 export const entryName = ({ name }: Field): string => `${jsonName(`_${name}`)}Entry`;
 
 /** The nested types that fields declare: a group's message, or a map's entry. */

@@ -86,8 +86,9 @@ const member = (lines: readonly string[], fields: readonly Field[]): Member => (
 });
 
 /**
- * Nested messages normally follow the fields. Where that would change the index of one, because maps and groups declare
- * nested types too, each goes where it keeps its index. No record is a map entry, so those may change places.
+ * Reorders members, if necessary, to preserve the index of each nested message. Nested messages normally
+ * follow the fields, but that can shift their indexes because maps and groups declare nested types too. Map
+ * entries may move, since no record refers to one.
  */
 function keepingIndexes(
   sections: readonly (readonly Member[])[],
@@ -160,6 +161,6 @@ function block(head: string, parts: readonly (readonly string[])[]): readonly st
   return lines.length === 0 ? [`${head} {}`] : [`${head} {`, ...lines, '}'];
 }
 
-/** The parts that have any lines, with an empty one between. */
+/** Joins the non-empty parts with blank lines. */
 const paragraphs = (parts: readonly (readonly string[])[]): readonly string[] =>
   parts.filter(({ length }) => length > 0).flatMap((lines, at) => (at === 0 ? lines : ['', ...lines]));

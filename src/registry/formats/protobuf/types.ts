@@ -5,15 +5,15 @@ import { builtInFiles } from './built-in.ts';
 import { type Enum, type Message, nested, type ProtoFile } from './syntax.ts';
 
 export interface Type {
-  /** With the package, and without it. */
+  /** `fullName` includes the package; `name` does not. */
   readonly fullName: string;
   readonly name: string;
-  /** Missing for types that come with Protobuf, which never change. */
+  /** Undefined for enums and for built-in types, which never change. */
   readonly message: Message | undefined;
   readonly isEnum: boolean;
   /** Defined in a referenced file. */
   readonly isImported: boolean;
-  /** The path of the file that defines it; empty for the file itself. */
+  /** The import path of the defining file. Empty for types that are not imported. */
   readonly path: string;
 }
 
@@ -86,7 +86,7 @@ function builtInTypes(): Types {
 export const join = (scope: string, name: string): string =>
   scope === '' ? name : spendOnName(`${scope}.${name}`);
 
-/** The types of the key and the value. */
+/** Returns the key and value types of a map type, or undefined for any other type. */
 export function mapOf(type: string): readonly [key: string, value: string] | undefined {
   const [, key, value] = /^map<(\w+), (.+)>$/.exec(type) ?? [];
   return key && value ? [key, value] : undefined;

@@ -56,7 +56,7 @@ export function writeDescriptor(file: ProtoFile, types: Types): string {
   const messageOf = (message: Message, outer: string): MessageDescriptor => {
     const scope = join(outer, message.name);
     const indexes = new Map(message.oneofs.map(({ name }, at) => [name, at]));
-    // In proto3 an optional field is the only one of a oneof that the compiler makes up.
+    // In proto3, each optional field is the only member of a synthetic oneof.
     const isAlone = ({ label }: Field): boolean => file.syntax === 'proto3' && label === 'optional';
     const alone = new Map(message.fields.filter(isAlone).map((field, at) => [field, indexes.size + at]));
     const order = new Map(message.nestedNames.map((name, at) => [name, at]));
