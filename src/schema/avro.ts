@@ -7,6 +7,7 @@ import { writerOf } from './avro/writer.ts';
 import type { SchemaReference } from './registry-client.ts';
 import { parsedSchema, type SchemaOptions, schemaSerde, type WholeSchema } from './serde.ts';
 
+/** Options for the `avro` serde. */
 export interface AvroOptions extends SchemaOptions {
   /**
    * The Avro schema, as JSON text or an object. A producer writes with it, and a consumer uses it as the

@@ -6,6 +6,7 @@ import { validatorOf } from './json-schema/validator.ts';
 import type { SchemaReference } from './registry-client.ts';
 import { parsedSchema, type SchemaOptions, schemaSerde } from './serde.ts';
 
+/** Options for the `jsonSchema` serde. */
 export interface JsonSchemaOptions extends SchemaOptions {
   /** The JSON Schema, as text or an object. Defaults to the latest schema of the subject. */
   readonly schema?: string | object;

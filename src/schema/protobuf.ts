@@ -6,6 +6,7 @@ import { ObjectReader } from './protobuf/objects.ts';
 import type { SchemaReference } from './registry-client.ts';
 import { type SchemaOptions, schemaSerde } from './serde.ts';
 
+/** Options for the `protobuf` serde. */
 export interface ProtobufOptions extends SchemaOptions {
   /** The source of a .proto file. Defaults to the latest schema of the subject. */
   readonly schema?: string;

@@ -3,13 +3,19 @@
 import { bytesOf, toBase64 } from '../protocol/scram.ts';
 import type { SchemaType } from '../registry/formats/format.ts';
 
+/** A reference from one schema to another schema in the registry. */
 export interface SchemaReference {
+  /** The name that the referencing schema uses: an Avro full name, a `$ref` URI or a Protobuf import path. */
   readonly name: string;
+  /** The subject under which the referenced schema is registered. */
   readonly subject: string;
+  /** The version of that subject. */
   readonly version: number;
 }
 
+/** A schema as it is sent to and returned by the registry. */
 export interface SchemaText {
+  /** The schema definition: JSON for Avro and JSON Schema, or the source of a .proto file. */
   readonly schema: string;
   /**
    * A hash of the schema that is equal in every registry. Set in responses; Confluent's registry provides it
@@ -18,12 +24,19 @@ export interface SchemaText {
   readonly guid?: string;
   /** The schema format. Defaults to `AVRO`. */
   readonly schemaType?: SchemaType;
+  /** The registered schemas that this schema references. */
   readonly references?: readonly SchemaReference[];
   /**
    * The metadata of the schema's data contract. If omitted, a new version inherits it from the latest
    * version.
    */
-  readonly metadata?: { readonly properties?: Readonly<Record<string, string>> };
+  readonly metadata?: {
+    /** Arbitrary key-value pairs that are stored with the schema. */
+    readonly properties?: Readonly<Record<string, string>>;
+  };
+  /**
+   * The rules of the schema's data contract. If omitted, a new version inherits them from the latest version.
+   */
   readonly ruleSet?: object;
   /**
    * The subject that contains the schema, including its context. Set in the response to a lookup by id with a
@@ -32,19 +45,29 @@ export interface SchemaText {
   readonly subject?: string;
 }
 
+/** One registered version of a subject. */
 export interface SchemaVersion extends SchemaText {
+  /** The name of the subject. */
   readonly subject: string;
+  /** The version number within the subject, starting at 1. */
   readonly version: number;
+  /** The schema id that serialized records carry. */
   readonly id: number;
 }
 
 /** Thrown when the schema registry rejects a request or cannot be reached. */
 export class SchemaRegistryError extends Error {
+  /** Always `SchemaRegistryError`. */
   override readonly name = 'SchemaRegistryError';
+  /**
+   * The registry's error code, such as 40401 for an unknown subject. It is the HTTP status if the response
+   * has no error code, and 0 if no registry responded.
+   */
   readonly errorCode: number;
   /** False for a schema id that does not exist (40403). A consumer may skip a record with such an id. */
   readonly retriable: boolean;
 
+  /** Creates an error with the given registry error code. */
   constructor(errorCode: number, message: string, options?: ErrorOptions) {
     super(message, options);
     this.retriable = errorCode !== 40403;
@@ -52,6 +75,7 @@ export class SchemaRegistryError extends Error {
   }
 }
 
+/** Connection options for a schema registry. */
 export interface RegistryOptions {
   /**
    * The registry's URL, such as `http://127.0.0.1:8081`, or a comma-separated list that is tried in order
@@ -72,10 +96,15 @@ const HEADERS = {
 };
 const TIMEOUT_MS = 15_000;
 
+/**
+ * A client for Odradek's schema registry, or any other with the Confluent REST API. It does not cache
+ * responses. Requests time out after 15 seconds per URL, and fail with a `SchemaRegistryError`.
+ */
 export class SchemaRegistry {
   readonly #urls: readonly string[];
   readonly #headers: Readonly<Record<string, string>>;
 
+  /** Creates a client without connecting. Throws a `TypeError` if a URL is not a valid HTTP or HTTPS URL. */
   constructor({ url, headers = {} }: RegistryOptions) {
     const urls = url.split(',').map((each) => urlOf(each.trim()));
     const { username, password } = urls[0] as URL;
@@ -100,14 +129,20 @@ export class SchemaRegistry {
     return this.#ask('GET', `/schemas/ids/${id}${inForm(form)}${hint}`);
   }
 
+  /** Lists all subjects, excluding deleted ones. */
   subjects(): Promise<string[]> {
     return this.#ask('GET', '/subjects');
   }
 
+  /** Lists the version numbers of a subject, excluding deleted ones. */
   versions(subject: string): Promise<number[]> {
     return this.#ask('GET', `${path(subject)}/versions`);
   }
 
+  /**
+   * Fetches a version of a subject, by default the latest. With `form` set to `serialized`, a Protobuf schema
+   * is returned as a base64 `FileDescriptorProto`.
+   */
   version(
     subject: string,
     version: number | 'latest' = 'latest',
@@ -145,7 +180,14 @@ export class SchemaRegistry {
     { references = [] }: SchemaText,
     form?: 'serialized',
     referrer = '',
-  ): Promise<{ name: string; schema: string }[]> {
+  ): Promise<
+    {
+      /** The name under which the schema is referenced. */
+      name: string;
+      /** The definition of the referenced schema. */
+      schema: string;
+    }[]
+  > {
     // Each name is fetched once: references that form diamonds have exponentially many paths.
     const visited = new Set<string>();
     const found: { name: string; schema: string }[] = [];
@@ -178,14 +220,21 @@ export class SchemaRegistry {
     return (await this.config(subject)).compatibilityLevel;
   }
 
+  /**
+   * Sets the compatibility level of a subject, or the global level if `subject` is omitted. The levels are
+   * `NONE`, `BACKWARD`, `FORWARD` and `FULL`, and the last three with the suffix `_TRANSITIVE`.
+   */
   setCompatibility(level: string, subject?: string): Promise<void> {
     return this.setConfig({ compatibility: level }, subject);
   }
 
   /** Returns the effective config of a subject or context, or the global config if `subject` is omitted. */
-  config(
-    subject?: string,
-  ): Promise<{ readonly compatibilityLevel: string; readonly [field: string]: unknown }> {
+  config(subject?: string): Promise<{
+    /** The effective compatibility level, such as `BACKWARD`. */
+    readonly compatibilityLevel: string;
+    /** Other config fields, such as `normalize` and `alias`. */
+    readonly [field: string]: unknown;
+  }> {
     return this.#ask('GET', `/config${scope(subject)}?defaultToGlobal=true`);
   }
 
@@ -210,7 +259,16 @@ export class SchemaRegistry {
    * Sets the mode, such as `READWRITE`, `READONLY` or `IMPORT`, of a subject, or the global mode if `subject`
    * is omitted.
    */
-  async setMode(mode: string, subject?: string, { force = false }: { force?: boolean } = {}): Promise<void> {
+  async setMode(
+    mode: string,
+    subject?: string,
+    {
+      force = false,
+    }: {
+      /** Allows switching to `IMPORT` mode even if schemas exist. Defaults to false. */
+      force?: boolean;
+    } = {},
+  ): Promise<void> {
     await this.#ask('PUT', `/mode${scope(subject)}?force=${force}`, { mode });
   }
 
@@ -220,7 +278,15 @@ export class SchemaRegistry {
    */
   async delete(
     subject: string,
-    { version, permanent = false }: { version?: number; permanent?: boolean } = {},
+    {
+      version,
+      permanent = false,
+    }: {
+      /** The version to delete. Defaults to all versions. */
+      version?: number;
+      /** Deletes permanently, which requires an earlier soft delete. Defaults to false. */
+      permanent?: boolean;
+    } = {},
   ): Promise<number[]> {
     const of = version === undefined ? '' : `/versions/${version}`;
     const deleted = await this.#ask<number | number[]>(

@@ -10,6 +10,7 @@ import { type RegistryOptions, SchemaRegistry, type SchemaText } from './registr
 import { byTopic, type SubjectStrategy, subjectHints } from './subjects.ts';
 import { headerName, idBytes, idIn, NO_TAG, tagIn, tagOf } from './wire-format.ts';
 
+/** Options common to the Avro, JSON Schema and Protobuf serdes. */
 export interface SchemaOptions {
   /** The schema registry: a URL, connection options, or an existing client. */
   readonly registry: string | RegistryOptions | SchemaRegistry;

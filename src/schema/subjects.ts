@@ -1,12 +1,16 @@
 /** Confluent's three subject name strategies. */
 
+/** The input of a subject name strategy. */
 interface Named {
+  /** The topic that is being written or read. */
   readonly topic: string;
   /** The Avro full name, JSON Schema `title` or Protobuf `message` option. Empty if it is not known. */
   readonly record: string;
+  /** True for the record key, false for the value. */
   readonly isKey: boolean;
 }
 
+/** Chooses the registry subject for the schema of a topic's keys or values. */
 export type SubjectStrategy = (of: Named) => string;
 
 /**

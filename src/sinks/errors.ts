@@ -1,3 +1,4 @@
+/** Identifies why a sink failed. `SINK_ADVICE` has the remedy for each code. */
 export type SinkErrorCode =
   | 'DISK_FAILED'
   | 'INVALID_CONFIG'
@@ -21,10 +22,14 @@ export const SINK_ADVICE: Readonly<Record<SinkErrorCode, string>> = {
 
 /** A fatal error that stops a sink. `cause` holds the underlying error, if there is one. */
 export class SinkError extends Error {
+  /** Always `SinkError`. */
   override readonly name = 'SinkError';
+  /** A stable identifier of the failure. Match on this, not on the message. */
   readonly code: SinkErrorCode;
+  /** The suggested remedy, suitable for showing to an operator. */
   readonly advice: string;
 
+  /** Creates an error, and sets `advice` from the code. */
   constructor(code: SinkErrorCode, message: string, options: ErrorOptions = {}) {
     super(message, options);
     this.code = code;

@@ -22,6 +22,7 @@ import { Sink } from './sink.ts';
 export { SINK_ADVICE, SinkError, type SinkErrorCode } from './errors.ts';
 export type { SinkConfig } from './kinds.ts';
 
+/** A handle to a sink that `sink` has started. */
 export interface RunningSink {
   /**
    * Resolves after a graceful shutdown. Rejects if the sink fails, for example when the store is unavailable
@@ -35,7 +36,9 @@ export interface RunningSink {
   stop(): Promise<void>;
 }
 
+/** Logging and metrics options for `sink`. */
 interface Options {
+  /** Receives the sink's log messages. By default nothing is logged. */
   readonly logger?: Logger;
   /** Receives the sink's metrics, which `metricsPort` serves. Defaults to a new Prometheus meter. */
   readonly meter?: Meter;

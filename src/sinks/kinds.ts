@@ -25,5 +25,8 @@ type KeysOf<Name extends KindName> =
  * configuration file, and are listed in docs/reference/sinks.md.
  */
 export type SinkConfig = {
-  [Name in KindName]: { readonly kind: Name } & z.input<z.ZodObject<typeof commonKeys & KeysOf<Name>>>;
+  [Name in KindName]: {
+    /** The type of store to write to. */
+    readonly kind: Name;
+  } & z.input<z.ZodObject<typeof commonKeys & KeysOf<Name>>>;
 }[KindName];

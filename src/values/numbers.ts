@@ -23,9 +23,12 @@ export const isNumberText = (text: string): boolean => NUMBER.test(text);
 
 /** An exact decimal number, equal to `unscaled * 10 ** -scale`. Serdes use it when `logicalTypes` is set. */
 export class Decimal {
+  /** The digits without the decimal point: `1999n` for 19.99. */
   readonly unscaled: bigint;
+  /** The number of digits after the decimal point. */
   readonly scale: number;
 
+  /** Creates a decimal: `new Decimal(1999n, 2)` is 19.99. The scale must not be negative. */
   constructor(unscaled: bigint, scale: number) {
     this.unscaled = unscaled;
     this.scale = scale;
@@ -76,6 +79,7 @@ export class Decimal {
     return Uint8Array.from({ length }, (_, at) => Number.parseInt(hex.slice(2 * at, 2 * at + 2), 16));
   }
 
+  /** Formats the number with exactly `scale` decimal places and no exponent. */
   toString(): string {
     if (this.scale === 0) return String(this.unscaled);
     const isNegative = this.unscaled < 0n;
@@ -83,6 +87,7 @@ export class Decimal {
     return `${isNegative ? '-' : ''}${digits.slice(0, -this.scale)}.${digits.slice(-this.scale)}`;
   }
 
+  /** Returns the same text as `toString`, so that `JSON.stringify` loses no digits. */
   toJSON(): string {
     return this.toString();
   }

@@ -1,6 +1,8 @@
 /** Dates, times and intervals, and their text in ISO 8601. `Date` has neither the range nor the precision for them. */
 
+/** The resolution of a time or timestamp. */
 export type TimeUnit = 'millis' | 'micros' | 'nanos';
+/** A calendar date, a time of day, an instant, or a date and time without a zone. */
 export type TimeKind = 'date' | 'time' | 'timestamp' | 'local-timestamp';
 
 export const NANOS_PER: Readonly<Record<TimeUnit | 'seconds' | 'days', bigint>> = {
@@ -13,11 +15,14 @@ export const NANOS_PER: Readonly<Record<TimeUnit | 'seconds' | 'days', bigint>> 
 
 /** A date, a time of day, an instant (`timestamp`), or a date and time without a zone (`local-timestamp`). */
 export class TimeValue {
+  /** Whether the value is a date, a time of day, a timestamp or a local timestamp. */
   readonly kind: TimeKind;
   /** The number of `unit`s since 1970-01-01T00:00:00, or since midnight for a time of day. */
   readonly count: bigint;
+  /** The unit of `count`. */
   readonly unit: TimeUnit | 'days';
 
+  /** Creates a value from a number of units since the Unix epoch, or since midnight for a time of day. */
   constructor(kind: TimeKind, count: bigint, unit: TimeUnit | 'days') {
     this.kind = kind;
     this.count = count;
@@ -46,6 +51,7 @@ export class TimeValue {
     return new TimeValue(zone ? 'timestamp' : 'local-timestamp', count, 'nanos');
   }
 
+  /** The value of `count` in nanoseconds. */
   get nanos(): bigint {
     return this.count * NANOS_PER[this.unit];
   }
@@ -74,6 +80,7 @@ export class TimeValue {
     return `${dateText(Number(days))}T${time}${this.kind === 'timestamp' ? 'Z' : ''}`;
   }
 
+  /** Returns the ISO 8601 text, for `JSON.stringify`. */
   toJSON(): string {
     return this.toString();
   }
@@ -85,10 +92,14 @@ const INTERVAL =
 
 /** Avro's `duration`. Months and days have no fixed length, so the three parts stay separate. */
 export class Interval {
+  /** The number of months. */
   readonly months: number;
+  /** The number of days. */
   readonly days: number;
+  /** The number of milliseconds. */
   readonly millis: number;
 
+  /** Creates an interval. Avro stores each part as an unsigned 32-bit integer. */
   constructor(months: number, days: number, millis: number) {
     this.months = months;
     this.days = days;
@@ -105,10 +116,12 @@ export class Interval {
     return Math.max(months, part(3), millis) > UINT32_MAX ? undefined : new Interval(months, part(3), millis);
   }
 
+  /** Formats the interval as an ISO 8601 duration, such as `P1M2DT3.004S`. */
   toString(): string {
     return `P${this.months}M${this.days}DT${this.millis / 1000}S`;
   }
 
+  /** Returns the ISO 8601 text, for `JSON.stringify`. */
   toJSON(): string {
     return this.toString();
   }

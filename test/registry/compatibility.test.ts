@@ -20,7 +20,7 @@ test.each<[Level, RegExp[]]>([
   ['FORWARD_TRANSITIVE', [LATEST, FIRST]],
   ['FULL', [LATEST]],
   ['FULL_TRANSITIVE', [LATEST, BACK_TO_1, FIRST]],
-])('%s asks for what its name says', (level, reasons) => {
+])('%s checks the right versions in the right direction', (level, reasons) => {
   const earlier = ['string', 'int'].map((type, index) => ({ ...schema(type), version: index + 1 }));
   expect(obstaclesTo(schema('long'), earlier, level)).toEqual(
     reasons.map((reason) => expect.stringMatching(reason)),

@@ -1,4 +1,4 @@
-/** What the config of a subject does: inheritance, aliases, metadata, rule sets, groups and reserved fields. */
+/** Subject config: inheritance, aliases, metadata, rule sets, compatibility groups and reserved fields. */
 
 import { expect, test } from 'vitest';
 import { record, startRegistry } from './rest.ts';
@@ -40,7 +40,7 @@ test('a malformed config is rejected, and one that is stored already does no har
 test.each([
   ['subject', ['/subjects/s']],
   ['last version', ['/subjects/s/versions/1', '/subjects/s/versions/2']],
-])('config and mode go with the permanent deletion of the %s', async (_, paths) => {
+])('config and mode are removed by the permanent deletion of the %s', async (_, paths) => {
   const { ask, register } = await startRegistry();
   await ask('PUT /config/s', { compatibility: 'NONE' });
   await ask('PUT /mode/s', { mode: 'READWRITE' });
@@ -66,7 +66,7 @@ test('read-only mode protects the config, and READONLY_OVERRIDE outranks the mod
   expect(await register('s', '"long"')).toBe(42205);
 });
 
-test('an alias stands for its subject everywhere but in config and mode', async () => {
+test('an alias resolves to its subject except in config and mode requests', async () => {
   const { ask, register } = await startRegistry();
   await register(':.team:orders', A);
   await register('first', '"int"');
@@ -114,7 +114,7 @@ test('metadata and rules merge in the order default, own, override', async () =>
   };
   expect(await register('s', A, own)).toBe(1);
   expect(await ask('GET /schemas/ids/1')).toMatchObject(merged);
-  // A serializer sends neither.
+  // A serializer sends neither metadata nor rules.
   expect([await register('s', A, own), await register('s', A)]).toEqual([1, 1]);
   expect(await ask('POST /subjects/s', { schema: A })).toMatchObject({ id: 1 });
   expect(await register('s', record('R'))).toBe(2);

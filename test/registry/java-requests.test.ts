@@ -1,4 +1,7 @@
-/** Java's serializers cannot be installed here, so their requests are replayed, and those that Confluent's documentation shows. */
+/**
+ * Replays the requests of Confluent's Java serializers, which the tests do not install, and the examples in
+ * Confluent's documentation.
+ */
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
@@ -21,7 +24,7 @@ async function replay(headers: Record<string, string>, exchanges: readonly Excha
   }
 }
 
-test('the examples of the documentation have the answers that stand beside them', async () => {
+test("the examples in Confluent's documentation get the documented responses", async () => {
   const schema = '{"type": "string"}';
   const key = { subject: 'Kafka-key', version: 1, id: 1, schema: '"string"' };
   const value = { ...key, subject: 'Kafka-value' };
@@ -99,7 +102,7 @@ test('the serializers of Java register, look up and load schemas, those that a P
   ]);
 });
 
-test('a schema is found by its guid, which only clients are told that know of it', async () => {
+test('a schema is found by its GUID, which is returned only to clients that accept unknown properties', async () => {
   const url = `${cluster.node(1).url.replace('ws:', 'http:')}/registry`;
   const headers = { 'confluent-accept-unknown-properties': 'true' };
   const { guid } = (await (await fetch(`${url}/schemas/ids/1`, { headers })).json()) as { guid: string };

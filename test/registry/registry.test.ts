@@ -44,7 +44,7 @@ test('a schema that one node registers is found on every other', async () => {
   }
 });
 
-test('an incompatible schema is refused, unless the subject allows it', async () => {
+test('an incompatible schema is rejected, unless the subject allows it', async () => {
   const subject = '/subjects/strict-value';
   const withAge = avro(NAME, { name: 'age', type: 'int' });
   await ask('POST', `${subject}/versions`, { schema: USER });
@@ -68,7 +68,7 @@ test('an incompatible schema is refused, unless the subject allows it', async ()
 });
 
 test.each(['another node', 'a node that registers'])(
-  'no id is given twice and none is lost, whoever registers at once, while %s is killed',
+  'concurrent registrations neither reuse nor lose an id while %s is killed',
   async (struck) => {
     await ask('POST', '/subjects/first/versions', { schema: '"boolean"' });
     const leader = cluster.leaderOf('_schemas');
@@ -83,7 +83,7 @@ test.each(['another node', 'a node that registers'])(
       try {
         return (await registries[index % 2]?.register(`${struck} ${index}`, { schema })) ?? 0;
       } catch (error) {
-        // The client asks each node once. While a new leader is elected, none of them can write.
+        // The client tries each node once, and no node can write during a leader election.
         expect((error as SchemaRegistryError).errorCode).toSatisfy((code) => code === 0 || code === 50002);
         return register(index);
       }
@@ -105,7 +105,7 @@ test.each(['another node', 'a node that registers'])(
   60_000,
 );
 
-test('deletion is soft first, and an id that is gone for good is not given again', async () => {
+test('a soft delete precedes a permanent delete, and the id is never reused', async () => {
   const { id } = (await ask('POST', '/subjects/gone/versions', { schema: '"long"' }))[1] as { id: number };
   expect(await ask('DELETE', '/subjects/gone?permanent=true')).toMatchObject([404, { error_code: 40405 }]);
   expect(await ask('DELETE', '/subjects/gone')).toEqual([200, [1]]);
@@ -116,7 +116,7 @@ test('deletion is soft first, and an id that is gone for good is not given again
   expect(await ask('POST', '/subjects/next/versions', { schema: '"bytes"' })).toEqual([200, { id: id + 1 }]);
 });
 
-test('every refusal has the form that clients expect', async () => {
+test('every error response has the format that clients expect', async () => {
   expect(await ask('GET', '/associations/resources/x')).toMatchObject([404, { error_code: 404 }]);
   expect(await ask('POST', '/subjects/x/versions', { schema: '{' })).toMatchObject([
     422,

@@ -50,7 +50,7 @@ export async function startRegistry(registry: { workMax?: number } = {}): Promis
   };
 }
 
-/** An Avro record. A field is a name, for a string, or a whole definition. */
+/** Builds an Avro record schema. Each field is either a full definition or the name of a string field. */
 export const record = (name: string, ...fields: (string | object)[]): string =>
   JSON.stringify({
     type: 'record',

@@ -9,7 +9,7 @@ const ADDRESS = record('Address', 'city');
 const CUSTOMER = record('Customer', { name: 'home', type: 'Address' });
 const schemaKey = (subject: string, version = 1) => ({ keytype: 'SCHEMA', subject, version, magic: 1 });
 
-test('a version that is taken is never overwritten', async () => {
+test('an existing version is never overwritten', async () => {
   const { ask, register } = await startRegistry();
   expect(await register('s', A)).toBe(1);
   expect(await register('s', B, { version: 1 })).toBe(42201);
@@ -156,7 +156,7 @@ test('deleting the latest version twice deletes two versions', async () => {
   expect(await ask('DELETE /subjects/s/versions/latest')).toBe(1);
 });
 
-test('unknown types and references are rejected wherever they stand', async () => {
+test('unknown types and references are rejected wherever they appear', async () => {
   const { register } = await startRegistry();
   expect(await register('s', CUSTOMER)).toBe(42201);
   expect(await register('s', CUSTOMER, referring('Address', 'missing'))).toBe(42201);

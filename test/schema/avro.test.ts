@@ -28,7 +28,7 @@ const plain = (value: unknown): unknown =>
     ) ?? 'null',
   );
 
-describe('beside avsc', () => {
+describe('compared with avsc', () => {
   const SEEDS = Array.from({ length: 300 }, (_, index) => index + 1);
 
   test('random values of random schemas are the same on both sides', () => {
@@ -45,7 +45,7 @@ describe('beside avsc', () => {
     expect(compared).toBeGreaterThan(100);
   });
 
-  test('what a schema can read of another has the values that avsc finds', () => {
+  test('schema resolution yields the same values as avsc', () => {
     let compared = 0;
     for (const seed of SEEDS) {
       const [reader, writer] = randomAvroTwins(seed).map((text) => JSON.parse(text));
@@ -61,7 +61,7 @@ describe('beside avsc', () => {
       try {
         expected = to.fromBuffer(bytes, to.createResolver(from));
       } catch {
-        continue; // avsc knows no default of enums, and takes text for bytes only one way
+        continue; // avsc supports no enum defaults, and promotes between string and bytes in only one direction
       }
       expect(plain(read(bytes, writer, reader))).toEqual(plain(expected));
       compared++;
@@ -116,7 +116,7 @@ test('longs beyond 2^53 keep their digits, and a type may contain itself', () =>
     expect(read(written('long', id), 'long')).toBe(id);
 });
 
-test('where two types fit, the name of one decides', () => {
+test('a branch name selects between two matching types', () => {
   const of = (name: string) => ({ type: 'record', name, fields: [{ name: 'at', type: 'int' }] });
   const schema = [of('Opened'), of('Closed')];
   expect(written(schema, { at: 1 })[0]).toBe(0);
@@ -209,11 +209,11 @@ test.each([
     'friend is {"name":"Bob"}, which is no value of its union',
   ],
   [[], 'the value is [], which is no record shop.User'],
-])('a value that does not fit is refused by its path: %j', (value, message) => {
+])('an invalid value is rejected with its path: %j', (value, message) => {
   expect(() => written(USER, value)).toThrow(message);
 });
 
-test('garbage is refused soon, and takes no memory', () => {
+test('garbage is rejected quickly and with bounded memory', () => {
   const list = { type: 'array', items: 'null' };
   expect(() => read(Uint8Array.of(0xfe, 0xff, 0xff, 0xff, 0x0f), list)).toThrow(RangeError);
   expect(() => read(Uint8Array.of(0xfe, 0xff, 0x07), 'string')).toThrow(RangeError);

@@ -99,7 +99,7 @@ describe('Avro', () => {
     );
   });
 
-  test('a union takes the record that fits exactly, and names one that has a twin', () => {
+  test('a union selects the exactly matching record, and names the branch if two have the same fields', () => {
     const codec = avro([
       record('Created', { id: 'int' }),
       record('Refunded', { id: 'int', cents: 'int' }),
@@ -140,7 +140,7 @@ describe('Avro', () => {
     );
   });
 
-  test('a few bytes cannot stand for billions of values', () => {
+  test('a few bytes cannot expand to billions of values', () => {
     const blocks = Array.from({ length: 1_000 }, () => [0xc0, 0x9a, 0x0c]).flat();
     expect(() => printed(avro({ type: 'array', items: 'null' }), blocks)).toThrow('values cannot be in');
     let doubling = record('R0', {});

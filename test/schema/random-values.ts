@@ -1,6 +1,6 @@
 import type { AvroType } from '../../src/registry/formats/avro/types.ts';
 
-/** Numbers up to a limit, the same for the same seed. */
+/** Returns a seeded generator of random integers below a limit. */
 export function draw(seed: number): (limit: number) => number {
   let state = seed;
   return (limit) => {
@@ -9,7 +9,7 @@ export function draw(seed: number): (limit: number) => number {
   };
 }
 
-/** A value of a type, as avsc takes it. */
+/** Generates a random value in the form that avsc accepts. */
 export function randomValue(type: AvroType, below: (limit: number) => number, depth = 0): unknown {
   const next = (each: AvroType) => randomValue(each, below, depth + 1);
   const few = depth > 6 ? 0 : below(3);

@@ -1,4 +1,4 @@
-/** In Node.js, records are written and read by generated source, and in browsers by closures, which are the simpler of the two. */
+/** Compares the generated record code used in Node.js with the simpler closures used in browsers. */
 
 import { expect, test, vi } from 'vitest';
 import { parseAvro } from '../../src/registry/formats/avro/parse.ts';
@@ -35,7 +35,7 @@ const STRANGERS = [
   Uint8Array.of(1),
 ];
 
-test('both write the same bytes, and refuse the same values in the same words', () => {
+test('both write the same bytes, and reject the same values with the same message', () => {
   const seen = { written: 0, refused: 0 };
   for (let seed = 1; seed <= SCHEMAS; seed++) {
     const type = schemaOf(seed);
@@ -52,7 +52,7 @@ test('both write the same bytes, and refuse the same values in the same words', 
   expect(Math.min(seen.written, seen.refused)).toBeGreaterThan(SCHEMAS);
 });
 
-test('both read the same values, as the same schema or as another one has them', () => {
+test('both read the same values, with and without schema resolution', () => {
   let compared = 0;
   for (let seed = 1; seed <= SCHEMAS; seed++) {
     const [wanted, written] = randomAvroTwins(seed).map((text) => parseAvro(text, []).type) as [
@@ -60,7 +60,7 @@ test('both read the same values, as the same schema or as another one has them',
       AvroType,
     ];
     const bytes = outcome(writerOf(written), randomValue(written, draw(seed)));
-    // Where two types of a union fit, the value is taken for one of the first.
+    // Skip values that could not be written because they matched the wrong union branch.
     if (typeof bytes === 'string') continue;
     for (const as of [written, wanted]) {
       const [generated, closures] = [readerOf, readerInBrowsers].map((make) => {
@@ -78,7 +78,7 @@ test('both read the same values, as the same schema or as another one has them',
   expect(compared).toBeGreaterThan(SCHEMAS);
 });
 
-test('a field may be called as the prototype of an object', () => {
+test('a field may be named __proto__', () => {
   const fields = ['__proto__', 'b'].map((name) => ({ name, type: 'int' }));
   const { type } = parseAvro(JSON.stringify({ type: 'record', name: 'Odd', fields }), []);
   for (const make of [readerOf, readerInBrowsers])
@@ -88,7 +88,7 @@ test('a field may be called as the prototype of an object', () => {
     ]);
 });
 
-/** Returns the bytes of a value, or the reason why it has none. */
+/** Returns the encoded bytes, or the error message. */
 function outcome(write: Writer, value: unknown, output = new Output()): Uint8Array | string {
   try {
     return output.upTo(write(value, output, 0)).slice();
@@ -97,7 +97,7 @@ function outcome(write: Writer, value: unknown, output = new Output()): Uint8Arr
   }
 }
 
-/** A random record with logical types, which another one refers to by its name, as it does to itself. */
+/** Generates a recursive record that references, by name, a random record with logical types. */
 function schemaOf(seed: number): AvroType {
   const inner = JSON.parse(randomAvroTwins(seed)[1], (key, json) =>
     key === 'type' && json === 'long' ? { type: 'long', logicalType: 'timestamp-millis' } : json,
@@ -113,7 +113,7 @@ function schemaOf(seed: number): AvroType {
   return parseAvro(JSON.stringify({ type: 'record', name: 'Outer', fields }), [reference], 'stored').type;
 }
 
-/** Puts something else in one place of a value, which may fit there as well. */
+/** Replaces a random part of a value. The result may still be valid. */
 function spoil(value: unknown, below: (limit: number) => number): void {
   const parent = value as Record<string, unknown>;
   const keys = Object.keys(parent);

@@ -45,7 +45,7 @@ const readerOf = <V>(topic: string, value: Serde<V>) => {
   };
 };
 
-test('each version of a schema is read as the consumer wants it, in order', async () => {
+test('records of every schema version are resolved to the reader schema, in order', async () => {
   const old = cluster.client().producer({ value: avro<User>({ registry, schema: userSchema() }) });
   const names = ['Ada', 'Bob', 'Cleo'];
   await Promise.all(names.map((name) => old.send({ topic: 'users', value: { name } })));
@@ -64,7 +64,7 @@ test('each version of a schema is read as the consumer wants it, in order', asyn
   await cluster.node(1).start();
 }, 60_000);
 
-test('a schema that the subject refuses fails the send, and a value without one the poll', async () => {
+test('an incompatible schema fails the send, and a value without a schema id fails the poll', async () => {
   const schema = userSchema({ name: 'age', type: 'int' });
   const refused = cluster.client().producer({ value: avro({ registry, schema }) });
   await expect(refused.send({ topic: 'users', value: { name: 'Eve', age: 7 } })).rejects.toMatchObject({
@@ -188,7 +188,7 @@ test('a header may name the schema, and leaves the value as it is', async () => 
   expect(record?.headers.map(({ key }) => key)).toEqual(['trace', '__value_schema_id']);
   expect(record?.headers[1]?.value).toHaveLength(17);
 
-  // The headers of one record are often taken over to the next, where they would name the wrong schema.
+  // Applications often copy headers to a new record, where they would identify the wrong schema.
   const taken = { topic: 'headers', headers: record?.headers ?? [] };
   const line = protobuf({
     registry,

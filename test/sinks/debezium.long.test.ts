@@ -49,7 +49,7 @@ function eventsOf(variant: string): (readonly [string | null, string | null])[] 
 
 const changesOf = (variant: string): Given[] => eventsOf(variant).slice(0, -1);
 
-test('a store that cannot keep an unchanged value gets no row without it, and none gets a TRUNCATE', () => {
+test('a store without partial updates rejects events with omitted values, and every store rejects TRUNCATE', () => {
   const decoder = new Decoder(READERS.json, READERS.json, 'debezium');
   const reasons = [...eventsOf('plain'), [null, '{"id":1}'] as const].flatMap(([key, value]) => {
     const record = decoder.decodeLoaded(sinkRecord({ key, value }).source);
@@ -70,7 +70,8 @@ describe.skipIf(!hasPostgres)('unwrap: debezium', () => {
     );
   });
 
-  // Each variant lacks what it cannot express: the months of an interval, the scale of a decimal, NULL beside a default.
+  // Each variant excludes the columns that it cannot represent: interval months, decimal scale, or NULL in a
+  // column with a default.
   test.each([
     ['iso', []],
     ['schemas', ['iv']],
@@ -108,7 +109,7 @@ describe.skipIf(!hasPostgres)('unwrap: debezium', () => {
     ['timestamp(3)', '1709214300123456', 'time.precision.mode'],
     ['interval', '2802603500000', 'interval.handling.mode'],
     ['text', '"__debezium_unavailable_value"', 'REPLICA IDENTITY FULL'],
-  ])('rejects what a column of %s cannot know from %s', async (type, json, remedy) => {
+  ])('rejects an ambiguous value for a column of %s: %s', async (type, json, remedy) => {
     await sql(`DROP TABLE IF EXISTS mirror; CREATE TABLE mirror (id int PRIMARY KEY, cell ${type})`);
     const reasons = await (await writer(config)).write(`{"op":"u","after":{"id":1,"cell":${json}}}`);
     expect(reasons).toEqual([expect.stringMatching(`^cell: .*${remedy}`)]);

@@ -43,10 +43,10 @@ type Step =
   | { readonly kind: 'start' }
   | { readonly kind: 'stop' };
 
-/** Every fifth record can't be stored, every seventh can't even be read. */
+/** The store rejects every fifth record, and every seventh is invalid JSON. */
 const nthValue = (n: number): string => (n % 7 === 6 ? `no JSON ${n}` : String(n % 5 === 4 ? -n : n));
 
-test('whatever fails, moves and restarts, each record is stored or rejected once', {
+test('each record is stored or rejected exactly once despite failures, rebalances and restarts', {
   timeout: 120_000,
 }, async () => {
   await fc.assert(

@@ -16,7 +16,7 @@ afterAll(() => cluster?.stop());
 
 const url = 'postgres://nobody@127.0.0.1:1/none';
 
-test('a preview goes on where the group is, up to the present end, and changes nothing', async () => {
+test('a preview reads from the committed offsets to the current end, and changes nothing', async () => {
   const admin = client.admin();
   for (const name of ['shop-a', 'shop-b', 'other']) await admin.createTopic({ name, partitions: 2 });
   const producer = await client.producer({ transactionalId: 'shop' });
@@ -41,7 +41,7 @@ test('a preview goes on where the group is, up to the present end, and changes n
   expect((await admin.describeGroups(['shops']))[0]?.members).toEqual([]);
 });
 
-test('a wrong config is refused, and so is a port for metrics that another has', async () => {
+test('an invalid config and a metrics port in use are rejected', async () => {
   const config = { kind: 'postgres', topics: 'a', group: 'a', url, table: 'a' } as const;
   await expect(sink(client, { ...config, kind: 'oracle' as 'postgres' })).rejects.toThrow('not oracle');
   await expect(sink(client, { ...config, topics: '/(/' })).rejects.toMatchObject({

@@ -4,7 +4,7 @@ import { createTable } from '../../src/sinks/postgres/create-table.ts';
 const failure = (code: string) => Object.assign(new Error('refused'), { code });
 
 test.each(['23505', '42P07', '42710'])(
-  'a table that another process makes meanwhile (%s) is there',
+  'concurrent creation of the table by another process (%s) is tolerated',
   async (code) => {
     const query = vi.fn().mockRejectedValueOnce(failure(code));
     await createTable({ query } as never, 't', 'a text');

@@ -8,7 +8,7 @@ import { type CompatCluster, leaderOf, startCluster } from '../compat/support.ts
 import { hasPostgres, Postgres } from '../counterparts/postgres.ts';
 
 const BATCH = 50;
-/** Every so many records, something breaks. */
+/** The number of records between injected faults. */
 const STAGE = 1_500;
 
 describe.skipIf(!hasPostgres)('two processes of one sink (needs PostgreSQL)', () => {
@@ -29,13 +29,15 @@ describe.skipIf(!hasPostgres)('two processes of one sink (needs PostgreSQL)', ()
     await rm(dir, { recursive: true, force: true });
   });
 
-  test('the table has what went in, whatever was killed on the way', { timeout: 180_000 }, async () => {
+  test('the table holds every record exactly once despite killed processes', {
+    timeout: 180_000,
+  }, async () => {
     const configs = { 'min.insync.replicas': '2' };
     await cluster.client
       .admin()
       .createTopic({ name: 'orders', partitions: 4, replicationFactor: 3, configs });
     const config = join(dir, 'sink.yaml');
-    // It is JSON, and so YAML.
+    // JSON is valid YAML.
     writeFileSync(config, JSON.stringify({ topics: 'orders', group: 'to-postgres', url: server.url }));
     const start = () => {
       const args = ['sink', 'postgres', '--config', config, '--bootstrap', cluster.bootstrap];
@@ -44,7 +46,7 @@ describe.skipIf(!hasPostgres)('two processes of one sink (needs PostgreSQL)', ()
     const rows = async () => Number((await server.sql('SELECT count(*) FROM orders'))[0]);
     const producer = cluster.client.producer();
     let sent = 0;
-    /** Produces while the sinks write; `strike` comes in the middle. */
+    /** Produces records while the sinks run, and injects the fault `strike` halfway. */
     const stage = async (strike: () => unknown) => {
       const end = sent + STAGE;
       let struck: unknown;

@@ -1,4 +1,7 @@
-/** Random schemas and values of all three formats, in random batches. PostgreSQL itself judges what it has stored. */
+/**
+ * Writes random schemas and values of all three formats in random batches, and verifies the stored values in
+ * SQL.
+ */
 import { describe, expect, test } from 'vitest';
 import { avroCodec } from '../../src/schema/avro/codec.ts';
 import { Input } from '../../src/schema/bytes.ts';
@@ -152,7 +155,7 @@ function equality(column: string, type: string, given: Value): [string, string] 
   return [`${column}::text = $2`, type === 'uuid' ? String(value).toLowerCase() : String(value)];
 }
 
-/** NUL in text, nanoseconds, and times outside PostgreSQL's ranges. */
+/** True for values that PostgreSQL cannot store: NUL in text, nanoseconds, and out-of-range times. */
 function isBeyondPostgres(given: Value): boolean {
   const value = bare(given);
   if (value instanceof Interval) return Math.max(value.months, value.days) >= 2 ** 31;
@@ -254,7 +257,7 @@ describe.skipIf(!hasPostgres)('a PostgreSQL sink', () => {
   test.each([
     ['', 'order_id|mood|card|cash_cents', 'A-1|SAD|4111|NULL'],
     ['CREATE TABLE t (order_id text, mood text, card text)', 'order_id|mood|card', 'A-1|SAD|4111'],
-    // As an earlier release created it
+    // A table as an earlier release created it.
     [
       `CREATE TABLE t ("orderId" text, mood numeric, "paidBy" jsonb); COMMENT ON TABLE t IS 'Made by odradek sink'`,
       'orderId|mood|paidBy',

@@ -46,7 +46,7 @@ describe.skipIf(!hasPostgres)('a PostgreSQL sink', () => {
     return store;
   };
 
-  test('makes a table for the first records, which gets a column when they have a new field', async () => {
+  test('creates a table for the first records, and adds a column for each new field', async () => {
     const store = await open({ table: 'made "here"' });
     const first = records(
       0,
@@ -141,7 +141,7 @@ describe.skipIf(!hasPostgres)('a PostgreSQL sink', () => {
     });
   });
 
-  test('a process that stood still while another went on writes nothing', async () => {
+  test('a stalled process writes nothing after another has taken over', async () => {
     const config = { table: 'once', group: 'shared' };
     const [first, second] = [await open(config), await open(config)];
     await first.write(partition, records(0, '{"id":0}'));
@@ -157,7 +157,7 @@ describe.skipIf(!hasPostgres)('a PostgreSQL sink', () => {
     expect(await server.sql('SELECT id FROM once ORDER BY id')).toEqual(['0', '1']);
   });
 
-  test('makes the columns that the schema of the values means', { timeout: 60_000 }, async () => {
+  test('derives column types from the value schema', { timeout: 60_000 }, async () => {
     const cluster = await startCluster();
     const client = cluster.client();
     const registry = `${cluster.node(1).url.replace('ws', 'http')}/registry`;

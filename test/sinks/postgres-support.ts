@@ -57,7 +57,7 @@ export class TableWriter {
   }
 }
 
-/** A server for the tests of one file. Its time zone is not UTC, so that a time that depends on it shows. */
+/** Starts one server per test file. Its time zone is not UTC, to expose conversions that depend on it. */
 export function usePostgres() {
   let server: Postgres;
   let client: pg.Client;

@@ -1,4 +1,4 @@
-/** Each `sslmode` connects as psql does, which judges every case. */
+/** Checks that each `sslmode` behaves as in psql, by running psql for every case. */
 import { chownSync, statSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { makeCertificate } from '../../src/cli/cluster/certificates.ts';

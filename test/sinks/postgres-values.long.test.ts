@@ -145,7 +145,7 @@ describe.skipIf(!hasPostgres)('a PostgreSQL sink', () => {
     return outcomes[0];
   }
 
-  test('a column gets the type of its first value that is not null, and takes no text if that was guessed', async () => {
+  test('a column gets the type of its first non-null value, and an inferred type rejects text', async () => {
     const records = [
       '{"zip":null}',
       '{"zip":"01234","n":1,"ok":true}',
@@ -217,7 +217,7 @@ describe.skipIf(!hasPostgres)('a PostgreSQL sink', () => {
     expect(outcome).toEqual({ rejected: containing('t_parent_fkey'), rows: ['1|NULL', '3|1'] });
   });
 
-  test('an identity keeps the value of the record, and a generated column takes none', async () => {
+  test('an identity column keeps the value of the record, and a generated column rejects it', async () => {
     const setup = `CREATE TABLE t (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, twice int GENERATED ALWAYS AS (id * 2) STORED)`;
     expect(await outcomeOf(setup, {}, ['{"id":700}', '{"id":null}', '{"id":5,"twice":11}'])).toEqual({
       rejected: containing('twice: the column is GENERATED'),

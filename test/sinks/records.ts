@@ -1,4 +1,4 @@
-/** Records as a store gets them, for tests that call a store directly. */
+/** Builds sink records for tests that call a store directly. */
 
 import { Decoder, READERS } from '../../src/sinks/decoding.ts';
 import type { SinkRecord } from '../../src/sinks/store.ts';

@@ -3,13 +3,16 @@ import type { SinkPartition, SinkRecord, Store, Written } from '../../src/sinks/
 
 export type Failure = 'before' | 'after' | 'end';
 
-/** A database in memory that several sinks share: records, and the position behind them, are stored together. */
+/** An in-memory database shared by several sinks. It stores records and their next offset atomically. */
 export class SharedData {
   readonly values: unknown[] = [];
   readonly positions = new Map<string, number>();
-  /** The next calls that fail, before or after they had their effect; `end` ends the sink that makes the call. */
+  /**
+   * Failures to inject into the next calls, before or after they take effect. `end` is fatal to the calling
+   * sink.
+   */
   failures: Failure[] = [];
-  /** Records are held back until there are so many. */
+  /** The number of records to buffer before storing them. */
   holds = 1;
 
   /** Runs one change. As with a lost connection, the caller may not learn that it was made. */
@@ -23,7 +26,7 @@ export class SharedData {
   }
 }
 
-/** The store of one process. It takes no negative numbers. */
+/** The store of one sink process. It rejects negative numbers. */
 export class SharedStore implements Store {
   readonly #data: SharedData;
   readonly #known = new Map<string, number | undefined>();

@@ -37,17 +37,17 @@ export class SinkProcess {
     return this.#process?.pid ?? -1;
   }
 
-  /** What it said last, for the message of a failed test. */
+  /** The recent output of the process, for failure messages. */
   get log(): string {
     return this.#log;
   }
 
-  /** Makes it stand still, and go on. */
+  /** Pauses or resumes the process. */
   signal(name: 'SIGSTOP' | 'SIGCONT'): void {
     this.#process?.kill(name);
   }
 
-  /** SIGKILL leaves it no time to store or commit anything; SIGTERM does. Returns the exit status. */
+  /** Stops the process, gracefully with SIGTERM or abruptly with SIGKILL, and returns its exit status. */
   async end(signal: 'SIGKILL' | 'SIGTERM'): Promise<number | null> {
     const child = this.#process;
     if (!child) return null;

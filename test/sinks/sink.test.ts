@@ -8,13 +8,13 @@ import { Sink } from '../../src/sinks/sink.ts';
 import type { SinkPartition, SinkRecord, Store, Written } from '../../src/sinks/store.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 
-/** A store in memory. `refuses` are the values that it will never take. */
+/** An in-memory store that permanently rejects the values in `invalid`. */
 class MemoryStore implements Store {
   readonly values: unknown[] = [];
   readonly refuses: readonly unknown[];
-  /** How many writes fail before one succeeds. */
+  /** The number of writes that fail before one succeeds. */
   failures = 0;
-  /** Records are held back until there are so many. */
+  /** The number of records to buffer before storing them. */
   holds = 1;
   readonly #held = new Map<number, SinkRecord[]>();
 
@@ -78,7 +78,7 @@ describe('a sink', () => {
   const committed = async (topic: string) =>
     (await client.admin().fetchOffsets(`to-${topic}`)).map(({ offset }) => offset);
 
-  test('stores each record once, in order, and goes on there after a restart', async () => {
+  test('stores each record exactly once and in order, and resumes after a restart', async () => {
     const topic = await topicWith(['1', '2']);
     const store = new MemoryStore();
     const first = start(store, topic);
@@ -112,7 +112,7 @@ describe('a sink', () => {
     expect([found, await committed(topic)]).toEqual([[null, 'the second is on its way'], [1]]);
   });
 
-  test('tries again while the store is away, and gives up after its time', async () => {
+  test('retries while the store is unavailable, and fails after retryMs', async () => {
     const topic = await topicWith(['1']);
     const store = new MemoryStore();
     store.failures = 2;
@@ -129,7 +129,7 @@ describe('a sink', () => {
     expect(await committed(topic)).toEqual([1]);
   });
 
-  test('sends what can never be stored to the dead-letter topic, once, and goes on behind it', async () => {
+  test('sends rejected records to the dead-letter topic exactly once, and continues', async () => {
     const topic = await topicWith(['1', 'no JSON', '2', '3', '4']);
     const store = new MemoryStore([3]);
     store.holds = 100;
@@ -153,7 +153,7 @@ describe('a sink', () => {
     await dead.close();
   });
 
-  test('what is held back is stored before an offset behind it is committed with a dead letter', async () => {
+  test('flushes buffered records before a dead letter commits a later offset', async () => {
     const topic = await topicWith(['1', 'no JSON']);
     const store = new MemoryStore();
     store.holds = 100;
@@ -174,7 +174,7 @@ describe('a sink', () => {
     sink.stop();
     await done;
     const [end] = await client.admin().listOffsets([{ topic: `${topic}-dead`, partition: 0 }], 'latest');
-    // Behind the records of a transaction is its marker.
+    // Each transaction adds a commit marker.
     expect(end?.offset).toBe(40 + 4);
   });
 
@@ -193,7 +193,7 @@ describe('a sink', () => {
     await done;
   });
 
-  test('without a dead-letter topic the first such record ends it, and names the record', async () => {
+  test('without a dead-letter topic, fails at the first rejected record and identifies it', async () => {
     const topic = await topicWith(['1', 'no JSON', '2']);
     const store = new MemoryStore();
     await expect(start(store, topic).done).rejects.toMatchObject({
@@ -204,7 +204,7 @@ describe('a sink', () => {
   });
 });
 
-test('a config that will not do is refused with every key that is wrong', () => {
+test('an invalid config is rejected with a list of all wrong keys', () => {
   expect(() => checkedSettings({}, { topic: 'orders', topics: [], values: 'xml' })).toThrow(
     /topics.*group is missing.*values.*topic is an unknown key; did you mean topics\?/,
   );

@@ -47,7 +47,7 @@ test('the parser accepts and rejects what JSON.parse does', () => {
   );
 });
 
-test('a key with two values, and nesting without end, are rejected', () => {
+test('a duplicate key with different values, and excessive nesting, are rejected', () => {
   expect(() => parseJson('{"a":1,"a":2}')).toThrow('the key "a" occurs twice');
   expect(() => parseJson('['.repeat(100_000))).toThrow('nested deeper than 500 levels');
 });

@@ -53,4 +53,4 @@ test.each([
   '2024-01-01T00:00:00+25:00',
   '1/2/2024',
   '20240101',
-])('%s is no time', (text) => expect(TimeValue.parse(text)).toBeUndefined());
+])('%s is not a valid time', (text) => expect(TimeValue.parse(text)).toBeUndefined());

@@ -5,7 +5,7 @@ import { hasJava, kafkaClassPath } from '../../compat/kafka-jars.ts';
 import { randomAvroTwins } from './random-avro.ts';
 
 describe.skipIf(!hasJava)('Apache Avro (needs java and maven)', () => {
-  test('judges 5,000 random pairs alike, and writes the same texts', () => {
+  test('agrees on the compatibility and canonical text of 5,000 random pairs', () => {
     const twins = Array.from({ length: 2_500 }, (_, seed) => randomAvroTwins(seed));
     const pairs = twins.flatMap(([first, second]) => [[first, second] as const, [second, first] as const]);
     const { stdout, stderr } = spawnSync(

@@ -31,7 +31,7 @@ describe('the text of an Avro schema', () => {
     expect(canonical(text)).toBe(text);
   });
 
-  test('defines a type once, and names it by the namespace around it', () => {
+  test('defines a type once, and names it relative to the enclosing namespace', () => {
     const text =
       '{"type":"record","name":"n.R","fields":[{"name":"a","type":{"type":"fixed","name":"F","size":1}},{"name":"b","type":"n.F"},{"name":"c","type":{"type":"map","values":"n.R"}}]}';
     expect(canonical(text)).toBe(
@@ -69,7 +69,7 @@ describe('the text of an Avro schema', () => {
   });
 });
 
-describe('an invalid Avro schema is refused', () => {
+describe('an invalid Avro schema is rejected', () => {
   const record = (fields: string) => `{"type":"record","name":"R","fields":[${fields}]}`;
   test.each([
     ['no JSON', '{"type":', /^not JSON: /],
@@ -141,23 +141,23 @@ describe('an invalid Avro schema is refused', () => {
   });
 });
 
-test('a schema as deep as JSON may be is compared', () => {
+test('a schema at the maximum nesting depth can be compared', () => {
   const deep = avro.parse(`${'{"type":"array","items":'.repeat(499)}"int"${'}'.repeat(499)}`, []);
   expect(avro.parse(avro.canonical(deep), [])).toEqual(deep);
   expect(avro.obstacles(deep, deep)).toEqual([]);
 });
 
-test('recursive types whose cycles differ in length come to an end', () => {
+test('comparing recursive types with different cycle lengths terminates', () => {
   const cycle = (length: number) =>
     `${Array.from({ length }, (_, at) => `n${at}.R{r:null|`).join('')}n0.R${'}'.repeat(length)}`;
   const [short, long] = [60, 61].map((length) => avro.parse(avroText(cycle(length)), []));
   expect(avro.obstacles(short as never, long as never)).toEqual(['schema: too complex to be compared']);
 });
 
-/** A value of a type, with the types of unions spelled out. */
+/** Generates a value of a type, with union values wrapped in their branch name. */
 function value(type: avsc.Type, draw: fc.GeneratorValue, depth = 0): unknown {
   const inner = (of: avsc.Type) => value(of, draw, depth + 1);
-  // Recursion leads through a union with null, and through collections.
+  // Limit the depth, because types can recurse through nullable unions and collections.
   const size = depth > 8 ? 0 : draw(fc.nat, { max: 2 });
   switch (type.typeName) {
     case 'union:wrapped': {
@@ -201,7 +201,7 @@ function value(type: avsc.Type, draw: fc.GeneratorValue, depth = 0): unknown {
   }
 }
 
-test('what is called readable can be read, by another implementation', () => {
+test('avsc can read the data of schemas reported as compatible', () => {
   let readable = 0;
   fc.assert(
     fc.property(fc.nat(), fc.gen(), (seed, draw) => {
@@ -210,7 +210,7 @@ test('what is called readable can be read, by another implementation', () => {
       readable++;
       const type = (text: string) => avsc.Type.forSchema(JSON.parse(text), { wrapUnions: true });
       const [reader, writer] = [type(first), type(second)];
-      // The declared types know nothing of this option.
+      // The type declarations of avsc lack this option.
       const resolve = reader.createResolver.bind(reader) as (writer: avsc.Type, options: object) => object;
       const resolver = resolve(writer, { ignoreNamespaces: true });
       for (let each = 0; each < 3; each++) {

@@ -49,7 +49,7 @@ describe('references', () => {
     ]);
   });
 
-  test('are found by the address that a schema gives itself', () => {
+  test('are resolved by $id', () => {
     const named = { name: 'a', schema: '{"$id":"http://b.org/city","type":"string"}' };
     const reader = parse('{$ref:"http://b.org/city"}', [named]);
     expect(jsonSchema.obstacles(reader, parse('@string'))).toEqual([]);
@@ -61,7 +61,7 @@ describe('references', () => {
     ).toEqual([]);
   });
 
-  test('that lead nowhere are refused, unless the schema was stored with them', () => {
+  test('that cannot be resolved are rejected, except in stored schemas', () => {
     const text = '{"properties":{"a":{"$ref":"http://a.org/b.json"}}}';
     expect(() => jsonSchema.parse(text, [])).toThrow(
       '"$ref": "http://a.org/b.json" refers to no schema here or among the references',
@@ -73,7 +73,7 @@ describe('references', () => {
   });
 });
 
-describe.each(Object.entries(DRAFTS))('an invalid schema of draft %s is refused', (draft, $schema) => {
+describe.each(Object.entries(DRAFTS))('an invalid schema of draft %s is rejected', (draft, $schema) => {
   const limit = draft === '4' ? '{"exclusiveMinimum":3}' : '{"exclusiveMinimum":true}';
   test.each([
     ['an unknown type', '{"properties":{"a":{"type":"strnig"}}}', '#/properties/a/type: must be '],
@@ -95,17 +95,17 @@ test.each([
   ['1', 'a schema is an object, true or false'],
   ['{', /^not JSON: /],
   [`${'{"not":'.repeat(2_000)}{}${'}'.repeat(2_000)}`, 'nested deeper than 500 levels'],
-])('%.20s is no JSON schema', (text, message) => {
+])('%.20s is not a JSON schema', (text, message) => {
   expect(() => jsonSchema.parse(text, [])).toThrow(message);
 });
 
-describe('a comparison comes to an end', () => {
-  test('of objects as deep as JSON may be', () => {
+describe('a comparison terminates', () => {
+  test('for objects at the maximum nesting depth', () => {
     const deep = parse(`${'@open{a:'.repeat(249)}{}${'}'.repeat(249)}`);
     expect(jsonSchema.obstacles(deep, deep)).toEqual([]);
   });
 
-  test('of definitions that refer to one another in every way', () => {
+  test('for definitions that all reference each other', () => {
     const names = Array.from({ length: 12 }, (_, at) => `T${at}`);
     const references = names.map((name) => ({ $ref: `#/definitions/${name}` }));
     const schema = (type: string) =>
@@ -123,13 +123,13 @@ describe('a comparison comes to an end', () => {
     expect(jsonSchema.obstacles(strings as never, numbers as never)).not.toEqual([]);
   });
 
-  test('of hundreds of alternatives', () => {
+  test('for hundreds of alternatives', () => {
     const schema = (letter: string) =>
       parse(`{oneOf:[${Array.from({ length: 500 }, (_, at) => `@string{pattern:${letter}${at}}`)}]}`);
     expect(jsonSchema.obstacles(schema('a'), schema('b'))).toEqual(['schema: too complex to be compared']);
   });
 
-  test('of thousands of properties and patterns', () => {
+  test('for thousands of properties and patterns', () => {
     const members = (name: string) => Array.from({ length: 1_000 }, (_, at) => `${name}${at}:{}`);
     const schema = (name: string) =>
       parse(`@object{properties:{${members(name)}},patternProperties:{${members(`${name}x`)}}}`);
@@ -138,7 +138,7 @@ describe('a comparison comes to an end', () => {
     ]);
   });
 
-  test('of a schema that is nothing but itself', () => {
+  test('for a schema that only references itself', () => {
     const schema = parse('{$ref:#}');
     expect(jsonSchema.obstacles(schema, schema)).toEqual([]);
   });
@@ -147,7 +147,10 @@ describe('a comparison comes to an end', () => {
 type Schema = Readonly<Record<string, unknown>>;
 type Twins = readonly [first: Schema, second: Schema];
 
-/** Pairs of schemas that are alike, with keywords that JSON Schema and the rules see the same way. */
+/**
+ * Pairs of similar schemas. They use only keywords for which Confluent's rules agree with JSON Schema
+ * semantics.
+ */
 const { twins } = fc.letrec<{ twins: Twins; object: Twins }>((tie) => ({
   twins: fc.oneof(
     { maxDepth: 3 },
@@ -236,7 +239,7 @@ function value(schema: Schema, draw: fc.GeneratorValue): unknown {
   return draw(fc.constantFrom, 'a', 'b', 'c', 1, null, true);
 }
 
-test('what is called readable is valid, for another implementation', () => {
+test('Ajv accepts the data of schemas reported as compatible', () => {
   const ajv = new Ajv({ strict: false });
   let [readable, checked] = [0, 0];
   fc.assert(

@@ -1,17 +1,18 @@
-/** Tables of pairs of schemas, with the fields to blame where one cannot read what was written with the other. */
+/** Runs table-driven compatibility tests on pairs of schemas. */
 import { expect, test } from 'vitest';
 import type { ReferencedText, SchemaFormat } from '../../../src/registry/formats/format.ts';
 
 interface Language {
   readonly format: SchemaFormat;
-  /** The schema that a cell of the table stands for. */
+  /** Expands a table cell to schema text. */
   readonly schema: (cell: string) => string;
   readonly references?: readonly ReferencedText[];
 }
 
 /**
- * A test for each line: two schemas, then whether the first reads what was written with the second, then the reverse.
- * A verdict is `ok`, or the paths to blame. Two spaces or more part the columns; lines with `#` are headings.
+ * Defines one test per line. The columns, separated by two or more spaces, are two schemas, the result with
+ * the first as reader, and the result with the second as reader. A result is `ok` or the incompatible paths.
+ * Lines with `#` are headings.
  */
 export function testPairs({ format, schema, references = [] }: Language, table: string): void {
   const parse = (cell: string): unknown => format.parse(schema(cell), references);

@@ -65,7 +65,7 @@ describe('the text of a Protobuf schema', () => {
     expect(canonical(`// first\n${ORDER.replaceAll(' {\n', ' /* here */ {\n // there\n')}`)).toBe(ORDER);
   });
 
-  test('keeps messages in their order, and puts enums behind them', () => {
+  test('keeps messages in their order, and puts enums after them', () => {
     expect(canonical('enum E { X = 0; } message B {} message A {}')).toBe(
       '\nmessage B {}\nmessage A {}\nenum E {\n  X = 0;\n}\n',
     );
@@ -117,7 +117,7 @@ message M {
 });
 
 describe('the binary form', () => {
-  test('says the same as the text', () => {
+  test('is equivalent to the text', () => {
     expect(normalized(serialized(ORDER))).toBe(normalized(ORDER));
     const two = `syntax = "proto2"; message M { required int32 a = 1 [default = 5]; optional group G = 2 { optional string b = 1 [default = "x"]; }
       extensions 100 to max; } extend M { optional int32 e = 100; }`;
@@ -129,7 +129,7 @@ describe('the binary form', () => {
   test.each([
     'syntax = "proto3"; message M { reserved "line1", "b"; int32 a = 1; }',
     'edition = "2023"; message M { reserved line1, b; int32 a = 1; }',
-  ])('keeps reserved names, whose digits are no numbers: %s', (text) => {
+  ])('keeps reserved names that contain digits: %s', (text) => {
     expect(normalized(serialized(text))).toBe(normalized(text));
   });
 
@@ -179,7 +179,7 @@ describe('the binary form', () => {
   });
 });
 
-describe('an invalid Protobuf schema is refused', () => {
+describe('an invalid Protobuf schema is rejected', () => {
   test.each([
     ['a missing brace', 'message M { int32 a = 1;', /^not Protobuf: /],
     ['an unknown word', 'mesage M {}', /^not Protobuf: illegal token 'mesage'/],
@@ -247,7 +247,7 @@ test('a type is visible through public imports only', () => {
   expect(through('')).toThrow('add import "a.proto";');
 });
 
-test('recursive messages come to an end, however they are imported', () => {
+test('comparing recursive messages terminates, however they are imported', () => {
   const node = (type: string) => ({
     name: 'node.proto',
     schema: `syntax = "proto3"; package tree; message Node { Node left = 1; Node right = 2; ${type} value = 3; }`,
@@ -271,7 +271,7 @@ const INTEGERS = [
 ];
 const SCALARS = [...INTEGERS, 'bool', 'float', 'double', 'string', 'bytes'];
 
-test('what is called readable keeps its values, for another implementation', () => {
+test('another implementation reads the same values with schemas reported as compatible', () => {
   const field = fc.tuple(
     fc.constantFrom(...SCALARS),
     fc.constantFrom(...SCALARS),

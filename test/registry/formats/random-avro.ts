@@ -1,4 +1,7 @@
-/** Random pairs of Avro schemas that are alike: the second is the first after some changes, harmless and harmful ones. */
+/**
+ * Generates pairs of similar Avro schemas. The second is the first with random compatible and incompatible
+ * changes.
+ */
 type Json = string | number | boolean | null | readonly Json[] | { readonly [name: string]: Json };
 type Twins = readonly [first: Json, second: Json];
 
@@ -21,7 +24,7 @@ export function randomAvroTwins(seed: number): readonly [string, string] {
 class Draw {
   #state: number;
   #names = 0;
-  /** Names of the records around. */
+  /** The names of the enclosing records. */
   readonly #around: string[] = [];
 
   constructor(seed: number) {
@@ -159,7 +162,7 @@ class Draw {
 
 const both = (type: Json): Twins => [type, type];
 
-/** A union holds no union, and each unnamed type once. */
+/** Flattens nested unions and removes duplicate types, as Avro requires. */
 function distinct(types: readonly Json[]): Json[] {
   const seen = new Set<Json | undefined>();
   return types.flat().filter((type) => {
@@ -169,7 +172,7 @@ function distinct(types: readonly Json[]): Json[] {
   });
 }
 
-/** A default for a type, unless it has none: a record that refers to itself is not defined yet. */
+/** Returns a valid default for a type, or undefined for a recursive reference, which has none. */
 function standard(type: Json): Json | undefined {
   if (Array.isArray(type)) return standard(type[0] as Json);
   if (typeof type === 'string') {

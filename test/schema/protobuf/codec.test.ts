@@ -116,7 +116,7 @@ describe('the Protobuf codec', () => {
     expect(withFields('int32 v = 1;').encode('{"v":1,"w":2}', { ignoreUnknownFields: true })).toBe('0801');
   });
 
-  it('accepts the shapes that the library hands to programs', () => {
+  it('accepts the object shapes of @bufbuild/protobuf', () => {
     const message = withFields('oneof pay { string card = 1; } google.protobuf.Timestamp at = 2;');
     const json = '{"$typeName":"M","pay":{"case":"card","value":"4"},"at":{"seconds":"1"}}';
     expect(message.encode(json)).toBe('0a013412020801');

@@ -54,7 +54,7 @@ describe('the Protobuf serializer', () => {
     expect(write(read(`00${hex}`))).toBe(`00${hex}`);
   });
 
-  it('hands out the messages of the library, and writes them again with their unknown fields', async () => {
+  it('returns @bufbuild/protobuf messages, and writes them back with their unknown fields', async () => {
     const { write, read } = await serializer(ORDER, { strict: true });
     const json = '{"card":"4","extra":{"a":[null,{"kind":1}]},"tags":{"fields":{}},"$unknown":"oAYB"}';
     const hex = `00${converter(ORDER).encode(json)}`;

@@ -1,4 +1,4 @@
-/** Random Protobuf schemas, with messages that the library encodes. Our own codec has no part in making them. */
+/** Random Protobuf schemas and messages, encoded by `@bufbuild/protobuf` independently of our codec. */
 
 import { create, type DescField, type DescMessage, ScalarType, toBinary } from '@bufbuild/protobuf';
 import { type ReflectMessage, reflect } from '@bufbuild/protobuf/reflect';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { joined } from '../../../src/sinks/files/blocks.ts';
 
-test('lines are joined into blocks of a megabyte at most, however many files ask at once', async () => {
+test('lines are joined into blocks of at most 1 MiB, with many concurrent files', async () => {
   const lengths = [300_000, 49_524, 1, 3_000_000, 0, 2];
   const files = await Promise.all(
     Array.from({ length: 6 }, async (_, file) => {

@@ -18,7 +18,7 @@ export interface Dataset {
   readonly rows: readonly Readonly<Record<string, unknown>>[];
 }
 
-/** Reads each place as one dataset, with default options. `read-datasets.py` describes the values. */
+/** Reads each object store as one dataset, with default options. `read-datasets.py` describes the values. */
 export function datasetsOf(places: readonly MemoryPlace[]): Record<'pyarrow' | 'duckdb', Dataset>[] {
   const root = mkdtempSync(join(tmpdir(), 'odradek-datasets-'));
   try {

@@ -20,12 +20,12 @@ afterAll(async () => {
   await cluster?.stop();
 });
 
-test(`${targets.map(({ kind }) => kind).join(', ')}: each record is there once, in order, whichever process dies or stands still`, async () => {
+test(`${targets.map(({ kind }) => kind).join(', ')}: each record is stored exactly once and in order while processes crash or pause`, async () => {
   const { client } = cluster;
   await client.admin().createTopic({ name: TOPIC, partitions: PARTITIONS });
   const sinks: SinkProcess[] = [];
   onTestFailed(() => console.log(sinks.map((sink) => sink.log).join('\n')));
-  /** A sink for each kind of place. */
+  /** Starts one sink per object store. */
   const begin = () =>
     Array.from(started, ([kind, { config, env }]) => {
       const files = { content: 'record', fileBytes: 20_000, fileMs: 500 };
@@ -34,12 +34,12 @@ test(`${targets.map(({ kind }) => kind).join(', ')}: each record is there once, 
       sinks.push(sink);
       return sink;
     });
-  /** The number of records that are in every place. */
+  /** The number of records that every sink has committed. */
   const stored = async () => {
     const groups = await Promise.all(Array.from(started.keys(), (kind) => client.admin().fetchOffsets(kind)));
     return Math.min(...groups.map((offsets) => offsets.reduce((sum, { offset }) => sum + offset, 0)));
   };
-  /** Resolves once several more files are in every place. */
+  /** Resolves once every sink has stored several more files. */
   const progress = async () => {
     const before = await stored();
     await expect.poll(stored, WAIT).toBeGreaterThan(before + 1_000);

@@ -8,11 +8,11 @@ interface GcsObject {
   readonly resource: { readonly md5Hash?: string; readonly metadata?: Readonly<Record<string, string>> };
 }
 
-/** Answers the requests of Google Cloud Storage's JSON API that a sink makes, from one bucket in memory. */
+/** A mock of the Google Cloud Storage JSON API, with one in-memory bucket. */
 export class GcsServer {
   readonly bucket = 'archive';
   readonly objects = new Map<string, GcsObject>();
-  /** In place of the usual answers. */
+  /** Set to an error status to fail all requests. */
   status = 200;
   /** Some emulators overwrite an object despite `ifGenerationMatch`. */
   ignoresPreconditions = false;
@@ -80,7 +80,7 @@ export class GcsServer {
 
 const refused = (code: number): [number, object] => [code, { error: { code, message: `status ${code}` } }];
 
-/** Two parts: the resource in JSON, then the content. */
+/** Parses a multipart upload: the object's metadata in JSON, then its content. */
 function partsOf(body: Buffer, contentType: string): GcsObject {
   const boundary = `--${/boundary="?([^";]+)/.exec(contentType)?.[1]}`;
   const part = (from: number) => {

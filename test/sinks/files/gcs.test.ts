@@ -42,7 +42,7 @@ test('Google Cloud Storage: a file is created only if it is absent', async () =>
   ]);
 });
 
-test('Google Cloud Storage: what can never succeed is a clear error, the rest is left to the sink to repeat', async () => {
+test('Google Cloud Storage: permanent errors stop the sink, and others are retried', async () => {
   await expect(open('nowhere')).rejects.toMatchObject({
     code: 'STORE_REFUSES',
     message: expect.stringContaining('bucket nowhere'),

@@ -56,7 +56,7 @@ const picker =
 const listOf = (below: Below, item: () => string) => () =>
   `[${Array.from({ length: below(3) }, item).join()}]`;
 
-/** Each field is absent at times. */
+/** Generates objects in which each field is randomly present or absent. */
 const objectOf = (below: Below, fields: readonly (readonly [string, () => string])[]) => () =>
   `{${fields.flatMap(([name, value]) => (below(4) ? [`"${name}":${value()}`] : [])).join()}}`;
 

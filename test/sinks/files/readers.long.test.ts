@@ -1,4 +1,4 @@
-/** What pyarrow and DuckDB read from the directories of a Parquet sink. */
+/** Checks that pyarrow and DuckDB read the output of a Parquet sink correctly. */
 
 import { describe, expect, test, vi } from 'vitest';
 import { silentLogger } from '../../../src/client/cluster/rpc.ts';
@@ -42,7 +42,7 @@ function isSame(read: unknown, value: Value): boolean {
   }
   if (value instanceof Uint8Array) return read === `bytes:${scalarText(value)}`;
   if (value instanceof Decimal) return read === `decimal:${value}` || read === String(value);
-  // The UUID type has no case.
+  // UUIDs are compared without regard to case.
   if (!isNumeric(value))
     return [value, String(value), /^[\w-]{36}$/.exec(String(value))?.[0].toLowerCase()].includes(
       read as string,

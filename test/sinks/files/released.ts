@@ -1,6 +1,7 @@
 /**
- * What the sinks of commit a6bc0265 wrote for the records of these cases. `released.json` has their output unchanged:
- * the files with their metadata, the metadata of the committed offset, and the bulk requests of `mode: upsert`.
+ * Fixtures for compatibility with earlier releases. `released.json` holds the unmodified output of the sinks
+ * at commit a6bc0265: the files with their metadata, the committed offset metadata, and the bulk requests of
+ * `mode: upsert`.
  */
 
 import { readFileSync } from 'node:fs';
@@ -45,7 +46,7 @@ const JSON_SCHEMA = {
 
 interface Case {
   readonly schema?: SchemaText;
-  /** Each is also the key of its record. */
+  /** The record values. Each is also used as its record's key. */
   readonly values: readonly string[];
 }
 
@@ -84,7 +85,7 @@ type Outputs = Record<CaseName, Record<Variant, Output> & { readonly bulk: strin
 
 export const released = (): Outputs => JSON.parse(readFileSync('test/sinks/files/released.json', 'utf8'));
 
-/** The store and the group after the released sink created its file, and crashed before it committed the offset after it. */
+/** Returns the state after an earlier release uploaded a file and crashed before committing its end offset. */
 export function crashed(name: CaseName, variant: Variant): { place: MemoryPlace; group: Group } {
   const output = released()[name][variant];
   const [place, group] = [new MemoryPlace(), new Group()];

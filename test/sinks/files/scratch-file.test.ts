@@ -3,7 +3,7 @@ import { text } from 'node:stream/consumers';
 import { expect, test } from 'vitest';
 import { ScratchFile } from '../../../src/sinks/files/scratch-file.ts';
 
-test('a scratch file can be read again after an upload broke off', async () => {
+test('a scratch file can be read again after an aborted upload', async () => {
   const file = await ScratchFile.create();
   const content = 'a line of text\n'.repeat(50_000);
   await file.append(Buffer.from(content));

@@ -8,7 +8,7 @@ const lines = (from: number, to: number) =>
     .map(({ offset }) => `{"n":${offset}}\n`)
     .join('');
 
-test('records wait until there are enough of them, and what is left is stored at the end', async () => {
+test('records are buffered until the file is full, and flushed on shutdown', async () => {
   const [place, partition] = [new MemoryPlace(), new Group().partition()];
   const store = storeOn(place, { fileBytes: lines(0, 4).length });
   await store.position(partition);
@@ -38,7 +38,7 @@ test('a record of a later hour ends the file, a late one stays in it', async () 
   ]);
 });
 
-test('a file that is old enough is stored, though nothing comes', async () => {
+test('a file is uploaded after fileMs even if no more records arrive', async () => {
   const [place, partition] = [new MemoryPlace(), new Group().partition()];
   const store = storeOn(place, { fileMs: 1 });
   await store.position(partition);
@@ -46,7 +46,7 @@ test('a file that is old enough is stored, though nothing comes', async () => {
   await expect.poll(() => store.write(partition, [])).toEqual({ stored: 3 });
 });
 
-test('a file that did not arrive is sent again, and nothing after it is stored before', async () => {
+test('a failed upload is retried before any later file is stored', async () => {
   const [place, partition] = [new MemoryPlace(), new Group().partition()];
   const store = storeOn(place, { fileBytes: 1 });
   await store.position(partition);
@@ -60,7 +60,7 @@ test('a file that did not arrive is sent again, and nothing after it is stored b
   expect(place.texts).toEqual({ [name(0)]: lines(0, 2), [name(2)]: lines(2, 4) });
 });
 
-test('a file whose answer was lost is not taken for that of another process', async () => {
+test("an upload whose response was lost is not mistaken for another process's file", async () => {
   const [place, partition] = [new MemoryPlace(), new Group().partition()];
   const store = storeOn(place);
   await store.position(partition);
@@ -71,7 +71,7 @@ test('a file whose answer was lost is not taken for that of another process', as
   expect(place.texts).toEqual({ [name(0)]: lines(0, 2) });
 });
 
-test('a process that died behind its last file is followed where that ends', async () => {
+test('after a crash, the next owner resumes at the end of the last file', async () => {
   const [place, group] = [new MemoryPlace(), new Group()];
   const [dead, heir] = [storeOn(place), storeOn(place)];
   const first = group.partition();
@@ -80,13 +80,13 @@ test('a process that died behind its last file is followed where that ends', asy
   await dead.finish(first);
   expect(group.offset).toBe(0);
   const second = group.partition();
-  // It may be asked again, since the position of another partition could not be had.
+  // The sink calls `position` again if it failed for another partition.
   expect([await heir.position(second), await heir.position(second)]).toEqual([3, 3]);
   await heir.write(second, recordsOf(3, 4));
   expect(await heir.position(second)).toBeUndefined();
 });
 
-test('the heir of a process that was about to write takes its name, whatever is left of the records', async () => {
+test('the next owner reuses the announced file name, even if records were compacted away', async () => {
   const [place, group] = [new MemoryPlace(), new Group()];
   const [paused, heir] = [storeOn(place, { timeFolders: 'hour' }), storeOn(place, { timeFolders: 'hour' })];
   const first = group.partition();
@@ -101,7 +101,7 @@ test('the heir of a process that was about to write takes its name, whatever is 
   place.gate = undefined;
   const second = group.partition();
   expect(await heir.position(second)).toBeUndefined();
-  // Compaction has removed the first two, and the third is of another hour.
+  // Compaction has removed the first two records, and the third belongs to another hour.
   await heir.write(second, [recordOf(2, at('09:00:00')), recordOf(3, at('09:00:00'))]);
   expect(await heir.finish(second)).toEqual({ stored: 4 });
   wake();
@@ -109,7 +109,7 @@ test('the heir of a process that was about to write takes its name, whatever is 
   expect(Object.entries(place.texts)).toEqual([[expect.stringContaining('hour=08/orders+0+'), lines(2, 4)]]);
 });
 
-test('a process that was overtaken goes on behind what the other has written', async () => {
+test("an overtaken process resumes after the other process's records", async () => {
   const [place, partition] = [new MemoryPlace(), new Group().partition()];
   const [faster, slower] = [storeOn(place), storeOn(place)];
   for (const store of [faster, slower]) await store.position(partition);
@@ -123,7 +123,7 @@ test('a process that was overtaken goes on behind what the other has written', a
   expect(place.texts).toEqual({ [name(0)]: lines(0, 3), [name(3)]: lines(3, 4) });
 });
 
-test('a process whose partition was given away writes nothing', async () => {
+test('a process whose partition was reassigned writes nothing', async () => {
   const [place, group] = [new MemoryPlace(), new Group()];
   const store = storeOn(place);
   const lost = group.partition();
@@ -134,7 +134,7 @@ test('a process whose partition was given away writes nothing', async () => {
   expect(place.texts).toEqual({});
 });
 
-test('a topic that was made again writes beside the files of the old one', async () => {
+test('a recreated topic writes its files alongside the old ones', async () => {
   const place = new MemoryPlace();
   for (const topicId of ['first', 'second']) {
     const [store, partition] = [storeOn(place), new Group().partition(topicId)];
@@ -145,7 +145,7 @@ test('a topic that was made again writes beside the files of the old one', async
   expect(Object.keys(place.texts)).toEqual([name(0), name(0).replace('.jsonl', '+second.jsonl')]);
 });
 
-test('a folder of another group is refused', async () => {
+test("another group's directory is rejected", async () => {
   const place = new MemoryPlace();
   const write = async (group: string) => {
     const [store, partition] = [storeOn(place, { group }), new Group().partition()];

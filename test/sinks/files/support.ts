@@ -14,14 +14,14 @@ interface StoredFile {
   readonly metadata: Metadata;
 }
 
-/** Files in memory. */
+/** An in-memory object store. */
 export class MemoryPlace implements Place {
   readonly files = new Map<string, StoredFile>();
-  /** How many of the next calls fail. */
+  /** The number of upcoming calls that fail. */
   failures = 0;
-  /** The next file is created, but the answer is lost. */
+  /** The next file is created, but the response is lost. */
   losesAnswer = false;
-  /** While it is set, files wait for it before they are created. */
+  /** If set, uploads wait for this promise. */
   gate: Promise<void> | undefined;
 
   async create(name: string, content: ScratchFile, metadata: Metadata): Promise<boolean> {
@@ -55,7 +55,7 @@ export class MemoryPlace implements Place {
 
   async close(): Promise<void> {}
 
-  /** The names, without the folders above the topic's, and the texts. */
+  /** The text of each file, by its path without the common prefix. */
   get texts(): Record<string, string> {
     return Object.fromEntries(
       Array.from(this.files, ([name, { bytes }]) => [name.replace(/^topics\//, ''), bytes.toString()]),
@@ -63,13 +63,13 @@ export class MemoryPlace implements Place {
   }
 }
 
-/** The offsets of a group, as far as stores see them. */
+/** A fake consumer group that holds one committed offset. */
 export class Group {
   offset = 0;
   metadata: string | null = null;
   #owner = 0;
 
-  /** Gives the partition to another process: the one before can commit no more. */
+  /** Assigns the partition to a new owner, and fences the previous one. */
   partition(topicId = 'first'): SinkPartition {
     const owner = ++this.#owner;
     return {
@@ -107,13 +107,13 @@ export const settingsOf = (config: Config): FileSinkSettings =>
     ...config,
   });
 
-/** A process with a sink. By default it writes uncompressed JSON lines with the value alone. */
+/** Creates the store of one sink process. By default it writes values as uncompressed JSON Lines. */
 export const storeOn = (place: Place, config: Config = {}, logger: Logger = silentLogger): FileStore =>
   new FileStore(place, settingsOf(config), logger);
 
 interface Archived {
   readonly place: MemoryPlace;
-  /** The reasons by offset. */
+  /** The rejection reasons by offset. */
   readonly rejected: Record<number, string>;
 }
 

@@ -1,4 +1,4 @@
-/** Servers to which the sinks of files write, each with what a sink's process needs to know of it. */
+/** Starts the servers that the file sink tests write to. */
 import { Hdfs, hasHdfs } from '../../counterparts/hdfs.ts';
 import { hasS3, S3 } from '../../counterparts/s3.ts';
 import { GcsServer } from './gcs-server.ts';
@@ -9,7 +9,7 @@ export interface StoredFile {
 }
 
 export interface Target {
-  /** The config of a sink, but for the keys that all have. */
+  /** The store-specific part of the sink's config. */
   readonly config: Readonly<Record<string, unknown>>;
   readonly env: Readonly<Record<string, string>>;
   files(): Promise<readonly StoredFile[]>;
@@ -52,10 +52,13 @@ async function hdfs(): Promise<Target> {
   };
 }
 
-/** HDFS takes half a minute to start, and both have the same sink as S3 but for a small adapter. */
+/**
+ * GCS and HDFS are opt-in: they differ from S3 only by a small adapter, and HDFS needs half a minute to
+ * start.
+ */
 const isAsked = process.env.PLACES === 'all';
 
-/** By kind of sink. `PLACES=all` adds those that take longer. */
+/** The stores to test. `PLACES=all` adds GCS and HDFS. */
 export const targets = [
   { kind: 's3', isThere: hasS3, start: s3 },
   { kind: 'gcs', isThere: isAsked, start: gcs },

@@ -1,4 +1,4 @@
-/** Records with a schema as a store gets them, without a registry. */
+/** Builds decoded sink records with a schema, without using a registry. */
 
 import { avroCodec } from '../../../src/schema/avro/codec.ts';
 import { Input } from '../../../src/schema/bytes.ts';

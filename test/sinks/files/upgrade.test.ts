@@ -1,4 +1,4 @@
-/** Directories and indexes that a released sink started. */
+/** Checks that sinks can continue directories and indexes written by an earlier release. */
 
 import { parquetMetadata } from 'hyparquet';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';

@@ -15,20 +15,20 @@ interface Item {
 
 const failed = (status: number, type: string, reason = type): Item => ({ status, error: { type, reason } });
 
-/** Answers bulk requests as OpenSearch does, from documents in memory. */
+/** An in-memory mock of the OpenSearch bulk API. */
 export class BulkServer {
   /** Documents by `index/id`. */
   readonly documents = new Map<string, string>();
-  /** How many operations each bulk request had. */
+  /** The number of operations in each bulk request. */
   readonly requests: number[] = [];
   readonly logins: (string | undefined)[] = [];
-  /** Ids in older indices of a data stream, which are found, but not in the way. */
+  /** Ids in older backing indexes of a data stream. Searches find them, but they cause no conflict. */
   readonly older: string[] = [];
-  /** Answers to whole requests, in place of the usual ones. */
+  /** Set to an error status to fail whole requests. */
   status = 200;
   error: object = { type: 'refused' };
   bytesMax = Number.POSITIVE_INFINITY;
-  /** The answer to one document, where it is not the usual one. */
+  /** Overrides the result for a document. */
   answer: (id: string, document: string) => Item | undefined = () => undefined;
   readonly #versions = new Map<string, number>();
   readonly #server: Server;

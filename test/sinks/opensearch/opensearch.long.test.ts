@@ -21,7 +21,7 @@ describe.skipIf(!hasOpenSearch)('OpenSearch (needs java and maven)', () => {
   const sinks: SinkProcess[] = [];
 
   beforeAll(async () => {
-    // Each batch is larger than that, and has to be split.
+    // Every batch exceeds this request size limit, so the sink must split it.
     [cluster, openSearch] = await Promise.all([
       startCluster(),
       OpenSearch.start({ 'http.max_content_length': '50kb' }),

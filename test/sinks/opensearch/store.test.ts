@@ -75,7 +75,7 @@ describe('documents', () => {
     ]);
   });
 
-  test('lie in the index of their date, with every digit and their time', async () => {
+  test('go to the index for their date, with exact numbers and their timestamp', async () => {
     const store = await open({ index: 'log-{topic}-{date}', mode: 'stream' });
     const [long, own] = ['{"id": 9007199254740993,\n"a": 1 }', '{"@timestamp":"2020-01-01"}'];
     await store.write(partition, [recordAt(0, long), recordAt(1, own), recordAt(2, '{ }')]);
@@ -92,7 +92,7 @@ describe('documents', () => {
     expect(rejected?.[0]?.reason).toContain('beyond the year 9999');
   });
 
-  test('that the store has no room for are sent again alone', async () => {
+  test('are retried selectively when the store is overloaded', async () => {
     const store = await open();
     const busy = { status: 429, error: { type: 'es_rejected_execution_exception', reason: 'queue is full' } };
     server.answer = (id) => (id === 'id-0-1' ? busy : undefined);
@@ -117,7 +117,7 @@ describe('documents', () => {
     expect(Object.keys(documents())).toEqual(['orders/id-0-1']);
   });
 
-  test('go in smaller requests where the store takes no such large ones', async () => {
+  test('are split into smaller requests if a request is too large', async () => {
     const store = await open();
     server.bytesMax = 1000;
     const records = Array.from({ length: 100 }, (_, offset) => recordAt(offset, `{"n":${offset}}`));
@@ -154,7 +154,7 @@ describe('documents', () => {
     [404, 'index_not_found_exception'],
     [400, 'invalid_index_name_exception'],
     [400, 'illegal_argument_exception: Document ID is not supported in create/index operation request'],
-  ])('that no one may write end the sink: %i %s', async (status, type) => {
+  ])('stop the sink if the index cannot be written: %i %s', async (status, type) => {
     const store = await open();
     server.answer = () => ({ status, error: { type, reason: 'because' } });
     const refused = { code: 'STORE_REFUSES', message: expect.stringContaining(`${type}: because`) };
@@ -252,11 +252,11 @@ describe('documents', () => {
     expect(rejected.map(({ source }) => source.offset)).toEqual([4, 5]);
   });
 
-  test('need a login that the store knows', async () => {
+  test('require valid credentials', async () => {
     await open({ username: 'ann', password: 'secret' });
     const store = await open({ apiKey: 'a2V5' });
     expect(server.logins).toEqual([`Basic ${btoa('ann:secret')}`, 'ApiKey a2V5']);
-    // With these, nothing outside of this process is asked for credentials.
+    // Dummy credentials keep the AWS SDK from looking outside this process.
     vi.stubEnv('AWS_ACCESS_KEY_ID', 'AKID').stubEnv('AWS_SECRET_ACCESS_KEY', 'secret');
     vi.stubEnv('AWS_PROFILE', '').stubEnv('AWS_EC2_METADATA_DISABLED', 'true');
     await open({ awsRegion: 'eu-central-1', awsService: 'aoss' });
