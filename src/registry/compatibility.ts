@@ -1,8 +1,8 @@
 /** Compatibility levels, which determine the checks that a new version of a subject must pass. */
 
-import { OBSTACLES_MAX } from './formats/effort.ts';
 import type { SchemaType } from './formats/format.ts';
 import { formatOf } from './formats/index.ts';
+import { INCOMPATIBILITIES_MAX } from './formats/work-budget.ts';
 
 export const LEVELS = [
   'NONE',
@@ -29,14 +29,19 @@ export interface EarlierSchema extends ParsedSchema {
 }
 
 /** Lists the incompatibilities between `next` and the earlier versions, which must be sorted oldest first. */
-export function obstaclesTo(next: ParsedSchema, earlier: readonly EarlierSchema[], level: Level): string[] {
+export function findIncompatibilities(
+  next: ParsedSchema,
+  earlier: readonly EarlierSchema[],
+  level: Level,
+): string[] {
   const compared = level.endsWith('_TRANSITIVE') ? earlier : earlier.slice(-1);
   const [direction] = level.split('_');
   if (direction === 'NONE') return [];
-  const obstacles: string[] = [];
+  const incompatibilities: string[] = [];
   for (const old of compared.toReversed())
-    if (obstacles.length < OBSTACLES_MAX) obstacles.push(...between(next, old, direction));
-  return obstacles;
+    if (incompatibilities.length < INCOMPATIBILITIES_MAX)
+      incompatibilities.push(...between(next, old, direction));
+  return incompatibilities;
 }
 
 function between(next: ParsedSchema, old: EarlierSchema, direction: string | undefined): string[] {
@@ -48,13 +53,13 @@ function between(next: ParsedSchema, old: EarlierSchema, direction: string | und
     direction === 'FORWARD'
       ? []
       : format
-          .obstacles(next.parsed, parsed)
+          .incompatibilities(next.parsed, parsed)
           .map((why) => `the new schema cannot read data of version ${old.version}: ${why}`);
   const forward =
     direction === 'BACKWARD'
       ? []
       : format
-          .obstacles(parsed, next.parsed)
+          .incompatibilities(parsed, next.parsed)
           .map((why) => `version ${old.version} cannot read data of the new schema: ${why}`);
   return [...backward, ...forward];
 }

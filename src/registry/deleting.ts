@@ -1,6 +1,6 @@
 /** Plans deletions, without I/O. A soft delete hides a version, and must precede a permanent delete. */
 
-import { refusals } from './errors.ts';
+import { registryErrors } from './errors.ts';
 import {
   type Change,
   lastIdRecord,
@@ -23,18 +23,18 @@ export function deleteVersion(
 ): Decision<number> {
   const versions = state.versions(subject);
   const last = versions.at(-1);
-  if (!last) throw refusals.subjectNotFound(subject);
+  if (!last) throw registryErrors.subjectNotFound(subject);
   const latest = isPermanent ? last : (state.liveVersions(subject).at(-1) ?? last);
   const found = version === undefined ? latest : state.version(subject, version);
-  if (!found) throw refusals.versionNotFound(version ?? 'latest');
+  if (!found) throw registryErrors.versionNotFound(version ?? 'latest');
   assertWritable(state, subject);
   checkReferrers(state, subject, [found], isPermanent);
-  if (isPermanent && !found.isDeleted) throw refusals.versionNotSoftDeleted(subject, found.version);
-  if (!isPermanent && found.isDeleted) throw refusals.versionSoftDeleted(subject, found.version);
+  if (isPermanent && !found.isDeleted) throw registryErrors.versionNotSoftDeleted(subject, found.version);
+  if (!isPermanent && found.isDeleted) throw registryErrors.versionSoftDeleted(subject, found.version);
   const changes = isPermanent
-    ? erasure(state, subject, [found])
+    ? permanentDeletion(state, subject, [found])
     : [schemaRecord({ ...found, isDeleted: true })];
-  return { answer: found.version, changes };
+  return { result: found.version, changes };
 }
 
 /** Returns the numbers of the deleted versions. */
@@ -46,13 +46,15 @@ export function deleteSubject(
   assertWritable(state, subject);
   const [all, live] = [state.versions(subject), state.liveVersions(subject)];
   const last = all.at(-1);
-  if (!last) throw refusals.subjectNotFound(subject);
-  if (isPermanent && live.length > 0) throw refusals.subjectNotSoftDeleted(subject);
-  if (!isPermanent && live.length === 0) throw refusals.subjectSoftDeleted(subject);
+  if (!last) throw registryErrors.subjectNotFound(subject);
+  if (isPermanent && live.length > 0) throw registryErrors.subjectNotSoftDeleted(subject);
+  if (!isPermanent && live.length === 0) throw registryErrors.subjectSoftDeleted(subject);
   const versions = isPermanent ? all : live;
   checkReferrers(state, subject, versions, isPermanent);
-  const changes = isPermanent ? erasure(state, subject, versions) : [subjectDeletion(subject, last.version)];
-  return { answer: versions.map(({ version }) => version), changes };
+  const changes = isPermanent
+    ? permanentDeletion(state, subject, versions)
+    : [subjectDeletion(subject, last.version)];
+  return { result: versions.map(({ version }) => version), changes };
 }
 
 /**
@@ -60,7 +62,11 @@ export function deleteSubject(
  * any two. The highest id is saved first. Newer versions are deleted before the older ones that they may
  * reference. The last version is deleted after the subject's config and mode.
  */
-function erasure(state: RegistryState, subject: string, versions: readonly RegisteredSchema[]): Change[] {
+function permanentDeletion(
+  state: RegistryState,
+  subject: string,
+  versions: readonly RegisteredSchema[],
+): Change[] {
   const hasLastId = versions.some(({ id }) => id === state.lastId(contextOf(subject)));
   const tombstones = versions.toReversed().map(({ version }) => schemaTombstone(subject, version));
   const isWholeSubject = versions.length === state.versions(subject).length;
@@ -84,5 +90,5 @@ function checkReferrers(
   const blocking = state
     .referencesTo(subject)
     .find(({ from, to }) => deleted.has(to) && !deleted.has(from) && (isPermanent || !from.isDeleted));
-  if (blocking) throw refusals.referenced(blocking.to, blocking.from);
+  if (blocking) throw registryErrors.referenced(blocking.to, blocking.from);
 }

@@ -21,7 +21,7 @@ export class RegistryError extends Error {
 /** Confluent's error code for a schema that is too large for a record of `_schemas`. */
 export const TOO_LARGE = 42209;
 
-export const refusals = {
+export const registryErrors = {
   subjectNotFound: (subject: string) => new RegistryError(40401, `Subject '${subject}' not found.`),
   versionNotFound: (version: string | number) => new RegistryError(40402, `Version ${version} not found.`),
   schemaNotFound: (id?: string | number) =>
@@ -47,10 +47,10 @@ export const refusals = {
     new RegistryError(40408, `Subject '${subject}' does not have subject-level compatibility configured`),
   noModeSet: (subject: string) =>
     new RegistryError(40409, `Subject '${subject}' does not have subject-level mode configured`),
-  incompatible: (subject: string, obstacles: readonly string[]) =>
+  incompatible: (subject: string, incompatibilities: readonly string[]) =>
     new RegistryError(
       409,
-      `Schema being registered is incompatible with an earlier schema for subject "${subject}", details: [${obstacles.join('; ')}]`,
+      `Schema being registered is incompatible with an earlier schema for subject "${subject}", details: [${incompatibilities.join('; ')}]`,
     ),
   invalidSchema: (message: string) => new RegistryError(42201, `Invalid schema: ${message}`),
   invalidVersion: (version: string) =>

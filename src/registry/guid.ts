@@ -6,7 +6,7 @@
 import { md5Of } from '../platform/crypto/digests.ts';
 import { writeInt32 } from '../protocol/bytes.ts';
 import { guidFromBytes } from '../protocol/uuid.ts';
-import { spend } from './formats/effort.ts';
+import { spend } from './formats/work-budget.ts';
 import type { Schema } from './schema.ts';
 
 /** The marker that precedes the metadata and the rule set, and follows a disabled rule. */

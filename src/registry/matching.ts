@@ -7,16 +7,16 @@ import { md5Of } from '../platform/crypto/digests.ts';
 import { guidFromBytes } from '../protocol/uuid.ts';
 import type { ParsedSchema } from './compatibility.ts';
 import { RegistryError } from './errors.ts';
-import { spend, spendOnText, withSpareWork } from './formats/effort.ts';
 import { InvalidSchema } from './formats/format.ts';
 import { formatOf } from './formats/index.ts';
+import { spend, spendOnText, withSpareBudget } from './formats/work-budget.ts';
 import { guidOf } from './guid.ts';
 import { type Contract, contractOf, propertyOf, VERSION_PROPERTY, withoutVersion } from './metadata.ts';
 import { parse } from './reading-schemas.ts';
 import { isSame, type RegisteredSchema, type Schema } from './schema.ts';
 import type { RegistryState } from './state.ts';
 
-export interface Sought {
+export interface SchemaQuery {
   readonly subject: string;
   /** The schema, with its text in the form in which it would be stored. */
   readonly schema: Schema & Contract;
@@ -28,15 +28,15 @@ export interface Sought {
 /** Returns the newest candidate that matches the schema. */
 export function findVersion(
   state: RegistryState,
-  sought: Sought,
+  query: SchemaQuery,
   candidates: readonly RegisteredSchema[],
 ): RegisteredSchema | undefined {
-  const { subject, schema, parsed, isLoose } = sought;
+  const { subject, schema, parsed, isLoose } = query;
   const identity = { type: schema.type, guid: guidOf(schema) };
   const exact = candidates.findLast((each) => isSame(each, identity));
   if (exact || candidates.length === 0) return exact;
   // Use a separate budget, so that searching a long history cannot make the registration fail.
-  return withSpareWork(() => {
+  return withSpareBudget(() => {
     const version = propertyOf(schema, VERSION_PROPERTY);
     const contract = contractDigest(schema);
     const references = referencesKey(state, subject, schema);

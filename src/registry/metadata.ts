@@ -1,7 +1,7 @@
 /** Validates the metadata and rule set of a schema, and merges defaults and overrides into them. */
 
 import * as z from 'zod';
-import { spend } from './formats/effort.ts';
+import { spend } from './formats/work-budget.ts';
 import type { Schema } from './schema.ts';
 
 /**

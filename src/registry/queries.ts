@@ -1,6 +1,6 @@
 /** Resolves the subjects and versions that a request names. */
 
-import { refusals } from './errors.ts';
+import { registryErrors } from './errors.ts';
 import { flag } from './requests.ts';
 import {
   contextOf,
@@ -20,7 +20,7 @@ const ANY_CONTEXT = ':*:';
  * the producer's context, so an unqualified name is also tried in all other contexts, as in Confluent's
  * registry.
  */
-export function* subjectsMeant(state: RegistryState, context: string, name: string): Generator<string> {
+export function* candidateSubjects(state: RegistryState, context: string, name: string): Generator<string> {
   const subject = state.resolve(context, name);
   yield subject;
   if (isQualified(name) || contextOf(subject) !== DEFAULT_CONTEXT) return;
@@ -41,13 +41,13 @@ export function versionWithId(
   const withId = (subject: string): readonly RegisteredSchema[] =>
     state.withId(contextOf(subject), Number(id));
   if (unqualified(hint) !== '') {
-    for (const subject of subjectsMeant(state, context, hint)) {
+    for (const subject of candidateSubjects(state, context, hint)) {
       const found = withId(subject).findLast((each) => each.subject === subject);
       if (found) return found;
     }
   }
   const [any] = withId(inContext(context, hint));
-  if (!any) throw refusals.schemaNotFound(id);
+  if (!any) throw registryErrors.schemaNotFound(id);
   return any;
 }
 
@@ -59,9 +59,9 @@ export function versionIn(
   withDeleted: boolean,
 ): RegisteredSchema {
   const versions = withDeleted ? state.versions(subject) : state.liveVersions(subject);
-  if (versions.length === 0) throw refusals.subjectNotFound(subject);
+  if (versions.length === 0) throw registryErrors.subjectNotFound(subject);
   const found = version === undefined ? versions.at(-1) : versions.find((each) => each.version === version);
-  if (!found) throw refusals.versionNotFound(version ?? 'latest');
+  if (!found) throw registryErrors.versionNotFound(version ?? 'latest');
   return found;
 }
 

@@ -1,8 +1,8 @@
 import type { ParsedSchema } from './compatibility.ts';
-import { refusals } from './errors.ts';
-import { spend, spendOnText } from './formats/effort.ts';
+import { registryErrors } from './errors.ts';
 import { InvalidSchema, type ReferencedText } from './formats/format.ts';
 import { formatOf } from './formats/index.ts';
+import { spend, spendOnText } from './formats/work-budget.ts';
 import { LATEST, type RegisteredSchema, type Schema, type SchemaReference } from './schema.ts';
 import type { RegistryState } from './state.ts';
 
@@ -40,7 +40,7 @@ export const pinned = (
 export const isSerialized = (query: URLSearchParams): boolean => query.get('format') === 'serialized';
 
 /** Converts a schema to the format that the query requests. */
-export function inForm<T extends RegisteredSchema>(
+export function inRequestedFormat<T extends RegisteredSchema>(
   state: RegistryState,
   schema: T,
   query: URLSearchParams,
@@ -75,13 +75,13 @@ function referencedTexts(
     spend(1);
     if (found.has(spendOnText(name))) return;
     if (path.has(name))
-      throw refusals.invalidSchema(`it refers to itself through ${[...path, name].join(', ')}`);
+      throw registryErrors.invalidSchema(`it refers to itself through ${[...path, name].join(', ')}`);
     if (found.size + path.size >= REFERENCED_MAX)
-      throw refusals.invalidSchema(`it has more than ${REFERENCED_MAX} references`);
+      throw registryErrors.invalidSchema(`it has more than ${REFERENCED_MAX} references`);
     spendOnText(subject);
     const target = state.referenceTarget(from, reference);
     if (!target)
-      throw refusals.invalidSchema(
+      throw registryErrors.invalidSchema(
         `the reference ${name} points to version ${version} of ${subject}, which does not exist`,
       );
     path.add(name);

@@ -3,16 +3,16 @@
 import {
   DEFAULT_LEVEL,
   type EarlierSchema,
+  findIncompatibilities,
   isLevel,
-  obstaclesTo,
   type ParsedSchema,
 } from './compatibility.ts';
 import type { SubjectConfig } from './config.ts';
-import { refusals } from './errors.ts';
-import { OBSTACLES_MAX } from './formats/effort.ts';
+import { registryErrors } from './errors.ts';
 import { InvalidSchema } from './formats/format.ts';
 import { formatOf } from './formats/index.ts';
 import { checkLength } from './formats/json.ts';
+import { INCOMPATIBILITIES_MAX } from './formats/work-budget.ts';
 import { guidOf } from './guid.ts';
 import { findVersion } from './matching.ts';
 import {
@@ -48,12 +48,12 @@ export interface SentSchema extends Omit<Schema, keyof Contract>, Contract {
 }
 
 export interface Decision<T> {
-  readonly answer: T;
+  readonly result: T;
   /** The records to write, in order; none if nothing changes. */
   readonly changes?: readonly Change[];
 }
 
-export interface HowToRegister {
+export interface RegisterOptions {
   /** Normalizes the schema before it is compared and stored. */
   readonly normalize?: boolean;
 }
@@ -63,33 +63,33 @@ export function register(
   state: RegistryState,
   subject: string,
   sent: SentSchema,
-  how: HowToRegister,
+  options: RegisterOptions,
 ): Decision<RegisteredSchema> {
   if (unqualified(subject) === '' || contextOf(subject) === GLOBAL_CONTEXT)
-    throw refusals.invalidSubject(subject);
+    throw registryErrors.invalidSubject(subject);
   const mode = state.mode(subject);
   const isImport = mode === 'IMPORT' && sent.id !== undefined;
   const forbidden = modeProblem(subject, mode, sent);
-  const draft = new Draft(state, subject, sent, how, isImport);
+  const draft = new Draft(state, subject, sent, options, isImport);
   const live = state.liveVersions(subject);
   const candidates = (sent.version === LATEST ? live.slice(-1) : live).filter(
     ({ id, version }) => (sent.id ?? id) === id && [undefined, LATEST, version].includes(sent.version),
   );
   const known = forbidden ? draft.lookUp(candidates) : draft.findRegistered(candidates);
-  if (known) return { answer: known };
-  if (forbidden) throw refusals.notPermitted(forbidden);
+  if (known) return { result: known };
+  if (forbidden) throw registryErrors.notPermitted(forbidden);
   draft.assertValid();
   const version = versionFor(state, subject, sent, isImport);
-  const obstacles = isImport ? [] : draft.obstacles(live);
-  if (obstacles.length > 0) throw refusals.incompatible(subject, obstacles);
+  const incompatibilities = isImport ? [] : draft.incompatibilities(live);
+  if (incompatibilities.length > 0) throw registryErrors.incompatible(subject, incompatibilities);
   const schema = draft.asVersion(version);
   const identity = { type: schema.type, guid: guidOf(schema) };
   const context = contextOf(subject);
   const id = sent.id ?? idOf(state, context, identity) ?? state.lastId(context) + 1;
   if (state.withId(context, id).some((other) => !isSame(other, identity)))
-    throw refusals.notPermitted(`Overwrite new schema with id ${id} is not permitted.`);
+    throw registryErrors.notPermitted(`Overwrite new schema with id ${id} is not permitted.`);
   const registered = { ...schema, ...identity, subject, version, id, isDeleted: false };
-  return { answer: registered, changes: [schemaRecord(registered)] };
+  return { result: registered, changes: [schemaRecord(registered)] };
 }
 
 /** Finds the version of a subject that has this schema. @throws RegistryError if there is none */
@@ -97,15 +97,15 @@ export function lookUp(
   state: RegistryState,
   subject: string,
   sent: SentSchema,
-  { withDeleted, ...how }: HowToRegister & { readonly withDeleted: boolean },
+  { withDeleted, ...options }: RegisterOptions & { readonly withDeleted: boolean },
 ): RegisteredSchema {
   const versions = withDeleted ? state.versions(subject) : state.liveVersions(subject);
-  if (versions.length === 0) throw refusals.subjectNotFound(subject);
-  const draft = new Draft(state, subject, sent, how);
+  if (versions.length === 0) throw registryErrors.subjectNotFound(subject);
+  const draft = new Draft(state, subject, sent, options);
   const found = draft.lookUp(versions);
   if (found) return found;
   draft.assertValid();
-  throw refusals.schemaNotFound();
+  throw registryErrors.schemaNotFound();
 }
 
 /** Lists the incompatibilities between a schema and the given versions, under the subject's config. */
@@ -114,11 +114,11 @@ export function compatibilityWith(
   subject: string,
   sent: SentSchema,
   versions: readonly RegisteredSchema[],
-  how: HowToRegister,
+  options: RegisterOptions,
 ): string[] {
-  const draft = new Draft(state, subject, sent, how);
+  const draft = new Draft(state, subject, sent, options);
   draft.assertValid();
-  return draft.obstacles(versions);
+  return draft.incompatibilities(versions);
 }
 
 function modeProblem(subject: string, mode: string, { id }: SentSchema): string | undefined {
@@ -135,12 +135,12 @@ function versionFor(state: RegistryState, subject: string, sent: SentSchema, isI
   const { version = next } = sent;
   if (version === next || version === LATEST) return next;
   if (!isImport)
-    throw refusals.invalidSchema(
+    throw registryErrors.invalidSchema(
       `Version is not one more than previous version: the next version of ${subject} is ${next}, not ${version}`,
     );
   const taken = state.version(subject, version);
   if (!taken || taken.id === sent.id) return version;
-  throw refusals.notPermitted(
+  throw registryErrors.notPermitted(
     `Version ${version} of ${subject} already has the schema with id ${taken.id}. Import another version, or delete this one permanently first`,
   );
 }
@@ -169,17 +169,25 @@ class Draft {
   #invalid: InvalidSchema | undefined;
 
   /** @param isImport accepts the schema unchanged, without defaults, normalization or validation */
-  constructor(state: RegistryState, subject: string, sent: SentSchema, how: HowToRegister, isImport = false) {
+  constructor(
+    state: RegistryState,
+    subject: string,
+    sent: SentSchema,
+    options: RegisterOptions,
+    isImport = false,
+  ) {
     this.#state = state;
     this.#subject = subject;
     this.#sent = sent;
     this.#isImport = isImport;
     this.#config = state.config(subject);
     this.#latest = state.liveVersions(subject).at(-1);
-    this.#isNormalized = !isImport && (how.normalize === true || this.#config.normalize === true);
+    this.#isNormalized = !isImport && (options.normalize === true || this.#config.normalize === true);
     const source = sent.text === '' ? this.#latest : sent;
     if (!source)
-      throw refusals.invalidSchema(`"schema" is missing, and ${subject} has no version to take it from`);
+      throw registryErrors.invalidSchema(
+        `"schema" is missing, and ${subject} has no version to take it from`,
+      );
     const { type } = source;
     this.#parsed = this.#parse(source);
     const format = formatOf(type);
@@ -220,7 +228,7 @@ class Draft {
   }
 
   /** Lists the incompatibilities between this schema and the given versions. */
-  obstacles(versions: readonly RegisteredSchema[]): string[] {
+  incompatibilities(versions: readonly RegisteredSchema[]): string[] {
     const {
       compatibilityLevel: level = DEFAULT_LEVEL,
       compatibilityGroup: group,
@@ -231,8 +239,8 @@ class Draft {
     );
     const earlier = peers.map((each) => lazilyParsed(this.#state, each));
     return [
-      ...(validateFields ? this.#reservedFieldObstacles(versions.at(-1)) : []),
-      ...obstaclesTo(this.#parsed, earlier, isLevel(level) ? level : DEFAULT_LEVEL),
+      ...(validateFields ? this.#reservedFieldConflicts(versions.at(-1)) : []),
+      ...findIncompatibilities(this.#parsed, earlier, isLevel(level) ? level : DEFAULT_LEVEL),
     ];
   }
 
@@ -284,8 +292,8 @@ class Draft {
     parsed = this.#parsed,
   ): RegisteredSchema | undefined {
     const find = (contract: Contract): RegisteredSchema | undefined => {
-      const sought = { subject: this.#subject, schema: this.#with(contract), parsed, isLoose };
-      return findVersion(this.#state, sought, candidates);
+      const query = { subject: this.#subject, schema: this.#with(contract), parsed, isLoose };
+      return findVersion(this.#state, query, candidates);
     };
     const { text, metadata, ruleSet } = this.#sent;
     const differs = metadata !== this.#contract.metadata || ruleSet !== this.#contract.ruleSet;
@@ -296,7 +304,7 @@ class Draft {
     return { ...this.#schema, ...(metadata && { metadata }), ...(ruleSet && { ruleSet }) };
   }
 
-  #reservedFieldObstacles(previous: RegisteredSchema | undefined): string[] {
+  #reservedFieldConflicts(previous: RegisteredSchema | undefined): string[] {
     const reserved = reservedFields(this.#contract);
     const before = previous ? [...reservedFields(contractOf(previous))] : [];
     const removed = before.filter((name) => !reserved.has(name));
@@ -307,7 +315,7 @@ class Draft {
           `the reserved field ${name} of version ${previous?.version} is missing from confluent:reserved`,
       ),
       ...used.map((name) => `the field ${name} conflicts with a reserved field of confluent:reserved`),
-    ].slice(0, OBSTACLES_MAX);
+    ].slice(0, INCOMPATIBILITIES_MAX);
   }
 
   #fieldNames(): readonly string[] {

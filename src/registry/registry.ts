@@ -19,10 +19,10 @@ import { silentMeter } from '../platform/metrics/silent-meter.ts';
 import type { HttpRequest, HttpResponse, Platform } from '../platform/ports.ts';
 import { HttpRouter } from '../transport/http-router.ts';
 import { REGISTRY_METRICS } from '../transport/registry-metrics.ts';
-import { RegistryError, refusals, TOO_LARGE } from './errors.ts';
-import { abridged, type SchemaLimits, TooExpensive } from './formats/effort.ts';
+import { RegistryError, registryErrors, TOO_LARGE } from './errors.ts';
 import { InvalidSchema } from './formats/format.ts';
 import { loadFormat } from './formats/index.ts';
+import { abridged, type SchemaLimits, TooExpensive } from './formats/work-budget.ts';
 import { RawText, type RegistryRoute, registryRoutes } from './routes.ts';
 import { DEFAULT_CONTEXT } from './schema.ts';
 import { SchemasTopic } from './schemas-topic.ts';
@@ -67,24 +67,24 @@ export class Registry {
   }
 
   /** Handles an HTTP request. The path may begin with `/contexts/{context}`. */
-  async answer(request: HttpRequest): Promise<HttpResponse> {
+  async handleRequest(request: HttpRequest): Promise<HttpResponse> {
     const [, name, rest] = /^\/contexts\/([\w.:%~-]+)(\/.*)$/.exec(request.url) ?? [];
     const context = name === undefined ? DEFAULT_CONTEXT : contextNamed(name);
     // Callers choose the names of contexts, so their routers are not cached.
     const router = context === DEFAULT_CONTEXT ? this.#defaultRouter : this.#routerFor(context);
     try {
-      const answer = await router.answer({ ...request, url: rest ?? request.url });
-      if (answer.contentType !== undefined) return answer;
-      throw new RegistryError(answer.status, `HTTP ${answer.status} ${String(answer.body).trim()}`);
+      const response = await router.answer({ ...request, url: rest ?? request.url });
+      if (response.contentType !== undefined) return response;
+      throw new RegistryError(response.status, `HTTP ${response.status} ${String(response.body).trim()}`);
     } catch (error) {
       const isAboutSchema = error instanceof InvalidSchema || error instanceof TooExpensive;
-      const rejection = isAboutSchema ? refusals.invalidSchema(error.message) : error;
+      const rejection = isAboutSchema ? registryErrors.invalidSchema(error.message) : error;
       if (!(rejection instanceof RegistryError)) throw error;
       const { errorCode, status, message } = rejection;
       if (error instanceof TooExpensive) this.#report('work', request, message);
       else if (status === 413 || errorCode === TOO_LARGE) this.#report('size', request, message);
       else if (status === 400 || status === 422) this.#report('invalid', request, message);
-      return refusal(errorCode, abridged(message, MESSAGE_LENGTH_MAX), status);
+      return errorResponse(errorCode, abridged(message, MESSAGE_LENGTH_MAX), status);
     }
   }
 
@@ -94,7 +94,7 @@ export class Registry {
     for (const route of registryRoutes(this.#topic, context, clusterId)) {
       const hasBody = route.method === 'POST' || route.method === 'PUT';
       const limit = hasBody ? { bodyBytesMax: BODY_BYTES_MAX } : {};
-      router.add({ ...route, ...limit, answer: (call) => toldAs(route, call) });
+      router.add({ ...route, ...limit, answer: (call) => runRoute(route, call) });
     }
     return router;
   }
@@ -111,16 +111,16 @@ export class Registry {
   }
 }
 
-async function toldAs(
+async function runRoute(
   route: RegistryRoute,
-  call: Parameters<RegistryRoute['answer']>[0],
+  call: Parameters<RegistryRoute['handler']>[0],
 ): Promise<HttpResponse> {
-  const value = await route.answer(call);
+  const value = await route.handler(call);
   const body = value instanceof RawText ? value.text : JSON.stringify(value);
   return { status: 200, contentType: CONTENT_TYPE, body };
 }
 
-const refusal = (errorCode: number, message: string, status: number): HttpResponse => ({
+const errorResponse = (errorCode: number, message: string, status: number): HttpResponse => ({
   status,
   contentType: CONTENT_TYPE,
   body: JSON.stringify({ error_code: errorCode, message }),

@@ -3,7 +3,7 @@
 import * as z from 'zod';
 import { isLevel, LEVELS } from './compatibility.ts';
 import { CONFIG_FIELDS } from './config.ts';
-import { RegistryError, refusals } from './errors.ts';
+import { RegistryError, registryErrors } from './errors.ts';
 import { metadataShape, ruleSetShape } from './metadata.ts';
 import { REFERENCED_MAX } from './reading-schemas.ts';
 import type { SentSchema } from './registering.ts';
@@ -73,12 +73,13 @@ const describeIssue = ({ issues: [issue] }: z.ZodError, ...path: string[]): stri
 export function schemaOf(body: Uint8Array): SentSchema {
   const { data, error } = schemaRequest.safeParse(jsonOf(body));
   if (!data) {
-    const reject = error.issues[0]?.path[0] === 'ruleSet' ? refusals.invalidRuleSet : refusals.invalidSchema;
+    const reject =
+      error.issues[0]?.path[0] === 'ruleSet' ? registryErrors.invalidRuleSet : registryErrors.invalidSchema;
     throw reject(describeIssue(error));
   }
   const { schema, schemaType, references, metadata, ruleSet, id, version } = data;
   // A request may change the metadata or the rules alone.
-  if (!schema && !metadata && !ruleSet) throw refusals.invalidSchema('"schema" is missing or empty');
+  if (!schema && !metadata && !ruleSet) throw registryErrors.invalidSchema('"schema" is missing or empty');
   return {
     type: schemaType ?? 'AVRO',
     text: schema ?? '',
@@ -99,13 +100,13 @@ export function configUpdateOf(body: Uint8Array): ConfigUpdate {
   for (const [name, shape] of Object.entries(CONFIG_FIELDS)) {
     const { error } = shape.nullish().safeParse(update[name]);
     if (error)
-      throw (shape === ruleSetShape ? refusals.invalidRuleSet : refusals.invalidConfig)(
+      throw (shape === ruleSetShape ? registryErrors.invalidRuleSet : registryErrors.invalidConfig)(
         describeIssue(error, name),
       );
   }
   if (compatibility === undefined) return update;
   const level = typeof compatibility === 'string' ? compatibility.toUpperCase() : '';
-  if (compatibility !== null && !isLevel(level)) throw refusals.invalidLevel(LEVELS);
+  if (compatibility !== null && !isLevel(level)) throw registryErrors.invalidLevel(LEVELS);
   return { ...update, compatibilityLevel: compatibility && level };
 }
 
@@ -113,7 +114,8 @@ export function configUpdateOf(body: Uint8Array): ConfigUpdate {
 export function versionOf(text: string): number | undefined {
   if (text === 'latest' || text === '-1') return undefined;
   const version = Number(text);
-  if (!/^\d{1,10}$/.test(text) || version < 1 || version > 0x7fff_ffff) throw refusals.invalidVersion(text);
+  if (!/^\d{1,10}$/.test(text) || version < 1 || version > 0x7fff_ffff)
+    throw registryErrors.invalidVersion(text);
   return version;
 }
 

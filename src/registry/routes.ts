@@ -5,17 +5,24 @@
 
 import { addTo } from '../client/grouping.ts';
 import type { HttpCall, HttpRoute } from '../transport/http-router.ts';
-import { hintedSchemaTold, registrationTold, schemaTold, versionTold } from './answers.ts';
 import { deleteSubject, deleteVersion } from './deleting.ts';
-import { RegistryError, refusals } from './errors.ts';
-import { spend, spendOnText } from './formats/effort.ts';
+import { RegistryError, registryErrors } from './errors.ts';
 import { InvalidSchema, type SchemaType } from './formats/format.ts';
 import { loadFormat } from './formats/index.ts';
+import { spend, spendOnText } from './formats/work-budget.ts';
 import { contractOf, propertyOf } from './metadata.ts';
-import { prefixFilter, subjectsIn, subjectsMeant, versionIn, versionWithId, visibleOf } from './queries.ts';
-import { inForm, isSerialized } from './reading-schemas.ts';
+import {
+  candidateSubjects,
+  prefixFilter,
+  subjectsIn,
+  versionIn,
+  versionWithId,
+  visibleOf,
+} from './queries.ts';
+import { inRequestedFormat, isSerialized } from './reading-schemas.ts';
 import { compatibilityWith, lookUp, register, type SentSchema } from './registering.ts';
 import { configUpdateOf, flag, jsonOf, page, schemaOf, versionOf } from './requests.ts';
+import { hintedSchemaResponse, registrationResponse, schemaResponse, versionResponse } from './responses.ts';
 import { contextOf, inContext, isQualified, type RegisteredSchema, unqualified } from './schema.ts';
 import type { SchemasTopic } from './schemas-topic.ts';
 import { configFor, deleteConfig, deleteMode, modeFor, setConfig, setMode } from './settings.ts';
@@ -31,11 +38,11 @@ export class RawText {
 }
 
 export interface RegistryRoute extends Pick<HttpRoute, 'method' | 'path'> {
-  answer(call: HttpCall): unknown;
+  handler(call: HttpCall): unknown;
 }
 
 /** The Confluent Schema Registry release whose API is implemented. */
-const SPOKEN_VERSION = '7.9.0';
+const API_VERSION = '7.9.0';
 
 const TYPES: readonly SchemaType[] = ['JSON', 'PROTOBUF', 'AVRO'];
 
@@ -49,15 +56,15 @@ export function registryRoutes(
 ): RegistryRoute[] {
   const subjectOf = (state: RegistryState, { params }: HttpCall) =>
     state.resolve(context, params.subject ?? '');
-  const how = ({ query }: HttpCall) => ({ normalize: flag(query, 'normalize') });
+  const registerOptions = ({ query }: HttpCall) => ({ normalize: flag(query, 'normalize') });
   const route = (
     method: HttpRoute['method'],
     path: string,
-    answer: RegistryRoute['answer'],
+    handler: RegistryRoute['handler'],
   ): RegistryRoute => ({
     method,
     path,
-    answer,
+    handler,
   });
   const get = (path: string, find: (state: RegistryState, call: HttpCall) => unknown): RegistryRoute =>
     route('GET', path, async (call) => {
@@ -94,7 +101,7 @@ export function registryRoutes(
   ): Promise<unknown> => {
     const name = call.params.subject ?? '';
     const findFirst = (state: RegistryState) =>
-      firstFound(subjectsMeant(state, context, name), (subject) => find(state, subject));
+      firstFound(candidateSubjects(state, context, name), (subject) => find(state, subject));
     return readVersion(call, name, findFirst, respond);
   };
   const byVersion = (path: string, respond: Respond<RegisteredSchema>): RegistryRoute =>
@@ -120,7 +127,13 @@ export function registryRoutes(
       const sent = await schemaIn(call);
       return topic.read((state) => {
         const subject = subjectOf(state, call);
-        const messages = compatibilityWith(state, subject, sent, versionsOf(state, subject, call), how(call));
+        const messages = compatibilityWith(
+          state,
+          subject,
+          sent,
+          versionsOf(state, subject, call),
+          registerOptions(call),
+        );
         return { is_compatible: messages.length === 0, ...(flag(call.query, 'verbose') && { messages }) };
       });
     });
@@ -152,7 +165,7 @@ export function registryRoutes(
   return [
     route('GET', '/', () => ({})),
     route('GET', '/schemas/types', () => TYPES),
-    route('GET', '/v1/metadata/version', () => ({ version: SPOKEN_VERSION, commitId: '' })),
+    route('GET', '/v1/metadata/version', () => ({ version: API_VERSION, commitId: '' })),
     route('GET', '/v1/metadata/id', async () => {
       const clusters = { 'kafka-cluster': await clusterId(), 'schema-registry-cluster': 'schema-registry' };
       return { scope: { path: [], clusters }, id: '' };
@@ -167,11 +180,11 @@ export function registryRoutes(
 
     get('/schemas', (state, call) => listSchemas(state, context, call)),
     byId('', (found, call, state) => {
-      const told = call.query.get('subject') ? hintedSchemaTold : schemaTold;
+      const toResponse = call.query.get('subject') ? hintedSchemaResponse : schemaResponse;
       const maxId = flag(call.query, 'fetchMaxId') && { maxId: state.lastId(contextOf(found.subject)) };
-      return { ...told(inForm(state, found, call.query), call), ...maxId };
+      return { ...toResponse(inRequestedFormat(state, found, call.query), call), ...maxId };
     }),
-    byId('/schema', (found, { query }, state) => new RawText(inForm(state, found, query).text)),
+    byId('/schema', (found, { query }, state) => new RawText(inRequestedFormat(state, found, query).text)),
     byId('/subjects', (found, { query }, state) =>
       page([...new Set(sharingId(state, found, query).map(({ subject }) => subject))], query),
     ),
@@ -184,8 +197,8 @@ export function registryRoutes(
       // The response has no subject from which to derive the context, so references in another context must
       // be qualified.
       const found = local ?? (all[0] && withQualifiedReferences(all[0]));
-      if (!found) throw refusals.schemaNotFound(call.params.guid);
-      return schemaTold(inForm(state, found, call.query), call);
+      if (!found) throw registryErrors.schemaNotFound(call.params.guid);
+      return schemaResponse(inRequestedFormat(state, found, call.query), call);
     }),
     get('/schemas/guids/:guid/ids', (state, { params }) => {
       const ids = new Map(
@@ -201,7 +214,8 @@ export function registryRoutes(
       const all = state.versions(subject);
       const isSigned = flag(query, 'deletedAsNegative');
       const versions = isSigned ? all : visibleOf(all, query);
-      if ((flag(query, 'deletedOnly') ? all : versions).length === 0) throw refusals.subjectNotFound(subject);
+      if ((flag(query, 'deletedOnly') ? all : versions).length === 0)
+        throw registryErrors.subjectNotFound(subject);
       return page(versions, query).map(({ version, isDeleted }) =>
         isSigned && isDeleted ? -version : version,
       );
@@ -212,14 +226,20 @@ export function registryRoutes(
         spend(keys.length / 4);
         return keys.every((key, at) => propertyOf(contractOf(each), key) === values[at]);
       });
-      if (!found) throw refusals.schemaNotFound();
-      return versionTold(inForm(state, found, call.query), call);
+      if (!found) throw registryErrors.schemaNotFound();
+      return versionResponse(inRequestedFormat(state, found, call.query), call);
     }),
     byVersion('', (found, call, state) => {
       const qualifies = call.query.get('referenceFormat') === 'qualified';
-      return versionTold(inForm(state, qualifies ? withQualifiedReferences(found) : found, call.query), call);
+      return versionResponse(
+        inRequestedFormat(state, qualifies ? withQualifiedReferences(found) : found, call.query),
+        call,
+      );
     }),
-    byVersion('/schema', (found, { query }, state) => new RawText(inForm(state, found, query).text)),
+    byVersion(
+      '/schema',
+      (found, { query }, state) => new RawText(inRequestedFormat(state, found, query).text),
+    ),
     byVersion('/referencedby', (found, { query }, state) => {
       const referrers = state
         .referencesTo(found.subject)
@@ -232,15 +252,15 @@ export function registryRoutes(
     }),
     route('POST', '/subjects/:subject', async (call) => {
       const sent = await schemaIn(call);
-      const options = { ...how(call), withDeleted: flag(call.query, 'deleted') };
-      return inAnyContext(call, (state, subject) => lookUp(state, subject, sent, options), versionTold);
+      const options = { ...registerOptions(call), withDeleted: flag(call.query, 'deleted') };
+      return inAnyContext(call, (state, subject) => lookUp(state, subject, sent, options), versionResponse);
     }),
     route('POST', '/subjects/:subject/versions', async (call) => {
       const sent = await schemaIn(call);
       const registered = await topic.change((state) =>
-        register(state, subjectOf(state, call), sent, how(call)),
+        register(state, subjectOf(state, call), sent, registerOptions(call)),
       );
-      return registrationTold(registered, call);
+      return registrationResponse(registered, call);
     }),
     route('DELETE', '/subjects/:subject/versions/:version', (call) => {
       const [version, isPermanent] = [versionOf(call.params.version ?? ''), flag(call.query, 'permanent')];
@@ -303,11 +323,11 @@ function listSchemas(state: RegistryState, context: string, call: HttpCall): obj
       visibleOf(state.versions(subject), query).slice(flag(query, 'latestOnly') ? -1 : 0),
     );
   return page(versions, query).map((each) => {
-    const told = { ...versionTold(each, call), aliases: aliases.get(each.subject) };
+    const entry = { ...versionResponse(each, call), aliases: aliases.get(each.subject) };
     // Charge the work budget, because this is the only response that can be larger than one record of
     // `_schemas`.
-    spendOnText(JSON.stringify(told));
-    return told;
+    spendOnText(JSON.stringify(entry));
+    return entry;
   });
 }
 

@@ -10,8 +10,8 @@ import { asError } from '../platform/as-error.ts';
 import type { Logger, Platform, Timers } from '../platform/ports.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import { BatchLimitError } from '../protocol/record-decoder.ts';
-import { RegistryError, refusals } from './errors.ts';
-import { type SchemaLimits, withLimits } from './formats/effort.ts';
+import { RegistryError, registryErrors } from './errors.ts';
+import { type SchemaLimits, withLimits } from './formats/work-budget.ts';
 import { KeySpellings, readRecord } from './records.ts';
 import type { Decision } from './registering.ts';
 import { RegistryState } from './state.ts';
@@ -163,10 +163,10 @@ export class SchemasTopic {
           begun ??= decision;
         }
         await this.#untilRead(expectedEndOffset);
-        return (begun ?? decision).answer;
+        return (begun ?? decision).result;
       } catch (error) {
-        if (isTooLarge(error)) throw refusals.tooLarge(error.message);
-        if (!isOutrun(error)) throw unavailable(error);
+        if (isTooLarge(error)) throw registryErrors.tooLarge(error.message);
+        if (!isWriteConflict(error)) throw unavailable(error);
         this.#logger.debug(
           { topic: TOPIC, expectedEndOffset },
           'Another node wrote to _schemas first, retrying',
@@ -276,7 +276,8 @@ export class SchemasTopic {
   }
 }
 
-const isOutrun = (error: unknown) => error instanceof ClientError && error.code === 'END_OFFSET_CHANGED';
+const isWriteConflict = (error: unknown) =>
+  error instanceof ClientError && error.code === 'END_OFFSET_CHANGED';
 
 const isTooLarge = (error: unknown): error is ClientError =>
   error instanceof ClientError && error.cause instanceof KafkaError && TOO_LARGE.has(error.cause.code);

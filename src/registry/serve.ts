@@ -51,7 +51,7 @@ export interface RegistryHost {
     change(
       request: HttpRequest,
       action: typeof WRITE,
-      carryOut: () => Promise<HttpResponse>,
+      execute: () => Promise<HttpResponse>,
       reword: (refusal: HttpResponse) => HttpResponse,
     ): Promise<HttpResponse>;
   };
@@ -70,15 +70,15 @@ const CLIENT_ID = 'schema-registry';
 const TOPIC = '_schemas';
 const WRITE = { operation: 'write', resourceType: 'topic', resource: TOPIC } as const;
 /** Builds an error response in the registry's format. */
-const refused = (errorCode: number, message: string, headers = {}): HttpResponse => ({
+const errorResponse = (errorCode: number, message: string, headers = {}): HttpResponse => ({
   status: Number(String(errorCode).slice(0, 3)),
   contentType: 'application/json',
   headers,
   body: JSON.stringify({ error_code: errorCode, message }),
 });
 
-const reworded = ({ status, body, headers }: HttpResponse): HttpResponse =>
-  refused(status * 100 + 1, String(body).trim(), headers);
+const asRegistryError = ({ status, body, headers }: HttpResponse): HttpResponse =>
+  errorResponse(status * 100 + 1, String(body).trim(), headers);
 
 const withoutSchemas = <Result>(check: (isRegistered: IsRegistered) => Result): Result => check(() => false);
 
@@ -90,7 +90,7 @@ export async function serveRegistry(node: RegistryHost): Promise<number | undefi
   const { acls, loginRequired, clusterSecret, tls } = node.config.security;
   if ((acls || loginRequired) && clusterSecret === undefined && tls.nodeSubject === undefined) {
     const message = 'The schema registry is disabled: set security.clusterSecret on the nodes';
-    node.http.mount('registry', () => Promise.resolve(refused(40301, message)));
+    node.http.mount('registry', () => Promise.resolve(errorResponse(40301, message)));
     node.schemaValidator.directory = {
       inMemory: withoutSchemas,
       refresh: () => Promise.reject(new Error(message)),
@@ -107,14 +107,14 @@ export async function serveRegistry(node: RegistryHost): Promise<number | undefi
     });
     return loading;
   };
-  const answer = async (sent: HttpRequest): Promise<HttpResponse> => {
+  const handleRequest = async (sent: HttpRequest): Promise<HttpResponse> => {
     const request = { ...sent, url: withoutLastSlash(sent.url) };
-    const carryOut = async () => (await registry()).answer(request);
-    if (!isRead(request)) return node.httpAccess.change(request, WRITE, carryOut, reworded);
+    const execute = async () => (await registry()).handleRequest(request);
+    if (!isRead(request)) return node.httpAccess.change(request, WRITE, execute, asRegistryError);
     const refusal = await node.httpAccess.refusal(request, 'read', 'topic', TOPIC);
-    return refusal ? reworded(refusal) : carryOut();
+    return refusal ? asRegistryError(refusal) : execute();
   };
-  node.http.mount('registry', answer);
+  node.http.mount('registry', handleRequest);
   node.schemaValidator.directory = {
     inMemory: (check) => (created ? created.inMemory(check) : withoutSchemas(check)),
     async refresh() {
@@ -124,7 +124,7 @@ export async function serveRegistry(node: RegistryHost): Promise<number | undefi
   node.store.subscribe((_, topics) => {
     if (!loading && topics.topicByName(TOPIC)) void registry().then((instance) => instance.load());
   });
-  return listen(node, answer);
+  return listen(node, handleRequest);
 }
 
 async function create({ config, port, platform }: RegistryHost): Promise<Registry> {
@@ -153,10 +153,10 @@ async function create({ config, port, platform }: RegistryHost): Promise<Registr
 const withoutLastSlash = (url: string): string => url.replace(/(?<=.)\/(?=\?|$)/, '');
 
 /** Schema lookups and compatibility checks are the only read-only POST requests. */
-const QUESTIONS = /^(\/contexts\/[^/]+)?\/(subjects\/[^/]+|compatibility\/.+)$/;
+const READ_ONLY_POSTS = /^(\/contexts\/[^/]+)?\/(subjects\/[^/]+|compatibility\/.+)$/;
 
 const isRead = ({ method, url }: HttpRequest): boolean =>
-  /^(GET|HEAD)$/.test(method) || (method === 'POST' && QUESTIONS.test(url.split('?', 1)[0] ?? ''));
+  /^(GET|HEAD)$/.test(method) || (method === 'POST' && READ_ONLY_POSTS.test(url.split('?', 1)[0] ?? ''));
 
 /** Replaces a wildcard listen address with the loopback address. */
 const reachable = (host: string) => ({ '0.0.0.0': '127.0.0.1', '::': '::1' })[host] ?? host;

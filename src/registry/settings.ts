@@ -2,7 +2,7 @@
 
 import { DEFAULT_LEVEL } from './compatibility.ts';
 import { type SubjectConfig, storedConfig } from './config.ts';
-import { refusals } from './errors.ts';
+import { registryErrors } from './errors.ts';
 import { settingsRecord } from './records.ts';
 import type { Decision } from './registering.ts';
 import { contextOf, GLOBAL_CONTEXT, unqualified } from './schema.ts';
@@ -15,7 +15,7 @@ export type ConfigUpdate = Readonly<Record<string, unknown>>;
 
 export function assertWritable(state: RegistryState, subject: string | null): void {
   if (state.mode(subject ?? '').startsWith('READONLY'))
-    throw refusals.notPermitted(
+    throw registryErrors.notPermitted(
       `${subject === null ? 'The registry' : `Subject ${subject}`} is in read-only mode`,
     );
 }
@@ -31,7 +31,7 @@ export function setConfig(
   const { compatibilityLevel, ...others } = storedConfig(update);
   const isEmpty = Object.keys(config).length === 0;
   return {
-    answer: { compatibility: compatibilityLevel, ...others },
+    result: { compatibility: compatibilityLevel, ...others },
     changes: [settingsRecord('CONFIG', subject, isEmpty ? null : config)],
   };
 }
@@ -46,7 +46,7 @@ export function configFor(
   defaultToGlobal: boolean,
 ): SubjectConfig {
   const own = state.configSetFor(subject);
-  if (!isGlobal(subject) && !own && !defaultToGlobal) throw refusals.noCompatibilitySet(subject ?? '');
+  if (!isGlobal(subject) && !own && !defaultToGlobal) throw registryErrors.noCompatibilitySet(subject ?? '');
   const inherited = state.config(subject ?? '');
   const compatibilityLevel = inherited.compatibilityLevel ?? DEFAULT_LEVEL;
   return { compatibilityLevel, ...(defaultToGlobal ? inherited : own) };
@@ -55,7 +55,7 @@ export function configFor(
 export function deleteConfig(state: RegistryState, subject: string | null): Decision<SubjectConfig> {
   const before = configFor(state, subject, false);
   assertWritable(state, subject);
-  return { answer: before, changes: [settingsRecord('CONFIG', subject, null)] };
+  return { result: before, changes: [settingsRecord('CONFIG', subject, null)] };
 }
 
 export function setMode(
@@ -65,15 +65,15 @@ export function setMode(
   isForced: boolean,
 ): Decision<{ mode: string }> {
   const mode = typeof sent === 'string' ? sent.toUpperCase() : '';
-  if (!MODES.includes(mode)) throw refusals.invalidMode(MODES);
+  if (!MODES.includes(mode)) throw registryErrors.invalidMode(MODES);
   const startsImport = mode === 'IMPORT' && state.mode(subject ?? '') !== 'IMPORT';
   if (
     startsImport &&
     !isForced &&
     subjectsUnder(state, subject).some((each) => state.liveVersions(each).length > 0)
   )
-    throw refusals.notPermitted('Cannot import since found existing subjects');
-  return { answer: { mode }, changes: [settingsRecord('MODE', subject, { mode })] };
+    throw registryErrors.notPermitted('Cannot import since found existing subjects');
+  return { result: { mode }, changes: [settingsRecord('MODE', subject, { mode })] };
 }
 
 export function modeFor(
@@ -82,12 +82,13 @@ export function modeFor(
   defaultToGlobal: boolean,
 ): { mode: string } {
   const own = state.modeSetFor(subject);
-  if (!isGlobal(subject) && own === undefined && !defaultToGlobal) throw refusals.noModeSet(subject ?? '');
+  if (!isGlobal(subject) && own === undefined && !defaultToGlobal)
+    throw registryErrors.noModeSet(subject ?? '');
   return { mode: (defaultToGlobal ? undefined : own) ?? state.mode(subject ?? '') };
 }
 
 export function deleteMode(state: RegistryState, subject: string | null): Decision<{ mode: string }> {
-  return { answer: modeFor(state, subject, false), changes: [settingsRecord('MODE', subject, null)] };
+  return { result: modeFor(state, subject, false), changes: [settingsRecord('MODE', subject, null)] };
 }
 
 const isGlobal = (scope: string | null): boolean => scope === null || scope === `:${GLOBAL_CONTEXT}:`;

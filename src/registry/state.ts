@@ -5,8 +5,8 @@
 
 import { addTo } from '../client/grouping.ts';
 import { type SubjectConfig, storedConfig } from './config.ts';
-import { spend } from './formats/effort.ts';
 import type { SchemaType } from './formats/format.ts';
+import { spend } from './formats/work-budget.ts';
 import { type RegistryRecord, registeredSchema } from './records.ts';
 import {
   contextOf,
@@ -203,9 +203,9 @@ export class RegistryState {
       removeFrom(byId, before.id, before);
       removeFrom(this.#byGuid, before.guid, before);
     }
-    const behind = earlier.findLastIndex((each) => each.version < version) + 1;
+    const index = earlier.findLastIndex((each) => each.version < version) + 1;
     // Copy the array: growing it in place would make V8 reserve 16 spare slots.
-    const versions = earlier.toSpliced(behind, before ? 1 : 0, ...(next ? [next] : []));
+    const versions = earlier.toSpliced(index, before ? 1 : 0, ...(next ? [next] : []));
     if (next) {
       addTo(byId, next.id, next);
       addTo(this.#byGuid, next.guid, next);

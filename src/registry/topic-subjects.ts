@@ -4,9 +4,9 @@
  */
 
 import { RegistryError } from './errors.ts';
-import { spend } from './formats/effort.ts';
 import { InvalidSchema } from './formats/format.ts';
 import { formatOf, hasFormat } from './formats/index.ts';
+import { spend } from './formats/work-budget.ts';
 import { parse } from './reading-schemas.ts';
 import { DEFAULT_CONTEXT, type RegisteredSchema } from './schema.ts';
 import type { RegistryState } from './state.ts';

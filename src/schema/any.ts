@@ -14,7 +14,7 @@ import { idIn, NO_TAG, tagIn } from './wire-format.ts';
 export function anySchema(options: Omit<SchemaOptions, 'register'>): Serde<unknown> {
   const registry = registryOf(options.registry);
   const shared = { ...options, registry };
-  const languages = {
+  const serdes = {
     AVRO: avro(shared),
     JSON: jsonSchema(shared),
     PROTOBUF: protobuf<object>(shared) as Serde<unknown>,
@@ -22,12 +22,12 @@ export function anySchema(options: Omit<SchemaOptions, 'register'>): Serde<unkno
   const { subject = byTopic, isKey = false } = options;
   const ofTopic = new Cache(async (topic: string) => {
     const { schemaType = 'AVRO' } = await registry.version(subject({ topic, record: '', isKey }));
-    return languages[schemaType];
+    return serdes[schemaType];
   });
   const hintFor = subjectHints(subject, '', isKey);
   const ofId = new SchemaCache(async (id, hint) => {
     const { schemaType = 'AVRO' } = await registry.schema(id, undefined, hint);
-    return languages[schemaType];
+    return serdes[schemaType];
   });
   const prepare = (topic: string): Promise<void> | undefined => {
     const loading = ofTopic.load(topic);

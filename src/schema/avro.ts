@@ -5,7 +5,7 @@ import { isMarkedRaw, rawMarker, withLength, withoutLength } from './avro/raw-by
 import { readerOf } from './avro/reader.ts';
 import { writerOf } from './avro/writer.ts';
 import type { SchemaReference } from './registry-client.ts';
-import { parsedSchema, type SchemaOptions, schemaSerde, type WholeSchema } from './serde.ts';
+import { parsedSchema, type ResolvedSchema, type SchemaOptions, schemaSerde } from './serde.ts';
 
 /** Options for the `avro` serde. */
 export interface AvroOptions extends SchemaOptions {
@@ -39,7 +39,7 @@ export function avro<T = unknown>({
 }: AvroOptions): Serde<T> {
   const own = schema === undefined || typeof schema === 'string' ? schema : JSON.stringify(schema);
   const { isKey = false } = options;
-  const typeOf = ({ text, referenced }: WholeSchema) => parseAvro(text, referenced, 'stored').type;
+  const typeOf = ({ text, referenced }: ResolvedSchema) => parseAvro(text, referenced, 'stored').type;
   return schemaSerde<T>(
     {
       own: own === undefined ? undefined : { schema: own, references },

@@ -13,7 +13,7 @@ export interface Codec {
    * unless the id is in a header
    * @throws Error if the bytes are not a value of the schema
    */
-  decode(payload: Input, place: Input, origin: Origin): Typed;
+  decode(payload: Input, indexes: Input, origin: Origin): Typed;
   /** @param message the full name of a Protobuf message; the first in the file by default */
   encoder(message?: string): Encoder;
 }
@@ -21,7 +21,7 @@ export interface Codec {
 interface Encoder {
   readonly type: Type;
   /** The encoded Protobuf message indexes that follow the schema id. Empty for other formats. */
-  readonly place: Uint8Array;
+  readonly indexes: Uint8Array;
   /** Headers that every record of this schema needs. */
   headers?(isKey: boolean): readonly RecordHeader[];
   /** Returns the payload. @throws ValueError unless the schema holds the value exactly */

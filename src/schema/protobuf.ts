@@ -38,14 +38,15 @@ export function protobuf<T extends object = Record<string, unknown>>({
         const layout = file.message(message);
         const isStrict = options.strict ?? false;
         const objects = new ObjectReader(isStrict);
-        const how = { ignoreUnknownFields: !isStrict };
+        const conformOptions = { ignoreUnknownFields: !isStrict };
         return (value, output, at) =>
-          output.raw(at, encodeMessage(file.layouts, layout, objects.message(layout, value), how));
+          output.raw(at, encodeMessage(file.layouts, layout, objects.message(layout, value), conformOptions));
       },
-      place: (whole) => messageIndexes(new SchemaFile(whole).message(message).desc),
+      indexes: (whole) => messageIndexes(new SchemaFile(whole).message(message).desc),
       reader: (whole) => {
         const file = new SchemaFile(whole);
-        return (value, place) => fromBinary(file.messageAt(place, value).desc, value.rest()) as unknown as T;
+        return (value, indexes) =>
+          fromBinary(file.messageAt(indexes, value).desc, value.rest()) as unknown as T;
       },
     },
     options,

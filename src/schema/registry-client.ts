@@ -111,11 +111,11 @@ export class SchemaRegistry {
     this.#urls = urls.map(
       ({ protocol, host, pathname }) => `${protocol}//${host}${pathname.replace(/\/$/, '')}`,
     );
-    const login =
+    const credentials =
       username === ''
         ? {}
         : { authorization: basic(decodeURIComponent(username), decodeURIComponent(password)) };
-    this.#headers = { ...HEADERS, ...login, ...headers };
+    this.#headers = { ...HEADERS, ...credentials, ...headers };
   }
 
   /**
@@ -124,19 +124,19 @@ export class SchemaRegistry {
    * @param subject selects the context in which a numeric id is looked up
    */
   schema(id: number | string, form?: 'serialized', subject?: string): Promise<SchemaText> {
-    if (typeof id !== 'number') return this.#ask('GET', `/schemas/guids/${id}${inForm(form)}`);
+    if (typeof id !== 'number') return this.#request('GET', `/schemas/guids/${id}${formatQuery(form)}`);
     const hint = subject ? `${form ? '&' : '?'}subject=${encodeURIComponent(subject)}` : '';
-    return this.#ask('GET', `/schemas/ids/${id}${inForm(form)}${hint}`);
+    return this.#request('GET', `/schemas/ids/${id}${formatQuery(form)}${hint}`);
   }
 
   /** Lists all subjects, excluding deleted ones. */
   subjects(): Promise<string[]> {
-    return this.#ask('GET', '/subjects');
+    return this.#request('GET', '/subjects');
   }
 
   /** Lists the version numbers of a subject, excluding deleted ones. */
   versions(subject: string): Promise<number[]> {
-    return this.#ask('GET', `${path(subject)}/versions`);
+    return this.#request('GET', `${path(subject)}/versions`);
   }
 
   /**
@@ -148,7 +148,7 @@ export class SchemaRegistry {
     version: number | 'latest' = 'latest',
     form?: 'serialized',
   ): Promise<SchemaVersion> {
-    return this.#ask('GET', `${path(subject)}/versions/${version}${inForm(form)}`);
+    return this.#request('GET', `${path(subject)}/versions/${version}${formatQuery(form)}`);
   }
 
   /**
@@ -157,7 +157,7 @@ export class SchemaRegistry {
    * @throws SchemaRegistryError with code 409 if the schema is incompatible
    */
   async register(subject: string, schema: SchemaText): Promise<number> {
-    const { id } = await this.#ask<{ id: number }>('POST', `${path(subject)}/versions`, schema);
+    const { id } = await this.#request<{ id: number }>('POST', `${path(subject)}/versions`, schema);
     return id;
   }
 
@@ -167,7 +167,7 @@ export class SchemaRegistry {
    * schema
    */
   async idOf(subject: string, schema: SchemaText): Promise<number> {
-    const { id } = await this.#ask<{ id: number }>('POST', path(subject), schema);
+    const { id } = await this.#request<{ id: number }>('POST', path(subject), schema);
     return id;
   }
 
@@ -210,8 +210,8 @@ export class SchemaRegistry {
    * incompatibilities, or an empty array.
    */
   async check(subject: string, schema: SchemaText): Promise<string[]> {
-    const asked = `/compatibility${path(subject)}/versions?verbose=true`;
-    const { messages = [] } = await this.#ask<{ messages?: string[] }>('POST', asked, schema);
+    const route = `/compatibility${path(subject)}/versions?verbose=true`;
+    const { messages = [] } = await this.#request<{ messages?: string[] }>('POST', route, schema);
     return messages;
   }
 
@@ -235,7 +235,7 @@ export class SchemaRegistry {
     /** Other config fields, such as `normalize` and `alias`. */
     readonly [field: string]: unknown;
   }> {
-    return this.#ask('GET', `/config${scope(subject)}?defaultToGlobal=true`);
+    return this.#request('GET', `/config${scope(subject)}?defaultToGlobal=true`);
   }
 
   /**
@@ -243,7 +243,7 @@ export class SchemaRegistry {
    * `null` removes a field.
    */
   async setConfig(fields: Readonly<Record<string, unknown>>, subject?: string): Promise<void> {
-    await this.#ask('PUT', `/config${scope(subject)}`, fields);
+    await this.#request('PUT', `/config${scope(subject)}`, fields);
   }
 
   /**
@@ -251,7 +251,10 @@ export class SchemaRegistry {
    * omitted.
    */
   async mode(subject?: string): Promise<string> {
-    const { mode } = await this.#ask<{ mode: string }>('GET', `/mode${scope(subject)}?defaultToGlobal=true`);
+    const { mode } = await this.#request<{ mode: string }>(
+      'GET',
+      `/mode${scope(subject)}?defaultToGlobal=true`,
+    );
     return mode;
   }
 
@@ -269,7 +272,7 @@ export class SchemaRegistry {
       force?: boolean;
     } = {},
   ): Promise<void> {
-    await this.#ask('PUT', `/mode${scope(subject)}?force=${force}`, { mode });
+    await this.#request('PUT', `/mode${scope(subject)}?force=${force}`, { mode });
   }
 
   /**
@@ -289,14 +292,14 @@ export class SchemaRegistry {
     } = {},
   ): Promise<number[]> {
     const of = version === undefined ? '' : `/versions/${version}`;
-    const deleted = await this.#ask<number | number[]>(
+    const deleted = await this.#request<number | number[]>(
       'DELETE',
       `${path(subject)}${of}?permanent=${permanent}`,
     );
     return [deleted].flat();
   }
 
-  async #ask<T>(method: string, route: string, body?: object): Promise<T> {
+  async #request<T>(method: string, route: string, body?: object): Promise<T> {
     let failure: unknown;
     for (const url of this.#urls) {
       let response: Response;
@@ -311,12 +314,12 @@ export class SchemaRegistry {
         failure = error;
         continue;
       }
-      const answer = (await response.json().catch(() => ({}))) as T & {
+      const result = (await response.json().catch(() => ({}))) as T & {
         error_code?: number;
         message?: string;
       };
-      if (response.ok) return answer;
-      const { error_code: errorCode = response.status, message = noRegistry(url, response) } = answer;
+      if (response.ok) return result;
+      const { error_code: errorCode = response.status, message = noRegistry(url, response) } = result;
       throw new SchemaRegistryError(errorCode, message);
     }
     const reason = failure instanceof Error ? ` (${failure.message})` : '';
@@ -343,7 +346,7 @@ const noRegistry = (url: string, { status }: Response): string =>
 const basic = (user: string, password: string): string => `Basic ${toBase64(bytesOf(`${user}:${password}`))}`;
 
 /** Returns the query string that requests the binary form of a Protobuf schema. */
-const inForm = (form: 'serialized' | undefined) => (form ? `?format=${form}` : '');
+const formatQuery = (form: 'serialized' | undefined) => (form ? `?format=${form}` : '');
 
 /** `:.team:` for the subject `:.team:orders-value`; empty for a subject that names no context. */
 const contextPrefix = (subject: string): string => /^:\.[^:]*:/.exec(subject)?.[0] ?? '';

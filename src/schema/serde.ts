@@ -46,16 +46,16 @@ export interface SchemaOptions {
 }
 
 /** A schema with its transitive references, each listed after its dependencies. */
-export interface WholeSchema {
+export interface ResolvedSchema {
   readonly text: string;
   readonly referenced: readonly { readonly name: string; readonly schema: string }[];
 }
 
-export const sizeOfSchema = ({ text, referenced }: WholeSchema): number =>
+export const sizeOfSchema = ({ text, referenced }: ResolvedSchema): number =>
   referenced.reduce((sum, { schema }) => sum + schema.length, text.length);
 
 /** Decodes a value. `indexes` is positioned at the Protobuf message indexes, after the schema id. */
-type Read<T> = (value: Input, place: Input, headers: readonly RecordHeader[]) => T;
+type Read<T> = (value: Input, indexes: Input, headers: readonly RecordHeader[]) => T;
 
 /**
  * Parses the JSON text of a schema. A primitive Avro type needs its own quotes: `'"string"'`.
@@ -72,26 +72,26 @@ export function parsedSchema(schema: string): unknown {
   }
 }
 
-export interface Language<T> {
+export interface SerdeFormat<T> {
   /** The schema that the application supplied. If undefined, the latest schema of the subject is used. */
   readonly own: SchemaText | undefined;
   /** The record name, for the record name strategies. */
   readonly record: string;
   /** Set to fetch schemas from the registry in binary form instead of as source text. */
   readonly form?: 'serialized';
-  writer(schema: WholeSchema): Writer<T>;
+  writer(schema: ResolvedSchema): Writer<T>;
   /** Returns the encoded Protobuf message indexes that follow the schema id. */
-  place?(schema: WholeSchema): Uint8Array;
+  indexes?(schema: ResolvedSchema): Uint8Array;
   /** A header that every record of the schema needs. */
-  marker?(schema: WholeSchema): RecordHeader | undefined;
+  marker?(schema: ResolvedSchema): RecordHeader | undefined;
   /**
    * Builds a decoder for the writer schema `schema`. `own` is the reader schema, if the application supplied
    * one.
    */
-  reader(schema: WholeSchema, own: WholeSchema | undefined): Read<T>;
+  reader(schema: ResolvedSchema, own: ResolvedSchema | undefined): Read<T>;
 }
 
-interface Ready<T> {
+interface PreparedWriter<T> {
   readonly tag: Uint8Array;
   readonly write: Writer<T>;
   /** Headers to add to every record. They replace existing headers of the same name. */
@@ -103,12 +103,12 @@ export function registryOf(given: SchemaOptions['registry']): SchemaRegistry {
   return new SchemaRegistry(typeof given === 'object' ? given : { url: String(given) });
 }
 
-export function schemaSerde<T>(language: Language<T>, options: SchemaOptions): Serde<T> {
+export function schemaSerde<T>(format: SerdeFormat<T>, options: SchemaOptions): Serde<T> {
   const { isKey = false, subject: subjectOf = byTopic, register = true } = options;
   const registry = registryOf(options.registry);
   const isInHeader = options.idIn === 'header';
-  const { own, record, form } = language;
-  const whole = async (schema: SchemaText, subject: string): Promise<WholeSchema> => ({
+  const { own, record, form } = format;
+  const whole = async (schema: SchemaText, subject: string): Promise<ResolvedSchema> => ({
     text: schema.schema,
     referenced: await registry.referenced(schema, form, schema.subject ?? subject),
   });
@@ -116,7 +116,7 @@ export function schemaSerde<T>(language: Language<T>, options: SchemaOptions): S
     if (!own) return (await registry.version(subject)).id;
     return register ? registry.register(subject, own) : registry.idOf(subject, own);
   };
-  const writers = new Cache<string, Ready<T>>(async (topic) => {
+  const writers = new Cache<string, PreparedWriter<T>>(async (topic) => {
     const subject = subjectOf({ topic, record, isKey });
     const id = await idFor(subject);
     const found = await registry.schema(id, form, subject);
@@ -124,12 +124,9 @@ export function schemaSerde<T>(language: Language<T>, options: SchemaOptions): S
     const named = isInHeader ? found.guid : id;
     if (named === undefined)
       throw new TypeError('this registry does not support schema GUIDs: omit the idIn option');
-    const tag = tagOf(named, language.place?.(schema) ?? NOTHING);
-    const headers = [
-      isInHeader ? { key: headerName(isKey), value: tag } : [],
-      language.marker?.(schema) ?? [],
-    ];
-    return { tag, write: language.writer(schema), headers: headers.flat() };
+    const tag = tagOf(named, format.indexes?.(schema) ?? NOTHING);
+    const headers = [isInHeader ? { key: headerName(isKey), value: tag } : [], format.marker?.(schema) ?? []];
+    return { tag, write: format.writer(schema), headers: headers.flat() };
   });
   const readers = new SchemaCache(
     async (id, subject) => {
@@ -137,7 +134,7 @@ export function schemaSerde<T>(language: Language<T>, options: SchemaOptions): S
       const size = sizeOfSchema(written);
       const wanted = own && (await whole(own, subject));
       try {
-        return { read: language.reader(written, wanted), size };
+        return { read: format.reader(written, wanted), size };
       } catch (error) {
         // The reader and writer schemas are incompatible, so a retry cannot help. A consumer may skip the
         // record.
@@ -185,10 +182,10 @@ export function schemaSerde<T>(language: Language<T>, options: SchemaOptions): S
     deserialize(bytes, topic, headers = []) {
       const tag = tagIn(bytes, headers, isKey);
       if (!tag) throw new TypeError(NO_TAG);
-      const place = new Input(tag, idBytes(tag));
+      const indexes = new Input(tag, idBytes(tag));
       return readers
         .get(idIn(tag), hintFor(topic))
-        .read(tag === bytes ? place : new Input(bytes, 0), place, headers);
+        .read(tag === bytes ? indexes : new Input(bytes, 0), indexes, headers);
     },
   };
 }

@@ -1,7 +1,7 @@
 /** Confluent's three subject name strategies. */
 
 /** The input of a subject name strategy. */
-interface Named {
+interface SubjectNameInput {
   /** The topic that is being written or read. */
   readonly topic: string;
   /** The Avro full name, JSON Schema `title` or Protobuf `message` option. Empty if it is not known. */
@@ -11,7 +11,7 @@ interface Named {
 }
 
 /** Chooses the registry subject for the schema of a topic's keys or values. */
-export type SubjectStrategy = (of: Named) => string;
+export type SubjectStrategy = (of: SubjectNameInput) => string;
 
 /**
  * Names the subject after the topic, such as `orders-value` or `orders-key` (Confluent's TopicNameStrategy).

@@ -12,7 +12,7 @@ import type { Codec } from './codec.ts';
 import { jsonSchemaCodec } from './json-schema/codec.ts';
 import { protobufCodec } from './protobuf/codec.ts';
 import type { SchemaRegistry } from './registry-client.ts';
-import { registryOf, type SchemaOptions, sizeOfSchema, type WholeSchema } from './serde.ts';
+import { type ResolvedSchema, registryOf, type SchemaOptions, sizeOfSchema } from './serde.ts';
 import { idBytes, idIn, NO_TAG, type Origin, type SchemaId, tagIn, tagOf } from './wire-format.ts';
 
 export interface Decoded extends Typed {
@@ -39,7 +39,7 @@ export interface EncoderOptions {
   readonly message?: string | undefined;
 }
 
-const CODECS: Readonly<Record<SchemaType, (schema: WholeSchema) => Codec>> = {
+const CODECS: Readonly<Record<SchemaType, (schema: ResolvedSchema) => Codec>> = {
   AVRO: avroCodec,
   JSON: jsonSchemaCodec,
   PROTOBUF: protobufCodec,
@@ -83,8 +83,8 @@ export class TypedSchemas {
     const schemaId = idIn(tag);
     const { codec, schemaType } = this.#schemas.get(schemaId, this.#subjectOf(origin));
     if (codec instanceof Error) throw codec;
-    const place = new Input(tag, idBytes(tag));
-    const { value, type } = codec.decode(tag === bytes ? place : new Input(bytes, 0), place, origin);
+    const indexes = new Input(tag, idBytes(tag));
+    const { value, type } = codec.decode(tag === bytes ? indexes : new Input(bytes, 0), indexes, origin);
     return { value, type, schemaId, schemaType };
   }
 
@@ -128,7 +128,7 @@ function encoderOf<Id extends SchemaId>(
 ): SubjectEncoder<Id> {
   if (codec instanceof Error) throw codec;
   const encoder = codec.encoder(message);
-  const tag = tagOf(schemaId, encoder.place);
+  const tag = tagOf(schemaId, encoder.indexes);
   return {
     type: encoder.type,
     schemaId,

@@ -25,12 +25,12 @@ export interface Origin {
 }
 
 /** @param indexes the encoded Protobuf message indexes that follow the id */
-export function tagOf(id: SchemaId, place: Uint8Array): Uint8Array {
+export function tagOf(id: SchemaId, indexes: Uint8Array): Uint8Array {
   const length = typeof id === 'number' ? ID_BYTES : GUID_BYTES;
-  const tag = new Uint8Array(length + place.length);
+  const tag = new Uint8Array(length + indexes.length);
   if (typeof id === 'number') writeInt32(tag, 1, id);
   else tag.set([GUID, ...guidToBytes(id)]);
-  tag.set(place, length);
+  tag.set(indexes, length);
   return tag;
 }
 

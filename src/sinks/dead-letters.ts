@@ -150,20 +150,20 @@ export class DeadLetters {
   /** Builds a dead letter with the same headers as Kafka Connect's, so that existing tools can read it. */
   #letter({ source, reason }: RejectedRecord, form: Form) {
     const { key, value, timestamp, topic, partition, offset } = source;
-    const told = {
+    const context = {
       topic,
       partition: String(partition),
       offset: String(offset),
       'exception.message': shortened(reason),
     };
-    const headers = Object.entries(told).map(([name, text]) => ({
+    const headers = Object.entries(context).map(([name, text]) => ({
       key: `__connect.errors.${name}`,
       value: Buffer.from(text),
     }));
     if (form === 'reference') {
-      const place = `${topic}-${partition} at offset ${offset}`;
+      const location = `${topic}-${partition} at offset ${offset}`;
       const omitted = { key: '__connect.errors.omitted', value: Buffer.from('true') };
-      return { topic: this.#topic, key: place, value: place, headers: [...headers, omitted] };
+      return { topic: this.#topic, key: location, value: location, headers: [...headers, omitted] };
     }
     const letter = { topic: this.#topic, key, value, headers: [...source.headers, ...headers] };
     return form === 'whole' && timestamp >= 0 ? { ...letter, timestamp } : letter;

@@ -3,6 +3,7 @@
  * @module odradek/sinks
  */
 
+import { createServer } from 'node:http';
 import { silentLogger } from '../client/cluster/rpc.ts';
 import type { Odradek } from '../client/node.ts';
 import { asError } from '../platform/as-error.ts';
@@ -13,9 +14,9 @@ import { nodeClock } from '../platform/time/clock.ts';
 import { SinkError } from './errors.ts';
 import type { SinkKind } from './kind.ts';
 import { kinds, type SinkConfig } from './kinds.ts';
-import { serveMetrics } from './metrics-server.ts';
 import { previewOf } from './preview.ts';
 import { retrying } from './retrying.ts';
+import type { CommonSettings } from './settings.ts';
 import { checkedSettings } from './settings.ts';
 import { Sink } from './sink.ts';
 
@@ -37,7 +38,7 @@ export interface RunningSink {
 }
 
 /** Logging and metrics options for `sink`. */
-interface Options {
+interface SinkOptions {
   /** Receives the sink's log messages. By default nothing is logged. */
   readonly logger?: Logger;
   /** Receives the sink's metrics, which `metricsPort` serves. Defaults to a new Prometheus meter. */
@@ -52,7 +53,7 @@ interface Options {
 export async function sink(
   client: Odradek,
   config: SinkConfig,
-  { logger = silentLogger, meter = ownMeter() }: Options = {},
+  { logger = silentLogger, meter = ownMeter() }: SinkOptions = {},
 ): Promise<RunningSink> {
   const { kind, settings } = await parsed(config);
   const closeMetrics = await serveMetrics(meter, settings);
@@ -104,4 +105,30 @@ function ownMeter(): Meter {
   const meter = new PrometheusMeter(nodeClock);
   measureProcess(meter);
   return meter;
+}
+
+/**
+ * Serves `/metrics`, and returns a function that stops the server.
+ * @throws SinkError `INVALID_CONFIG` if the port cannot be bound
+ */
+async function serveMetrics(
+  meter: Meter,
+  { metricsPort, metricsHost }: Pick<CommonSettings, 'metricsPort' | 'metricsHost'>,
+): Promise<() => void> {
+  if (metricsPort === undefined) return () => {};
+  const server = createServer(async (request, response) => {
+    if (request.url !== '/metrics') return void response.writeHead(404).end('see /metrics\n');
+    const { contentType, body } = await meter.scrape();
+    response.writeHead(200, { 'content-type': contentType }).end(body);
+  });
+  await new Promise<void>((resolve, reject) => {
+    server.once('error', (cause) =>
+      reject(new SinkError('INVALID_CONFIG', `metricsPort: ${asError(cause).message}`, { cause })),
+    );
+    server.listen(metricsPort, metricsHost, resolve);
+  });
+  return () => {
+    server.close();
+    server.closeAllConnections();
+  };
 }

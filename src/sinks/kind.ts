@@ -25,7 +25,10 @@ export const kindOf = <Keys extends KindKeys>(kind: SinkKind<Keys>): SinkKind<Ke
  * Loads a store's client library, which is an optional peer dependency.
  * @throws SinkError `MISSING_PACKAGE`
  */
-export async function peer<Library>(name: string, load: () => Promise<Library>): Promise<Library> {
+export async function loadPeerDependency<Library>(
+  name: string,
+  load: () => Promise<Library>,
+): Promise<Library> {
   try {
     return await load();
   } catch (cause) {

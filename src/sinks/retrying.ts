@@ -12,10 +12,10 @@ const WAIT_MS_MAX = 10_000;
  * True if the group has rebalanced without this member. Its partitions may have been reassigned, and it must
  * poll to rejoin.
  */
-export function isLeftBehind(error: unknown): boolean {
+export function hasLostMembership(error: unknown): boolean {
   if (!(error instanceof Error)) return false;
-  const isRefused = error instanceof ClientError && error.code === 'COMMIT_FAILED';
-  return isRefused || mustRejoin(error) || isLeftBehind(error.cause);
+  const isCommitRejected = error instanceof ClientError && error.code === 'COMMIT_FAILED';
+  return isCommitRejected || mustRejoin(error) || hasLostMembership(error.cause);
 }
 
 /**
@@ -35,7 +35,7 @@ export async function retrying<T>(
     try {
       return await work();
     } catch (error) {
-      if (error instanceof SinkError || isLeftBehind(error)) throw error;
+      if (error instanceof SinkError || hasLostMembership(error)) throw error;
       const leftMs = deadlineMs - nodeClock.monotonicMs();
       if (leftMs <= 0) throw new SinkError('STORE_UNAVAILABLE', asError(error).message, { cause: error });
       if (signal.aborted) throw new ClientError('ABORTED', 'the sink was stopped', { cause: error });

@@ -14,7 +14,7 @@ import { DeadLetters, markOf, shortened } from './dead-letters.ts';
 import { Decoder } from './decoding.ts';
 import { SinkError } from './errors.ts';
 import { SINK_METRICS } from './metrics.ts';
-import { isLeftBehind, retrying } from './retrying.ts';
+import { hasLostMembership, retrying } from './retrying.ts';
 import type { CommonSettings } from './settings.ts';
 import type { RejectedRecord, SinkPartition, SinkRecord, Store, Written } from './store.ts';
 
@@ -26,7 +26,7 @@ const PREFETCH_BYTES_MAX = 4_194_304;
  * Added to `retryMs` to get the maximum poll interval, so that a retrying sink stays in its group. Also the
  * close timeout.
  */
-const SPARE_MS = 60_000;
+const GRACE_MS = 60_000;
 /**
  * A short timeout reassigns a frozen sink's partitions quickly. It is safe because a sink runs no user code
  * that could block heartbeats.
@@ -36,7 +36,7 @@ const SESSION_TIMEOUT_MS = 6_000;
 type BytesConsumer = Consumer<Uint8Array, Uint8Array>;
 
 /** A partition currently assigned to this process. */
-interface Owned extends SinkPartition {
+interface AssignedPartition extends SinkPartition {
   /** The offset after the last record read. */
   read: number;
   /** Every record before this offset is durably stored or rejected. */
@@ -59,7 +59,7 @@ export class Sink {
   readonly #acceptsPartialRows: boolean;
   readonly #consumer: BytesConsumer;
   readonly #deadLetters: DeadLetters | undefined;
-  readonly #owned = new Map<string, Owned>();
+  readonly #owned = new Map<string, AssignedPartition>();
   /** The topics that have ever been assigned to this process. */
   readonly #topics = new Set<string>();
   readonly #stop = new AbortController();
@@ -80,13 +80,13 @@ export class Sink {
       isolationLevel: 'read_committed',
       pollRecordsMax: batchRecords,
       prefetchBytesMax: PREFETCH_BYTES_MAX,
-      maxPollIntervalMs: retryMs + SPARE_MS,
+      maxPollIntervalMs: retryMs + GRACE_MS,
     });
     this.#deadLetters = deadLetterTopic ? new DeadLetters(ports, this.#consumer, deadLetterTopic) : undefined;
     ports.meter.onScrape((sample) => {
       for (const owned of this.#owned.values()) {
-        const behind = (this.#consumer.lag(owned) ?? 0) + owned.read - owned.stored;
-        sample(SINK_METRICS.lag, behind, owned.topic, String(owned.partition));
+        const lag = (this.#consumer.lag(owned) ?? 0) + owned.read - owned.stored;
+        sample(SINK_METRICS.lag, lag, owned.topic, String(owned.partition));
       }
     });
   }
@@ -106,12 +106,12 @@ export class Sink {
         this.#ports.store.forwardsJson,
       );
       this.#consumer.subscribe(this.#settings.topics, {
-        onAssigned: (partitions) => this.#begin(partitions),
-        onRevoked: (partitions) => this.#end(partitions),
+        onAssigned: (partitions) => this.#onAssigned(partitions),
+        onRevoked: (partitions) => this.#onRevoked(partitions),
         onLost: (partitions) => this.#drop(partitions),
       });
       while (!signal.aborted) {
-        await this.#take(await this.#poll(), decoder);
+        await this.#processBatch(await this.#poll(), decoder);
         if (nodeClock.monotonicMs() - this.#committedAtMs >= COMMIT_INTERVAL_MS) await this.#commit();
       }
     } catch (error) {
@@ -132,7 +132,7 @@ export class Sink {
   async #close(): Promise<void> {
     try {
       // Closing calls `onRevoked`, which flushes and commits the last records.
-      await this.#consumer.close({ timeoutMs: SPARE_MS });
+      await this.#consumer.close({ timeoutMs: GRACE_MS });
     } catch (error) {
       this.#failure ??= error;
     }
@@ -154,14 +154,14 @@ export class Sink {
     }
   }
 
-  async #begin(assigned: readonly TopicPartition[]): Promise<void> {
+  async #onAssigned(assigned: readonly TopicPartition[]): Promise<void> {
     const { logger, store } = this.#ports;
     // A pattern may match the dead-letter topic, and RE2 cannot exclude a name.
     const isDeadLetters = ({ topic }: TopicPartition): boolean => topic === this.#settings.deadLetterTopic;
     this.#consumer.pause(assigned.filter(isDeadLetters));
     const partitions = assigned.filter((partition) => !isDeadLetters(partition));
     const committed = await this.#retrying(() => this.#consumer.committed(partitions));
-    const places = partitions.map((partition, index): SinkPartition => {
+    const sinkPartitions = partitions.map((partition, index): SinkPartition => {
       const topicId = this.#consumer.topicId(partition);
       const metadata = committed[index]?.metadata ?? null;
       return {
@@ -171,8 +171,10 @@ export class Sink {
         commit: (...offset) => this.#commitFor(partition, ...offset),
       };
     });
-    const positions = await this.#retrying(() => Promise.all(places.map((at) => store.position?.(at))));
-    for (const [index, at] of places.entries()) {
+    const positions = await this.#retrying(() =>
+      Promise.all(sinkPartitions.map((at) => store.position?.(at))),
+    );
+    for (const [index, at] of sinkPartitions.entries()) {
       const { topic, partition } = at;
       const own = positions[index];
       const group = committed[index];
@@ -195,7 +197,7 @@ export class Sink {
     for (const { topic } of partitions) this.#topics.add(topic);
   }
 
-  async #end(partitions: readonly TopicPartition[]): Promise<void> {
+  async #onRevoked(partitions: readonly TopicPartition[]): Promise<void> {
     try {
       // After a failure, do not flush. The buffered records will be read again.
       if (!this.#failure) await all(this.#ownedOf(partitions).map((owned) => this.#finish(owned)));
@@ -204,7 +206,7 @@ export class Sink {
     }
   }
 
-  async #finish(owned: Owned): Promise<Written | undefined> {
+  async #finish(owned: AssignedPartition): Promise<Written | undefined> {
     const { store } = this.#ports;
     const written = store.finish && (await this.#timed(async () => store.finish?.(owned)));
     if (written) owned.stored = Math.max(owned.stored, written.stored);
@@ -217,7 +219,7 @@ export class Sink {
     await all(dropped.map(async (owned) => this.#ports.store.drop?.(owned)));
   }
 
-  async #take(records: readonly SinkRecord['source'][], decoder: Decoder): Promise<void> {
+  async #processBatch(records: readonly SinkRecord['source'][], decoder: Decoder): Promise<void> {
     const read = new Map<string, SinkRecord['source'][]>();
     for (const record of records) addTo(read, keyOf(record), record);
     await all(
@@ -230,15 +232,15 @@ export class Sink {
         try {
           await this.#write(owned, await this.#retrying(() => decoder.decode(sources)));
         } catch (error) {
-          if (!isLeftBehind(error)) throw error;
+          if (!hasLostMembership(error)) throw error;
           this.#warn(error, 'The group rebalanced without this process, rejoining');
-          await this.#goTo(owned, owned.stored);
+          await this.#resumeAt(owned, owned.stored);
         }
       }),
     );
   }
 
-  async #write(owned: Owned, records: readonly (SinkRecord | RejectedRecord)[]): Promise<void> {
+  async #write(owned: AssignedPartition, records: readonly (SinkRecord | RejectedRecord)[]): Promise<void> {
     for (let rest = records; ; ) {
       const unreadable = rest.findIndex(isRejected);
       const good = (unreadable < 0 ? rest : rest.slice(0, unreadable)) as readonly SinkRecord[];
@@ -260,7 +262,7 @@ export class Sink {
   }
 
   /** Skips ahead after another process has written this partition's records while this one was stalled. */
-  #onOvertaken(owned: Owned, offset: number): Promise<void> {
+  #onOvertaken(owned: AssignedPartition, offset: number): Promise<void> {
     const { logger, meter } = this.#ports;
     const { topic, partition } = owned;
     meter.counter(SINK_METRICS.overtaken).add();
@@ -268,17 +270,17 @@ export class Sink {
       { topic, partition, offset },
       'Another process has written these records; the sink resumes after them',
     );
-    return this.#goTo(owned, offset);
+    return this.#resumeAt(owned, offset);
   }
 
-  async #goTo(owned: Owned, offset: number): Promise<void> {
+  async #resumeAt(owned: AssignedPartition, offset: number): Promise<void> {
     const { topic, partition } = owned;
     await this.#ports.store.drop?.(owned);
     this.#consumer.seek({ topic, partition, offset });
     Object.assign(owned, { read: offset, stored: offset });
   }
 
-  async #reject(owned: Owned, first: RejectedRecord, written: Written): Promise<void> {
+  async #reject(owned: AssignedPartition, first: RejectedRecord, written: Written): Promise<void> {
     const { store, logger, meter } = this.#ports;
     const { topic, partition } = owned;
     const { stored, rejected = [] } = written;
@@ -295,16 +297,16 @@ export class Sink {
     Object.assign(owned, { mark, stored, committed: stored });
   }
 
-  #count(owned: Owned, records: readonly SinkRecord[], { stored, rejected }: Written): void {
-    const taken = rejected?.length
+  #count(owned: AssignedPartition, records: readonly SinkRecord[], { stored, rejected }: Written): void {
+    const accepted = rejected?.length
       ? records.filter(({ offset }) => offset < stored).length - rejected.length
       : records.length;
-    if (taken === 0) return;
-    this.#ports.meter.counter(SINK_METRICS.records, owned.topic).add(taken);
+    if (accepted === 0) return;
+    this.#ports.meter.counter(SINK_METRICS.records, owned.topic).add(accepted);
     owned.mark = null;
-    const isTaken = ({ offset }: SinkRecord): boolean =>
+    const isAccepted = ({ offset }: SinkRecord): boolean =>
       !rejected?.length || (offset < stored && !rejected.some(({ source }) => source.offset === offset));
-    const tombstones = records.filter((record) => !record.typedValue && isTaken(record)).length;
+    const tombstones = records.filter((record) => !record.typedValue && isAccepted(record)).length;
     if (tombstones > 0) this.#ports.meter.counter(SINK_METRICS.tombstones, owned.topic).add(tombstones);
   }
 
@@ -325,23 +327,23 @@ export class Sink {
       const consumed = new Map(
         this.#consumer.consumed().commits.map((commit) => [keyOf(commit), commit.offset]),
       );
-      const news = [...this.#owned.values()].flatMap((owned) => {
+      const advanced = [...this.#owned.values()].flatMap((owned) => {
         const { topic, partition, read, stored, mark } = owned;
         // If everything is stored, commit the consumer's position, which also skips trailing transaction
         // markers.
         const offset = read === stored ? Math.max(stored, consumed.get(keyOf(owned)) ?? 0) : stored;
         return offset > owned.committed ? [{ owned, topic, partition, offset, metadata: mark }] : [];
       });
-      if (news.length > 0) await this.#consumer.commitSync(news);
-      for (const { owned, offset } of news) owned.committed = offset;
+      if (advanced.length > 0) await this.#consumer.commitSync(advanced);
+      for (const { owned, offset } of advanced) owned.committed = offset;
     } catch (error) {
       // A later commit, by this process or the partition's new owner, covers these offsets.
-      if (!isLeftBehind(error) && !isRetriable(error)) throw error;
+      if (!hasLostMembership(error) && !isRetriable(error)) throw error;
       this.#warn(error, 'The offsets of the group were not committed');
     }
   }
 
-  #ownedOf(partitions: readonly TopicPartition[]): Owned[] {
+  #ownedOf(partitions: readonly TopicPartition[]): AssignedPartition[] {
     return partitions.flatMap((partition) => this.#owned.get(keyOf(partition)) ?? []);
   }
 

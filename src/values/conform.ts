@@ -60,7 +60,7 @@ class Failure {
   }
 }
 
-const misfit = (value: Value, type: Type, detail = ''): Failure =>
+const typeMismatch = (value: Value, type: Type, detail = ''): Failure =>
   new Failure(() => `${excerpt(value)} does not fit ${describeType(type)}${detail && `: ${detail}`}`);
 
 type Result = Value | Failure;
@@ -83,14 +83,17 @@ class Conversion {
     if (value instanceof Branch && type.kind !== 'any') return this.of(value.value, type, isText);
     if (type.kind !== 'record' && type.kind !== 'array' && type.kind !== 'map') {
       const result = conformScalar(value, type, isText);
-      return result instanceof Mismatch ? misfit(value, type, result.detail) : result;
+      return result instanceof Mismatch ? typeMismatch(value, type, result.detail) : result;
     }
     if (isText && typeof value === 'string') {
       const parsed = jsonIn(value);
-      return parsed === undefined ? misfit(value, type, 'write it as JSON') : this.of(parsed, type, false);
+      return parsed === undefined
+        ? typeMismatch(value, type, 'write it as JSON')
+        : this.of(parsed, type, false);
     }
-    if (type.kind === 'array') return isList(value) ? this.#items(value, type.items) : misfit(value, type);
-    if (!isFields(value)) return misfit(value, type);
+    if (type.kind === 'array')
+      return isList(value) ? this.#items(value, type.items) : typeMismatch(value, type);
+    if (!isFields(value)) return typeMismatch(value, type);
     return type.kind === 'map' ? this.#entries(value, type.values) : this.#record(value, type, isText);
   }
 
@@ -151,7 +154,7 @@ class Conversion {
   }
 
   #union(value: Value, type: UnionType, isText: boolean): Result {
-    if (value === null) return isNullable(type) ? null : misfit(value, type);
+    if (value === null) return isNullable(type) ? null : typeMismatch(value, type);
     const candidates = candidatesFor(value, type, isText);
     // Prefer a branch that keeps every field over one that drops unknown fields.
     if (this.#ignoresUnknown && candidates.length > 1) {
@@ -166,7 +169,7 @@ class Conversion {
         return result !== null && withoutNull(type) === type ? new Branch(candidate.name, result) : result;
       failure ??= result;
     }
-    return failure && (candidates.length === 1 || failure.path !== '') ? failure : misfit(value, type);
+    return failure && (candidates.length === 1 || failure.path !== '') ? failure : typeMismatch(value, type);
   }
 
   #branch({ value, type, isText }: Candidate, isOneOfSeveral: boolean): Result {

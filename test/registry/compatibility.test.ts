@@ -1,5 +1,5 @@
 import { beforeAll, expect, test } from 'vitest';
-import { type Level, obstaclesTo } from '../../src/registry/compatibility.ts';
+import { findIncompatibilities, type Level } from '../../src/registry/compatibility.ts';
 import { avro } from '../../src/registry/formats/avro/index.ts';
 import { loadFormat } from '../../src/registry/formats/index.ts';
 
@@ -22,7 +22,7 @@ test.each<[Level, RegExp[]]>([
   ['FULL_TRANSITIVE', [LATEST, BACK_TO_1, FIRST]],
 ])('%s checks the right versions in the right direction', (level, reasons) => {
   const earlier = ['string', 'int'].map((type, index) => ({ ...schema(type), version: index + 1 }));
-  expect(obstaclesTo(schema('long'), earlier, level)).toEqual(
+  expect(findIncompatibilities(schema('long'), earlier, level)).toEqual(
     reasons.map((reason) => expect.stringMatching(reason)),
   );
 });

@@ -12,15 +12,15 @@ beforeAll(async () => {
 });
 afterAll(() => cluster?.stop());
 
-type Exchange = readonly [request: string, body: object | undefined, answer: unknown];
+type Exchange = readonly [request: string, body: object | undefined, expected: unknown];
 
 async function replay(headers: Record<string, string>, exchanges: readonly Exchange[]): Promise<void> {
   const url = `${cluster.node(1).url.replace('ws:', 'http:')}/registry`;
-  for (const [request, body, answer] of exchanges) {
+  for (const [request, body, expected] of exchanges) {
     const [method = '', path = ''] = request.split(' ');
     const sent = { method, headers, ...(body && { body: JSON.stringify(body) }) };
     const response = await fetch(url + path, sent);
-    expect(await response.json(), request).toEqual(answer);
+    expect(await response.json(), request).toEqual(expected);
   }
 }
 

@@ -48,9 +48,9 @@ test('an incompatible schema is rejected, unless the subject allows it', async (
   const subject = '/subjects/strict-value';
   const withAge = avro(NAME, { name: 'age', type: 'int' });
   await ask('POST', `${subject}/versions`, { schema: USER });
-  const [status, refused] = await ask('POST', `${subject}/versions`, { schema: withAge });
+  const [status, rejected] = await ask('POST', `${subject}/versions`, { schema: withAge });
   expect(status).toBe(409);
-  expect(refused).toMatchObject({ error_code: 409, message: expect.stringContaining('age') });
+  expect(rejected).toMatchObject({ error_code: 409, message: expect.stringContaining('age') });
   expect(
     await ask('POST', '/compatibility/subjects/strict-value/versions/latest', { schema: withAge }),
   ).toEqual([200, { is_compatible: false }]);

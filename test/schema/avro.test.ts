@@ -1,7 +1,7 @@
 import avsc from 'avsc';
 import { describe, expect, expectTypeOf, test } from 'vitest';
 import { parseAvro } from '../../src/registry/formats/avro/parse.ts';
-import { avroObstacles } from '../../src/registry/formats/avro/resolution.ts';
+import { avroIncompatibilities } from '../../src/registry/formats/avro/resolution.ts';
 import { readerOf } from '../../src/schema/avro/reader.ts';
 import type { AvroValue } from '../../src/schema/avro/value-type.ts';
 import { writerOf } from '../../src/schema/avro/writer.ts';
@@ -55,7 +55,7 @@ describe('compared with avsc', () => {
         never,
         never,
       ];
-      if (avroObstacles(...schemas).length > 0) continue;
+      if (avroIncompatibilities(...schemas).length > 0) continue;
       const bytes = from.toBuffer(randomValue(parse(writer), draw(seed)));
       let expected: unknown;
       try {
@@ -146,7 +146,7 @@ describe('unions', () => {
   });
 
   test('a field of the wrong type does not make a value fall back to a branch without that field', () => {
-    expect(() => written(EVENTS, { id: 1, cents: '2' })).toThrow('cents is "2", which is no int');
+    expect(() => written(EVENTS, { id: 1, cents: '2' })).toThrow('cents is "2", which is not a valid int');
   });
 
   test('reading keeps the branch that was written, and so does writing the object again', () => {
@@ -202,13 +202,13 @@ test('logical types are stored values, or decimals and dates on request', () => 
 });
 
 test.each([
-  [{ name: 'Ada', id: '7' }, 'id is "7", which is no long'],
-  [{ id: 7 }, 'name is missing, which is no string'],
+  [{ name: 'Ada', id: '7' }, 'id is "7", which is not a valid long'],
+  [{ id: 7 }, 'name is missing, which is not a valid string'],
   [
     { name: 'Ada', id: 7, friend: { name: 'Bob' } },
-    'friend is {"name":"Bob"}, which is no value of its union',
+    'friend is {"name":"Bob"}, which is not a valid value of its union',
   ],
-  [[], 'the value is [], which is no record shop.User'],
+  [[], 'the value is [], which is not a valid record shop.User'],
 ])('an invalid value is rejected with its path: %j', (value, message) => {
   expect(() => written(USER, value)).toThrow(message);
 });

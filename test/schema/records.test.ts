@@ -36,7 +36,7 @@ const STRANGERS = [
 ];
 
 test('both write the same bytes, and reject the same values with the same message', () => {
-  const seen = { written: 0, refused: 0 };
+  const seen = { written: 0, rejected: 0 };
   for (let seed = 1; seed <= SCHEMAS; seed++) {
     const type = schemaOf(seed);
     const writers = [writerOf(type), inBrowsers(type)].map((write) => ({ write, output: new Output() }));
@@ -46,10 +46,10 @@ test('both write the same bytes, and reject the same values with the same messag
       if (turn > 0) spoil(value, below);
       const [generated, closures] = writers.map(({ write, output }) => outcome(write, value, output));
       expect(generated).toEqual(closures);
-      seen[typeof generated === 'string' ? 'refused' : 'written']++;
+      seen[typeof generated === 'string' ? 'rejected' : 'written']++;
     }
   }
-  expect(Math.min(seen.written, seen.refused)).toBeGreaterThan(SCHEMAS);
+  expect(Math.min(seen.written, seen.rejected)).toBeGreaterThan(SCHEMAS);
 });
 
 test('both read the same values, with and without schema resolution', () => {

@@ -66,8 +66,8 @@ test('records of every schema version are resolved to the reader schema, in orde
 
 test('an incompatible schema fails the send, and a value without a schema id fails the poll', async () => {
   const schema = userSchema({ name: 'age', type: 'int' });
-  const refused = cluster.client().producer({ value: avro({ registry, schema }) });
-  await expect(refused.send({ topic: 'users', value: { name: 'Eve', age: 7 } })).rejects.toMatchObject({
+  const incompatible = cluster.client().producer({ value: avro({ registry, schema }) });
+  await expect(incompatible.send({ topic: 'users', value: { name: 'Eve', age: 7 } })).rejects.toMatchObject({
     code: 'SERIALIZATION_FAILED',
     cause: { errorCode: 409 },
   });

@@ -253,7 +253,7 @@ describe.skipIf(!hasPostgres)('a PostgreSQL sink', () => {
       rows: ['a', 'b'],
     });
     expect(await outcomeOf(setup, { mode: 'upsert', keys: 'json' }, records.slice(0, 3))).toEqual({
-      rejected: containing('the setting keys'),
+      rejected: containing('the keys setting'),
       rows: [],
     });
   });

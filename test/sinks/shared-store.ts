@@ -18,10 +18,10 @@ export class SharedData {
   /** Runs one change. As with a lost connection, the caller may not learn that it was made. */
   async change<T>(change: () => T): Promise<T> {
     const failure = this.failures.shift();
-    if (failure === 'end') throw new SinkError('STORE_REFUSES', 'the store refuses');
+    if (failure === 'end') throw new SinkError('STORE_REFUSES', 'the store denies access');
     if (failure === 'before') throw new Error('the store is away');
     const result = change();
-    if (failure === 'after') throw new Error('the answer was lost');
+    if (failure === 'after') throw new Error('the response was lost');
     return result;
   }
 }

@@ -11,20 +11,20 @@ import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 /** An in-memory store that permanently rejects the values in `invalid`. */
 class MemoryStore implements Store {
   readonly values: unknown[] = [];
-  readonly refuses: readonly unknown[];
+  readonly invalid: readonly unknown[];
   /** The number of writes that fail before one succeeds. */
   failures = 0;
   /** The number of records to buffer before storing them. */
   holds = 1;
   readonly #held = new Map<number, SinkRecord[]>();
 
-  constructor(refuses: readonly unknown[] = []) {
-    this.refuses = refuses;
+  constructor(invalid: readonly unknown[] = []) {
+    this.invalid = invalid;
   }
 
   async write({ partition }: SinkPartition, records: readonly SinkRecord[]): Promise<Written> {
     if (this.failures-- > 0) throw new Error('the store is away');
-    const wrong = records.find(({ typedValue }) => this.refuses.includes(typedValue?.value));
+    const wrong = records.find(({ typedValue }) => this.invalid.includes(typedValue?.value));
     const good = wrong ? records.filter(({ offset }) => offset < wrong.offset) : records;
     const held = [...(this.#held.get(partition) ?? []), ...good];
     if (wrong || held.length >= this.holds) this.#store(held.splice(0));

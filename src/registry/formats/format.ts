@@ -42,7 +42,7 @@ export interface SchemaFormat<Parsed = unknown> {
   /** Returns the binary form of the schema in base64, for `format=serialized`. Protobuf only. */
   serialized?(parsed: Parsed): string;
   /** Lists the reasons why `reader` cannot read all data written with `writer`. Empty if they are compatible. */
-  obstacles(reader: Parsed, writer: Parsed): readonly string[];
+  incompatibilities(reader: Parsed, writer: Parsed): readonly string[];
 }
 
 /** Thrown for a schema that is not valid in its format. The message gives the location and the reason. */

@@ -2,8 +2,9 @@
  * A lossless JSON parser, needed because schemas are compared by their text. Numbers keep their digits
  * (`1.0`, or a long above 2^53), and object members keep their order even if their names are numeric.
  */
-import { spend, spendOnText } from './effort.ts';
+
 import { InvalidSchema } from './format.ts';
+import { spend, spendOnText } from './work-budget.ts';
 
 export type Json = null | boolean | string | JsonNumber | readonly Json[] | JsonObject;
 export type JsonObject = ReadonlyMap<string, Json>;

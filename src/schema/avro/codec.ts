@@ -5,13 +5,13 @@ import { conform } from '../../values/conform.ts';
 import type { Typed } from '../../values/type.ts';
 import { type Input, Output } from '../bytes.ts';
 import type { Codec } from '../codec.ts';
-import type { WholeSchema } from '../serde.ts';
+import type { ResolvedSchema } from '../serde.ts';
 import { decoderOf } from './decoder.ts';
 import { encoderOf } from './encoder.ts';
 import { modelOf } from './model.ts';
 import { isMarkedRaw, rawMarker, withLength, withoutLength } from './raw-bytes.ts';
 
-export function avroCodec({ text, referenced }: WholeSchema): Codec {
+export function avroCodec({ text, referenced }: ResolvedSchema): Codec {
   const avro = parseAvro(text, referenced, 'stored').type;
   const type = modelOf(avro);
   const decode = decoderOf(avro);
@@ -31,7 +31,7 @@ export function avroCodec({ text, referenced }: WholeSchema): Codec {
       const output = new Output();
       return {
         type,
-        place: new Uint8Array(0),
+        indexes: new Uint8Array(0),
         headers: (isKey) => (isBytes ? [rawMarker(isKey)] : []),
         encode: (value, options) => output.upTo(encode(conform(value, type, options), output, 0)).slice(),
       };

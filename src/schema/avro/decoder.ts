@@ -119,7 +119,7 @@ function branchDecoder(union: UnionType, branch: AvroType, decode: Decode): Deco
       return isAmbiguous(value) ? new Branch(name, value) : value;
     };
   if (branch.type === 'null' || branch.type === 'boolean' || branch.type === 'array') return decode;
-  const { names, shapes, scalars } = censusOf(union);
+  const { names, shapes, scalars } = summarizeUnion(union);
   if (branch.type === 'record' || branch.type === 'map') {
     const hasTwin = branch.type === 'map' ? shapes.size > 0 : (shapes.get(shapeOf(branch)) ?? 0) > 1;
     return named(
@@ -142,7 +142,7 @@ function branchDecoder(union: UnionType, branch: AvroType, decode: Decode): Deco
   );
 }
 
-interface Census {
+interface UnionSummary {
   readonly names: ReadonlySet<string>;
   /** The number of record branches for each set of field names. */
   readonly shapes: ReadonlyMap<string, number>;
@@ -150,19 +150,19 @@ interface Census {
   readonly scalars: number;
 }
 
-const censuses = new WeakMap<UnionType, Census>();
+const summaries = new WeakMap<UnionType, UnionSummary>();
 
-function censusOf(union: UnionType): Census {
-  const existing = censuses.get(union);
+function summarizeUnion(union: UnionType): UnionSummary {
+  const existing = summaries.get(union);
   if (existing) return existing;
   const shapes = new Map<string, number>();
   for (const shape of union.branches.flatMap((each) => (each.type === 'record' ? shapeOf(each) : [])))
     shapes.set(shape, (shapes.get(shape) ?? 0) + 1);
   const others = ['null', 'boolean', 'array', 'map', 'record'];
   const scalars = union.branches.filter(({ type }) => !others.includes(type)).length;
-  const census = { names: new Set(union.branches.map(branchName)), shapes, scalars };
-  censuses.set(union, census);
-  return census;
+  const summary = { names: new Set(union.branches.map(branchName)), shapes, scalars };
+  summaries.set(union, summary);
+  return summary;
 }
 
 const shapeOf = ({ fields }: RecordType): string =>

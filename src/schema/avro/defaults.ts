@@ -64,9 +64,9 @@ export function plainDefault(type: AvroType, json: Json, logicalTypes: boolean):
     return Object.fromEntries([...json].map(([key, item]) => [key, of(type.values, item)]));
   if (type.type !== 'record') return undefined;
   return Object.fromEntries(
-    type.fields.map(({ name, type: each, default: standard = null }) => [
+    type.fields.map(({ name, type: each, default: defaultValue = null }) => [
       name,
-      of(each, json.has(name) ? (json.get(name) as Json) : standard),
+      of(each, json.has(name) ? (json.get(name) as Json) : defaultValue),
     ]),
   );
 }

@@ -3,7 +3,7 @@
  * "Schema Resolution").
  */
 
-import { avroObstacles } from '../../registry/formats/avro/resolution.ts';
+import { avroIncompatibilities } from '../../registry/formats/avro/resolution.ts';
 import type { AvroType, EnumType, RecordType } from '../../registry/formats/avro/types.ts';
 import type { Json } from '../../registry/formats/json.ts';
 import type { Reader } from '../bytes.ts';
@@ -168,10 +168,10 @@ function promoted(written: AvroType, wanted: AvroType): Reader {
 }
 
 const canRead = (wanted: AvroType, written: AvroType): boolean =>
-  avroObstacles({ type: wanted, references: [] }, { type: written, references: [] }).length === 0;
+  avroIncompatibilities({ type: wanted, references: [] }, { type: written, references: [] }).length === 0;
 
 function unreadable(written: AvroType, wanted: AvroType): TypeError {
-  const [why] = avroObstacles({ type: wanted, references: [] }, { type: written, references: [] });
+  const [why] = avroIncompatibilities({ type: wanted, references: [] }, { type: written, references: [] });
   return new TypeError(why ?? 'the value cannot be read with this schema');
 }
 

@@ -1,6 +1,6 @@
 import type { Field } from '../../registry/formats/avro/types.ts';
 import type { Reader, Writer } from '../bytes.ts';
-import { within } from './misfit.ts';
+import { within } from './type-error.ts';
 
 export type RecordWriter = Writer<Readonly<Record<string, unknown>>>;
 

@@ -6,8 +6,8 @@
 
 import type { Field } from '../../registry/formats/avro/types.ts';
 import type { Reader, Writer } from '../bytes.ts';
-import { within } from './misfit.ts';
 import * as inBrowsers from './records.browser.ts';
+import { within } from './type-error.ts';
 
 const INT_BYTES_MAX = 5;
 /** V8 does not optimize functions above 60 kB of bytecode, a size that about 400 integer fields reach. */

@@ -9,11 +9,11 @@ import { Mismatch } from '../../values/conform-scalar.ts';
 import { floatOf, shortestFloat32 } from '../../values/numbers.ts';
 import type { Writer } from '../bytes.ts';
 import { plainDefault } from './defaults.ts';
-import { branchesFor, fits, isLong, isObject, unknownFields } from './fitting.ts';
 import { logicalTypeOf } from './logical-types.ts';
-import { Misfit, within } from './misfit.ts';
+import { branchesFor, fits, isLong, isObject, unknownFields } from './matching.ts';
 import { recordWriter } from './records.ts';
 import { storedValue } from './rich-values.ts';
+import { AvroTypeError, within } from './type-error.ts';
 
 interface Context {
   readonly known: Map<AvroType, Writer>;
@@ -47,7 +47,7 @@ function create(type: AvroType, context: Context): Writer {
   const checked =
     (write: Writer<never>): Writer =>
     (value, output, at) => {
-      if (!fits(type, value)) throw new Misfit(type, value);
+      if (!fits(type, value)) throw new AvroTypeError(type, value);
       return write(value as never, output, at);
     };
   switch (type.type) {
@@ -59,7 +59,7 @@ function create(type: AvroType, context: Context): Writer {
       return checked((value: number, output, at) => output.long(at, value));
     case 'long':
       return (value, output, at) => {
-        if (!isLong(value)) throw new Misfit(type, value);
+        if (!isLong(value)) throw new AvroTypeError(type, value);
         return output.long(at, value);
       };
     case 'float':
@@ -68,7 +68,7 @@ function create(type: AvroType, context: Context): Writer {
       return checked((value: number, output, at) => output.double(at, value));
     case 'string':
       return (value, output, at) => {
-        if (typeof value !== 'string') throw new Misfit(type, value);
+        if (typeof value !== 'string') throw new AvroTypeError(type, value);
         return output.text(at, value);
       };
     case 'bytes':
@@ -76,13 +76,13 @@ function create(type: AvroType, context: Context): Writer {
     case 'fixed':
       return checked((value: Uint8Array, output, at) => output.raw(at, value));
     case 'enum': {
-      const places = new Map(type.symbols.map((symbol, index) => [symbol, index]));
-      return checked((value: string, output, at) => output.long(at, places.get(value) ?? 0));
+      const indexes = new Map(type.symbols.map((symbol, index) => [symbol, index]));
+      return checked((value: string, output, at) => output.long(at, indexes.get(value) ?? 0));
     }
     case 'array': {
       const write = build(type.items, context);
       return (value, output, at) => {
-        if (!Array.isArray(value)) throw new Misfit(type, value);
+        if (!Array.isArray(value)) throw new AvroTypeError(type, value);
         let end = value.length > 0 ? output.long(at, value.length) : at;
         let index = 0;
         try {
@@ -96,7 +96,7 @@ function create(type: AvroType, context: Context): Writer {
     case 'map': {
       const write = build(type.values, context);
       return (value, output, at) => {
-        if (!isObject(value)) throw new Misfit(type, value);
+        if (!isObject(value)) throw new AvroTypeError(type, value);
         const entries = value instanceof Map ? [...value] : Object.entries(value);
         let end = entries.length > 0 ? output.long(at, entries.length) : at;
         for (const [key, item] of entries) {
@@ -114,7 +114,7 @@ function create(type: AvroType, context: Context): Writer {
       const writers = type.fields.map((field) => fieldWriter(field, context));
       const write = recordWriter(type.fields, writers);
       return (value, output, at) => {
-        if (!isObject(value)) throw new Misfit(type, value);
+        if (!isObject(value)) throw new AvroTypeError(type, value);
         return write(value, output, at);
       };
     }
@@ -123,17 +123,17 @@ function create(type: AvroType, context: Context): Writer {
   }
 }
 
-function fieldWriter({ name, type, default: standard }: Field, context: Context): Writer {
+function fieldWriter({ name, type, default: defaultValue }: Field, context: Context): Writer {
   const write = build(type, context);
   // An inherited property such as `constructor` must count as an absent field.
   const inherited = ({} as Record<string, unknown>)[name];
-  if (standard === undefined && inherited === undefined) return write;
+  if (defaultValue === undefined && inherited === undefined) return write;
   let writeDefault: Writer | undefined;
   return (value, output, at) => {
     if (value !== undefined && value !== inherited) return write(value, output, at);
-    if (standard === undefined) return write(undefined, output, at);
+    if (defaultValue === undefined) return write(undefined, output, at);
     writeDefault ??= writerOf(type);
-    return writeDefault(plainDefault(type, standard, false), output, at);
+    return writeDefault(plainDefault(type, defaultValue, false), output, at);
   };
 }
 
@@ -149,7 +149,7 @@ function unionWriter(type: UnionType, context: Context): Writer {
         failure ??= error;
       }
     }
-    throw failure ?? new Misfit(type, value);
+    throw failure ?? new AvroTypeError(type, value);
   };
 }
 
@@ -164,7 +164,7 @@ function strictly(type: AvroType, write: Writer): Writer {
   };
   return (value, output, at) => {
     const loss = lossOf(value);
-    if (loss) throw new Misfit(type, value, loss);
+    if (loss) throw new AvroTypeError(type, value, loss);
     return write(value, output, at);
   };
 }
@@ -182,7 +182,7 @@ function fromRich(type: AvroType, write: Writer): Writer {
   if (!logical) return write;
   return (value, output, at) => {
     const stored = storedValue(logical, value);
-    if (stored instanceof Mismatch) throw new Misfit(type, value, stored.detail);
+    if (stored instanceof Mismatch) throw new AvroTypeError(type, value, stored.detail);
     return write(stored, output, at);
   };
 }

@@ -7,14 +7,14 @@ import { conform } from '../../values/conform.ts';
 import { ValueError } from '../../values/errors.ts';
 import { parseJson, printJson } from '../../values/json.ts';
 import type { Codec } from '../codec.ts';
-import type { WholeSchema } from '../serde.ts';
+import type { ResolvedSchema } from '../serde.ts';
 import { modelOf } from './model.ts';
 import { validatorOf } from './validator.ts';
 
 const decoder = new TextDecoder('utf-8', { fatal: true });
 const encoder = new TextEncoder();
 
-export function jsonSchemaCodec(schema: WholeSchema): Codec {
+export function jsonSchemaCodec(schema: ResolvedSchema): Codec {
   const type = modelOf(schema);
   return {
     decode: (payload) => ({ value: parseJson(decoder.decode(payload.rest())), type }),
@@ -22,7 +22,7 @@ export function jsonSchemaCodec(schema: WholeSchema): Codec {
       const validate = validatorOf(schema, false);
       return {
         type,
-        place: new Uint8Array(0),
+        indexes: new Uint8Array(0),
         encode(value, options) {
           const json = printJson(conform(value, type, options), { numbers: 'bare' });
           const violation = validate(json);

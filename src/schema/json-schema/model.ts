@@ -4,7 +4,7 @@
  */
 
 import { ANY, type Field, nullable, type Type } from '../../values/type.ts';
-import type { WholeSchema } from '../serde.ts';
+import type { ResolvedSchema } from '../serde.ts';
 
 type Keywords = Readonly<Record<string, unknown>>;
 
@@ -15,7 +15,7 @@ const SCALARS: ReadonlyMap<unknown, Type> = new Map(
   (['null', 'boolean', 'integer', 'number'] as const).map((kind) => [kind, { kind }]),
 );
 
-export function modelOf({ text, referenced }: WholeSchema): Type {
+export function modelOf({ text, referenced }: ResolvedSchema): Type {
   const root: unknown = JSON.parse(text);
   const documents = new Map(referenced.map(({ name, schema }) => [name, JSON.parse(schema) as unknown]));
   return new Derivation(documents).of(root, root);

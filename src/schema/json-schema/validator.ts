@@ -2,7 +2,7 @@
 
 import { type SchemaDraft, Validator } from '@cfworker/json-schema';
 import { expandedSize, REGEX_SIZE_MAX } from '../../platform/text/patterns.ts';
-import type { WholeSchema } from '../serde.ts';
+import type { ResolvedSchema } from '../serde.ts';
 
 const DRAFTS: readonly SchemaDraft[] = ['2020-12', '2019-09', '4'];
 
@@ -17,7 +17,7 @@ export interface Violation {
  * registry are limited in size.
  */
 export function validatorOf(
-  { text, referenced }: WholeSchema,
+  { text, referenced }: ResolvedSchema,
   isTrusted: boolean,
 ): (json: string) => Violation | undefined {
   const read = (json: string) => JSON.parse(json, isTrusted ? undefined : limitPatterns);

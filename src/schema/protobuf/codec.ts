@@ -1,25 +1,25 @@
 /** Protobuf as typed values, in the form of Protobuf's JSON mapping. Fields without presence keep their zero values. */
 
 import type { Codec } from '../codec.ts';
-import type { WholeSchema } from '../serde.ts';
+import type { ResolvedSchema } from '../serde.ts';
 import { Decoder } from './decoder.ts';
 import { encodeMessage } from './encoder.ts';
 import { messageIndexes, SchemaFile } from './file.ts';
 
-export function protobufCodec(schema: WholeSchema): Codec {
+export function protobufCodec(schema: ResolvedSchema): Codec {
   const file = new SchemaFile(schema);
   const { layouts } = file;
   const decoder = new Decoder(layouts);
   return {
-    decode(payload, place) {
-      const layout = file.messageAt(place, payload);
+    decode(payload, indexes) {
+      const layout = file.messageAt(indexes, payload);
       return { value: decoder.message(layout, payload.rest()), type: layout.type };
     },
     encoder(name) {
       const layout = file.message(name);
       return {
         type: layout.type,
-        place: messageIndexes(layout.desc),
+        indexes: messageIndexes(layout.desc),
         encode: (value, options) => encodeMessage(layouts, layout, value, options),
       };
     },

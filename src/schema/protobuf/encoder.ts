@@ -68,7 +68,7 @@ class Encoding {
     checkNesting(depth);
     const { mapping, desc } = layout;
     let fields = mapping?.toFields(value) ?? bare(value);
-    if (!isFields(fields)) throw misfit(value, `message ${desc.typeName}`);
+    if (!isFields(fields)) throw typeMismatch(value, `message ${desc.typeName}`);
     if (desc.typeName === ANY_MESSAGE && fields.has('@type')) fields = this.#packed(fields, depth);
     const given = this.#bySlot(layout, fields, isText);
     for (const slot of layout.byNumber.values()) {
@@ -174,7 +174,7 @@ class Encoding {
   }
 
   #list(slot: Slot, items: Value, depth: number): void {
-    if (!isList(items)) throw misfit(items, 'array');
+    if (!isList(items)) throw typeMismatch(items, 'array');
     if (items.length === 0) return;
     const { desc, message, wireType, isPacked } = slot;
     const writer = this.#writer;
@@ -191,7 +191,7 @@ class Encoding {
   }
 
   #map(slot: Slot, entries: Value, depth: number): void {
-    if (!isFields(entries)) throw misfit(entries, 'map');
+    if (!isFields(entries)) throw typeMismatch(entries, 'map');
     const { key: keyCodec = slot.scalar, message, scalar } = slot;
     const writer = this.#writer;
     for (const [name, value] of entries) {
@@ -208,7 +208,7 @@ class Encoding {
   }
 }
 
-const misfit = (value: Value, type: string, detail = ''): ValueError =>
+const typeMismatch = (value: Value, type: string, detail = ''): ValueError =>
   new ValueError('', `${excerpt(value)} does not fit ${type}${detail && `: ${detail}`}`);
 
 /** True if the input leaves the field unset. Null does, except for `google.protobuf.Value` and `NullValue`. */
@@ -236,7 +236,7 @@ function cellOf({ shape, message, scalar }: Slot, cell: Value): Value {
     return parseJson(cell);
   } catch {
     if (!isNested) return cell;
-    throw misfit(cell, shape === 'single' ? describeType(type) : shape, 'write it as JSON');
+    throw typeMismatch(cell, shape === 'single' ? describeType(type) : shape, 'write it as JSON');
   }
 }
 
@@ -249,7 +249,7 @@ function scalarOf({ scalar, symbols }: Slot, value: Value): Scalar {
 function conformed(value: Value, { type }: ScalarCodec): Scalar {
   const standard = type.kind === 'bytes' && typeof value === 'string' ? standardBase64(value) : value;
   const result = conformScalar(standard, type, type.kind !== 'boolean');
-  if (result instanceof Mismatch) throw misfit(value, describeType(type), result.detail);
+  if (result instanceof Mismatch) throw typeMismatch(value, describeType(type), result.detail);
   return result as Scalar;
 }
 
@@ -263,7 +263,7 @@ const standardBase64 = (text: string): string =>
 function keyOf(name: string, { type }: ScalarCodec): Scalar {
   const key = conformScalar(name, type, true);
   if (!(key instanceof Mismatch) && String(key) === name) return key as Scalar;
-  throw misfit(
+  throw typeMismatch(
     name,
     `a key of type ${describeType(type)}`,
     key instanceof Mismatch ? key.detail : `write it as ${key}`,
@@ -280,7 +280,7 @@ function numberOf(symbols: DescEnum, value: Value): number {
     if (symbols.open || symbols.value[number]) return number;
   }
   const names = listed(symbols.values.map(({ name }) => name));
-  throw misfit(value, `enum ${symbols.typeName}`, `the symbols are ${names}`);
+  throw typeMismatch(value, `enum ${symbols.typeName}`, `the symbols are ${names}`);
 }
 
 /** Checks encoded fields before they are appended, because invalid ones would make the whole record unreadable. */

@@ -11,7 +11,7 @@ import {
 import { nearest } from '../../platform/text/nearest.ts';
 import { builtInFile } from '../../registry/formats/protobuf/built-in.ts';
 import { type Input, Output } from '../bytes.ts';
-import type { WholeSchema } from '../serde.ts';
+import type { ResolvedSchema } from '../serde.ts';
 import { isReadAs, type Layout, Layouts } from './layout.ts';
 import { linked } from './link.ts';
 
@@ -20,7 +20,7 @@ export class SchemaFile {
   readonly #registry: FileRegistry;
   readonly #file: DescFile;
 
-  constructor({ text, referenced }: WholeSchema) {
+  constructor({ text, referenced }: ResolvedSchema) {
     const imported = new Map(referenced.map(({ name, schema }) => [name, descriptorOf(schema, name)]));
     // Name the root file with the empty path, because the name in its descriptor could collide with an
     // import.
@@ -47,10 +47,10 @@ export class SchemaFile {
    * types, as protoc does. Confluent's Java serializer (with a normalized schema) and earlier Odradek
    * releases skip those types, so their numbering is used if it alone matches the payload.
    */
-  messageAt(place: Input, payload: Input): Layout {
-    const length = place.length();
+  messageAt(input: Input, payload: Input): Layout {
+    const length = input.length();
     if (length === 0) return this.message(undefined);
-    const indexes = Array.from({ length }, () => Number(place.long()));
+    const indexes = Array.from({ length }, () => Number(input.long()));
     let counted: DescMessage | undefined = this.#file.messages[indexes[0] as number];
     let uncounted: DescMessage | undefined = counted;
     for (const index of indexes.slice(1)) {

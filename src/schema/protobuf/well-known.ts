@@ -39,7 +39,7 @@ export function mappingOf(desc: DescMessage): Mapping | undefined {
 
 const fieldsOf = (fields: Readonly<Record<string, Value>>): Fields => new Map(Object.entries(fields));
 
-const misfit = (value: Value, name: string, detail: string): ValueError =>
+const typeMismatch = (value: Value, name: string, detail: string): ValueError =>
   new ValueError('', `${excerpt(value)} does not fit ${name}: ${detail}`);
 
 const wrapper = (type: Type): Mapping => ({
@@ -56,7 +56,7 @@ function timeOf(value: Value, kind: TimeKind & keyof typeof TIME_EXAMPLES): Time
   if (time instanceof TimeValue && time.kind === kind) return time;
   // Let `conform` throw if it can, because it reports specific causes such as a missing time zone.
   if (!isNumeric(value)) conform(value, kind === 'date' ? { kind } : { kind, unit: 'nanos' });
-  throw misfit(value, kind, `write it as ${TIME_EXAMPLES[kind]}`);
+  throw typeMismatch(value, kind, `write it as ${TIME_EXAMPLES[kind]}`);
 }
 
 const SECONDS_MIN = -62_135_596_800n;
@@ -74,7 +74,7 @@ const timestamp: Mapping = {
     if (isFields(value)) return undefined;
     const sinceMin = timeOf(value, 'timestamp').nanos - SECONDS_MIN * NANOS_PER.seconds;
     const seconds = SECONDS_MIN + sinceMin / NANOS_PER.seconds;
-    if (sinceMin < 0n || seconds > SECONDS_MAX) throw misfit(value, 'google.protobuf.Timestamp', YEARS);
+    if (sinceMin < 0n || seconds > SECONDS_MAX) throw typeMismatch(value, 'google.protobuf.Timestamp', YEARS);
     return fieldsOf({ seconds, nanos: Number(sinceMin % NANOS_PER.seconds) });
   },
 };
@@ -95,7 +95,7 @@ const date: Mapping = {
     if (isFields(value)) return undefined;
     const day = timeOf(value, 'date').toDate();
     const year = day.getUTCFullYear();
-    if (!(year >= 1 && year <= 9999)) throw misfit(value, 'google.type.Date', YEARS);
+    if (!(year >= 1 && year <= 9999)) throw typeMismatch(value, 'google.type.Date', YEARS);
     return fieldsOf({ year, month: day.getUTCMonth() + 1, day: day.getUTCDate() });
   },
 };
@@ -140,7 +140,11 @@ const duration: Mapping = {
     const isText = typeof value === 'string' && /^-?\d+(\.\d{1,9})?s$/.test(value);
     const parsed = isText ? attempt(() => fromJson(DurationSchema, value)) : undefined;
     if (parsed) return fieldsOf({ seconds: parsed.seconds, nanos: parsed.nanos });
-    throw misfit(value, 'google.protobuf.Duration', 'write it as "1.5s", with at most 9 decimal places');
+    throw typeMismatch(
+      value,
+      'google.protobuf.Duration',
+      'write it as "1.5s", with at most 9 decimal places',
+    );
   },
 };
 
@@ -157,7 +161,7 @@ const fieldMask: Mapping = {
     if (isFields(value)) return undefined;
     const paths = typeof value === 'string' ? pathsIn(value) : undefined;
     if (paths) return fieldsOf({ paths });
-    throw misfit(value, 'google.protobuf.FieldMask', 'write it as "user.displayName,photo"');
+    throw typeMismatch(value, 'google.protobuf.FieldMask', 'write it as "user.displayName,photo"');
   },
 };
 

@@ -19,7 +19,7 @@ export async function joined(
   lines: readonly Line[],
   write: (block: Uint8Array) => Promise<void>,
 ): Promise<void> {
-  const block = await taken();
+  const block = await acquireBlock();
   let used = 0;
   try {
     for (const line of lines) {
@@ -44,7 +44,7 @@ export async function joined(
   }
 }
 
-async function taken(): Promise<Buffer> {
+async function acquireBlock(): Promise<Buffer> {
   const block = free.pop();
   if (block) return block;
   if (made === BLOCKS) return new Promise((resolve) => waiting.push(resolve));

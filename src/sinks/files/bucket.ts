@@ -1,6 +1,6 @@
 import { asError } from '../../platform/as-error.ts';
 import { SinkError } from '../errors.ts';
-import { AccessDenied } from './place.ts';
+import { AccessDenied } from './object-store.ts';
 
 /** The HTTP status of a failed request, and a reason if the failure is permanent. */
 export type Rejection = readonly [status: unknown, reason: string | undefined];
@@ -9,12 +9,12 @@ export type Rejection = readonly [status: unknown, reason: string | undefined];
  * Returns a wrapper for bucket requests that converts permanent failures to a `SinkError`. An `expected`
  * error status is returned instead of thrown.
  */
-export const requestsAbout =
+export const bucketRequester =
   (bucket: string, rejectionOf: (error: Error) => Rejection) =>
-  async <Answer, Expected extends number = never>(
-    request: () => Promise<Answer>,
+  async <Result, Expected extends number = never>(
+    request: () => Promise<Result>,
     expected?: Expected,
-  ): Promise<Answer | Expected> => {
+  ): Promise<Result | Expected> => {
     try {
       return await request();
     } catch (error) {

@@ -31,17 +31,17 @@ export function cellOf(given: Value, type: ColumnType, path: string): Cell {
   const value = bare(given);
   switch (type.kind) {
     case 'list':
-      if (!isList(value)) throw misfit(value, 'list', path);
+      if (!isList(value)) throw typeMismatch(value, 'list', path);
       return value.map((item, index) => cellOf(item, type.items, `${path}[${index}]`));
     case 'map': {
-      if (!isFields(value)) throw misfit(value, 'map', path);
+      if (!isFields(value)) throw typeMismatch(value, 'map', path);
       const entries = new Map<string, Cell>();
       for (const [key, item] of value)
         entries.set(encodable(key, path), cellOf(item, type.items, `${path}.${key}`));
       return entries;
     }
     case 'struct':
-      if (!isFields(value)) throw misfit(value, 'struct', path);
+      if (!isFields(value)) throw typeMismatch(value, 'struct', path);
       return structOf(value, type, path);
     case 'text':
       return isFields(value) || isList(value) ? printJson(value) : encodable(scalarText(value), path);
@@ -71,15 +71,15 @@ function leafOf(
     // Rounding to 32 bits below loses nothing: only Avro and Protobuf declare such floats, and their values
     // already have 32 bits.
     const float = doubleOf(value);
-    if (float === undefined) throw misfit(value, 'double', path, 'it would be rounded');
+    if (float === undefined) throw typeMismatch(value, 'double', path, 'it would be rounded');
     return type.bits === 32 ? Math.fround(float) : float;
   }
   if (value instanceof TimeValue && !isReadable(value))
-    throw misfit(value, 'timestamp', path, 'readers fail beyond 292,000 years from 1970');
+    throw typeMismatch(value, 'timestamp', path, 'readers fail beyond 292,000 years from 1970');
   const result = conformScalar(value, type, false);
   if (result instanceof Mismatch) {
     const hint = value instanceof TimeValue && value.unit === 'nanos' ? '; see nanosAs' : '';
-    throw misfit(value, describeType(type), path, result.detail + hint);
+    throw typeMismatch(value, describeType(type), path, result.detail + hint);
   }
   if (result instanceof Decimal) return result.unscaled;
   if (result instanceof TimeValue) {
@@ -111,11 +111,12 @@ export const isWrittenAsInteger = (value: Numeric): boolean => /^-?\d+$/.test(St
 
 /** @throws ValueError unless UTF-8 can encode the text */
 export function encodable(text: string, path: string): string {
-  if (/\p{Surrogate}/u.test(text)) throw misfit(text, 'string', path, 'UTF-8 cannot encode a lone surrogate');
+  if (/\p{Surrogate}/u.test(text))
+    throw typeMismatch(text, 'string', path, 'UTF-8 cannot encode a lone surrogate');
   return text;
 }
 
-function misfit(value: Value, type: string, path: string, detail = ''): ValueError {
+function typeMismatch(value: Value, type: string, path: string, detail = ''): ValueError {
   const reason = `${excerpt(value)} does not fit the Parquet type ${type}${detail && `: ${detail}`}`;
   return new ValueError(path, `${reason} (content: record and format: json keep such values)`);
 }

@@ -3,7 +3,7 @@
 import { SinkError } from '../errors.ts';
 import type { SinkPartition } from '../store.ts';
 import type { Directory } from './format.ts';
-import type { Metadata } from './place.ts';
+import type { Metadata } from './object-store.ts';
 
 export interface Contents {
   readonly group: string;

@@ -1,26 +1,27 @@
 /** Chooses how the files of a topic are written. A directory keeps the value types that it started with, so it stays readable as a whole. */
 
 import type { Logger } from '../../platform/ports.ts';
-import { peer } from '../kind.ts';
+import { loadPeerDependency } from '../kind.ts';
+import type { SinkRecord } from '../store.ts';
 import { hasLogicalTypes } from './contents.ts';
-import type { Directory, Format } from './format.ts';
+import type { Content, Directory, Format } from './format.ts';
 import { jsonLines } from './json-lines.ts';
-import { withLegacyValues } from './legacy-format.ts';
-import { folderOf } from './names.ts';
-import { AccessDenied, type Place } from './place.ts';
+import { LegacyValues } from './legacy-values.ts';
+import { topicDirectory } from './names.ts';
+import { AccessDenied, type ObjectStore } from './object-store.ts';
 import type { FileSinkSettings } from './settings.ts';
 
-const JSON_ENDINGS = { none: '.jsonl', gzip: '.jsonl.gz', zstd: '.jsonl.zst' };
+const JSON_EXTENSIONS = { none: '.jsonl', gzip: '.jsonl.gz', zstd: '.jsonl.zst' };
 const JSON_TYPES = { none: 'application/x-ndjson', gzip: 'application/gzip', zstd: 'application/zstd' };
 
 export const contentTypeOf = ({ format, compression }: FileSinkSettings): string =>
   format === 'json' ? JSON_TYPES[compression] : 'application/vnd.apache.parquet';
 
 /** @throws SinkError `MISSING_PACKAGE` */
-export const parquetLibrary = () => peer('hyparquet-writer', () => import('hyparquet-writer'));
+export const parquetLibrary = () => loadPeerDependency('hyparquet-writer', () => import('hyparquet-writer'));
 
 export async function directoryOf(
-  place: Place,
+  objectStore: ObjectStore,
   topic: string,
   settings: FileSinkSettings,
   logger: Logger,
@@ -28,7 +29,7 @@ export async function directoryOf(
   const { format, compression } = settings;
   // Legacy values are decoded from the raw record, so they cannot be combined with `unwrap`.
   const isLogical = settings.valueTypes === 'logical' || settings.unwrap !== undefined;
-  const first = isLogical ? undefined : await firstFile(place, topic, settings);
+  const first = isLogical ? undefined : await firstFile(objectStore, topic, settings);
   const isLegacy = !isLogical && (settings.valueTypes === 'legacy' || first?.isLogical === false);
   const valueTypes = isLegacy ? 'legacy' : 'logical';
   logger.info({ topic, valueTypes, firstFile: first?.name }, 'The sink chose the value types of a directory');
@@ -37,23 +38,23 @@ export async function directoryOf(
     const { parquet } = await import('./parquet.ts');
     const { logicalRows } = await import('./rows.ts');
     const { legacyRows } = await import('./legacy-rows.ts');
-    const doubles = isLegacy && first ? await doubleColumnsOf(place, first.name, logger) : [];
+    const doubles = isLegacy && first ? await doubleColumnsOf(objectStore, first.name, logger) : [];
     const rows = isLegacy ? legacyRows(settings, doubles, logger) : logicalRows(settings);
     chosen = parquet(await parquetLibrary(), rows, settings);
   }
   return {
     format: isLegacy ? await withLegacyValues(chosen, settings) : chosen,
-    ending: format === 'json' ? JSON_ENDINGS[compression] : '.parquet',
+    extension: format === 'json' ? JSON_EXTENSIONS[compression] : '.parquet',
     valueTypes,
   };
 }
 
 /** Finds the topic's first sink file in this format. Query engines take their schema from that file too. */
-async function firstFile(place: Place, topic: string, { folder, format }: FileSinkSettings) {
-  const ending = format === 'json' ? /\.jsonl(\.gz|\.zst)?$/ : /\.parquet$/;
-  for await (const name of place.list(folderOf(folder, topic))) {
-    if (!name.includes(`/${topic}+`) || !ending.test(name)) continue;
-    const metadata = await place.metadata(name);
+async function firstFile(objectStore: ObjectStore, topic: string, { folder, format }: FileSinkSettings) {
+  const extension = format === 'json' ? /\.jsonl(\.gz|\.zst)?$/ : /\.parquet$/;
+  for await (const name of objectStore.list(topicDirectory(folder, topic))) {
+    if (!name.includes(`/${topic}+`) || !extension.test(name)) continue;
+    const metadata = await objectStore.metadata(name);
     if (metadata) return { name, isLogical: hasLogicalTypes(metadata) };
   }
   return undefined;
@@ -66,7 +67,7 @@ const TRAILER_BYTES = 8;
  * Lists the DOUBLE columns of a Parquet file. An unreadable file, such as one in an S3 archive storage class,
  * only causes a warning.
  */
-async function doubleColumnsOf(place: Place, name: string, logger: Logger): Promise<string[]> {
+async function doubleColumnsOf(objectStore: ObjectStore, name: string, logger: Logger): Promise<string[]> {
   const { parquetMetadata, parquetSchema } = await import('hyparquet');
   const unknown = (error: unknown): string[] => {
     logger.warn({ name, error }, 'The sink cannot read the columns of the first file in the directory');
@@ -74,9 +75,9 @@ async function doubleColumnsOf(place: Place, name: string, logger: Logger): Prom
   };
   let footer: Buffer;
   try {
-    footer = await place.tail(name, TRAILER_BYTES);
+    footer = await objectStore.tail(name, TRAILER_BYTES);
     if (footer.toString('latin1', 4) === 'PAR1')
-      footer = await place.tail(name, footer.readUInt32LE() + TRAILER_BYTES);
+      footer = await objectStore.tail(name, footer.readUInt32LE() + TRAILER_BYTES);
   } catch (error) {
     if (error instanceof AccessDenied) return unknown(error);
     throw error;
@@ -87,4 +88,27 @@ async function doubleColumnsOf(place: Place, name: string, logger: Logger): Prom
   } catch (error) {
     return unknown(error);
   }
+}
+
+/** Wraps a format so that it receives Avro and Protobuf keys and values in their legacy representation. */
+async function withLegacyValues<Row>(
+  format: Format<Row>,
+  { keys, values, content, registry = '' }: Content & { readonly registry?: string | undefined },
+): Promise<Format<Row>> {
+  const writesKeys = keys === 'schema' && content === 'record';
+  const ofKeys = writesKeys ? await LegacyValues.create(registry, 'key') : undefined;
+  const ofValues = values === 'schema' ? await LegacyValues.create(registry, 'value') : undefined;
+  if (!ofKeys && !ofValues) return format;
+  return {
+    async prepare(records) {
+      await Promise.all([ofKeys?.prepare(records), ofValues?.prepare(records), format.prepare?.(records)]);
+    },
+    rowOf: (record: SinkRecord) =>
+      format.rowOf({
+        ...record,
+        typedKey: () => (ofKeys ? ofKeys.of(record.typedKey(), record) : record.typedKey()),
+        typedValue: ofValues ? ofValues.of(record.typedValue, record) : record.typedValue,
+      }),
+    begin: () => format.begin(),
+  };
 }

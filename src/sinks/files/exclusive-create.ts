@@ -3,7 +3,7 @@
 import type { Logger } from '../../platform/ports.ts';
 import { SinkError } from '../errors.ts';
 import { pathIn } from './names.ts';
-import { AccessDenied, type Metadata, type Place } from './place.ts';
+import { AccessDenied, type Metadata, type ObjectStore } from './object-store.ts';
 import { ScratchFile } from './scratch-file.ts';
 
 /** Hive, Spark and pyarrow skip names with a leading underscore. Other readers do not, so the file is removed again. */
@@ -16,11 +16,15 @@ const ATTEMPTS_MAX = 8;
  * Checks that the store rejects overwrites and keeps metadata, by creating the same probe file repeatedly.
  * @throws SinkError `STORE_REFUSES`
  */
-export async function checkExclusiveCreate(place: Place, folder: string, logger: Logger): Promise<void> {
+export async function checkExclusiveCreate(
+  objectStore: ObjectStore,
+  folder: string,
+  logger: Logger,
+): Promise<void> {
   const name = pathIn(folder, PROBE);
   let metadata: Metadata | undefined;
   try {
-    metadata = await metadataOnceRejected(place, name);
+    metadata = await metadataOnceRejected(objectStore, name);
   } catch (error) {
     // A policy may allow writes to the directories of the topics only.
     if (!(error instanceof AccessDenied)) throw error;
@@ -30,7 +34,7 @@ export async function checkExclusiveCreate(place: Place, folder: string, logger:
     );
     return;
   }
-  await place.remove(name).catch((error: unknown) => {
+  await objectStore.remove(name).catch((error: unknown) => {
     logger.warn({ name, error }, 'The sink could not remove its probe file; readers must skip it');
   });
   if (!metadata)
@@ -49,13 +53,13 @@ export async function checkExclusiveCreate(place: Place, folder: string, logger:
  * Creates the probe file until the store rejects it, and returns its metadata. Returns undefined if every
  * attempt succeeds.
  */
-async function metadataOnceRejected(place: Place, name: string): Promise<Metadata | undefined> {
+async function metadataOnceRejected(objectStore: ObjectStore, name: string): Promise<Metadata | undefined> {
   const content = await ScratchFile.create();
   try {
     await content.append(Buffer.from('\n'));
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-      if (await place.create(name, content, { [KEY]: '1' })) continue;
-      const metadata = await place.metadata(name);
+      if (await objectStore.create(name, content, { [KEY]: '1' })) continue;
+      const metadata = await objectStore.metadata(name);
       if (metadata) return metadata;
     }
     return undefined;

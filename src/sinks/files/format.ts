@@ -38,6 +38,6 @@ export interface FileWriter<Row = unknown> {
 export interface Directory {
   readonly format: Format;
   /** The file name extension, such as `.jsonl.gz`. */
-  readonly ending: string;
+  readonly extension: string;
   readonly valueTypes: 'logical' | 'legacy';
 }

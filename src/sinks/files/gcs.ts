@@ -1,11 +1,11 @@
 import * as z from 'zod';
-import { kindOf, peer } from '../kind.ts';
+import { kindOf, loadPeerDependency } from '../kind.ts';
 import { contentTypeOf } from './directory.ts';
 import { fileKeys, previewOf } from './settings.ts';
 import { FileStore } from './store.ts';
 
 /** The request timeout, after which the sink retries. */
-const ANSWER_MS_MAX = 300_000;
+const REQUEST_TIMEOUT_MS = 300_000;
 
 const keys = {
   bucket: z.string().min(1).describe('The bucket to write to'),
@@ -20,18 +20,21 @@ const keys = {
 export const gcs = kindOf({
   keys,
   async open(settings, logger) {
-    const { Storage } = await peer('@google-cloud/storage', () => import('@google-cloud/storage'));
-    const { GcsPlace } = await import('./gcs-place.ts');
+    const { Storage } = await loadPeerDependency(
+      '@google-cloud/storage',
+      () => import('@google-cloud/storage'),
+    );
+    const { GcsObjectStore } = await import('./gcs-object-store.ts');
     const { endpoint } = settings;
     const storage = new Storage({
       ...(endpoint === undefined ? {} : { apiEndpoint: endpoint }),
       // The sink does its own retries, and logs them.
       retryOptions: { autoRetry: false },
-      timeout: ANSWER_MS_MAX,
+      timeout: REQUEST_TIMEOUT_MS,
     });
-    const place = new GcsPlace(storage, settings.bucket, contentTypeOf(settings));
-    await place.check();
-    return FileStore.open(place, settings, logger);
+    const objectStore = new GcsObjectStore(storage, settings.bucket, contentTypeOf(settings));
+    await objectStore.check();
+    return FileStore.open(objectStore, settings, logger);
   },
   preview: previewOf,
 });

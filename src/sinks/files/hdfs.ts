@@ -1,6 +1,6 @@
 import * as z from 'zod';
 import { kindOf } from '../kind.ts';
-import { HdfsPlace } from './hdfs-place.ts';
+import { HdfsObjectStore } from './hdfs-object-store.ts';
 import { fileKeys, previewOf } from './settings.ts';
 import { FileStore } from './store.ts';
 
@@ -21,9 +21,13 @@ export const hdfs = kindOf({
   keys,
   async open(settings, logger) {
     const urls = settings.url.split(',').map((url) => url.trim().replace(/\/+$/, ''));
-    const place = new HdfsPlace({ urls, user: settings.user, nameNodeTimeoutMs: settings.nameNodeTimeoutMs });
-    await place.check();
-    return FileStore.open(place, settings, logger);
+    const objectStore = new HdfsObjectStore({
+      urls,
+      user: settings.user,
+      nameNodeTimeoutMs: settings.nameNodeTimeoutMs,
+    });
+    await objectStore.check();
+    return FileStore.open(objectStore, settings, logger);
   },
   preview: previewOf,
 });

@@ -1,9 +1,9 @@
 import { printJson } from '../../values/json.ts';
 import type { SinkRecord, SinkValue } from '../store.ts';
 import { joined, type Line } from './blocks.ts';
+import { type Compression, compressedFile } from './compression.ts';
 import { envelopeOf } from './envelope.ts';
 import type { Content, FileWriter, Format } from './format.ts';
-import { type Compression, packed } from './packing.ts';
 
 const LINE_FEED = 0x0a;
 const CARRIAGE_RETURN = 0x0d;
@@ -17,7 +17,7 @@ export function jsonLines(settings: Content, compression: Compression): Format<L
   return {
     rowOf: (record) => lineOf(record, settings),
     async begin(): Promise<FileWriter<Line | undefined>> {
-      const file = await packed(compression);
+      const file = await compressedFile(compression);
       let isEmpty = true;
       return {
         get bytes() {

@@ -32,9 +32,11 @@ interface First {
 /** Returns the path of a file, without its extension, from its first record. */
 export function nameOf(folder: string, span: Span, { topic, partition, offset, timestamp }: First): string {
   const [day = '', time = ''] = new Date(timeOf(timestamp)).toISOString().split('T');
-  const folders = { none: [], day: [`day=${day}`], hour: [`day=${day}`, `hour=${time.slice(0, 2)}`] }[span];
+  const directories = { none: [], day: [`day=${day}`], hour: [`day=${day}`, `hour=${time.slice(0, 2)}`] }[
+    span
+  ];
   const name = `${topic}+${partition}+${String(offset).padStart(OFFSET_DIGITS, '0')}`;
-  return folderOf(folder, topic) + [...folders, name].join('/');
+  return topicDirectory(folder, topic) + [...directories, name].join('/');
 }
 
 /** The columns that readers take from the path of a file. */
@@ -49,7 +51,7 @@ export const pathIn = (folder: string, name: string): string =>
   [...folder.split('/').filter(Boolean), name].join('/');
 
 /** Returns the directory of a topic, with a trailing slash. */
-export const folderOf = (folder: string, topic: string): string => pathIn(folder, `${topic}/`);
+export const topicDirectory = (folder: string, topic: string): string => pathIn(folder, `${topic}/`);
 
 /** Maps a missing or out-of-range timestamp to 0, so that the record is treated as late. */
 export const timeOf = (timestamp: number): number =>

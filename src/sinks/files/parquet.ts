@@ -2,8 +2,8 @@ import { deserialize, serialize } from 'node:v8';
 import type * as Library from 'hyparquet-writer';
 import type { Cell } from './cells.ts';
 import { elementsOf } from './column-types.ts';
+import { type Compression, compressorOf } from './compression.ts';
 import type { FileWriter, Format } from './format.ts';
-import { type Compression, compressorOf } from './packing.ts';
 import type { Rows } from './rows.ts';
 import { ScratchFile } from './scratch-file.ts';
 import { type Column, type Row, Table } from './table.ts';
@@ -16,7 +16,7 @@ const CODECS = { none: 'UNCOMPRESSED', gzip: 'GZIP', zstd: 'ZSTD' } as const;
 const PLACEHOLDER: Column = { name: 'value', type: { kind: 'null' }, convert: () => null };
 
 /** Serializes Parquet encoding, so that the process builds only one file at a time. */
-let turn: Promise<unknown> = Promise.resolve();
+let encodingQueue: Promise<unknown> = Promise.resolve();
 
 interface Settings {
   readonly compression: Compression;
@@ -45,7 +45,7 @@ export function parquet(library: typeof Library, rows: Rows, settings: Settings)
         },
         async append(offered) {
           const added: Spooled[] = [];
-          let taken = 0;
+          let accepted = 0;
           for (const row of offered) {
             if (bytes >= settings.fileBytes) break;
             if (row) {
@@ -54,10 +54,10 @@ export function parquet(library: typeof Library, rows: Rows, settings: Settings)
               added.push([row.bytes, cells]);
               bytes += row.bytes;
             }
-            taken++;
+            accepted++;
           }
           if (added.length > 0) await spool.append(framed(added));
-          return taken;
+          return accepted;
         },
         async end() {
           if (bytes === 0) {
@@ -65,10 +65,10 @@ export function parquet(library: typeof Library, rows: Rows, settings: Settings)
             return undefined;
           }
           const { columns } = table;
-          const file = turn.then(() =>
-            written(library, spool, columns.length > 0 ? columns : [PLACEHOLDER], settings.compression),
+          const file = encodingQueue.then(() =>
+            writeParquet(library, spool, columns.length > 0 ? columns : [PLACEHOLDER], settings.compression),
           );
-          turn = file.catch(() => {});
+          encodingQueue = file.catch(() => {});
           return file;
         },
         drop: () => spool.close(),
@@ -104,7 +104,7 @@ async function* groupsIn(spool: ScratchFile, rowsMax: number): AsyncGenerator<Sp
   if (group.length > 0) yield group;
 }
 
-async function written(
+async function writeParquet(
   { ByteWriter, ParquetWriter }: typeof Library,
   spool: ScratchFile,
   columns: readonly Column[],

@@ -5,8 +5,8 @@ import { ValueError } from '../../values/errors.ts';
 import type { RejectedRecord, SinkPartition, SinkRecord, Written } from '../store.ts';
 import { announcedIn, announcementOf, contentsOf, metadataOf } from './contents.ts';
 import type { Directory, FileWriter, Format } from './format.ts';
-import { endOf, folderOf, nameOf, type Span, timeOf } from './names.ts';
-import type { Place } from './place.ts';
+import { endOf, nameOf, type Span, timeOf, topicDirectory } from './names.ts';
+import type { ObjectStore } from './object-store.ts';
 import type { ScratchFile } from './scratch-file.ts';
 
 interface FileSettings {
@@ -28,7 +28,7 @@ interface OpenFile {
 }
 
 /** A complete file that is being uploaded. */
-interface Sending {
+interface Upload {
   readonly name: string;
   readonly first: number;
   readonly next: number;
@@ -43,21 +43,26 @@ interface Sending {
 
 export class PartitionFiles {
   readonly #partition: SinkPartition;
-  readonly #place: Place;
+  readonly #objectStore: ObjectStore;
   readonly #directory: Directory;
   readonly #settings: FileSettings;
   /** The path, without extension, that the previous owner of the partition was about to upload. */
   #announced: string | undefined;
   #hasBegun = false;
   #open: OpenFile | undefined;
-  #sending: Sending | undefined;
+  #upload: Upload | undefined;
   #stored = 0;
   /** The offset after the last accepted record. */
   #next = 0;
 
-  constructor(partition: SinkPartition, place: Place, directory: Directory, settings: FileSettings) {
+  constructor(
+    partition: SinkPartition,
+    objectStore: ObjectStore,
+    directory: Directory,
+    settings: FileSettings,
+  ) {
     this.#partition = partition;
-    this.#place = place;
+    this.#objectStore = objectStore;
     this.#directory = directory;
     this.#settings = settings;
   }
@@ -71,13 +76,14 @@ export class PartitionFiles {
     const name = announcedIn(this.#partition);
     // After this process has started writing, the group's committed offset is authoritative.
     if (name === undefined || this.#hasBegun) return undefined;
-    const metadata = await this.#place.metadata(name);
+    const metadata = await this.#objectStore.metadata(name);
     const { group, folder } = this.#settings;
     const found = metadata && contentsOf(name, metadata, group);
     if (found?.topicId === this.#partition.topicId) return found.next;
-    const { ending } = this.#directory;
-    const isOfThisConfig = name.startsWith(folderOf(folder, this.#partition.topic)) && name.endsWith(ending);
-    if (isOfThisConfig) this.#announced = name.slice(0, -ending.length);
+    const { extension } = this.#directory;
+    const isOfThisConfig =
+      name.startsWith(topicDirectory(folder, this.#partition.topic)) && name.endsWith(extension);
+    if (isOfThisConfig) this.#announced = name.slice(0, -extension.length);
     return undefined;
   }
 
@@ -89,11 +95,11 @@ export class PartitionFiles {
     const { rows, rejected } = rowsOf(format, fresh);
     const last = rejected.at(-1);
     const written = await this.#unlessOvertaken(async () => {
-      if (this.#sending?.isSettled) await this.#sent();
+      if (this.#upload?.isSettled) await this.#awaitUpload();
       await this.#append(fresh.slice(0, rows.length), rows);
       // A file must not reach past a rejected record: after a crash, the sink would continue without its dead letter.
       if (last || (this.#open && this.#isDue(this.#open))) await this.#end();
-      if (last) await this.#sent();
+      if (last) await this.#awaitUpload();
     });
     return last && !written.isOvertaken ? { stored: last.source.offset + 1, rejected } : written;
   }
@@ -103,9 +109,9 @@ export class PartitionFiles {
       this.#open ??= await this.#begin(first);
       const { writer, spanEndsAt } = this.#open;
       const later = records.slice(at).findIndex(({ timestamp }) => timeOf(timestamp) >= spanEndsAt);
-      const taken = await writer.append(rows.slice(at, later < 0 ? undefined : at + later));
-      at += taken;
-      const last = taken > 0 ? records[at - 1] : undefined;
+      const accepted = await writer.append(rows.slice(at, later < 0 ? undefined : at + later));
+      at += accepted;
+      const last = accepted > 0 ? records[at - 1] : undefined;
       if (last) this.#next = last.offset + 1;
       if (at < records.length) await this.#end();
     }
@@ -115,19 +121,19 @@ export class PartitionFiles {
   finish(): Promise<Written> {
     return this.#unlessOvertaken(async () => {
       await this.#end();
-      await this.#sent();
+      await this.#awaitUpload();
     });
   }
 
   async drop(): Promise<void> {
-    const [open, sending] = [this.#open, this.#sending];
+    const [open, upload] = [this.#open, this.#upload];
     this.#open = undefined;
-    this.#sending = undefined;
+    this.#upload = undefined;
     this.#next = 0;
     await open?.writer.drop();
     // Do not wait for the upload. The partition's next owner either finds the file or creates it first.
-    const attempt = sending?.attempt ?? Promise.resolve();
-    void attempt.catch(() => {}).then(() => sending?.content.close());
+    const attempt = upload?.attempt ?? Promise.resolve();
+    void attempt.catch(() => {}).then(() => upload?.content.close());
   }
 
   async #unlessOvertaken(work: () => Promise<void>): Promise<Written> {
@@ -146,7 +152,7 @@ export class PartitionFiles {
     const { folder, timeFolders, fileMs } = this.#settings;
     const name = this.#announced ?? nameOf(folder, timeFolders, record);
     this.#announced = undefined;
-    if (!this.#sending) this.#stored = record.offset;
+    if (!this.#upload) this.#stored = record.offset;
     return {
       name,
       first: record.offset,
@@ -166,7 +172,7 @@ export class PartitionFiles {
    */
   async #end(): Promise<void> {
     if (!this.#open) return;
-    await this.#sent();
+    await this.#awaitUpload();
     const { name, first, writer } = this.#open;
     const content = await writer.end();
     this.#open = undefined;
@@ -174,39 +180,39 @@ export class PartitionFiles {
       this.#stored = this.#next;
       return;
     }
-    const sending: Sending = { name, first, next: this.#next, content, attempt: undefined, isSettled: false };
-    this.#sending = sending;
-    sending.attempt = this.#send(sending);
+    const upload: Upload = { name, first, next: this.#next, content, attempt: undefined, isSettled: false };
+    this.#upload = upload;
+    upload.attempt = this.#send(upload);
     const settle = () => {
-      sending.isSettled = true;
+      upload.isSettled = true;
     };
-    sending.attempt.then(settle, settle);
+    upload.attempt.then(settle, settle);
   }
 
   /** Waits for the upload in flight, or retries it if it has failed. */
-  async #sent(): Promise<void> {
-    const sending = this.#sending;
-    if (!sending) return;
-    const attempt = sending.attempt ?? this.#send(sending);
-    sending.attempt = undefined;
+  async #awaitUpload(): Promise<void> {
+    const upload = this.#upload;
+    if (!upload) return;
+    const attempt = upload.attempt ?? this.#send(upload);
+    upload.attempt = undefined;
     const next = await attempt;
-    this.#sending = undefined;
-    this.#stored = sending.next;
-    await sending.content.close();
-    if (next !== sending.next) throw new Overtaken(next);
+    this.#upload = undefined;
+    this.#stored = upload.next;
+    await upload.content.close();
+    if (next !== upload.next) throw new Overtaken(next);
   }
 
-  async #send({ name, first, next, content }: Sending): Promise<number> {
+  async #send({ name, first, next, content }: Upload): Promise<number> {
     const { topicId } = this.#partition;
     const { group } = this.#settings;
-    const { ending, valueTypes } = this.#directory;
+    const { extension, valueTypes } = this.#directory;
     // A deleted topic of the same name may have left a file at this path. If so, append the topic id.
-    for (const each of [name, `${name}+${topicId}`].map((without) => without + ending)) {
+    for (const each of [name, `${name}+${topicId}`].map((without) => without + extension)) {
       // The commit fails if the partition has been reassigned, which fences this process.
       await this.#partition.commit(first, announcementOf(each));
-      if (await this.#place.create(each, content, metadataOf({ group, topicId, next }, valueTypes)))
+      if (await this.#objectStore.create(each, content, metadataOf({ group, topicId, next }, valueTypes)))
         return next;
-      const metadata = await this.#place.metadata(each);
+      const metadata = await this.#objectStore.metadata(each);
       if (!metadata) throw new Error(`${each} existed during the upload, but has since been deleted`);
       const found = contentsOf(each, metadata, group);
       if (found.topicId === topicId) return found.next;

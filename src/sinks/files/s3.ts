@@ -1,12 +1,12 @@
 import * as z from 'zod';
-import { kindOf, peer } from '../kind.ts';
+import { kindOf, loadPeerDependency } from '../kind.ts';
 import { contentTypeOf } from './directory.ts';
 import { fileKeys, previewOf } from './settings.ts';
 import { FileStore } from './store.ts';
 
 const CONNECT_MS_MAX = 10_000;
 /** The idle timeout of a connection, after which the sink retries. */
-const SILENCE_MS_MAX = 60_000;
+const IDLE_TIMEOUT_MS = 60_000;
 
 const keys = {
   bucket: z.string().min(1).describe('The bucket to write to'),
@@ -28,8 +28,8 @@ const keys = {
 export const s3 = kindOf({
   keys,
   async open(settings, logger) {
-    const { S3Client } = await peer('@aws-sdk/client-s3', () => import('@aws-sdk/client-s3'));
-    const { S3Place } = await import('./s3-place.ts');
+    const { S3Client } = await loadPeerDependency('@aws-sdk/client-s3', () => import('@aws-sdk/client-s3'));
+    const { S3ObjectStore } = await import('./s3-object-store.ts');
     const { region, endpoint, forcePathStyle } = settings;
     const client = new S3Client({
       ...(region === undefined ? {} : { region }),
@@ -42,11 +42,11 @@ export const s3 = kindOf({
       responseChecksumValidation: 'WHEN_REQUIRED',
       // Without a logger, the SDK prints a warning for every failed upload, also for the expected 412.
       logger: { debug() {}, info() {}, warn() {}, error() {} },
-      requestHandler: { connectionTimeout: CONNECT_MS_MAX, socketTimeout: SILENCE_MS_MAX },
+      requestHandler: { connectionTimeout: CONNECT_MS_MAX, socketTimeout: IDLE_TIMEOUT_MS },
     });
-    const place = new S3Place(client, settings.bucket, contentTypeOf(settings));
-    await place.check();
-    return FileStore.open(place, settings, logger);
+    const objectStore = new S3ObjectStore(client, settings.bucket, contentTypeOf(settings));
+    await objectStore.check();
+    return FileStore.open(objectStore, settings, logger);
   },
   preview: previewOf,
 });

@@ -22,11 +22,11 @@ export class ScratchFile {
 
   static async create(): Promise<ScratchFile> {
     return attempt(async () => {
-      const folder = await mkdtemp(join(tmpdir(), 'odradek-sink-'));
+      const directory = await mkdtemp(join(tmpdir(), 'odradek-sink-'));
       try {
-        return new ScratchFile(await open(join(folder, 'records'), 'wx+'));
+        return new ScratchFile(await open(join(directory, 'records'), 'wx+'));
       } finally {
-        await rm(folder, { recursive: true });
+        await rm(directory, { recursive: true });
       }
     });
   }

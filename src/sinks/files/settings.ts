@@ -2,9 +2,9 @@ import * as z from 'zod';
 import { ValueError } from '../../values/errors.ts';
 import type { CommonSettings } from '../settings.ts';
 import type { SinkRecord } from '../store.ts';
+import { COMPRESSIONS } from './compression.ts';
 import { jsonLines } from './json-lines.ts';
 import { nameOf } from './names.ts';
-import { COMPRESSIONS } from './packing.ts';
 
 /** The maximum size of a single S3 upload. */
 const FILE_BYTES_MAX = 5_000_000_000;

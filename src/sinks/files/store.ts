@@ -8,30 +8,34 @@ import type { SinkPartition, SinkRecord, Store, Written } from '../store.ts';
 import { directoryOf, parquetLibrary } from './directory.ts';
 import { checkExclusiveCreate } from './exclusive-create.ts';
 import type { Directory } from './format.ts';
+import type { ObjectStore } from './object-store.ts';
 import { PartitionFiles } from './partition-files.ts';
-import type { Place } from './place.ts';
 import type { FileSinkSettings } from './settings.ts';
 
 export class FileStore implements Store {
   readonly forwardsJson: boolean;
-  readonly #place: Place;
+  readonly #objectStore: ObjectStore;
   readonly #settings: FileSinkSettings;
   readonly #logger: Logger;
   readonly #files = new Map<string, PartitionFiles>();
   readonly #directories = new Map<string, Promise<Directory>>();
 
-  constructor(place: Place, settings: FileSinkSettings, logger: Logger) {
+  constructor(objectStore: ObjectStore, settings: FileSinkSettings, logger: Logger) {
     this.forwardsJson = settings.format === 'json';
-    this.#place = place;
+    this.#objectStore = objectStore;
     this.#settings = settings;
     this.#logger = logger;
   }
 
   /** @throws SinkError if a package is missing, or the store cannot deliver exactly once */
-  static async open(place: Place, settings: FileSinkSettings, logger: Logger): Promise<FileStore> {
+  static async open(
+    objectStore: ObjectStore,
+    settings: FileSinkSettings,
+    logger: Logger,
+  ): Promise<FileStore> {
     if (settings.format === 'parquet') await parquetLibrary();
-    await checkExclusiveCreate(place, settings.folder, logger);
-    return new FileStore(place, settings, logger);
+    await checkExclusiveCreate(objectStore, settings.folder, logger);
+    return new FileStore(objectStore, settings, logger);
   }
 
   async position(partition: SinkPartition): Promise<number | undefined> {
@@ -54,7 +58,7 @@ export class FileStore implements Store {
 
   async close(): Promise<void> {
     await Promise.all(Array.from(this.#files.values(), (files) => files.drop()));
-    await this.#place.close();
+    await this.#objectStore.close();
   }
 
   async #filesOf(partition: SinkPartition): Promise<PartitionFiles> {
@@ -62,7 +66,7 @@ export class FileStore implements Store {
     const key = keyOf(partition);
     // Create the entry on demand: after `drop`, the sink may write again without calling `position`.
     const files =
-      this.#files.get(key) ?? new PartitionFiles(partition, this.#place, directory, this.#settings);
+      this.#files.get(key) ?? new PartitionFiles(partition, this.#objectStore, directory, this.#settings);
     this.#files.set(key, files);
     return files;
   }
@@ -70,7 +74,7 @@ export class FileStore implements Store {
   #directoryOf(topic: string): Promise<Directory> {
     let directory = this.#directories.get(topic);
     if (!directory) {
-      directory = directoryOf(this.#place, topic, this.#settings, this.#logger);
+      directory = directoryOf(this.#objectStore, topic, this.#settings, this.#logger);
       this.#directories.set(topic, directory);
       directory.catch(() => this.#directories.delete(topic));
     }

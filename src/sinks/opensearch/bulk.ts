@@ -1,6 +1,6 @@
 import type { Client } from '@opensearch-project/opensearch';
-import { type Answer, failureOf, statusOf } from './answers.ts';
 import type { Operation } from './operations.ts';
+import { failureOf, type ItemResult, statusOf } from './responses.ts';
 
 /** Larger requests are no faster, and cost the store memory. */
 const REQUEST_BYTES = 5_000_000;
@@ -10,7 +10,7 @@ const REQUEST_OPERATIONS = 1_000;
 const REQUESTS_MAX = 5;
 
 /** Receives the result of an operation, or the error of its request. */
-type Settle = (operation: Operation, answer: Answer | Error) => void;
+type Settle = (operation: Operation, result: ItemResult | Error) => void;
 
 interface Waiting {
   readonly operation: Operation;
@@ -34,8 +34,8 @@ export class Bulk {
     if (operations.length === 0) return Promise.resolve();
     return new Promise((resolve) => {
       let left = operations.length;
-      const settleOne: Settle = (operation, answer) => {
-        settle(operation, answer);
+      const settleOne: Settle = (operation, result) => {
+        settle(operation, result);
         if (--left === 0) resolve();
       };
       // Defer sending by a microtask, so that operations of other partitions can join the request.
@@ -65,7 +65,7 @@ export class Bulk {
   }
 
   async #request(waiting: readonly Waiting[]): Promise<void> {
-    let items: readonly Readonly<Record<string, Answer>>[];
+    let items: readonly Readonly<Record<string, ItemResult>>[];
     try {
       const { body } = await this.#client.transport.request({
         method: 'POST',
@@ -79,8 +79,8 @@ export class Bulk {
       return;
     }
     for (const [index, { operation, settle }] of waiting.entries()) {
-      const [answer] = Object.values(items[index] ?? {});
-      settle(operation, answer ?? new Error('the bulk response has no result for a document'));
+      const [result] = Object.values(items[index] ?? {});
+      settle(operation, result ?? new Error('the bulk response has no result for a document'));
     }
   }
 
@@ -92,7 +92,7 @@ export class Bulk {
       return;
     }
     const reason = 'the document exceeds the request size limit of the store';
-    const answer = isTooLarge ? { status: 413, error: { type: 'too_large', reason } } : failureOf(error);
-    for (const { operation, settle } of waiting) settle(operation, answer);
+    const result = isTooLarge ? { status: 413, error: { type: 'too_large', reason } } : failureOf(error);
+    for (const { operation, settle } of waiting) settle(operation, result);
   }
 }

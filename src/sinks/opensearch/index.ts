@@ -3,10 +3,10 @@ import * as z from 'zod';
 import { asError } from '../../platform/as-error.ts';
 import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import { SinkError } from '../errors.ts';
-import { kindOf, peer } from '../kind.ts';
-import { failureOf, statusOf } from './answers.ts';
+import { kindOf, loadPeerDependency } from '../kind.ts';
 import { Documents } from './documents.ts';
 import { HAS_TIME, INDEX_NAME, operationOf } from './operations.ts';
+import { failureOf, statusOf } from './responses.ts';
 import { OpenSearchStore } from './store.ts';
 
 /** Longer than the minute that OpenSearch itself waits for an unavailable shard. */
@@ -71,7 +71,7 @@ export const openSearch = kindOf({
         { index },
         'With mode: upsert and a time in the name of the index, an update or a tombstone cannot replace or delete a document in the index of another period. Remove {date}, {month} and {year} from index to keep one document per key',
       );
-    const { Client } = await peer(
+    const { Client } = await loadPeerDependency(
       '@opensearch-project/opensearch',
       () => import('@opensearch-project/opensearch'),
     );

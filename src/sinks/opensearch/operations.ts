@@ -19,8 +19,8 @@ export interface Operation {
   readonly lines: string;
 }
 
-const PLACES = ['topic', 'date', 'month', 'year'];
-export const INDEX_NAME = new RegExp(`^([^{}]|\\{(${PLACES.join('|')})\\})+$`);
+const PLACEHOLDERS = ['topic', 'date', 'month', 'year'];
+export const INDEX_NAME = new RegExp(`^([^{}]|\\{(${PLACEHOLDERS.join('|')})\\})+$`);
 export const HAS_TIME = /\{(date|month|year)\}/;
 /** After the year 9999, `toISOString` uses a different format. */
 const LAST_MS = Date.UTC(9999, 11, 31);

@@ -4,9 +4,9 @@ import type { Logger, Meter } from '../../platform/ports.ts';
 import { SinkError } from '../errors.ts';
 import { SINK_METRICS } from '../metrics.ts';
 import type { RejectedRecord, SinkPartition, SinkRecord, Store, Written } from '../store.ts';
-import { failureOf, isConflict, verdictOf } from './answers.ts';
 import { Bulk } from './bulk.ts';
 import { type Operation, operationOf, type Target } from './operations.ts';
+import { failureOf, isConflict, verdictOf } from './responses.ts';
 
 /** The maximum number of hits that one search returns. */
 const FOUND_MAX = 10_000;
@@ -27,7 +27,7 @@ export class OpenSearchStore implements Store {
   readonly #target: Target;
   readonly #batchRecords: number;
   /** For each partition, the offsets in the current batch that are already written. A retry skips them. */
-  readonly #taken = new Map<string, Set<number>>();
+  readonly #written = new Map<string, Set<number>>();
   /** For each partition, the number of consecutive records that were not yet in the data stream. */
   readonly #new = new Map<string, number>();
 
@@ -41,33 +41,33 @@ export class OpenSearchStore implements Store {
   async write(partition: SinkPartition, records: readonly SinkRecord[]): Promise<Written> {
     await this.#target.documents.prepare(records);
     const key = keyOf(partition);
-    const taken = this.#taken.get(key) ?? new Set();
-    this.#taken.set(key, taken);
+    const written = this.#written.get(key) ?? new Set();
+    this.#written.set(key, written);
     const rejected: RejectedRecord[] = [];
     const operations: Operation[] = [];
     for (const record of records) {
-      const operation = taken.has(record.offset)
+      const operation = written.has(record.offset)
         ? undefined
         : operationOf(record, partition.topicId, this.#target);
       if (!operation) continue;
       if ('reason' in operation) rejected.push(operation);
       else operations.push(operation);
     }
-    if (this.#target.mode === 'stream') await this.#findTaken(key, operations, taken);
+    if (this.#target.mode === 'stream') await this.#findWritten(key, operations, written);
 
     const failed = new Map<Operation, Error>();
     const conflicts = new Map<Operation, string | undefined>();
     const applied: Operation[] = [];
-    const rest = operations.filter(({ record }) => !taken.has(record.offset));
-    await this.#bulk.send(rest, (operation, answer) => {
-      const verdict = answer instanceof Error ? answer : verdictOf(answer);
+    const rest = operations.filter(({ record }) => !written.has(record.offset));
+    await this.#bulk.send(rest, (operation, result) => {
+      const verdict = result instanceof Error ? result : verdictOf(result);
       if (verdict instanceof Error) failed.set(operation, verdict);
       else if (verdict !== undefined) rejected.push({ source: operation.record.source, reason: verdict });
-      else if (answer instanceof Error || !isConflict(answer)) applied.push(operation);
-      else conflicts.set(operation, answer.error?.reason);
+      else if (result instanceof Error || !isConflict(result)) applied.push(operation);
+      else conflicts.set(operation, result.error?.reason);
     });
     const superseded = supersededAmong([...failed.keys(), ...conflicts.keys()], applied);
-    for (const { record } of [...applied, ...conflicts.keys(), ...superseded]) taken.add(record.offset);
+    for (const { record } of [...applied, ...conflicts.keys(), ...superseded]) written.add(record.offset);
     for (const operation of superseded) {
       failed.delete(operation);
       conflicts.delete(operation);
@@ -83,13 +83,13 @@ export class OpenSearchStore implements Store {
         new Error(`${failures.length} documents were not written: ${failure.message}`)
       );
     }
-    this.#taken.delete(key);
+    this.#written.delete(key);
     rejected.sort((one, other) => one.source.offset - other.source.offset);
     return { stored: (records.at(-1)?.offset ?? -1) + 1, rejected };
   }
 
   async drop(partition: SinkPartition): Promise<void> {
-    this.#taken.delete(keyOf(partition));
+    this.#written.delete(keyOf(partition));
     this.#new.delete(keyOf(partition));
   }
 
@@ -114,12 +114,12 @@ export class OpenSearchStore implements Store {
    * its newest backing index, so a rollover could cause duplicates. The search runs after a start or a
    * failure, until a full batch of records is new.
    */
-  async #findTaken(key: string, operations: readonly Operation[], taken: Set<number>): Promise<void> {
+  async #findWritten(key: string, operations: readonly Operation[], written: Set<number>): Promise<void> {
     const known = this.#new.get(key) ?? 0;
     if (known >= this.#batchRecords) return;
     const streams = new Map<string, Operation[]>();
     for (const operation of operations) addTo(streams, operation.index, operation);
-    const before = taken.size;
+    const before = written.size;
     try {
       for (const [index, sought] of streams) {
         await this.#ports.client.indices.refresh({ index, ignore_unavailable: true });
@@ -134,13 +134,13 @@ export class OpenSearchStore implements Store {
             _source: false,
             body: { query: { ids: { values: [...offsets.keys()] } } },
           });
-          for (const { _id: id } of body.hits.hits) taken.add(offsets.get(id ?? '') ?? -1);
+          for (const { _id: id } of body.hits.hits) written.add(offsets.get(id ?? '') ?? -1);
         }
       }
     } catch (error) {
       throw failureOf(error);
     }
-    this.#new.set(key, taken.size > before ? 0 : known + operations.length);
+    this.#new.set(key, written.size > before ? 0 : known + operations.length);
   }
 }
 

@@ -1,11 +1,17 @@
 import * as z from 'zod';
 import { environment } from '../../platform/process/environment.ts';
-import { kindOf, peer } from '../kind.ts';
+import { ValueError } from '../../values/errors.ts';
+import { printJson } from '../../values/json.ts';
+import type { Value } from '../../values/value.ts';
+import { kindOf, loadPeerDependency } from '../kind.ts';
+import type { SinkRecord, SinkValue } from '../store.ts';
 import { Database } from './database.ts';
-import { previewLine } from './preview.ts';
-import { ending } from './sql-states.ts';
+import { RecordFields, VALUE_COLUMN } from './fields.ts';
+import { isTombstone } from './rows.ts';
+import { rethrowClassified } from './sql-states.ts';
 import { connectionsFor } from './ssl-modes.ts';
 import { PostgresStore } from './store.ts';
+import type { TableSettings } from './table.ts';
 import { identifierFault } from './table.ts';
 
 /** Kept low because hosted databases allow few connections. Each partition uses only one at a time. */
@@ -49,7 +55,7 @@ export const postgres = kindOf({
   keys,
   acceptsPartialRows: true,
   async open(settings, logger) {
-    const { default: pg } = await peer('pg', () => import('pg'));
+    const { default: pg } = await loadPeerDependency('pg', () => import('pg'));
     const pools = connectionsFor(settings.url, environment()).map((connection) => {
       const pool = new pg.Pool({
         ...connection,
@@ -68,8 +74,37 @@ export const postgres = kindOf({
       return store;
     } catch (error) {
       await store.close();
-      return ending(error);
+      return rethrowClassified(error);
     }
   },
   preview: (settings, records) => records.map((record) => previewLine(record, settings)).join(''),
 });
+
+/**
+ * Formats a record for `--dry-run`. A dry run does not connect to the database, so the table's columns are
+ * not checked.
+ */
+function previewLine(record: SinkRecord, settings: TableSettings): string {
+  const { mode, primaryKey = [], columns, table = record.topic } = settings;
+  const isDeleted = isTombstone(record);
+  if (isDeleted && mode === 'insert') return '';
+  const row = new Map<string, Value>();
+  const add = (given: SinkValue | null, scalarName: string): void => {
+    const fields = given && new RecordFields(given, scalarName);
+    for (const [field, value] of fields?.values ?? []) {
+      const names = fields?.columnNames(field) ?? [];
+      const configured = names.find((name) => primaryKey.includes(name) || columns?.includes(name));
+      const name = configured ?? (columns ? undefined : names.at(-1));
+      if (name !== undefined && (row.get(name) ?? null) === null) row.set(name, value);
+    }
+  };
+  if (!isDeleted) add(record.typedValue, VALUE_COLUMN);
+  try {
+    if (mode === 'upsert' && (isDeleted || primaryKey.some((name) => (row.get(name) ?? null) === null)))
+      add(record.typedKey(), primaryKey[0] ?? 'key');
+  } catch (error) {
+    if (!(error instanceof ValueError)) throw error;
+    return `${record.topic}-${record.partition} at offset ${record.offset} would be rejected: ${error.message}\n`;
+  }
+  return `${table}: ${isDeleted ? 'delete ' : ''}${printJson(row, { numbers: 'bare' })}\n`;
+}

@@ -42,7 +42,7 @@ export function literalOf(given: Value, type: ColumnType, isDebezium: boolean, p
   if (type.attributes) return compositeLiteral(value, type, isDebezium, path);
   if (given instanceof Branch && isJson(type)) return jsonText(given);
   const literal = (CONVERTERS.get(type.kind) ?? otherLiteral)(value, type, isDebezium);
-  if (literal instanceof Mismatch) throw misfit(value, type, path, literal.detail);
+  if (literal instanceof Mismatch) throw typeMismatch(value, type, path, literal.detail);
   return literal;
 }
 
@@ -56,7 +56,7 @@ export const isStorable = (text: string): boolean => !NOT_TEXT.test(text);
 export const checksModifier = ({ kind, element }: ColumnType): boolean =>
   element ? checksModifier(element) : kind !== 'interval' && CONVERTERS.has(kind);
 
-const misfit = (value: Value, { sql }: ColumnType, path: string, detail: string): ValueError =>
+const typeMismatch = (value: Value, { sql }: ColumnType, path: string, detail: string): ValueError =>
   new ValueError(path, `${excerpt(value)} does not fit ${sql}${detail && `: ${detail}`}`);
 
 export const isJson = ({ kind }: ColumnType): boolean => kind === 'json' || kind === 'jsonb';
@@ -207,12 +207,12 @@ function containerLiteral(
   if (type.kind === 'range') {
     if (value === 'empty') return value;
     const range = typeof value === 'string' && parseRange(value);
-    if (!range) throw misfit(value, type, path, 'write it as "[lower,upper)"');
+    if (!range) throw typeMismatch(value, type, path, 'write it as "[lower,upper)"');
     return `${range.opening}${range.bounds.map((bound) => quoted(bound, path, '')).join()}${range.closing}`;
   }
   const isArray = type.kind === 'array';
   const items = typeof value !== 'string' ? value : isArray ? parseArray(value) : splitMultirange(value);
-  if (!isList(items)) throw misfit(value, type, path, 'expected a list');
+  if (!isList(items)) throw typeMismatch(value, type, path, 'expected a list');
   const literals = items.map((item, index) => {
     const at = `${path}[${index}]`;
     if (!isArray) return literalOf(item, element, isDebezium, at) ?? 'NULL';
@@ -225,9 +225,10 @@ function containerLiteral(
 }
 
 function compositeLiteral(value: Bare, type: ColumnType, isDebezium: boolean, path: string): string {
-  if (!isFields(value)) throw misfit(value, type, path, 'expected an object');
+  if (!isFields(value)) throw typeMismatch(value, type, path, 'expected an object');
   for (const [name, each] of value)
-    if (each !== null && !type.attributes?.has(name)) throw misfit(value, type, path, `it has no ${name}`);
+    if (each !== null && !type.attributes?.has(name))
+      throw typeMismatch(value, type, path, `it has no ${name}`);
   const literals = Array.from(type.attributes ?? [], ([name, attribute]) => {
     const literal = literalOf(value.get(name) ?? null, attribute, isDebezium, `${path}.${name}`);
     return literal === null ? '' : quotedElement(literal);

@@ -27,7 +27,8 @@ const BY_STATE: Readonly<Record<string, Fault>> = {
  * Matches connection errors (without a SQLSTATE) that persist until the URL's TLS or authentication settings
  * change.
  */
-const BY_URL = /^(ERR_TLS|ERR_SSL|DEPTH_ZERO|SELF_SIGNED|UNABLE_TO|CERT_|ERR_INVALID)|SSL|SASL|certificate/i;
+const PERMANENT_CONNECTION_ERROR =
+  /^(ERR_TLS|ERR_SSL|DEPTH_ZERO|SELF_SIGNED|UNABLE_TO|CERT_|ERR_INVALID)|SSL|SASL|certificate/i;
 
 /** The routine that reports the errors of PL/pgSQL's `RAISE`. */
 const RAISE = 'exec_stmt_raise';
@@ -45,7 +46,10 @@ export function faultOf(error: unknown): Fault {
     routine,
   } = asError(error) as Error & Partial<Record<'code' | 'routine', string>>;
   const state = stateOf(error);
-  if (state === undefined) return BY_URL.test(code) || BY_URL.test(message) ? 'config' : 'again';
+  if (state === undefined)
+    return PERMANENT_CONNECTION_ERROR.test(code) || PERMANENT_CONNECTION_ERROR.test(message)
+      ? 'config'
+      : 'again';
   // A trigger may raise a state of its own.
   return BY_STATE[state.slice(0, 2)] ?? (routine === RAISE ? 'record' : 'config');
 }
@@ -71,7 +75,7 @@ export function reasonOf(error: unknown): string {
 }
 
 /** Rethrows an error, as a fatal `SinkError` if it is a configuration problem. */
-export function ending(error: unknown): never {
+export function rethrowClassified(error: unknown): never {
   if (error instanceof SinkError || faultOf(error) !== 'config') throw error;
   throw new SinkError('STORE_REFUSES', reasonOf(error), { cause: error });
 }

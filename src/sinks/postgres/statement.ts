@@ -14,7 +14,7 @@ export interface Shape {
   readonly columns: readonly Column[];
 }
 
-export interface Move {
+export interface PositionUpdate {
   /** The quoted name of the table of positions. */
   readonly table: string;
   readonly sink: string;
@@ -44,27 +44,27 @@ export const fingerprintOf = (table: string): string => `
       ROW(attrelid, attname, atttypid, atttypmod, atthasdef, attidentity, attgenerated)::text, '' ORDER BY attnum))
     FROM pg_attribute WHERE attrelid = to_regclass(${table}))`;
 
-export function blockFor(move: Move, table: Table, shapes: readonly Shape[]): string {
+export function blockFor(move: PositionUpdate, table: Table, shapes: readonly Shape[]): string {
   const body = `#variable_conflict use_column
     DECLARE ${ROW} record;
     BEGIN
       SET CONSTRAINTS ALL IMMEDIATE;
-      ${moving(move)};
+      ${positionUpdateSql(move)};
       IF NOT FOUND THEN RAISE 'another process has moved the position' USING ERRCODE = '${OVERTAKEN}'; END IF;
-      ${shapes.length > 0 ? writing(table, shapes) : ''}
+      ${shapes.length > 0 ? rowWritesSql(table, shapes) : ''}
     END`;
   return `DO ${stringOf(body)}`;
 }
 
-function moving({ table, sink, topicId, partition, from, to }: Move): string {
-  const place = [stringOf(sink), stringOf(topicId), partition].join(', ');
+function positionUpdateSql({ table, sink, topicId, partition, from, to }: PositionUpdate): string {
+  const key = [stringOf(sink), stringOf(topicId), partition].join(', ');
   return from === undefined
-    ? `INSERT INTO ${table} VALUES (${place}, ${to}) ON CONFLICT DO NOTHING`
-    : `UPDATE ${table} SET next_offset = ${to} WHERE (sink, topic_id, partition, next_offset) = (${place}, ${from})`;
+    ? `INSERT INTO ${table} VALUES (${key}, ${to}) ON CONFLICT DO NOTHING`
+    : `UPDATE ${table} SET next_offset = ${to} WHERE (sink, topic_id, partition, next_offset) = (${key}, ${from})`;
 }
 
 /** The fingerprint is compared last, because from the first write on, the table's lock keeps it from changing. */
-function writing(table: Table, shapes: readonly Shape[]): string {
+function rowWritesSql(table: Table, shapes: readonly Shape[]): string {
   const used = table.columns.filter((column) => shapes.some(({ columns }) => columns.includes(column)));
   const fields = [`${SHAPE} integer`, ...used.map(({ index }) => `c${index} text`)].join(', ');
   const rows = `json_to_recordset(current_setting('${ROWS_SETTING}')::json) AS`;

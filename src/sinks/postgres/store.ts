@@ -6,7 +6,14 @@ import { type Batch, batchOf } from './batch.ts';
 import { createTable } from './create-table.ts';
 import type { Database } from './database.ts';
 import { isTombstone, type Row } from './rows.ts';
-import { ending, faultOf, mayBeCausedByRecord, namesItsCause, reasonOf, stateOf } from './sql-states.ts';
+import {
+  faultOf,
+  mayBeCausedByRecord,
+  namesItsCause,
+  reasonOf,
+  rethrowClassified,
+  stateOf,
+} from './sql-states.ts';
 import { blockFor, castTo, OVERTAKEN, ROWS_SETTING, TABLE_CHANGED } from './statement.ts';
 import type { Table, TableSettings } from './table.ts';
 import { Tables } from './tables.ts';
@@ -72,7 +79,9 @@ export class PostgresStore implements Store {
       const start = records.findIndex(({ offset }) => offset >= stored);
       if (start < 0) return { stored };
       const size = this.#sizes.get(key) ?? records.length;
-      const written = await this.#step(partition, records.slice(start, start + size)).catch(ending);
+      const written = await this.#step(partition, records.slice(start, start + size)).catch(
+        rethrowClassified,
+      );
       if (written) return written;
       if (position() === stored) continue;
       if (size >= records.length) this.#sizes.delete(key);

@@ -9,7 +9,7 @@ import { fingerprintOf } from './statement.ts';
 import { type Column, identifierFault, quoted, type Table, type TableSettings } from './table.ts';
 
 /** The comment on tables that the sink created. The sink adds columns only to such tables. */
-const MADE_HERE = 'Made by odradek sink';
+const SINK_TABLE_COMMENT = 'Made by odradek sink';
 /** The comment on JSON columns that use logical value types. Columns created by earlier releases lack it. */
 const LOGICAL = 'valueTypes: logical';
 
@@ -72,7 +72,7 @@ export class Tables {
   async reload(topic: string): Promise<Table> {
     const bareName = this.#settings.table ?? topic;
     const fault = identifierFault(bareName);
-    if (fault) throw refusal(`the topic ${topic} cannot name a table: ${fault}; set table`);
+    if (fault) throw fatalError(`the topic ${topic} cannot name a table: ${fault}; set table`);
     const name = this.qualified(bareName);
     const [found] = await this.#database.query<CatalogTable>(TABLE, [name]);
     const table = found ? await this.#existing(name, found) : plannedTable(name, this.#settings);
@@ -97,21 +97,21 @@ export class Tables {
       // Check that the table changed: a name may have been truncated if it is longer in the server's encoding
       // than in UTF-8.
       if ((await this.reload(topic)).fingerprint === table.fingerprint)
-        throw refusal(`the table ${name} did not get the columns ${definitions.join(', ')}`);
+        throw fatalError(`the table ${name} did not get the columns ${definitions.join(', ')}`);
       return;
     }
     if (this.#settings.mode === 'upsert' && primaryKey.length === 0)
-      throw refusal(`there is no table ${name}: create it, or name the columns of its key in primaryKey`);
+      throw fatalError(`there is no table ${name}: create it, or name the columns of its key in primaryKey`);
     if (primaryKey.length > 0) definitions.push(`PRIMARY KEY (${primaryKey.map(quoted).join(', ')})`);
     // One transaction, so that no process sees the table without its comment.
-    const creation = `CREATE TABLE ${name} (${definitions.join(', ')}); COMMENT ON TABLE ${name} IS '${MADE_HERE}'${comments}`;
+    const creation = `CREATE TABLE ${name} (${definitions.join(', ')}); COMMENT ON TABLE ${name} IS '${SINK_TABLE_COMMENT}'${comments}`;
     let duplicate: unknown;
     await this.#database.query(creation).catch((error: unknown) => {
       if (!isDuplicate(error)) throw error;
       duplicate = error;
     });
     if ((await this.reload(topic)).origin === 'planned')
-      throw refusal(`the table ${name} cannot be created: ${duplicate ?? 'it is not in the search path'}`);
+      throw fatalError(`the table ${name} cannot be created: ${duplicate ?? 'it is not in the search path'}`);
   }
 
   qualified(table: string): string {
@@ -122,11 +122,11 @@ export class Tables {
   async #existing(name: string, found: CatalogTable): Promise<Table> {
     const { mode, valueTypes, columns: listed } = this.#settings;
     const { hasTriggers, fingerprint } = found;
-    const origin = found.comment === MADE_HERE ? 'sink' : 'foreign';
+    const origin = found.comment === SINK_TABLE_COMMENT ? 'sink' : 'foreign';
     const keys = found.columns.filter(({ isKey }) => isKey).map((column) => column.name);
     const primaryKey = mode === 'upsert' ? (this.#settings.primaryKey ?? keys) : [];
     if (mode === 'upsert' && primaryKey.length === 0)
-      throw refusal(`the table ${name} has no primary key: name the columns in primaryKey`);
+      throw fatalError(`the table ${name} has no primary key: name the columns in primaryKey`);
     const own = found.columns.filter(
       ({ name }) => !listed || listed.includes(name) || primaryKey.includes(name),
     );
@@ -142,7 +142,7 @@ export class Tables {
     const byName = new Map(columns.map((column) => [column.name, column]));
     const required = [...primaryKey, ...(origin === 'foreign' ? (listed ?? []) : [])];
     const missing = required.find((column) => !byName.has(column));
-    if (missing !== undefined) throw refusal(`the table ${name} has no column ${quoted(missing)}`);
+    if (missing !== undefined) throw fatalError(`the table ${name} has no column ${quoted(missing)}`);
     return { name, columns, byName, primaryKey, origin, hasTriggers, fingerprint };
   }
 
@@ -172,4 +172,4 @@ function plannedTable(name: string, { mode, primaryKey = [] }: TableSettings): T
   };
 }
 
-const refusal = (message: string): SinkError => new SinkError('STORE_REFUSES', message);
+const fatalError = (message: string): SinkError => new SinkError('STORE_REFUSES', message);

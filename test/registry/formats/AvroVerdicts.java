@@ -8,14 +8,14 @@ import org.apache.avro.SchemaCompatibility.SchemaCompatibilityType;
 class AvroVerdicts {
   public static void main(String[] arguments) throws Exception {
     var lines = new BufferedReader(new InputStreamReader(System.in));
-    var answers = new StringBuilder();
+    var results = new StringBuilder();
     for (var line = lines.readLine(); line != null; line = lines.readLine()) {
       var schemas = line.split("\t");
       var reader = new Schema.Parser().parse(schemas[0]);
       var writer = new Schema.Parser().parse(schemas[1]);
-      answers.append(verdict(reader, writer)).append('\t').append(reader).append('\n');
+      results.append(verdict(reader, writer)).append('\t').append(reader).append('\n');
     }
-    System.out.print(answers);
+    System.out.print(results);
   }
 
   static boolean verdict(Schema reader, Schema writer) {

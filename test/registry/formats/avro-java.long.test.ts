@@ -14,16 +14,16 @@ describe.skipIf(!hasJava)('Apache Avro (needs java and maven)', () => {
       { input: pairs.map((pair) => pair.join('\t')).join('\n'), encoding: 'utf8', maxBuffer: 1e9 },
     );
     expect(stderr).toBe('');
-    const answers = stdout.trimEnd().split('\n');
-    expect(answers).toHaveLength(pairs.length);
-    const compatible = answers.filter((answer) => answer.startsWith('true')).length;
+    const results = stdout.trimEnd().split('\n');
+    expect(results).toHaveLength(pairs.length);
+    const compatible = results.filter((result) => result.startsWith('true')).length;
     expect(compatible / pairs.length).toBeGreaterThan(0.2);
     expect(compatible / pairs.length).toBeLessThan(0.8);
     for (const [at, [reader, writer]] of pairs.entries()) {
-      const [verdict, text] = (answers[at] ?? '').split('\t');
+      const [verdict, text] = (results[at] ?? '').split('\t');
       const parsed = avro.parse(reader, []);
-      const obstacles = avro.obstacles(parsed, avro.parse(writer, []));
-      expect({ reader, writer, obstacles, readable: obstacles.length === 0 }).toMatchObject({
+      const incompatibilities = avro.incompatibilities(parsed, avro.parse(writer, []));
+      expect({ reader, writer, incompatibilities, readable: incompatibilities.length === 0 }).toMatchObject({
         readable: verdict === 'true',
       });
       expect(avro.canonical(parsed)).toBe(text);

@@ -53,8 +53,8 @@ describe('the text of an Avro schema', () => {
       { ...references[0], schema: avroText('org.Country(DE IT)') } as ReferencedText,
       ...references.slice(1),
     ]);
-    expect(avro.obstacles(reader, before)).toEqual([
-      'User.home.country: the reader knows no IT, and the enum has no default',
+    expect(avro.incompatibilities(reader, before)).toEqual([
+      'User.home.country: the reader lacks IT, and the enum has no default',
     ]);
   });
 
@@ -85,7 +85,7 @@ describe('an invalid Avro schema is rejected', () => {
       /^R: "type" is "struct", not a primitive type, record,/,
     ],
     ['no type', '{"name":"R"}', /^R: "type" is missing/],
-    ['a number', '7', 'schema: 7 is no type'],
+    ['a number', '7', 'schema: 7 is not a type'],
     ['a record without fields', '{"type":"record","name":"R"}', 'R: "fields" is missing'],
     ['a field without a type', record('{"name":"a"}'), 'R.a: "type" is missing'],
     ['a field twice', avroText('R{a:int a:int}'), 'R.a: defined twice'],
@@ -101,24 +101,32 @@ describe('an invalid Avro schema is rejected', () => {
       avroText('E(1A)'),
       'E: the name "1A" is not made of letters, digits and _',
     ],
-    ['a symbol twice', avroText('E(A A)'), 'E: a symbol is there twice'],
-    ['the default of an enum', avroText('E(A=B)'), 'E: the default B is none of its symbols'],
-    ['a union in a union', '[["int"]]', 'schema: a union directly within a union'],
-    ['a type twice in a union', '["int","int"]', 'schema: int is twice in the union'],
-    ['a default of the wrong type', avroText('R{a:int=""}'), 'R.a: the default "" is no int'],
-    ['a default beyond an int', avroText('R{a:int=2147483648}'), 'R.a: the default 2147483648 is no int'],
+    ['a symbol twice', avroText('E(A A)'), 'E: the enum has a duplicate symbol'],
+    ['the default of an enum', avroText('E(A=B)'), 'E: the default B is not one of its symbols'],
+    ['a union in a union', '[["int"]]', 'schema: a union cannot directly contain another union'],
+    ['a type twice in a union', '["int","int"]', 'schema: int appears twice in the union'],
+    ['a default of the wrong type', avroText('R{a:int=""}'), 'R.a: the default "" is not a valid int'],
+    [
+      'a default beyond an int',
+      avroText('R{a:int=2147483648}'),
+      'R.a: the default 2147483648 is not a valid int',
+    ],
     [
       'a default of no type of a union',
       avroText('R{a:null|int="x"}'),
-      'R.a: the default "x" is no union of null, int',
+      'R.a: the default "x" is not a valid union of null, int',
     ],
-    ['a record that holds itself by default', avroText('R{a:R={}}'), 'R.a: the default {} is no record R'],
+    [
+      'a record that holds itself by default',
+      avroText('R{a:R={}}'),
+      'R.a: the default {} is not a valid record R',
+    ],
     [
       'an unknown order',
       record('{"name":"a","type":"int","order":"up"}'),
-      'R.a: the order "up" is none of ascending, descending, ignore',
+      'R.a: the order "up" is not one of ascending, descending, ignore',
     ],
-    ['a negative size', '{"type":"fixed","name":"F","size":-1}', 'F: "size" is no number of bytes'],
+    ['a negative size', '{"type":"fixed","name":"F","size":-1}', 'F: "size" must be a non-negative integer'],
     ['arrays without an end', '{"type":"array","items":'.repeat(40_000), /^not JSON: /],
     [
       'arrays too deep',
@@ -144,14 +152,16 @@ describe('an invalid Avro schema is rejected', () => {
 test('a schema at the maximum nesting depth can be compared', () => {
   const deep = avro.parse(`${'{"type":"array","items":'.repeat(499)}"int"${'}'.repeat(499)}`, []);
   expect(avro.parse(avro.canonical(deep), [])).toEqual(deep);
-  expect(avro.obstacles(deep, deep)).toEqual([]);
+  expect(avro.incompatibilities(deep, deep)).toEqual([]);
 });
 
 test('comparing recursive types with different cycle lengths terminates', () => {
   const cycle = (length: number) =>
     `${Array.from({ length }, (_, at) => `n${at}.R{r:null|`).join('')}n0.R${'}'.repeat(length)}`;
   const [short, long] = [60, 61].map((length) => avro.parse(avroText(cycle(length)), []));
-  expect(avro.obstacles(short as never, long as never)).toEqual(['schema: too complex to be compared']);
+  expect(avro.incompatibilities(short as never, long as never)).toEqual([
+    'schema: too complex to be compared',
+  ]);
 });
 
 /** Generates a value of a type, with union values wrapped in their branch name. */
@@ -206,7 +216,7 @@ test('avsc can read the data of schemas reported as compatible', () => {
   fc.assert(
     fc.property(fc.nat(), fc.gen(), (seed, draw) => {
       const [first, second] = randomAvroTwins(seed);
-      if (avro.obstacles(avro.parse(first, []), avro.parse(second, [])).length > 0) return;
+      if (avro.incompatibilities(avro.parse(first, []), avro.parse(second, [])).length > 0) return;
       readable++;
       const type = (text: string) => avsc.Type.forSchema(JSON.parse(text), { wrapUnions: true });
       const [reader, writer] = [type(first), type(second)];

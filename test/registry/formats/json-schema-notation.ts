@@ -32,7 +32,7 @@ export function jsonSchemaText(notation: string): string {
     while (!taken('}')) {
       const name = (tokens.shift() ?? '').replaceAll('"', '');
       if (taken('!')) required.push(name);
-      if (!taken(':')) throw new Error(`${notation}: no colon behind ${name}`);
+      if (!taken(':')) throw new Error(`${notation}: no colon after ${name}`);
       schema[name] = value();
       taken(',');
     }

@@ -44,7 +44,7 @@ describe('references', () => {
       ...JSON.parse(jsonSchemaText(notation)),
     });
     const reader = jsonSchema.parse(schema, [address]);
-    expect(jsonSchema.obstacles(reader, parse('@open{home:@open{city:@integer}}'))).toEqual([
+    expect(jsonSchema.incompatibilities(reader, parse('@open{home:@open{city:@integer}}'))).toEqual([
       'schema.home.city: integer cannot be read as string',
     ]);
   });
@@ -52,12 +52,15 @@ describe('references', () => {
   test('are resolved by $id', () => {
     const named = { name: 'a', schema: '{"$id":"http://b.org/city","type":"string"}' };
     const reader = parse('{$ref:"http://b.org/city"}', [named]);
-    expect(jsonSchema.obstacles(reader, parse('@string'))).toEqual([]);
+    expect(jsonSchema.incompatibilities(reader, parse('@string'))).toEqual([]);
   });
 
   test('to meta-schemas allow anything', () => {
     expect(
-      jsonSchema.obstacles(parse('{$ref:"http://json-schema.org/draft-07/schema#"}'), parse('@string')),
+      jsonSchema.incompatibilities(
+        parse('{$ref:"http://json-schema.org/draft-07/schema#"}'),
+        parse('@string'),
+      ),
     ).toEqual([]);
   });
 
@@ -67,8 +70,8 @@ describe('references', () => {
       '"$ref": "http://a.org/b.json" refers to no schema here or among the references',
     );
     const stored = jsonSchema.parse(text, [], 'stored');
-    expect(jsonSchema.obstacles(stored, parse('@open{a:@string}'))).toEqual([
-      'schema.a: the schema http://a.org/b.json, to which it refers, is not known',
+    expect(jsonSchema.incompatibilities(stored, parse('@open{a:@string}'))).toEqual([
+      'schema.a: the referenced schema http://a.org/b.json is not known',
     ]);
   });
 });
@@ -92,7 +95,7 @@ describe.each(Object.entries(DRAFTS))('an invalid schema of draft %s is rejected
 });
 
 test.each([
-  ['1', 'a schema is an object, true or false'],
+  ['1', 'a schema must be an object, true or false'],
   ['{', /^not JSON: /],
   [`${'{"not":'.repeat(2_000)}{}${'}'.repeat(2_000)}`, 'nested deeper than 500 levels'],
 ])('%.20s is not a JSON schema', (text, message) => {
@@ -102,7 +105,7 @@ test.each([
 describe('a comparison terminates', () => {
   test('for objects at the maximum nesting depth', () => {
     const deep = parse(`${'@open{a:'.repeat(249)}{}${'}'.repeat(249)}`);
-    expect(jsonSchema.obstacles(deep, deep)).toEqual([]);
+    expect(jsonSchema.incompatibilities(deep, deep)).toEqual([]);
   });
 
   test('for definitions that all reference each other', () => {
@@ -119,28 +122,30 @@ describe('a comparison terminates', () => {
         oneOf: references,
       });
     const [strings, numbers] = ['string', 'number'].map((type) => jsonSchema.parse(schema(type), []));
-    expect(jsonSchema.obstacles(strings as never, strings as never)).toEqual([]);
-    expect(jsonSchema.obstacles(strings as never, numbers as never)).not.toEqual([]);
+    expect(jsonSchema.incompatibilities(strings as never, strings as never)).toEqual([]);
+    expect(jsonSchema.incompatibilities(strings as never, numbers as never)).not.toEqual([]);
   });
 
   test('for hundreds of alternatives', () => {
     const schema = (letter: string) =>
       parse(`{oneOf:[${Array.from({ length: 500 }, (_, at) => `@string{pattern:${letter}${at}}`)}]}`);
-    expect(jsonSchema.obstacles(schema('a'), schema('b'))).toEqual(['schema: too complex to be compared']);
+    expect(jsonSchema.incompatibilities(schema('a'), schema('b'))).toEqual([
+      'schema: too complex to be compared',
+    ]);
   });
 
   test('for thousands of properties and patterns', () => {
     const members = (name: string) => Array.from({ length: 1_000 }, (_, at) => `${name}${at}:{}`);
     const schema = (name: string) =>
       parse(`@object{properties:{${members(name)}},patternProperties:{${members(`${name}x`)}}}`);
-    expect(jsonSchema.obstacles(schema('a'), schema('b'))).toEqual([
+    expect(jsonSchema.incompatibilities(schema('a'), schema('b'))).toEqual([
       'schema: too many properties and patterns to be compared',
     ]);
   });
 
   test('for a schema that only references itself', () => {
     const schema = parse('{$ref:#}');
-    expect(jsonSchema.obstacles(schema, schema)).toEqual([]);
+    expect(jsonSchema.incompatibilities(schema, schema)).toEqual([]);
   });
 });
 
@@ -245,7 +250,7 @@ test('Ajv accepts the data of schemas reported as compatible', () => {
   fc.assert(
     fc.property(twins, fc.gen(), ([first, second], draw) => {
       const [reader, writer] = [first, second].map((schema) => jsonSchema.parse(JSON.stringify(schema), []));
-      if (jsonSchema.obstacles(reader as never, writer as never).length > 0) return;
+      if (jsonSchema.incompatibilities(reader as never, writer as never).length > 0) return;
       readable++;
       const [accepts, wrote] = [ajv.compile(first), ajv.compile(second)];
       for (let each = 0; each < 10; each++) {

@@ -29,13 +29,16 @@ export function testPairs({ format, schema, references = [] }: Language, table: 
           verdict(format, parse(second), parse(first)),
         ];
         expect(verdicts).toEqual([forth, back]);
-        for (const each of [first, second]) expect(format.obstacles(parse(each), parse(each))).toEqual([]);
+        for (const each of [first, second])
+          expect(format.incompatibilities(parse(each), parse(each))).toEqual([]);
       });
     }
   }
 }
 
 function verdict(format: SchemaFormat, reader: unknown, writer: unknown): string {
-  const paths = format.obstacles(reader, writer).map((obstacle) => obstacle.slice(0, obstacle.indexOf(': ')));
+  const paths = format
+    .incompatibilities(reader, writer)
+    .map((incompatibility) => incompatibility.slice(0, incompatibility.indexOf(': ')));
   return [...new Set(paths)].join(' ') || 'ok';
 }

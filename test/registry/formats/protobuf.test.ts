@@ -232,7 +232,7 @@ describe('an invalid Protobuf schema is rejected', () => {
   test('unless an import or a type was missing when it was stored', () => {
     const file = 'syntax = "proto3"; import "a.proto"; message M { Address a = 1; }';
     const stored = protobuf.parse(file, [], 'stored');
-    expect(protobuf.obstacles(stored, stored)).toEqual([]);
+    expect(protobuf.incompatibilities(stored, stored)).toEqual([]);
   });
 });
 
@@ -254,7 +254,9 @@ test('comparing recursive messages terminates, however they are imported', () =>
   });
   const file = 'syntax = "proto3"; import "node.proto"; message M { tree.Node root = 1; }';
   const [reader, writer] = [protobuf.parse(file, [node('string')]), protobuf.parse(file, [node('int32')])];
-  expect(protobuf.obstacles(reader, writer)).toEqual(['M.root.value: int32 cannot be read as string']);
+  expect(protobuf.incompatibilities(reader, writer)).toEqual([
+    'M.root.value: int32 cannot be read as string',
+  ]);
 });
 
 const INTEGERS = [
@@ -291,7 +293,8 @@ test('another implementation reads the same values with schemas reported as comp
           .map(({ type, number, isThere }) => (isThere ? `${type} f${number} = ${number};` : ''))
           .join(' ')} }`;
       const [first, second] = [side(0), side(1)];
-      if (protobuf.obstacles(protobuf.parse(first, []), protobuf.parse(second, [])).length > 0) return;
+      if (protobuf.incompatibilities(protobuf.parse(first, []), protobuf.parse(second, [])).length > 0)
+        return;
       readable++;
       const [reader, writer] = [first, second].map((text) => protobufjs.parse(text).root.lookupType('M'));
       if (!reader || !writer) throw new Error('no message M');

@@ -81,8 +81,8 @@ class Draw {
   #enum(): Twins {
     const second = SYMBOLS.slice(0, 1 + this.#below(4));
     const first = this.#odds(0.7) ? second : SYMBOLS.slice(this.#below(2), 2 + this.#below(3));
-    const standard = this.#odds(0.5) ? { default: first[0] as string } : {};
-    return this.#named({ type: 'enum', symbols: first, ...standard }, { type: 'enum', symbols: second });
+    const defaultValue = this.#odds(0.5) ? { default: first[0] as string } : {};
+    return this.#named({ type: 'enum', symbols: first, ...defaultValue }, { type: 'enum', symbols: second });
   }
 
   #union(depth: number): Twins {
@@ -108,7 +108,7 @@ class Draw {
     for (let fields = this.#below(4); fields > 0; fields--) {
       const [one, two] = this.type(depth + 1);
       const name = `f${fields}`;
-      const value = this.#odds(0.7) ? standard(one) : undefined;
+      const value = this.#odds(0.7) ? defaultValue(one) : undefined;
       const alias = this.#odds(0.1);
       const field = { ...(alias ? { name: `${name}_new`, aliases: [name] } : { name }), type: one };
       if (this.#odds(0.9)) first.push(value === undefined ? field : { ...field, default: value });
@@ -173,8 +173,8 @@ function distinct(types: readonly Json[]): Json[] {
 }
 
 /** Returns a valid default for a type, or undefined for a recursive reference, which has none. */
-function standard(type: Json): Json | undefined {
-  if (Array.isArray(type)) return standard(type[0] as Json);
+function defaultValue(type: Json): Json | undefined {
+  if (Array.isArray(type)) return defaultValue(type[0] as Json);
   if (typeof type === 'string') {
     if (type === 'null') return null;
     if (type === 'boolean') return false;
@@ -186,7 +186,7 @@ function standard(type: Json): Json | undefined {
   if (kind === 'map') return {};
   if (kind === 'enum') return of.symbols[0];
   if (kind === 'fixed') return '\0'.repeat(of.size);
-  const values = of.fields.map((field) => [field.name, standard(field.type)] as const);
+  const values = of.fields.map((field) => [field.name, defaultValue(field.type)] as const);
   return values.some(([, value]) => value === undefined) ? undefined : (Object.fromEntries(values) as Json);
 }
 interface Definition {

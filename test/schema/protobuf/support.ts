@@ -1,13 +1,13 @@
 import { protobuf } from '../../../src/registry/formats/protobuf/index.ts';
 import { Input } from '../../../src/schema/bytes.ts';
 import { protobufCodec } from '../../../src/schema/protobuf/codec.ts';
-import type { WholeSchema } from '../../../src/schema/serde.ts';
+import type { ResolvedSchema } from '../../../src/schema/serde.ts';
 import type { ConformOptions } from '../../../src/values/conform.ts';
 import { parseJson, printJson } from '../../../src/values/json.ts';
 import type { Typed } from '../../../src/values/type.ts';
 
 /** A schema as the registry serves it. `imports` maps paths to sources, each after those that it imports. */
-export function served(source: string, imports: Readonly<Record<string, string>> = {}): WholeSchema {
+export function served(source: string, imports: Readonly<Record<string, string>> = {}): ResolvedSchema {
   const texts = Object.entries(imports).map(([name, schema]) => ({ name, schema }));
   const serialized = (text: string, count: number): string => {
     const references = texts.slice(0, count);
@@ -30,17 +30,17 @@ export interface Converter {
   print(hex: string): string;
 }
 
-export function converter(schema: WholeSchema | string, message?: string): Converter {
+export function converter(schema: ResolvedSchema | string, message?: string): Converter {
   const codec = protobufCodec(typeof schema === 'string' ? served(schema) : schema);
   const encoder = codec.encoder(message);
   const decode = (hex: string): Typed =>
-    codec.decode(new Input(Buffer.from(hex, 'hex'), 0), new Input(encoder.place, 0), {
+    codec.decode(new Input(Buffer.from(hex, 'hex'), 0), new Input(encoder.indexes, 0), {
       topic: 'orders',
       headers: [],
       isKey: false,
     });
   return {
-    indexes: Buffer.from(encoder.place).toString('hex'),
+    indexes: Buffer.from(encoder.indexes).toString('hex'),
     encode: (json, options = {}) => Buffer.from(encoder.encode(parseJson(json), options)).toString('hex'),
     decode,
     print: (hex) => printJson(decode(hex).value),

@@ -5,7 +5,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { pythonWith } from '../../compat/client-packages.ts';
-import type { MemoryPlace } from './support.ts';
+import type { MemoryObjectStore } from './support.ts';
 
 const withArrow = pythonWith('pyarrow', '27.0.0', 'pyarrow');
 const withDuckDb = pythonWith('duckdb', '2.0.1', 'duckdb');
@@ -19,10 +19,12 @@ export interface Dataset {
 }
 
 /** Reads each object store as one dataset, with default options. `read-datasets.py` describes the values. */
-export function datasetsOf(places: readonly MemoryPlace[]): Record<'pyarrow' | 'duckdb', Dataset>[] {
+export function datasetsOf(
+  objectStores: readonly MemoryObjectStore[],
+): Record<'pyarrow' | 'duckdb', Dataset>[] {
   const root = mkdtempSync(join(tmpdir(), 'odradek-datasets-'));
   try {
-    for (const [index, { files }] of places.entries())
+    for (const [index, { files }] of objectStores.entries())
       for (const [name, { bytes }] of files) {
         const path = join(root, String(index), name);
         mkdirSync(dirname(path), { recursive: true });
@@ -30,7 +32,7 @@ export function datasetsOf(places: readonly MemoryPlace[]): Record<'pyarrow' | '
       }
     const args = ['test/sinks/files/read-datasets.py', root, join(withDuckDb ?? '', '../..')];
     const read = JSON.parse(execFileSync(withArrow ?? '', args, { encoding: 'utf8', maxBuffer: 1e9 }));
-    return places.map((_, index) => read[index]);
+    return objectStores.map((_, index) => read[index]);
   } finally {
     rmSync(root, { recursive: true, force: true });
   }

@@ -19,7 +19,7 @@ export class GcsServer {
   readonly #server: Server;
 
   constructor() {
-    this.#server = createServer((request, response) => void this.#answer(request, response));
+    this.#server = createServer((request, response) => void this.#handle(request, response));
   }
 
   async start(): Promise<string> {
@@ -32,15 +32,15 @@ export class GcsServer {
     this.#server.closeAllConnections();
   }
 
-  async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  async #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const body = await buffer(request);
     const { pathname, searchParams } = new URL(request.url ?? '', 'http://gcs');
     const [, bucket, name] = /\/storage\/v1\/b\/([^/]+)\/o\/?(.*)$/.exec(pathname) ?? [];
-    const [status, answer] =
+    const [status, result] =
       this.status === 200 && bucket === this.bucket
         ? this.#do(request, decodeURIComponent(name ?? ''), searchParams, body)
-        : refused(this.status === 200 ? 404 : this.status);
-    const text = Buffer.isBuffer(answer) ? answer : JSON.stringify(answer);
+        : errorResponse(this.status === 200 ? 404 : this.status);
+    const text = Buffer.isBuffer(result) ? result : JSON.stringify(result);
     response.writeHead(status, { 'content-type': 'application/json' }).end(text);
   }
 
@@ -64,21 +64,24 @@ export class GcsServer {
           206,
           found.bytes.subarray(Number(/^bytes=(-\d+)$/.exec(headers.range ?? '')?.[1] ?? found.bytes.length)),
         ];
-      return found ? [200, found.resource] : refused(404);
+      return found ? [200, found.resource] : errorResponse(404);
     }
-    if (method === 'DELETE') return this.objects.delete(name) ? [200, {}] : refused(404);
+    if (method === 'DELETE') return this.objects.delete(name) ? [200, {}] : errorResponse(404);
     const created = query.get('name') ?? '';
     const isConditional = query.get('ifGenerationMatch') === '0' && !this.ignoresPreconditions;
-    if (isConditional && this.objects.has(created)) return refused(412);
+    if (isConditional && this.objects.has(created)) return errorResponse(412);
     const object = partsOf(body, headers['content-type'] ?? '');
     if (createHash('md5').update(object.bytes).digest('base64') !== object.resource.md5Hash)
-      return refused(400);
+      return errorResponse(400);
     this.objects.set(created, object);
     return [200, object.resource];
   }
 }
 
-const refused = (code: number): [number, object] => [code, { error: { code, message: `status ${code}` } }];
+const errorResponse = (code: number): [number, object] => [
+  code,
+  { error: { code, message: `status ${code}` } },
+];
 
 /** Parses a multipart upload: the object's metadata in JSON, then its content. */
 function partsOf(body: Buffer, contentType: string): GcsObject {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { HdfsPlace } from '../../../src/sinks/files/hdfs-place.ts';
+import { HdfsObjectStore } from '../../../src/sinks/files/hdfs-object-store.ts';
 import { type Handler, serve } from './http-server.ts';
 
 const failing =
@@ -9,7 +9,9 @@ const failing =
 
 const active = failing(404, 'FileNotFoundException');
 
-async function placeOn(...nameNodes: Handler[]): Promise<{ place: HdfsPlace; requests: number[] }> {
+async function objectStoreOn(
+  ...nameNodes: Handler[]
+): Promise<{ objectStore: HdfsObjectStore; requests: number[] }> {
   const requests = nameNodes.map(() => 0);
   const counted = nameNodes.map((handler, index) =>
     serve((...request) => {
@@ -18,7 +20,7 @@ async function placeOn(...nameNodes: Handler[]): Promise<{ place: HdfsPlace; req
     }),
   );
   const urls = await Promise.all(counted);
-  return { place: new HdfsPlace({ urls, user: undefined, nameNodeTimeoutMs: 1_000 }), requests };
+  return { objectStore: new HdfsObjectStore({ urls, user: undefined, nameNodeTimeoutMs: 1_000 }), requests };
 }
 
 test.each<[string, Handler]>([
@@ -28,20 +30,23 @@ test.each<[string, Handler]>([
   ['closes the connection', (request) => request.socket.destroy()],
   ['is down behind a proxy', (_, response) => response.writeHead(502).end('<html>')],
 ])('two partitions fail over together when the first name node %s', async (_, first) => {
-  const { place, requests } = await placeOn(first, active);
-  expect(await Promise.all([place.metadata('a'), place.metadata('b')])).toEqual([undefined, undefined]);
-  await place.metadata('c');
+  const { objectStore, requests } = await objectStoreOn(first, active);
+  expect(await Promise.all([objectStore.metadata('a'), objectStore.metadata('b')])).toEqual([
+    undefined,
+    undefined,
+  ]);
+  await objectStore.metadata('c');
   expect(requests).toEqual([2, 3]);
 });
 
 test('an error of the active name node causes no failover', async () => {
-  const { place, requests } = await placeOn(failing(403, 'NSQuotaExceededException'), active);
-  await expect(place.metadata('a')).rejects.toThrow('NSQuotaExceededException');
-  await expect(place.metadata('a')).rejects.toThrow('NSQuotaExceededException');
+  const { objectStore, requests } = await objectStoreOn(failing(403, 'NSQuotaExceededException'), active);
+  await expect(objectStore.metadata('a')).rejects.toThrow('NSQuotaExceededException');
+  await expect(objectStore.metadata('a')).rejects.toThrow('NSQuotaExceededException');
   expect(requests).toEqual([2, 0]);
 });
 
 test('without an active name node, the error names the state of each', async () => {
-  const { place } = await placeOn(failing(403, 'StandbyException'), () => {});
-  await expect(place.check()).rejects.toThrow(/in standby; .* nameNodeTimeoutMs \(1000\)/);
+  const { objectStore } = await objectStoreOn(failing(403, 'StandbyException'), () => {});
+  await expect(objectStore.check()).rejects.toThrow(/in standby; .* nameNodeTimeoutMs \(1000\)/);
 });

@@ -12,9 +12,11 @@ test('JSON stays as it was written, and keeps every digit where its line breaks 
     ' null',
   );
   const lines = '{"id": 12345678901234567890}\n{"ä":12345678901234567890}\n{"a":1.10}\n';
-  expect(Object.values((await archived([records])).place.texts)).toEqual([lines]);
-  const { place } = await archived([records], { compression: 'gzip' });
-  expect(Array.from(place.files.values(), ({ bytes }) => gunzipSync(bytes).toString())).toEqual([lines]);
+  expect(Object.values((await archived([records])).objectStore.texts)).toEqual([lines]);
+  const { objectStore } = await archived([records], { compression: 'gzip' });
+  expect(Array.from(objectStore.files.values(), ({ bytes }) => gunzipSync(bytes).toString())).toEqual([
+    lines,
+  ]);
 });
 
 test('content: record keeps text, binary and absent keys and headers', async () => {
@@ -28,8 +30,8 @@ test('content: record keeps text, binary and absent keys and headers', async () 
     sinkRecord({ key: 'ada', value: '{"a":1}', timestamp: 5, headers }),
     sinkRecord({ offset: 1, key: binary, value: null }),
   ];
-  const { place } = await archived([records], { content: 'record' });
-  expect(Object.values(place.texts)[0]?.split('\n')).toEqual([
+  const { objectStore } = await archived([records], { content: 'record' });
+  expect(Object.values(objectStore.texts)[0]?.split('\n')).toEqual([
     '{"partition":0,"offset":0,"timestamp":5,"key":"ada","headers":[{"key":"trace","value":"ä"},' +
       '{"key":"trace","value":null,"valueBase64":"/wA="},{"key":"none","value":null}],"value":{"a":1}}',
     '{"partition":0,"offset":1,"timestamp":0,"key":null,"keyBase64":"/wA=","headers":[],"value":null}',
@@ -41,8 +43,10 @@ test('a JSON key keeps every digit, and a key that is not written rejects nothin
   const records = ['{"id":9007199254740993}', '{'].map((key, offset) =>
     sinkRecord({ offset, key, value: '1' }, { keys: 'json' }),
   );
-  const { place, rejected } = await archived([records], { content: 'record', keys: 'json' });
-  expect(Object.values(place.texts)).toEqual([expect.stringContaining('"key":{"id":9007199254740993}')]);
+  const { objectStore, rejected } = await archived([records], { content: 'record', keys: 'json' });
+  expect(Object.values(objectStore.texts)).toEqual([
+    expect.stringContaining('"key":{"id":9007199254740993}'),
+  ]);
   expect(rejected).toEqual({ 1: expect.stringContaining('keys') });
   expect((await archived([records], { keys: 'json' })).rejected).toEqual({});
 });

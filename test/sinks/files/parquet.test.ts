@@ -15,8 +15,8 @@ import { avro, avroRecord, jsonSchema, typedRecord } from './typed-records.ts';
 beforeAll(() => setCodecLoader(nodeCodecs(silentLogger)));
 
 async function filesOf(records: readonly SinkRecord[], config: Config = {}) {
-  const { place, rejected } = await archived([records], { format: 'parquet', ...config });
-  const files = Array.from(place.files.values(), ({ bytes }) => new Uint8Array(bytes).buffer);
+  const { objectStore, rejected } = await archived([records], { format: 'parquet', ...config });
+  const files = Array.from(objectStore.files.values(), ({ bytes }) => new Uint8Array(bytes).buffer);
   return { files, file: files[0] as ArrayBuffer, rejected };
 }
 

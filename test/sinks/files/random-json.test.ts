@@ -27,7 +27,7 @@ test.each(LANGUAGES)(
     for (let seed = 1; seed <= SEEDS; seed++) {
       const { codec, records } = randomRecords(language, seed);
       const batches = randomBatches(records, seed);
-      const lines = Object.values((await archived(batches)).place.texts)
+      const lines = Object.values((await archived(batches)).objectStore.texts)
         .join('')
         .trimEnd()
         .split('\n');

@@ -69,19 +69,19 @@ describe.skipIf(!hasReaders)('pyarrow and DuckDB (needs python)', () => {
         const config = { ...PARQUET, fileBytes: 200 };
         const whole = await archived([records], config);
         const split = await archived(randomBatches(records, seed), config);
-        expect([split.place.files, split.rejected], `seed ${seed}`).toEqual([
-          whole.place.files,
+        expect([split.objectStore.files, split.rejected], `seed ${seed}`).toEqual([
+          whole.objectStore.files,
           whole.rejected,
         ]);
         for (const reason of Object.values(whole.rejected)) expect(reason, `seed ${seed}`).toMatch(UNFIT);
         runs.push({
           seed,
-          place: whole.place,
+          objectStore: whole.objectStore,
           kept: records.filter(({ offset }) => !(offset in whole.rejected)),
         });
       }
       const written = runs.filter(({ kept }) => kept.length > 0);
-      const datasets = datasetsOf(written.map(({ place }) => place));
+      const datasets = datasetsOf(written.map(({ objectStore }) => objectStore));
       const wrong = written.flatMap(({ seed, kept }, index) =>
         Object.entries(datasets[index] ?? {}).flatMap(([reader, { error, rows }]) => {
           const values = rows.map(({ day, hour, ...fields }) => fields);
@@ -125,7 +125,7 @@ describe.skipIf(!hasReaders)('pyarrow and DuckDB (needs python)', () => {
             content: 'record',
           }),
         ])
-      ).map(({ place }) => place),
+      ).map(({ objectStore }) => objectStore),
     );
     expect(typed?.pyarrow.types).toEqual({
       day_: 'date32[day]',
@@ -171,11 +171,11 @@ describe.skipIf(!hasReaders)('pyarrow and DuckDB (needs python)', () => {
       const config = { ...PARQUET, ...formsOf(name), content, registry };
       const records = await decoded(settingsOf(config), await sourcesOf(name, registry, 1, values));
       return (
-        await archived([records], config, crashed(name, `parquet ${content}`).place, {
+        await archived([records], config, crashed(name, `parquet ${content}`).objectStore, {
           ...silentLogger,
           warn,
         })
-      ).place;
+      ).objectStore;
     };
     const [longIds, shortIds, ...others] = datasetsOf([
       await continued('longIds', 'value'),
@@ -200,8 +200,8 @@ describe.skipIf(!hasReaders)('pyarrow and DuckDB (needs python)', () => {
       expect.anything(),
     );
     // Readers take their columns from the first file, which has no id_exact.
-    const place = await continued('longIds', 'value');
-    place.files.delete([...place.files.keys()][0] ?? '');
-    expect(datasetsOf([place])[0]?.pyarrow.rows).toMatchObject([{ id_exact: '9007199254740993' }]);
+    const objectStore = await continued('longIds', 'value');
+    objectStore.files.delete([...objectStore.files.keys()][0] ?? '');
+    expect(datasetsOf([objectStore])[0]?.pyarrow.rows).toMatchObject([{ id_exact: '9007199254740993' }]);
   }, 60_000);
 });

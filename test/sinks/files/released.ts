@@ -8,11 +8,11 @@ import { readFileSync } from 'node:fs';
 import { SchemaRegistry, type SchemaText } from '../../../src/schema/registry-client.ts';
 import { TypedSchemas } from '../../../src/schema/typed.ts';
 import { Decoder } from '../../../src/sinks/decoding.ts';
-import type { Metadata } from '../../../src/sinks/files/place.ts';
+import type { Metadata } from '../../../src/sinks/files/object-store.ts';
 import type { CommonSettings } from '../../../src/sinks/settings.ts';
 import type { SinkRecord } from '../../../src/sinks/store.ts';
 import { parseJson } from '../../../src/values/json.ts';
-import { Group, MemoryPlace } from './support.ts';
+import { Group, MemoryObjectStore } from './support.ts';
 import { avroRecord } from './typed-records.ts';
 
 const logical = (type: string, logicalType: string) => ({ type, logicalType });
@@ -86,12 +86,15 @@ type Outputs = Record<CaseName, Record<Variant, Output> & { readonly bulk: strin
 export const released = (): Outputs => JSON.parse(readFileSync('test/sinks/files/released.json', 'utf8'));
 
 /** Returns the state after an earlier release uploaded a file and crashed before committing its end offset. */
-export function crashed(name: CaseName, variant: Variant): { place: MemoryPlace; group: Group } {
+export function crashed(name: CaseName, variant: Variant): { objectStore: MemoryObjectStore; group: Group } {
   const output = released()[name][variant];
-  const [place, group] = [new MemoryPlace(), new Group()];
-  place.files.set(output.name, { bytes: Buffer.from(output.base64, 'base64'), metadata: output.metadata });
+  const [objectStore, group] = [new MemoryObjectStore(), new Group()];
+  objectStore.files.set(output.name, {
+    bytes: Buffer.from(output.base64, 'base64'),
+    metadata: output.metadata,
+  });
   group.metadata = output.committed;
-  return { place, group };
+  return { objectStore, group };
 }
 
 export function formsOf(name: CaseName): Pick<CommonSettings, 'keys' | 'values'> {

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { sinkRecord } from '../records.ts';
-import { at, Group, MemoryPlace, recordOf, recordsOf, storeOn } from './support.ts';
+import { at, Group, MemoryObjectStore, recordOf, recordsOf, storeOn } from './support.ts';
 
 const name = (offset: number) => `orders/orders+0+${String(offset).padStart(20, '0')}.jsonl`;
 const lines = (from: number, to: number) =>
@@ -9,21 +9,21 @@ const lines = (from: number, to: number) =>
     .join('');
 
 test('records are buffered until the file is full, and flushed on shutdown', async () => {
-  const [place, partition] = [new MemoryPlace(), new Group().partition()];
-  const store = storeOn(place, { fileBytes: lines(0, 4).length });
+  const [objectStore, partition] = [new MemoryObjectStore(), new Group().partition()];
+  const store = storeOn(objectStore, { fileBytes: lines(0, 4).length });
   await store.position(partition);
   expect(await store.write(partition, recordsOf(0, 3))).toEqual({ stored: 0 });
-  expect(place.texts).toEqual({});
+  expect(objectStore.texts).toEqual({});
   await store.write(partition, recordsOf(3, 5));
   await expect.poll(() => store.write(partition, [])).toEqual({ stored: 5 });
   await store.write(partition, recordsOf(5, 6));
   expect(await store.finish(partition)).toEqual({ stored: 6 });
-  expect(place.texts).toEqual({ [name(0)]: lines(0, 5), [name(5)]: lines(5, 6) });
+  expect(objectStore.texts).toEqual({ [name(0)]: lines(0, 5), [name(5)]: lines(5, 6) });
 });
 
 test('a record of a later hour ends the file, a late one stays in it', async () => {
-  const [place, partition] = [new MemoryPlace(), new Group().partition()];
-  const store = storeOn(place, { timeFolders: 'hour' });
+  const [objectStore, partition] = [new MemoryObjectStore(), new Group().partition()];
+  const store = storeOn(objectStore, { timeFolders: 'hour' });
   await store.position(partition);
   const times = ['08:59:59', '07:00:00', '09:00:00', '08:59:59', '23:59:59'].map(at);
   await store.write(
@@ -31,7 +31,7 @@ test('a record of a later hour ends the file, a late one stays in it', async () 
     [...times, -1, Number.MAX_SAFE_INTEGER].map((time, offset) => recordOf(offset, time)),
   );
   await store.finish(partition);
-  expect(Object.keys(place.texts).map((each) => each.replace(/\+0+/g, '+'))).toEqual([
+  expect(Object.keys(objectStore.texts).map((each) => each.replace(/\+0+/g, '+'))).toEqual([
     'orders/day=2026-12-24/hour=08/orders++.jsonl',
     'orders/day=2026-12-24/hour=09/orders++2.jsonl',
     'orders/day=2026-12-24/hour=23/orders++4.jsonl',
@@ -39,41 +39,41 @@ test('a record of a later hour ends the file, a late one stays in it', async () 
 });
 
 test('a file is uploaded after fileMs even if no more records arrive', async () => {
-  const [place, partition] = [new MemoryPlace(), new Group().partition()];
-  const store = storeOn(place, { fileMs: 1 });
+  const [objectStore, partition] = [new MemoryObjectStore(), new Group().partition()];
+  const store = storeOn(objectStore, { fileMs: 1 });
   await store.position(partition);
   await store.write(partition, recordsOf(0, 3));
   await expect.poll(() => store.write(partition, [])).toEqual({ stored: 3 });
 });
 
 test('a failed upload is retried before any later file is stored', async () => {
-  const [place, partition] = [new MemoryPlace(), new Group().partition()];
-  const store = storeOn(place, { fileBytes: 1 });
+  const [objectStore, partition] = [new MemoryObjectStore(), new Group().partition()];
+  const store = storeOn(objectStore, { fileBytes: 1 });
   await store.position(partition);
-  place.failures = 2;
+  objectStore.failures = 2;
   await store.write(partition, recordsOf(0, 2));
   const next = recordsOf(2, 4);
   await expect(store.write(partition, next)).rejects.toThrow('away');
   await expect(store.write(partition, next)).rejects.toThrow('away');
   await store.write(partition, next);
   expect(await store.finish(partition)).toEqual({ stored: 4 });
-  expect(place.texts).toEqual({ [name(0)]: lines(0, 2), [name(2)]: lines(2, 4) });
+  expect(objectStore.texts).toEqual({ [name(0)]: lines(0, 2), [name(2)]: lines(2, 4) });
 });
 
 test("an upload whose response was lost is not mistaken for another process's file", async () => {
-  const [place, partition] = [new MemoryPlace(), new Group().partition()];
-  const store = storeOn(place);
+  const [objectStore, partition] = [new MemoryObjectStore(), new Group().partition()];
+  const store = storeOn(objectStore);
   await store.position(partition);
-  place.losesAnswer = true;
+  objectStore.losesResponse = true;
   await store.write(partition, recordsOf(0, 2));
   await expect(store.finish(partition)).rejects.toThrow('the connection ended');
   expect(await store.finish(partition)).toEqual({ stored: 2 });
-  expect(place.texts).toEqual({ [name(0)]: lines(0, 2) });
+  expect(objectStore.texts).toEqual({ [name(0)]: lines(0, 2) });
 });
 
 test('after a crash, the next owner resumes at the end of the last file', async () => {
-  const [place, group] = [new MemoryPlace(), new Group()];
-  const [dead, heir] = [storeOn(place), storeOn(place)];
+  const [objectStore, group] = [new MemoryObjectStore(), new Group()];
+  const [dead, nextOwner] = [storeOn(objectStore), storeOn(objectStore)];
   const first = group.partition();
   await dead.position(first);
   await dead.write(first, recordsOf(0, 3));
@@ -81,37 +81,42 @@ test('after a crash, the next owner resumes at the end of the last file', async 
   expect(group.offset).toBe(0);
   const second = group.partition();
   // The sink calls `position` again if it failed for another partition.
-  expect([await heir.position(second), await heir.position(second)]).toEqual([3, 3]);
-  await heir.write(second, recordsOf(3, 4));
-  expect(await heir.position(second)).toBeUndefined();
+  expect([await nextOwner.position(second), await nextOwner.position(second)]).toEqual([3, 3]);
+  await nextOwner.write(second, recordsOf(3, 4));
+  expect(await nextOwner.position(second)).toBeUndefined();
 });
 
 test('the next owner reuses the announced file name, even if records were compacted away', async () => {
-  const [place, group] = [new MemoryPlace(), new Group()];
-  const [paused, heir] = [storeOn(place, { timeFolders: 'hour' }), storeOn(place, { timeFolders: 'hour' })];
+  const [objectStore, group] = [new MemoryObjectStore(), new Group()];
+  const [paused, nextOwner] = [
+    storeOn(objectStore, { timeFolders: 'hour' }),
+    storeOn(objectStore, { timeFolders: 'hour' }),
+  ];
   const first = group.partition();
   await paused.position(first);
   let wake = () => {};
-  place.gate = new Promise((resolve) => {
+  objectStore.gate = new Promise((resolve) => {
     wake = resolve;
   });
   await paused.write(first, recordsOf(0, 3));
   const finished = paused.finish(first);
   await expect.poll(() => group.metadata).toContain('hour=08');
-  place.gate = undefined;
+  objectStore.gate = undefined;
   const second = group.partition();
-  expect(await heir.position(second)).toBeUndefined();
+  expect(await nextOwner.position(second)).toBeUndefined();
   // Compaction has removed the first two records, and the third belongs to another hour.
-  await heir.write(second, [recordOf(2, at('09:00:00')), recordOf(3, at('09:00:00'))]);
-  expect(await heir.finish(second)).toEqual({ stored: 4 });
+  await nextOwner.write(second, [recordOf(2, at('09:00:00')), recordOf(3, at('09:00:00'))]);
+  expect(await nextOwner.finish(second)).toEqual({ stored: 4 });
   wake();
   expect(await finished).toEqual({ stored: 4, isOvertaken: true });
-  expect(Object.entries(place.texts)).toEqual([[expect.stringContaining('hour=08/orders+0+'), lines(2, 4)]]);
+  expect(Object.entries(objectStore.texts)).toEqual([
+    [expect.stringContaining('hour=08/orders+0+'), lines(2, 4)],
+  ]);
 });
 
 test("an overtaken process resumes after the other process's records", async () => {
-  const [place, partition] = [new MemoryPlace(), new Group().partition()];
-  const [faster, slower] = [storeOn(place), storeOn(place)];
+  const [objectStore, partition] = [new MemoryObjectStore(), new Group().partition()];
+  const [faster, slower] = [storeOn(objectStore), storeOn(objectStore)];
   for (const store of [faster, slower]) await store.position(partition);
   await faster.write(partition, recordsOf(0, 3));
   await faster.finish(partition);
@@ -120,35 +125,35 @@ test("an overtaken process resumes after the other process's records", async () 
   await slower.drop(partition);
   await slower.write(partition, recordsOf(3, 4));
   expect(await slower.finish(partition)).toEqual({ stored: 4 });
-  expect(place.texts).toEqual({ [name(0)]: lines(0, 3), [name(3)]: lines(3, 4) });
+  expect(objectStore.texts).toEqual({ [name(0)]: lines(0, 3), [name(3)]: lines(3, 4) });
 });
 
 test('a process whose partition was reassigned writes nothing', async () => {
-  const [place, group] = [new MemoryPlace(), new Group()];
-  const store = storeOn(place);
+  const [objectStore, group] = [new MemoryObjectStore(), new Group()];
+  const store = storeOn(objectStore);
   const lost = group.partition();
   await store.position(lost);
   await store.write(lost, recordsOf(0, 3));
   group.partition();
   await expect(store.finish(lost)).rejects.toThrow('another process');
-  expect(place.texts).toEqual({});
+  expect(objectStore.texts).toEqual({});
 });
 
 test('a recreated topic writes its files alongside the old ones', async () => {
-  const place = new MemoryPlace();
+  const objectStore = new MemoryObjectStore();
   for (const topicId of ['first', 'second']) {
-    const [store, partition] = [storeOn(place), new Group().partition(topicId)];
+    const [store, partition] = [storeOn(objectStore), new Group().partition(topicId)];
     await store.position(partition);
     await store.write(partition, recordsOf(0, 1));
     expect(await store.finish(partition)).toEqual({ stored: 1 });
   }
-  expect(Object.keys(place.texts)).toEqual([name(0), name(0).replace('.jsonl', '+second.jsonl')]);
+  expect(Object.keys(objectStore.texts)).toEqual([name(0), name(0).replace('.jsonl', '+second.jsonl')]);
 });
 
 test("another group's directory is rejected", async () => {
-  const place = new MemoryPlace();
+  const objectStore = new MemoryObjectStore();
   const write = async (group: string) => {
-    const [store, partition] = [storeOn(place, { group }), new Group().partition()];
+    const [store, partition] = [storeOn(objectStore, { group }), new Group().partition()];
     await store.position(partition);
     await store.write(partition, recordsOf(0, 1));
     return store.finish(partition);
@@ -161,16 +166,18 @@ test("another group's directory is rejected", async () => {
 });
 
 test('a file ends before a rejected record, so that a crash cannot lose the dead letter', async () => {
-  const [place, group] = [new MemoryPlace(), new Group()];
+  const [objectStore, group] = [new MemoryObjectStore(), new Group()];
   const config = { content: 'record', keys: 'json' } as const;
   const records = ['1', 'bad', 'bad', '2', 'bad'].map((key, offset) =>
     sinkRecord({ offset, key, value: '{}' }, config),
   );
-  place.failures = 1;
-  const [dead, partition] = [storeOn(place, config), group.partition()];
+  objectStore.failures = 1;
+  const [dead, partition] = [storeOn(objectStore, config), group.partition()];
   await expect(dead.write(partition, records)).rejects.toThrow('away');
   const { stored, rejected = [] } = await dead.write(partition, records);
   expect([stored, rejected.map(({ source }) => source.offset)]).toEqual([3, [1, 2]]);
-  expect(Object.values(place.texts)).toEqual([expect.stringMatching(/^\{"partition":0,"offset":0,.*\n$/)]);
-  expect(await storeOn(place, config).position(group.partition())).toBe(1);
+  expect(Object.values(objectStore.texts)).toEqual([
+    expect.stringMatching(/^\{"partition":0,"offset":0,.*\n$/),
+  ]);
+  expect(await storeOn(objectStore, config).position(group.partition())).toBe(1);
 });

@@ -1,7 +1,7 @@
 import { buffer } from 'node:stream/consumers';
 import { silentLogger } from '../../../src/client/cluster/rpc.ts';
 import type { Logger } from '../../../src/platform/ports.ts';
-import type { Metadata, Place } from '../../../src/sinks/files/place.ts';
+import type { Metadata, ObjectStore } from '../../../src/sinks/files/object-store.ts';
 import type { ScratchFile } from '../../../src/sinks/files/scratch-file.ts';
 import { type FileSinkSettings, fileKeys } from '../../../src/sinks/files/settings.ts';
 import { FileStore } from '../../../src/sinks/files/store.ts';
@@ -15,12 +15,12 @@ interface StoredFile {
 }
 
 /** An in-memory object store. */
-export class MemoryPlace implements Place {
+export class MemoryObjectStore implements ObjectStore {
   readonly files = new Map<string, StoredFile>();
   /** The number of upcoming calls that fail. */
   failures = 0;
   /** The next file is created, but the response is lost. */
-  losesAnswer = false;
+  losesResponse = false;
   /** If set, uploads wait for this promise. */
   gate: Promise<void> | undefined;
 
@@ -32,8 +32,8 @@ export class MemoryPlace implements Place {
     }
     if (this.files.has(name)) return false;
     this.files.set(name, { bytes: await buffer(content.read()), metadata });
-    if (!this.losesAnswer) return true;
-    this.losesAnswer = false;
+    if (!this.losesResponse) return true;
+    this.losesResponse = false;
     throw new Error('the connection ended');
   }
 
@@ -108,11 +108,14 @@ export const settingsOf = (config: Config): FileSinkSettings =>
   });
 
 /** Creates the store of one sink process. By default it writes values as uncompressed JSON Lines. */
-export const storeOn = (place: Place, config: Config = {}, logger: Logger = silentLogger): FileStore =>
-  new FileStore(place, settingsOf(config), logger);
+export const storeOn = (
+  objectStore: ObjectStore,
+  config: Config = {},
+  logger: Logger = silentLogger,
+): FileStore => new FileStore(objectStore, settingsOf(config), logger);
 
 interface Archived {
-  readonly place: MemoryPlace;
+  readonly objectStore: MemoryObjectStore;
   /** The rejection reasons by offset. */
   readonly rejected: Record<number, string>;
 }
@@ -121,10 +124,10 @@ interface Archived {
 export async function archived(
   batches: readonly (readonly SinkRecord[])[],
   config: Config = {},
-  place = new MemoryPlace(),
+  objectStore = new MemoryObjectStore(),
   logger: Logger = silentLogger,
 ): Promise<Archived> {
-  const [store, partition] = [storeOn(place, config, logger), new Group().partition()];
+  const [store, partition] = [storeOn(objectStore, config, logger), new Group().partition()];
   const rejected: Record<number, string> = {};
   for (let rest of batches)
     while (rest.length > 0) {
@@ -134,5 +137,5 @@ export async function archived(
     }
   await store.finish(partition);
   await store.close();
-  return { place, rejected };
+  return { objectStore, rejected };
 }

@@ -56,11 +56,11 @@ async function hdfs(): Promise<Target> {
  * GCS and HDFS are opt-in: they differ from S3 only by a small adapter, and HDFS needs half a minute to
  * start.
  */
-const isAsked = process.env.PLACES === 'all';
+const includesAll = process.env.PLACES === 'all';
 
 /** The stores to test. `PLACES=all` adds GCS and HDFS. */
 export const targets = [
-  { kind: 's3', isThere: hasS3, start: s3 },
-  { kind: 'gcs', isThere: isAsked, start: gcs },
-  { kind: 'hdfs', isThere: isAsked && hasHdfs, start: hdfs },
-].filter(({ isThere }) => isThere);
+  { kind: 's3', isAvailable: hasS3, start: s3 },
+  { kind: 'gcs', isAvailable: includesAll, start: gcs },
+  { kind: 'hdfs', isAvailable: includesAll && hasHdfs, start: hdfs },
+].filter(({ isAvailable }) => isAvailable);

@@ -6,7 +6,7 @@ import { openSearch } from '../../../src/sinks/opensearch/index.ts';
 import { checkedSettings } from '../../../src/sinks/settings.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
 import { CASES, type CaseName, crashed, decoded, formsOf, released, sourcesOf } from './released.ts';
-import { archived, type Config, type MemoryPlace, settingsOf, storeOn } from './support.ts';
+import { archived, type Config, type MemoryObjectStore, settingsOf, storeOn } from './support.ts';
 
 let cluster: TestCluster;
 let registry: string;
@@ -26,7 +26,7 @@ const configOf = (name: CaseName, more: Config): Config => ({
 const recordsOf = async (name: CaseName, from: number) =>
   decoded(settingsOf(configOf(name, {})), await sourcesOf(name, registry, from));
 
-const columnsOf = ({ files }: MemoryPlace) =>
+const columnsOf = ({ files }: MemoryObjectStore) =>
   Array.from(files.values(), ({ bytes }) =>
     parquetMetadata(new Uint8Array(bytes).buffer)
       .schema.slice(1)
@@ -43,44 +43,50 @@ describe.each(NAMES.filter((name) => name !== 'longIds'))('%s', (name) => {
   ] as const)(
     'the sink recovers after the last file, and writes the same form (%s, %s)',
     async (format, content) => {
-      const { place, group } = crashed(name, `${format} ${content}`);
+      const { objectStore, group } = crashed(name, `${format} ${content}`);
       const config = configOf(name, { format, content });
-      expect(await storeOn(place, config).position(group.partition())).toBe(1);
-      await archived([await recordsOf(name, 1)], config, place);
+      expect(await storeOn(objectStore, config).position(group.partition())).toBe(1);
+      await archived([await recordsOf(name, 1)], config, objectStore);
       const [before, after] =
         format === 'parquet'
-          ? columnsOf(place)
-          : Object.values(place.texts).map((text) => ({ ...JSON.parse(text), offset: 0 }));
+          ? columnsOf(objectStore)
+          : Object.values(objectStore.texts).map((text) => ({ ...JSON.parse(text), offset: 0 }));
       expect(after).toEqual(before);
     },
   );
 });
 
 test('a directory keeps its value types across restarts, unless valueTypes names others', async () => {
-  const prices = async (place: MemoryPlace | undefined, ...runs: NonNullable<Config['valueTypes']>[]) => {
-    let last = place;
+  const prices = async (
+    objectStore: MemoryObjectStore | undefined,
+    ...runs: NonNullable<Config['valueTypes']>[]
+  ) => {
+    let last = objectStore;
     for (const [offset, valueTypes] of runs.entries())
       last = (await archived([await recordsOf('avro', offset + 1)], configOf('avro', { valueTypes }), last))
-        .place;
+        .objectStore;
     return Object.values(last?.texts ?? {}).map((text) => JSON.parse(text).price);
   };
-  const old = () => crashed('avro', 'json value').place;
+  const old = () => crashed('avro', 'json value').objectStore;
   expect(await prices(undefined, 'auto', 'auto')).toEqual(['19.99', '19.99']);
   expect(await prices(undefined, 'legacy', 'auto')).toEqual(['B88=', 'B88=']);
   expect(await prices(old(), 'logical')).toEqual(['B88=', '19.99']);
   // The released files have expired.
-  const { place } = await archived([await recordsOf('avro', 9)], configOf('avro', {}), old());
-  place.files.delete(released().avro['json value'].name);
-  expect(await prices(place, 'auto')).toEqual(['B88=', 'B88=']);
+  const { objectStore } = await archived([await recordsOf('avro', 9)], configOf('avro', {}), old());
+  objectStore.files.delete(released().avro['json value'].name);
+  expect(await prices(objectStore, 'auto')).toEqual(['B88=', 'B88=']);
 });
 
 test.each(['', 'PAR1 corrupt \x08\0\0\0PAR1'])(
   'the unreadable first file %j does not stop the sink',
   async (content) => {
-    const { place } = crashed('json', 'parquet value');
-    place.files.set(released().json['parquet value'].name, { bytes: Buffer.from(content), metadata: {} });
-    await archived([await recordsOf('json', 1)], configOf('json', { format: 'parquet' }), place);
-    expect(place.files.size).toBe(2);
+    const { objectStore } = crashed('json', 'parquet value');
+    objectStore.files.set(released().json['parquet value'].name, {
+      bytes: Buffer.from(content),
+      metadata: {},
+    });
+    await archived([await recordsOf('json', 1)], configOf('json', { format: 'parquet' }), objectStore);
+    expect(objectStore.files.size).toBe(2);
   },
 );
 

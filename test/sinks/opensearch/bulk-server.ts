@@ -21,7 +21,7 @@ export class BulkServer {
   readonly documents = new Map<string, string>();
   /** The number of operations in each bulk request. */
   readonly requests: number[] = [];
-  readonly logins: (string | undefined)[] = [];
+  readonly authorizations: (string | undefined)[] = [];
   /** Ids in older backing indexes of a data stream. Searches find them, but they cause no conflict. */
   readonly older: string[] = [];
   /** Set to an error status to fail whole requests. */
@@ -29,18 +29,18 @@ export class BulkServer {
   error: object = { type: 'refused' };
   bytesMax = Number.POSITIVE_INFINITY;
   /** Overrides the result for a document. */
-  answer: (id: string, document: string) => Item | undefined = () => undefined;
+  resultFor: (id: string, document: string) => Item | undefined = () => undefined;
   readonly #versions = new Map<string, number>();
   readonly #server: Server;
 
   constructor(tls?: { readonly cert: Buffer; readonly key: Buffer }) {
-    const answer = async (request: IncomingMessage) => {
+    const respond = async (request: IncomingMessage) => {
       const chunks: Buffer[] = [];
       for await (const chunk of request) chunks.push(chunk);
-      return this.#answer(request, Buffer.concat(chunks).toString());
+      return this.#handle(request, Buffer.concat(chunks).toString());
     };
     const listener: Parameters<typeof createServer>[1] = async (request, response) => {
-      const [status, body] = await answer(request);
+      const [status, body] = await respond(request);
       response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify(body));
     };
     this.#server = tls ? createSecureServer(tls, listener) : createServer(listener);
@@ -56,16 +56,16 @@ export class BulkServer {
     this.#server.closeAllConnections();
   }
 
-  #answer({ url = '', headers }: IncomingMessage, body: string): [number, object] {
-    this.logins.push(headers.authorization);
-    const refused = (status: number): [number, object] => [status, { error: this.error, status }];
-    if (this.status !== 200) return refused(this.status);
+  #handle({ url = '', headers }: IncomingMessage, body: string): [number, object] {
+    this.authorizations.push(headers.authorization);
+    const errorResponse = (status: number): [number, object] => [status, { error: this.error, status }];
+    if (this.status !== 200) return errorResponse(this.status);
     if (url.includes('_search'))
       return [200, { hits: { hits: this.older.filter((id) => body.includes(id)).map((_id) => ({ _id })) } }];
     if (!url.startsWith('/_bulk')) return [200, {}];
     const lines = body.split('\n').slice(0, -1);
     const items: Record<string, Item>[] = [];
-    if (body.length > this.bytesMax) return refused(413);
+    if (body.length > this.bytesMax) return errorResponse(413);
     while (lines.length > 0) {
       const [[name, action] = ['', {}]] = Object.entries(JSON.parse(lines.shift() ?? ''));
       const document = name === 'delete' ? '' : (lines.shift() ?? '');
@@ -76,18 +76,18 @@ export class BulkServer {
   }
 
   #carryOut(name: string, { _index: index, _id: id, version }: Action, document: string): Item {
-    const other = this.answer(id, document);
+    const other = this.resultFor(id, document);
     if (other) return other;
-    const place = `${index}/${id}`;
-    const isOld = name === 'create' ? this.documents.has(place) : (version ?? 0) <= this.#version(place);
+    const path = `${index}/${id}`;
+    const isOld = name === 'create' ? this.documents.has(path) : (version ?? 0) <= this.#version(path);
     if (isOld) return failed(409, 'version_conflict_engine_exception');
-    if (version !== undefined) this.#versions.set(place, version);
-    if (name !== 'delete') this.documents.set(place, document);
-    else if (!this.documents.delete(place)) return { status: 404 };
+    if (version !== undefined) this.#versions.set(path, version);
+    if (name !== 'delete') this.documents.set(path, document);
+    else if (!this.documents.delete(path)) return { status: 404 };
     return { status: 200 };
   }
 
-  #version(place: string): number {
-    return this.#versions.get(place) ?? -1;
+  #version(path: string): number {
+    return this.#versions.get(path) ?? -1;
   }
 }

@@ -95,10 +95,10 @@ describe('documents', () => {
   test('are retried selectively when the store is overloaded', async () => {
     const store = await open();
     const busy = { status: 429, error: { type: 'es_rejected_execution_exception', reason: 'queue is full' } };
-    server.answer = (id) => (id === 'id-0-1' ? busy : undefined);
+    server.resultFor = (id) => (id === 'id-0-1' ? busy : undefined);
     const records = [0, 1, 2].map((offset) => recordAt(offset, '{}'));
     await expect(store.write(partition, records)).rejects.toThrow(/^1 documents .*queue is full/);
-    server.answer = () => undefined;
+    server.resultFor = () => undefined;
     expect(await store.write(partition, records)).toEqual({ stored: 3, rejected: [] });
     expect(server.requests).toEqual([3, 1]);
   });
@@ -107,7 +107,7 @@ describe('documents', () => {
     const store = await open();
     const cause = { type: 'number_format_exception', reason: 'For input string: "x"' };
     const error = { type: 'mapper_parsing_exception', reason: 'failed to parse', caused_by: cause };
-    server.answer = (_, document) => (document.includes('x') ? { status: 400, error } : undefined);
+    server.resultFor = (_, document) => (document.includes('x') ? { status: 400, error } : undefined);
     const records = ['{"n":"x"}', '{"n":1}', '[1]', '{"n":"x"}'].map((value, offset) =>
       recordAt(offset, value),
     );
@@ -156,9 +156,9 @@ describe('documents', () => {
     [400, 'illegal_argument_exception: Document ID is not supported in create/index operation request'],
   ])('stop the sink if the index cannot be written: %i %s', async (status, type) => {
     const store = await open();
-    server.answer = () => ({ status, error: { type, reason: 'because' } });
-    const refused = { code: 'STORE_REFUSES', message: expect.stringContaining(`${type}: because`) };
-    await expect(store.write(partition, [recordAt(0, '{}')])).rejects.toMatchObject(refused);
+    server.resultFor = () => ({ status, error: { type, reason: 'because' } });
+    const fatal = { code: 'STORE_REFUSES', message: expect.stringContaining(`${type}: because`) };
+    await expect(store.write(partition, [recordAt(0, '{}')])).rejects.toMatchObject(fatal);
     server.status = 403;
     await expect(store.write(partition, [recordAt(0, '{}')])).rejects.toMatchObject({
       code: 'STORE_REFUSES',
@@ -184,9 +184,9 @@ describe('documents', () => {
     const store = await open();
     const write = () => store.write(partition, [recordAt(0, '{}')]);
     const retriable = { name: 'Error', message: expect.stringContaining(type) };
-    server.answer = () => ({ status, error: { type, reason } });
+    server.resultFor = () => ({ status, error: { type, reason } });
     await expect(write()).rejects.toMatchObject(retriable);
-    server.answer = () => undefined;
+    server.resultFor = () => undefined;
     Object.assign(server, { status, error: { type, reason, root_cause: [{ type, reason }] } });
     await expect(write()).rejects.toMatchObject(retriable);
     server.status = 200;
@@ -197,7 +197,7 @@ describe('documents', () => {
     const store = await open();
     const reason =
       "failed to parse field [n]. Preview of field's value: 'no write index, maximum shards open'";
-    server.answer = () => ({ status: 400, error: { type: 'mapper_parsing_exception', reason } });
+    server.resultFor = () => ({ status: 400, error: { type: 'mapper_parsing_exception', reason } });
     expect((await store.write(partition, [recordAt(0, '{}')])).rejected).toHaveLength(1);
   });
 
@@ -219,7 +219,7 @@ describe('documents', () => {
     'that a later tombstone of the batch deleted are neither retried nor reported (%i)',
     async (status) => {
       const store = await open({ mode: 'upsert' });
-      server.answer = (_, document) =>
+      server.resultFor = (_, document) =>
         document ? { status, error: { type: 'any', reason: 'any' } } : undefined;
       const records = [recordAt(0, '{}', 'a'), recordAt(1, null, 'a')];
       expect(await store.write(partition, records)).toEqual({ stored: 2, rejected: [] });
@@ -255,14 +255,16 @@ describe('documents', () => {
   test('require valid credentials', async () => {
     await open({ username: 'ann', password: 'secret' });
     const store = await open({ apiKey: 'a2V5' });
-    expect(server.logins).toEqual([`Basic ${btoa('ann:secret')}`, 'ApiKey a2V5']);
+    expect(server.authorizations).toEqual([`Basic ${btoa('ann:secret')}`, 'ApiKey a2V5']);
     // Dummy credentials keep the AWS SDK from looking outside this process.
     vi.stubEnv('AWS_ACCESS_KEY_ID', 'AKID').stubEnv('AWS_SECRET_ACCESS_KEY', 'secret');
     vi.stubEnv('AWS_PROFILE', '').stubEnv('AWS_EC2_METADATA_DISABLED', 'true');
     await open({ awsRegion: 'eu-central-1', awsService: 'aoss' });
     await open({ awsRegion: 'eu-central-1' }).finally(() => vi.unstubAllEnvs());
-    expect(server.logins.at(-2)).toContain('/eu-central-1/aoss/');
-    expect(server.logins.at(-1)).toMatch(/^AWS4-HMAC-SHA256 Credential=AKID\/\d+\/eu-central-1\/es\//);
+    expect(server.authorizations.at(-2)).toContain('/eu-central-1/aoss/');
+    expect(server.authorizations.at(-1)).toMatch(
+      /^AWS4-HMAC-SHA256 Credential=AKID\/\d+\/eu-central-1\/es\//,
+    );
     server.status = 503;
     const error = await store.write(partition, [recordAt(0, '{}')]).catch((thrown: unknown) => thrown);
     expect(inspect(error, { depth: 9 }), 'what a log would show').not.toContain('a2V5');
@@ -282,8 +284,8 @@ test('the certificate of a store is checked against the CA that is named', async
     const url = `https://${await server.start()}`;
     const store = await openSearch.open(settingsOf({ url, caFile: certFile }), silentLogger);
     await store.close();
-    const refused = { code: 'STORE_REFUSES', message: expect.stringContaining('certificate') };
-    await expect(openSearch.open(settingsOf({ url }), silentLogger)).rejects.toMatchObject(refused);
+    const fatal = { code: 'STORE_REFUSES', message: expect.stringContaining('certificate') };
+    await expect(openSearch.open(settingsOf({ url }), silentLogger)).rejects.toMatchObject(fatal);
     const noFile = openSearch.open(settingsOf({ url, caFile: join(dir, 'none') }), silentLogger);
     await expect(noFile).rejects.toMatchObject({ code: 'INVALID_CONFIG' });
   } finally {
@@ -314,6 +316,6 @@ test('a dry run shows the lines of the bulk request', async () => {
   const settings = settingsOf({ url: 'http://127.0.0.1:9200', mode: 'upsert' });
   expect(await openSearch.preview(settings, [recordAt(7, '{"n":1}', 'a'), recordAt(8, '{}')])).toBe(
     '{"index":{"_index":"orders","_id":"a","version":7,"version_type":"external"}}\n{"n":1}\n' +
-      'rejected: it has no key to name its document\n',
+      'rejected: the record has no key to use as the document id\n',
   );
 });

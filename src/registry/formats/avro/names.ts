@@ -1,5 +1,5 @@
 /** Full names of Avro types: the namespace, a dot, and the short name (Avro 1.12, "Names"). */
-import { spendOnName } from '../effort.ts';
+import { spendOnName } from '../work-budget.ts';
 
 export function qualified(name: string, namespace: string): string {
   // A name that contains a dot is already fully qualified.

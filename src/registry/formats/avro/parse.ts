@@ -1,7 +1,8 @@
 /** Parses and validates an Avro schema (Avro 1.12, "Schema Declaration"). */
-import { spend, spendOnText } from '../effort.ts';
+
 import { InvalidSchema, type ReferencedText } from '../format.ts';
 import { excerpt, isArray, isNumber, isObject, type Json, type JsonObject, readJson } from '../json.ts';
+import { spend, spendOnText } from '../work-budget.ts';
 import { namespaceOf, qualified, shortName } from './names.ts';
 import { writeDefinition } from './text.ts';
 import {
@@ -154,9 +155,11 @@ class TypeReader {
       if (seen.has(name)) throw new InvalidSchema(`${path}: defined twice`);
       seen.add(name);
       const type = this.read(required(each, 'type', path), namespace, path);
-      const standard = each.get('default');
-      if (this.#strict && standard !== undefined && !this.#accepts(type, standard)) {
-        throw new InvalidSchema(`${path}: the default ${excerpt(standard)} is not a valid ${describe(type)}`);
+      const defaultValue = each.get('default');
+      if (this.#strict && defaultValue !== undefined && !this.#accepts(type, defaultValue)) {
+        throw new InvalidSchema(
+          `${path}: the default ${excerpt(defaultValue)} is not a valid ${describe(type)}`,
+        );
       }
       const order = each.get('order') ?? 'ascending';
       const known = ORDERS.find((one) => typeof order === 'string' && one === order.toLowerCase());
@@ -166,7 +169,7 @@ class TypeReader {
         name,
         type,
         order: known,
-        default: standard,
+        default: defaultValue,
         aliases: aliases(each, path),
         doc: optionalText(each, 'doc'),
         extra: rest(each, FIELD_ATTRIBUTES),
@@ -179,11 +182,11 @@ class TypeReader {
     for (const symbol of symbols) this.#checkName(symbol, path);
     if (new Set(symbols).size < symbols.length)
       throw new InvalidSchema(`${path}: the enum has a duplicate symbol`);
-    const standard = optionalText(json, 'default');
-    if (standard !== undefined && !symbols.includes(standard)) {
-      throw new InvalidSchema(`${path}: the default ${standard} is not one of its symbols`);
+    const defaultValue = optionalText(json, 'default');
+    if (defaultValue !== undefined && !symbols.includes(defaultValue)) {
+      throw new InvalidSchema(`${path}: the default ${defaultValue} is not one of its symbols`);
     }
-    return { symbols, default: standard };
+    return { symbols, default: defaultValue };
   }
 
   #checkName(name: string, path: string): void {

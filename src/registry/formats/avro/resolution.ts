@@ -3,7 +3,13 @@
  * results match Apache Avro's SchemaCompatibility, which Confluent's registry uses: namespaces and logical
  * types are ignored.
  */
-import { distinctObstacles, Effort, enumerate, spend, spendOnText } from '../effort.ts';
+import {
+  ComparisonBudget,
+  distinctIncompatibilities,
+  enumerate,
+  spend,
+  spendOnText,
+} from '../work-budget.ts';
 import { shortName } from './names.ts';
 import {
   type AvroSchema,
@@ -23,10 +29,10 @@ const PROMOTIONS: Partial<Record<AvroType['type'], readonly AvroType['type'][]>>
   bytes: ['string'],
 };
 
-export function avroObstacles(reader: AvroSchema, writer: AvroSchema): readonly string[] {
+export function avroIncompatibilities(reader: AvroSchema, writer: AvroSchema): readonly string[] {
   const start = 'name' in reader.type ? shortName(reader.type.name) : 'schema';
-  return Effort.limit((effort) => {
-    const comparison = new Comparison(effort);
+  return ComparisonBudget.limit((budget) => {
+    const comparison = new Comparison(budget);
     return [...comparison.compare(reader.type, writer.type, start), ...comparison.ambiguous];
   });
 }
@@ -42,10 +48,10 @@ class Comparison {
    * recursion terminates.
    */
   readonly #compared = new Map<AvroType, Map<AvroType, readonly string[]>>();
-  readonly #effort: Effort;
+  readonly #budget: ComparisonBudget;
 
-  constructor(effort: Effort) {
-    this.#effort = effort;
+  constructor(budget: ComparisonBudget) {
+    this.#budget = budget;
   }
 
   compare(reader: AvroType, writer: AvroType, path: string): readonly string[] {
@@ -56,9 +62,9 @@ class Comparison {
     spend(before?.length ?? 0);
     if (before) return before;
     compared.set(writer, []);
-    const obstacles = this.#effort.step(() => this.#types(reader, writer, path));
+    const incompatibilities = this.#budget.step(() => this.#types(reader, writer, path));
     // Report each incompatibility once, even if the type is used in many places.
-    const distinct = distinctObstacles(obstacles);
+    const distinct = distinctIncompatibilities(incompatibilities);
     compared.set(writer, distinct);
     return distinct;
   }

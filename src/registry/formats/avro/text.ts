@@ -2,9 +2,10 @@
  * Serializes Avro schemas exactly as Apache Avro does in Confluent's registry, so that a schema migrated from
  * there can be looked up by its text.
  */
-import { spendOnName, spendOnText } from '../effort.ts';
+
 import type { Json } from '../json.ts';
 import { sortedJson, writeJson } from '../json.ts';
+import { spendOnName, spendOnText } from '../work-budget.ts';
 import { namespaceOf, shortName } from './names.ts';
 import type { AvroSchema, AvroType, Field, NamedType } from './types.ts';
 

@@ -1,6 +1,7 @@
 /** Avro's types (Avro 1.12, "Schema Declaration"). */
-import { enumerate } from '../effort.ts';
+
 import type { Json, JsonObject } from '../json.ts';
+import { enumerate } from '../work-budget.ts';
 
 export const PRIMITIVES = ['null', 'boolean', 'int', 'long', 'float', 'double', 'bytes', 'string'] as const;
 type PrimitiveName = (typeof PRIMITIVES)[number];

@@ -3,21 +3,25 @@
  * content model: an open model allows any undeclared member, a closed model allows none, and a partially open
  * model allows those that match a schema.
  */
-import { enumerate, spend, spendOnText } from '../effort.ts';
-import { at, type Compare, compareLimits, type Obstacle } from './obstacles.ts';
+import { enumerate, spend, spendOnText } from '../work-budget.ts';
+import { at, type Compare, compareLimits, type Incompatibility } from './incompatibility.ts';
 import type { ArrayShape, ObjectShape, Rest, Shape } from './shapes.ts';
 
-export function compareArrays(reader: ArrayShape, writer: ArrayShape, compare: Compare): readonly Obstacle[] {
-  const obstacles = [...compareLimits(reader.limits, writer.limits)];
+export function compareArrays(
+  reader: ArrayShape,
+  writer: ArrayShape,
+  compare: Compare,
+): readonly Incompatibility[] {
+  const incompatibilities = [...compareLimits(reader.limits, writer.limits)];
   if (reader.isUnique && !writer.isUnique)
-    obstacles.push({ path: '', why: 'the reader requires unique items' });
-  if (reader.every && writer.every) obstacles.push(...at('[]', compare(reader.every, writer.every)));
+    incompatibilities.push({ path: '', why: 'the reader requires unique items' });
+  if (reader.every && writer.every) incompatibilities.push(...at('[]', compare(reader.every, writer.every)));
   else if (reader.every)
-    obstacles.push({ path: '[]', why: 'the writer allows any item, the reader does not' });
+    incompatibilities.push({ path: '[]', why: 'the writer allows any item, the reader does not' });
   spend(2 * (reader.first.length + writer.first.length));
   for (let index = 0; index < Math.max(reader.first.length, writer.first.length); index++) {
     const [to, from] = [reader.first[index], writer.first[index]];
-    obstacles.push(
+    incompatibilities.push(
       ...at(
         `[${index}]`,
         to && from
@@ -28,7 +32,7 @@ export function compareArrays(reader: ArrayShape, writer: ArrayShape, compare: C
       ),
     );
   }
-  return [...obstacles, ...at('[]', compareRest(reader, writer, 'item', compare))];
+  return [...incompatibilities, ...at('[]', compareRest(reader, writer, 'item', compare))];
 }
 
 /** The maximum number of matches of property names against `patternProperties` for one pair of objects. */
@@ -38,13 +42,13 @@ export function compareObjects(
   reader: ObjectShape,
   writer: ObjectShape,
   compare: Compare,
-): readonly Obstacle[] {
+): readonly Incompatibility[] {
   const names = reader.properties.size + writer.properties.size;
   if (names * (reader.patterns.length + writer.patterns.length) > MAX_MATCHES) {
     return [{ path: '', why: 'too many properties and patterns to be compared' }];
   }
   spend(2 * names);
-  const obstacles = [...compareLimits(reader.limits, writer.limits)];
+  const incompatibilities = [...compareLimits(reader.limits, writer.limits)];
   for (const name of new Set([...writer.properties.keys(), ...reader.properties.keys()])) {
     const [to, from] = [reader.properties.get(spendOnText(name)), writer.properties.get(name)];
     const found =
@@ -53,7 +57,7 @@ export function compareObjects(
         : to
           ? added(to, restOf(writer, name), compare)
           : removed(from as Shape, restOf(reader, name), compare);
-    obstacles.push(...at(`.${name}`, found));
+    incompatibilities.push(...at(`.${name}`, found));
     const wasRequired = from !== undefined && writer.required.has(name);
     // If the writer has an open content model, `added` has already handled the new property.
     if (
@@ -63,14 +67,14 @@ export function compareObjects(
       !to.hasDefault &&
       (from || restOf(writer, name) !== 'open')
     ) {
-      obstacles.push({
+      incompatibilities.push({
         path: `.${name}`,
         why: 'required by the reader, not by the writer, and it has no default',
       });
     }
   }
   return [
-    ...obstacles,
+    ...incompatibilities,
     ...compareDependencies(reader, writer, compare),
     ...at('{}', compareRest(reader, writer, 'property', compare)),
   ];
@@ -80,14 +84,14 @@ function compareDependencies(
   reader: ObjectShape,
   writer: ObjectShape,
   compare: Compare,
-): readonly Obstacle[] {
-  const obstacles: Obstacle[] = [];
+): readonly Incompatibility[] {
+  const incompatibilities: Incompatibility[] = [];
   for (const [name, required] of reader.dependentNames) {
     spend(4 + required.size);
     const before = writer.dependentNames.get(spendOnText(name));
     const more = [...required].filter((each) => !before?.has(spendOnText(each)));
     if (!before || more.length > 0)
-      obstacles.push({
+      incompatibilities.push({
         path: `.${name}`,
         why: `the reader also requires ${enumerate(more)} when it is present`,
       });
@@ -95,14 +99,14 @@ function compareDependencies(
   for (const [name, schema] of reader.dependentSchemas) {
     spend(2);
     const before = writer.dependentSchemas.get(spendOnText(name));
-    if (before) obstacles.push(...at(`.${name}`, compare(schema, before)));
+    if (before) incompatibilities.push(...at(`.${name}`, compare(schema, before)));
     else
-      obstacles.push({
+      incompatibilities.push({
         path: `.${name}`,
         why: 'the reader has a dependent schema for it, the writer has none',
       });
   }
-  return obstacles;
+  return incompatibilities;
 }
 
 /** The content model, which applies to undeclared items and properties. */
@@ -122,7 +126,7 @@ function restOf(shape: ArrayShape | ObjectShape, name?: string): Content {
 }
 
 /** Checks an item or property that only the reader declares. */
-function added(shape: Shape, before: Content, compare: Compare): readonly Obstacle[] {
+function added(shape: Shape, before: Content, compare: Compare): readonly Incompatibility[] {
   if (before === 'closed') return [];
   if (before !== 'open') return compare(shape, before);
   return shape.kind === 'anything'
@@ -131,28 +135,30 @@ function added(shape: Shape, before: Content, compare: Compare): readonly Obstac
 }
 
 /** Checks an item or property that only the writer declares. */
-function removed(shape: Shape, now: Content, compare: Compare): readonly Obstacle[] {
+function removed(shape: Shape, now: Content, compare: Compare): readonly Incompatibility[] {
   if (now === 'open') return [];
   if (now !== 'closed') return compare(now, shape);
   return shape.kind === 'nothing' ? [] : [{ path: '', why: 'written, but the reader does not allow it' }];
 }
 
 /** Compares the rules for additional and unevaluated items or properties. */
-function compareRest(reader: Rest, writer: Rest, what: string, compare: Compare): readonly Obstacle[] {
+function compareRest(reader: Rest, writer: Rest, what: string, compare: Compare): readonly Incompatibility[] {
   const stricter = [
     {
       path: '',
       why: `the reader allows fewer additional ${what === 'item' ? 'items' : 'properties'} than the writer`,
     },
   ];
-  const obstacles: Obstacle[] = [];
-  if (reader.additional === false) obstacles.push(...(writer.additional === false ? [] : stricter));
+  const incompatibilities: Incompatibility[] = [];
+  if (reader.additional === false) incompatibilities.push(...(writer.additional === false ? [] : stricter));
   else if (reader.additional) {
-    if (writer.additional === undefined) obstacles.push(...stricter);
-    else if (writer.additional) obstacles.push(...compare(reader.additional, writer.additional));
+    if (writer.additional === undefined) incompatibilities.push(...stricter);
+    else if (writer.additional) incompatibilities.push(...compare(reader.additional, writer.additional));
   }
   if (reader.unevaluated) {
-    obstacles.push(...(writer.unevaluated ? compare(reader.unevaluated, writer.unevaluated) : stricter));
+    incompatibilities.push(
+      ...(writer.unevaluated ? compare(reader.unevaluated, writer.unevaluated) : stricter),
+    );
   }
-  return obstacles;
+  return incompatibilities;
 }

@@ -3,26 +3,26 @@
  * each keyword separately and are conservative. For example, adding a property to an open content model is
  * incompatible, because old data may already use that name.
  */
-import { Effort, enumerate, spend, spendOnText } from '../effort.ts';
+import { ComparisonBudget, enumerate, spend, spendOnText } from '../work-budget.ts';
 import { compareArrays, compareObjects } from './collections.ts';
-import { type Compare, compareLimits, type Obstacle } from './obstacles.ts';
+import { type Compare, compareLimits, type Incompatibility } from './incompatibility.ts';
 import type { CombinedShape, NumberShape, Shape, StringShape } from './shapes.ts';
 
-const HOLDERS = new Set<Shape['kind']>(['array', 'object', 'combined', 'not']);
+const CONTAINER_KINDS = new Set<Shape['kind']>(['array', 'object', 'combined', 'not']);
 
 /** The maximum number of incompatibilities to keep for one pair of subschemas. */
-const MAX_OBSTACLES = 20;
+const REPORTED_PER_PAIR_MAX = 20;
 
-export function jsonSchemaObstacles(reader: Shape, writer: Shape): readonly string[] {
-  return Effort.limit((effort) => {
+export function jsonSchemaIncompatibilities(reader: Shape, writer: Shape): readonly string[] {
+  return ComparisonBudget.limit((budget) => {
     // A pass assumes that a pair is compatible when it reaches that pair recursively. If it then finds new
     // incompatible pairs, the assumption may be wrong, so the comparison is repeated with those results.
     let before = new Pairs();
     for (;;) {
-      const pass = new Pass(effort, before);
-      const obstacles = pass.compare(reader, writer);
-      if (obstacles.length > 0 || !pass.hasAssumed || pass.pairs.unreadable === before.unreadable) {
-        return obstacles.map(({ path, why }) => `schema${path}: ${why}`);
+      const pass = new Pass(budget, before);
+      const incompatibilities = pass.compare(reader, writer);
+      if (incompatibilities.length > 0 || !pass.hasAssumed || pass.pairs.unreadable === before.unreadable) {
+        return incompatibilities.map(({ path, why }) => `schema${path}: ${why}`);
       }
       before = pass.pairs;
     }
@@ -30,7 +30,7 @@ export function jsonSchemaObstacles(reader: Shape, writer: Shape): readonly stri
 }
 
 /** The result of comparing a pair of schemas, or 'open' while the comparison is in progress. */
-type Result = readonly Obstacle[] | 'open';
+type Result = readonly Incompatibility[] | 'open';
 
 class Pairs {
   readonly #results = new Map<Shape, Map<Shape, Result>>();
@@ -55,11 +55,11 @@ class Pass {
   /** True if this pass assumed that a recursive pair is compatible. */
   hasAssumed = false;
   readonly pairs = new Pairs();
-  readonly #effort: Effort;
+  readonly #budget: ComparisonBudget;
   readonly #before: Pairs;
 
-  constructor(effort: Effort, before: Pairs) {
-    this.#effort = effort;
+  constructor(budget: ComparisonBudget, before: Pairs) {
+    this.#budget = budget;
     this.#before = before;
   }
 
@@ -67,8 +67,8 @@ class Pass {
     spend(2);
     const [to, from] = [resolved(reader), resolved(writer)];
     // Schemas without subschemas are cheap to compare and cannot recurse, so they are not memoized.
-    if (!HOLDERS.has(to.kind) && !HOLDERS.has(from.kind))
-      return this.#effort.step(() => this.#judge(to, from));
+    if (!CONTAINER_KINDS.has(to.kind) && !CONTAINER_KINDS.has(from.kind))
+      return this.#budget.step(() => this.#compareResolved(to, from));
     const result = this.pairs.get(to, from);
     if (result === 'open') {
       const before = this.#before.get(to, from);
@@ -78,12 +78,14 @@ class Pass {
     }
     if (result) return result;
     this.pairs.set(to, from, 'open');
-    const obstacles = this.#effort.step(() => this.#judge(to, from)).slice(0, MAX_OBSTACLES);
-    this.pairs.set(to, from, obstacles);
-    return obstacles;
+    const incompatibilities = this.#budget
+      .step(() => this.#compareResolved(to, from))
+      .slice(0, REPORTED_PER_PAIR_MAX);
+    this.pairs.set(to, from, incompatibilities);
+    return incompatibilities;
   };
 
-  #judge(reader: Shape, writer: Shape): readonly Obstacle[] {
+  #compareResolved(reader: Shape, writer: Shape): readonly Incompatibility[] {
     if (reader.kind === 'combined' && writer.kind !== 'combined') {
       const enough = reader.by === 'allOf' ? reader.parts.length === 1 : reader.parts.length > 0;
       if (enough && reader.parts.some((part) => this.compare(part, writer).length === 0)) return [];
@@ -112,8 +114,8 @@ class Pass {
       return compareObjects(reader, writer, this.compare);
     if (reader.kind === 'not' && writer.kind === 'not') {
       // The direction is reversed under `not`: the reader may exclude fewer values than the writer.
-      const refusesMore = this.compare(writer.refused, reader.refused).length > 0;
-      return refusesMore ? [{ path: '', why: 'the reader excludes more with "not" than the writer' }] : [];
+      const excludesMore = this.compare(writer.excluded, reader.excluded).length > 0;
+      return excludesMore ? [{ path: '', why: 'the reader excludes more with "not" than the writer' }] : [];
     }
     if ((reader.kind === 'enum' || reader.kind === 'const') && reader.kind === writer.kind) {
       spend(writer.values.size);
@@ -126,7 +128,7 @@ class Pass {
     return [{ path: '', why: `${describe(writer)} cannot be read as ${describe(reader)}` }];
   }
 
-  #combined(reader: CombinedShape, writer: CombinedShape): readonly Obstacle[] {
+  #combined(reader: CombinedShape, writer: CombinedShape): readonly Incompatibility[] {
     const [to, from] = [reader.parts, writer.parts];
     const fits =
       reader.by === writer.by ||
@@ -134,15 +136,15 @@ class Pass {
       (from.length === 1 && (to.length === 1 || reader.by === 'oneOf')) ||
       (to.length === 1 && writer.by === 'allOf');
     if (!fits) return [{ path: '', why: `${writer.by} cannot be read as ${reader.by}` }];
-    const obstacles: Obstacle[] = [];
+    const incompatibilities: Incompatibility[] = [];
     if (reader.by === 'allOf' && to.length > from.length) {
-      obstacles.push({
+      incompatibilities.push({
         path: '',
         why: `the reader requires ${to.length} schemas in allOf, the writer ${from.length}`,
       });
     }
     if (writer.by !== 'allOf' && from.length > to.length) {
-      obstacles.push({
+      incompatibilities.push({
         path: '',
         why: `the writer has ${from.length} alternatives, the reader ${to.length}`,
       });
@@ -151,23 +153,25 @@ class Pass {
     const readable = from.map((part) => to.map((other) => this.compare(other, part).length === 0));
     const unmatched = unmatchedRows(readable, to.length);
     if (from.length - unmatched.length < Math.min(from.length, to.length)) {
-      obstacles.push(
-        ...unmatched.slice(0, MAX_OBSTACLES).flatMap((row) => this.#unmatched(from[row] as Shape, to)),
+      incompatibilities.push(
+        ...unmatched
+          .slice(0, REPORTED_PER_PAIR_MAX)
+          .flatMap((row) => this.#unmatched(from[row] as Shape, to)),
       );
     }
-    return obstacles;
+    return incompatibilities;
   }
 
   /**
    * Explains why a writer subschema matches no reader subschema, preferably by comparing it with one of the
    * same kind.
    */
-  #unmatched(part: Shape, candidates: readonly Shape[]): readonly Obstacle[] {
+  #unmatched(part: Shape, candidates: readonly Shape[]): readonly Incompatibility[] {
     const { kind } = resolved(part);
     const alike = candidates.filter((candidate) => resolved(candidate).kind === kind);
-    const obstacles = [...alike, ...candidates].map((candidate) => this.compare(candidate, part));
+    const incompatibilities = [...alike, ...candidates].map((candidate) => this.compare(candidate, part));
     return (
-      obstacles.find(({ length }) => length > 0) ?? [
+      incompatibilities.find(({ length }) => length > 0) ?? [
         { path: '', why: `the reader has no alternative for ${describe(part)}` },
       ]
     );
@@ -180,17 +184,17 @@ class Pass {
  */
 function unmatchedRows(fits: readonly (readonly boolean[])[], columns: number): number[] {
   const rowOf = new Array<number | undefined>(columns).fill(undefined);
-  const place = (row: number, tried: Set<number>): boolean => {
+  const augment = (row: number, tried: Set<number>): boolean => {
     spend(columns / 8);
     return rowOf.some((current, column) => {
       if (!fits[row]?.[column] || tried.has(column)) return false;
       tried.add(column);
-      if (current !== undefined && !place(current, tried)) return false;
+      if (current !== undefined && !augment(current, tried)) return false;
       rowOf[column] = row;
       return true;
     });
   };
-  return fits.flatMap((_, row) => (place(row, new Set()) ? [] : [row]));
+  return fits.flatMap((_, row) => (augment(row, new Set()) ? [] : [row]));
 }
 
 /** Follows references to their target. A cycle of references allows any value. */
@@ -209,7 +213,7 @@ function resolved(shape: Shape): Shape {
 
 const ANYTHING: Shape = { kind: 'anything', hasDefault: false, isConnectBytes: false };
 
-function compareStrings(reader: StringShape, writer: StringShape): readonly Obstacle[] {
+function compareStrings(reader: StringShape, writer: StringShape): readonly Incompatibility[] {
   const limits = compareLimits(reader.limits, writer.limits);
   if (reader.pattern === undefined || spendOnText(reader.pattern) === writer.pattern) return limits;
   return [
@@ -221,18 +225,18 @@ function compareStrings(reader: StringShape, writer: StringShape): readonly Obst
   ];
 }
 
-function compareNumbers(reader: NumberShape, writer: NumberShape): readonly Obstacle[] {
-  const obstacles = [...compareLimits(reader.limits, writer.limits)];
+function compareNumbers(reader: NumberShape, writer: NumberShape): readonly Incompatibility[] {
+  const incompatibilities = [...compareLimits(reader.limits, writer.limits)];
   if (reader.isInteger && !writer.isInteger)
-    obstacles.push({ path: '', why: 'number cannot be read as integer' });
+    incompatibilities.push({ path: '', why: 'number cannot be read as integer' });
   const [divisor, multiple] = [reader.multipleOf, writer.multipleOf];
   if (divisor !== undefined && (multiple === undefined || !isMultiple(multiple, divisor))) {
-    obstacles.push({
+    incompatibilities.push({
       path: '',
       why: `the reader requires a multiple of ${divisor}, the writer ${multiple === undefined ? 'does not' : `of ${multiple}`}`,
     });
   }
-  return obstacles;
+  return incompatibilities;
 }
 
 /** Uses a tolerance, because a quotient such as 0.3 / 0.1 is not exact in floating point. */

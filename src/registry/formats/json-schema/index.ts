@@ -4,7 +4,7 @@
  */
 import { InvalidSchema, type SchemaFormat } from '../format.ts';
 import { isObject, type Json, readJson, sortedJson, writeJson } from '../json.ts';
-import { jsonSchemaObstacles } from './compatibility.ts';
+import { jsonSchemaIncompatibilities } from './compatibility.ts';
 import { checkJsonSchema } from './meta-schema.ts';
 import { References } from './references.ts';
 import { readShape, type Shape } from './shapes.ts';
@@ -35,5 +35,5 @@ export const jsonSchema: SchemaFormat<JsonSchema> = {
     const title = isObject(json) ? json.get('title') : undefined;
     return typeof title === 'string' ? [title] : [];
   },
-  obstacles: (reader, writer) => jsonSchemaObstacles(reader.shape, writer.shape),
+  incompatibilities: (reader, writer) => jsonSchemaIncompatibilities(reader.shape, writer.shape),
 };

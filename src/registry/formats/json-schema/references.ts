@@ -2,12 +2,13 @@
  * Resolves a `$ref` by URI, anchor or JSON pointer, within the schema and its registered references. Nothing
  * is fetched from the network.
  */
-import { spend, spendOnName } from '../effort.ts';
+
 import type { ReferencedText } from '../format.ts';
 import { isArray, isObject, type Json, type JsonObject, readJson } from '../json.ts';
+import { spend, spendOnName } from '../work-budget.ts';
 
 /** The base URI of a schema without `$id`. */
-const HOME = 'schema://registry/';
+const DEFAULT_BASE_URI = 'schema://registry/';
 
 export class References {
   /** Schemas by URI, including the anchor if there is one. */
@@ -16,10 +17,10 @@ export class References {
   readonly #bases = new Map<JsonObject, string>();
 
   constructor(root: Json, references: readonly ReferencedText[]) {
-    const home = this.#add(root, HOME);
+    const home = this.#add(root, DEFAULT_BASE_URI);
     for (const { name, schema } of references) {
       const json = readJson(schema);
-      for (const base of new Set([HOME, home])) {
+      for (const base of new Set([DEFAULT_BASE_URI, home])) {
         const address = resolve(name, base);
         if (address !== undefined) this.#add(json, address);
       }
@@ -27,7 +28,7 @@ export class References {
   }
 
   find(reference: string, from: JsonObject): Json | undefined {
-    const address = resolve(reference, this.#bases.get(from) ?? HOME);
+    const address = resolve(reference, this.#bases.get(from) ?? DEFAULT_BASE_URI);
     if (address === undefined) return undefined;
     // A reference to a meta-schema is treated as allowing any value.
     if (/^https?:\/\/json-schema\.org\/draft/.test(address)) return true;

@@ -10,9 +10,9 @@ import {
   PatternError,
   REGEX_SIZE_MAX,
 } from '../../../platform/text/patterns.ts';
-import { regexSizeMax, spend, TooExpensive } from '../effort.ts';
 import { InvalidSchema } from '../format.ts';
 import { isArray, isNumber, isObject, type Json, type JsonObject, sortedJson, writeJson } from '../json.ts';
+import { regexSizeMax, spend, TooExpensive } from '../work-budget.ts';
 import type { References } from './references.ts';
 
 export type Shape = { readonly hasDefault: boolean; readonly isConnectBytes: boolean } & Kind;
@@ -23,7 +23,7 @@ type Kind =
   | ArrayShape
   | ObjectShape
   | { readonly kind: 'enum' | 'const'; readonly values: ReadonlySet<string> }
-  | { readonly kind: 'not'; readonly refused: Shape }
+  | { readonly kind: 'not'; readonly excluded: Shape }
   | CombinedShape
   | Reference;
 
@@ -140,7 +140,7 @@ export function readShape(root: Json, references: References, isModern: boolean,
       if (isArray(combined)) parts.push({ kind: 'combined', by, parts: distinct(combined) });
     }
     const not = json.get('not');
-    if (not !== undefined) parts.push({ kind: 'not', refused: shape(not) });
+    if (not !== undefined) parts.push({ kind: 'not', excluded: shape(not) });
     const constant = json.get('const');
     if (constant !== undefined) parts.push({ kind: 'const', values: new Set([sortedJson(constant)]) });
     parts.push(...typed(json));

@@ -1,6 +1,7 @@
 /** Checks that every import and every type of a new schema resolves, as protoc does. Otherwise no client could use it. */
-import { spend } from '../effort.ts';
+
 import { InvalidSchema } from '../format.ts';
+import { spend } from '../work-budget.ts';
 import { builtInFile } from './built-in.ts';
 import { type Extension, type Field, type Message, nested, type ProtoFile } from './syntax.ts';
 import { findType, type Imports, join, mapOf, SCALARS, type Types } from './types.ts';

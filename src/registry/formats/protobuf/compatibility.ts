@@ -2,7 +2,13 @@
  * Checks Protobuf compatibility by the rules that Confluent documents for its registry. Fields are matched by
  * number, so they may be renamed, but their wire encoding must not change.
  */
-import { distinctObstacles, Effort, enumerate, spend, spendOnName } from '../effort.ts';
+import {
+  ComparisonBudget,
+  distinctIncompatibilities,
+  enumerate,
+  spend,
+  spendOnName,
+} from '../work-budget.ts';
 import { byOneof, type Field, type Message, nested, type ProtoFile } from './syntax.ts';
 import { findType, join, mapOf, SCALARS, type Type, type Types } from './types.ts';
 
@@ -22,21 +28,23 @@ const ENCODINGS: Readonly<Record<string, string>> = {
   ...Object.fromEntries(['string', 'bytes'].map((type) => [type, 'text'])),
 };
 
-export function protobufObstacles(reader: Side, writer: Side): readonly string[] {
-  return Effort.limit((effort) => distinctObstacles(new Comparison(reader, writer, effort).files()));
+export function protobufIncompatibilities(reader: Side, writer: Side): readonly string[] {
+  return ComparisonBudget.limit((budget) =>
+    distinctIncompatibilities(new Comparison(reader, writer, budget).files()),
+  );
 }
 
 class Comparison {
   readonly #reader: Side;
   readonly #writer: Side;
-  readonly #effort: Effort;
+  readonly #budget: ComparisonBudget;
   /** Pairs of messages whose comparison is finished or in progress. */
   readonly #seen = new Map<Message, Set<Message>>();
 
-  constructor(reader: Side, writer: Side, effort: Effort) {
+  constructor(reader: Side, writer: Side, budget: ComparisonBudget) {
     this.#reader = reader;
     this.#writer = writer;
-    this.#effort = effort;
+    this.#budget = budget;
   }
 
   files(): readonly string[] {
@@ -83,25 +91,25 @@ class Comparison {
     this.#seen.set(reader, seen);
     if (seen.has(writer)) return [];
     seen.add(writer);
-    return this.#effort.step(() => {
+    return this.#budget.step(() => {
       spend(4 * (reader.fields.length + writer.fields.length));
       const [readers, writers] = [reader, writer].map(
         ({ fields }) => new Map(fields.map((each) => [each.number, each])),
       );
-      const obstacles = compareOneofs(reader, writer, path);
+      const incompatibilities = compareOneofs(reader, writer, path);
       for (const field of writer.fields) {
         const here = `${path}.${field.name}`;
         const same = readers?.get(field.number);
-        if (same) obstacles.push(...this.#field(same, field, readerScope, writerScope, here));
+        if (same) incompatibilities.push(...this.#field(same, field, readerScope, writerScope, here));
         else if (field.label === 'required')
-          obstacles.push(`${here}: required by the writer, missing for the reader`);
+          incompatibilities.push(`${here}: required by the writer, missing for the reader`);
       }
       for (const field of reader.fields) {
         if (field.label !== 'required' || writers?.has(field.number)) continue;
-        obstacles.push(`${path}.${field.name}: required by the reader, missing for the writer`);
+        incompatibilities.push(`${path}.${field.name}: required by the reader, missing for the writer`);
       }
-      return distinctObstacles([
-        ...obstacles,
+      return distinctIncompatibilities([
+        ...incompatibilities,
         ...this.#messages(nested(reader), nested(writer), readerScope, writerScope, path),
       ]);
     });
@@ -114,12 +122,12 @@ class Comparison {
     writerScope: string,
     path: string,
   ): readonly string[] {
-    const obstacles = this.#types(reader.type, writer.type, readerScope, writerScope, path);
+    const incompatibilities = this.#types(reader.type, writer.type, readerScope, writerScope, path);
     const isNumber = SCALARS.has(writer.type)
       ? ENCODINGS[writer.type] !== 'text'
       : this.#find(this.#writer, writer.type, writerScope)?.isEnum;
     const isRelabelled = reader.label !== writer.label && reader.label !== '' && writer.label !== '';
-    if (obstacles.length > 0 || !isNumber || !isRelabelled) return obstacles;
+    if (incompatibilities.length > 0 || !isNumber || !isRelabelled) return incompatibilities;
     return [`${path}: ${writer.label} for the writer, ${reader.label} for the reader`];
   }
 
@@ -165,14 +173,16 @@ function encoding(name: string, type: Type | undefined): string {
  * together. It must not remove a field from a oneof either, or it would see a oneof without a value.
  */
 function compareOneofs(reader: Message, writer: Message, path: string): string[] {
-  const obstacles: string[] = [];
+  const incompatibilities: string[] = [];
   const before = new Map(writer.fields.map((field) => [field.number, field]));
   for (const [name, fields] of byOneof(reader)) {
     const known = fields.flatMap(({ number }) => before.get(number) ?? []);
     const groups = new Set(known.map((field) => field.oneof ?? field.number));
     if (groups.size > 1) {
       const names = enumerate(known.map((field) => field.name));
-      obstacles.push(`${path}.${name}: the reader expects one of ${names}, which could be set together`);
+      incompatibilities.push(
+        `${path}.${name}: the reader expects one of ${names}, which could be set together`,
+      );
     }
   }
   const after = new Map(reader.fields.map((field) => [field.number, field]));
@@ -182,7 +192,7 @@ function compareOneofs(reader: Message, writer: Message, path: string): string[]
     // Removing a whole oneof with all its fields is compatible.
     if (!oneofs.has(name) && missing.length === fields.length) continue;
     for (const field of missing) {
-      obstacles.push(`${path}.${field.name}: the reader lacks this field of the oneof ${name}`);
+      incompatibilities.push(`${path}.${field.name}: the reader lacks this field of the oneof ${name}`);
     }
     const kept = fields.flatMap(({ number }) => after.get(number) ?? []);
     // A oneof may be renamed, and one with a single field may become that field.
@@ -190,8 +200,8 @@ function compareOneofs(reader: Message, writer: Message, path: string): string[]
     if (successor === undefined && kept.length === 1) continue;
     for (const field of kept) {
       if (field.oneof === undefined || field.oneof !== successor)
-        obstacles.push(`${path}.${field.name}: the field has left the oneof ${name} for the reader`);
+        incompatibilities.push(`${path}.${field.name}: the field has left the oneof ${name} for the reader`);
     }
   }
-  return obstacles;
+  return incompatibilities;
 }

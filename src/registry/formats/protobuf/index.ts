@@ -3,11 +3,11 @@
  * of Confluent's registry.
  */
 import { asError } from '../../../platform/as-error.ts';
-import { spend, TooExpensive } from '../effort.ts';
 import { InvalidSchema, type SchemaFormat } from '../format.ts';
 import { checkLength } from '../json.ts';
+import { spend, TooExpensive } from '../work-budget.ts';
 import { checkNames } from './check-names.ts';
-import { protobufObstacles } from './compatibility.ts';
+import { protobufIncompatibilities } from './compatibility.ts';
 import { normalizeProto } from './normalize.ts';
 import { readDescriptor } from './read-descriptor.ts';
 import { readProto } from './source.ts';
@@ -42,7 +42,7 @@ export const protobuf: SchemaFormat<ProtobufSchema> = {
     types,
   }),
   serialized: ({ file, types }) => converted(() => writeDescriptor(file, types)),
-  obstacles: protobufObstacles,
+  incompatibilities: protobufIncompatibilities,
 };
 
 /** Discards the declaration order of nested messages relative to maps and groups. */

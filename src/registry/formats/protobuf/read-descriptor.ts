@@ -1,5 +1,5 @@
 import descriptor from 'protobufjs/ext/descriptor.js';
-import { spend, spendOnName } from '../effort.ts';
+import { spend, spendOnName } from '../work-budget.ts';
 import {
   decodeDescriptor,
   type EnumDescriptor,
@@ -96,7 +96,7 @@ function message(type: MessageDescriptor, syntax: Syntax): Message {
 function field(field: FieldDescriptor, syntax: Syntax): Field {
   const label = field.label?.replace('LABEL_', '').toLowerCase();
   const isText = field.type === 'TYPE_STRING' || field.type === 'TYPE_BYTES';
-  const standard = field.defaultValue;
+  const defaultValue = field.defaultValue;
   return {
     name: field.name,
     number: field.number,
@@ -111,9 +111,9 @@ function field(field: FieldDescriptor, syntax: Syntax): Field {
     group: undefined,
     options: [
       ...options(field.options, 'FieldOptions'),
-      ...(standard === undefined
+      ...(defaultValue === undefined
         ? []
-        : [{ name: 'default', value: isText ? JSON.stringify(standard) : standard }]),
+        : [{ name: 'default', value: isText ? JSON.stringify(defaultValue) : defaultValue }]),
       ...(field.jsonName === undefined || field.jsonName === jsonName(field.name)
         ? []
         : [{ name: 'json_name', value: JSON.stringify(field.jsonName) }]),

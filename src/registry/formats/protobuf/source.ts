@@ -4,8 +4,8 @@
  */
 
 import protobuf from 'protobufjs';
-import { spend, spendOnName, spendOnText } from '../effort.ts';
 import { InvalidSchema } from '../format.ts';
+import { spend, spendOnName, spendOnText } from '../work-budget.ts';
 import {
   declaredBy,
   type Enum,

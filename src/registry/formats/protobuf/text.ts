@@ -1,5 +1,5 @@
 /** Writes a .proto file: the parts in the order and layout of Confluent's registry, without comments. */
-import { spend, spendOnText } from '../effort.ts';
+import { spend, spendOnText } from '../work-budget.ts';
 import {
   byOneof,
   declaredBy,

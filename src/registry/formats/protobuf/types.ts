@@ -1,6 +1,6 @@
 /** The types that a .proto file can name: its own, those of its references, and those that come with Protobuf. */
 import type { DescriptorProto, EnumDescriptorProto } from '@bufbuild/protobuf/wkt';
-import { spend, spendOnName } from '../effort.ts';
+import { spend, spendOnName } from '../work-budget.ts';
 import { builtInFiles } from './built-in.ts';
 import { type Enum, type Message, nested, type ProtoFile } from './syntax.ts';
 

@@ -37,7 +37,7 @@ export function writeDescriptor(file: ProtoFile, types: Types): string {
 
   const fieldOf = (field: Field, scope: string): FieldDescriptor => {
     const isMap = mapOf(field.type) !== undefined;
-    const standard = field.options.find(({ name }) => name === 'default')?.value;
+    const defaultValue = field.options.find(({ name }) => name === 'default')?.value;
     const json = field.options.find(({ name }) => name === 'json_name')?.value;
     return {
       name: field.name,
@@ -48,7 +48,7 @@ export function writeDescriptor(file: ProtoFile, types: Types): string {
         ? { type: 'TYPE_MESSAGE', typeName: `.${scope}.${entryName(field)}` }
         : typeOf(field.type, scope)),
       ...(field.group && { type: 'TYPE_GROUP' }),
-      ...(standard !== undefined && { defaultValue: unquoted(standard) }),
+      ...(defaultValue !== undefined && { defaultValue: unquoted(defaultValue) }),
       ...optionsOf(field.options, 'FieldOptions'),
     };
   };

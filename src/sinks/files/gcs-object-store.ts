@@ -1,26 +1,26 @@
 import { pipeline } from 'node:stream/promises';
 import type { Bucket, GetFilesOptions, Storage } from '@google-cloud/storage';
-import { type Rejection, requestsAbout } from './bucket.ts';
-import type { Metadata, Place } from './place.ts';
+import { bucketRequester, type Rejection } from './bucket.ts';
+import type { Metadata, ObjectStore } from './object-store.ts';
 import type { ScratchFile } from './scratch-file.ts';
 
 /** A bucket of Google Cloud Storage. */
-export class GcsPlace implements Place {
+export class GcsObjectStore implements ObjectStore {
   readonly #bucket: Bucket;
   readonly #contentType: string;
-  readonly #ask;
+  readonly #request;
 
   constructor(storage: Storage, bucket: string, contentType: string) {
     this.#bucket = storage.bucket(bucket);
     this.#contentType = contentType;
-    this.#ask = requestsAbout(this.#bucket.name, rejectionOf);
+    this.#request = bucketRequester(this.#bucket.name, rejectionOf);
   }
 
   /** @throws SinkError if the bucket cannot be used */
   async check(): Promise<void> {
     // List objects, because a principal that can write them may lack permission to read the bucket's
     // metadata.
-    await this.#ask(() => this.#bucket.getFiles({ maxResults: 1, autoPaginate: false }));
+    await this.#request(() => this.#bucket.getFiles({ maxResults: 1, autoPaginate: false }));
   }
 
   async create(name: string, content: ScratchFile, metadata: Metadata): Promise<boolean> {
@@ -30,11 +30,11 @@ export class GcsPlace implements Place {
       metadata: { contentType: this.#contentType, md5Hash: content.md5, metadata: { ...metadata } },
       preconditionOpts: { ifGenerationMatch: 0 },
     });
-    return (await this.#ask(() => pipeline(content.read(), upload), 412)) !== 412;
+    return (await this.#request(() => pipeline(content.read(), upload), 412)) !== 412;
   }
 
   async metadata(name: string): Promise<Metadata | undefined> {
-    const found = await this.#ask(() => this.#bucket.file(name).getMetadata(), 404);
+    const found = await this.#request(() => this.#bucket.file(name).getMetadata(), 404);
     if (found === 404) return undefined;
     return Object.fromEntries(
       Object.entries(found[0].metadata ?? {}).map(([key, value]) => [key, String(value)]),
@@ -43,7 +43,7 @@ export class GcsPlace implements Place {
 
   async tail(name: string, length: number): Promise<Buffer> {
     // A range request for an empty object fails with 416.
-    const found = await this.#ask(() => this.#bucket.file(name).download({ end: -length }), 416);
+    const found = await this.#request(() => this.#bucket.file(name).download({ end: -length }), 416);
     return found === 416 ? Buffer.alloc(0) : found[0].subarray(-length);
   }
 
@@ -51,14 +51,14 @@ export class GcsPlace implements Place {
     let query: GetFilesOptions | null = { prefix: directory, autoPaginate: false };
     while (query) {
       const page: GetFilesOptions = query;
-      const [files, next] = await this.#ask(() => this.#bucket.getFiles(page));
+      const [files, next] = await this.#request(() => this.#bucket.getFiles(page));
       for (const { name } of files) yield name;
       query = next;
     }
   }
 
   async remove(name: string): Promise<void> {
-    await this.#ask(() => this.#bucket.file(name).delete(), 404);
+    await this.#request(() => this.#bucket.file(name).delete(), 404);
   }
 
   async close(): Promise<void> {}

@@ -45,7 +45,7 @@ export function withLimits<Result>(jobLimits: SchemaLimits, job: () => Result): 
  * Runs an optional job. The optional jobs of a request share a separate budget of `workMax / 2`. Returns
  * undefined if it runs out.
  */
-export function withSpareWork<Result>(job: () => Result): Result | undefined {
+export function withSpareBudget<Result>(job: () => Result): Result | undefined {
   const outerSpent = spent;
   spent = limits.workMax / 2 + spareSpent;
   const start = spent;
@@ -86,24 +86,24 @@ export function spendOnText(text: string): string {
 export const regexSizeMax = (): number | undefined => limits.regexSizeMax;
 
 /** The maximum number of incompatibilities to report. */
-export const OBSTACLES_MAX = 100;
-const OBSTACLE_LENGTH_MAX = 1_000;
+export const INCOMPATIBILITIES_MAX = 100;
+const MESSAGE_LENGTH_MAX = 1_000;
 const MAX_STEPS = 100_000;
 const MAX_DEPTH = 500;
 
 class TooComplex extends Error {}
 
 /** Limits the steps and depth of one schema comparison. Schemas that exceed a limit count as incompatible. */
-export class Effort {
+export class ComparisonBudget {
   #steps = 0;
   #depth = 0;
 
   /** Runs a comparison, and reports an exceeded limit as an incompatibility. */
-  static limit(compare: (effort: Effort) => readonly string[]): readonly string[] {
+  static limit(compare: (budget: ComparisonBudget) => readonly string[]): readonly string[] {
     try {
-      return compare(new Effort())
-        .slice(0, OBSTACLES_MAX)
-        .map((obstacle) => abridged(spendOnText(obstacle), OBSTACLE_LENGTH_MAX));
+      return compare(new ComparisonBudget())
+        .slice(0, INCOMPATIBILITIES_MAX)
+        .map((incompatibility) => abridged(spendOnText(incompatibility), MESSAGE_LENGTH_MAX));
     } catch (error) {
       if (error instanceof TooComplex) return ['schema: too complex to be compared'];
       throw error;
@@ -123,8 +123,8 @@ export class Effort {
 }
 
 /** Caps the length of the list and removes duplicates. */
-export const distinctObstacles = (obstacles: readonly string[]): readonly string[] => [
-  ...new Set(obstacles.slice(0, OBSTACLES_MAX).map(spendOnText)),
+export const distinctIncompatibilities = (incompatibilities: readonly string[]): readonly string[] => [
+  ...new Set(incompatibilities.slice(0, INCOMPATIBILITIES_MAX).map(spendOnText)),
 ];
 
 /** Shortens a long message in the middle, to keep the path at its start and the reason at its end. */

@@ -10,33 +10,33 @@ import {
 } from '@aws-sdk/client-s3';
 import { asError } from '../../platform/as-error.ts';
 import { SinkError } from '../errors.ts';
-import { type Rejection, requestsAbout } from './bucket.ts';
-import type { Metadata, Place } from './place.ts';
+import { bucketRequester, type Rejection } from './bucket.ts';
+import type { Metadata, ObjectStore } from './object-store.ts';
 import type { ScratchFile } from './scratch-file.ts';
 
 /** The names of directory buckets (S3 Express One Zone) and of their access points, as the SDK recognizes them. */
 const DIRECTORY_BUCKET = /--xa?-s3$/;
 
 /** A bucket in Amazon S3, or in an S3-compatible store that supports `If-None-Match`. */
-export class S3Place implements Place {
+export class S3ObjectStore implements ObjectStore {
   readonly #client: S3Client;
   readonly #bucket: string;
   readonly #contentType: string;
-  readonly #ask;
+  readonly #request;
 
   constructor(client: S3Client, bucket: string, contentType: string) {
     this.#client = client;
     this.#bucket = bucket;
     this.#contentType = contentType;
-    this.#ask = requestsAbout(bucket, rejectionOf);
+    this.#request = bucketRequester(bucket, rejectionOf);
   }
 
   /** @throws SinkError if the bucket cannot be used */
   async check(): Promise<void> {
     // Resolve the region and credentials first. If either is missing, retrying cannot help.
-    await this.#client.config.region().catch(refused);
-    await this.#client.config.credentials().catch(refused);
-    await this.#ask(() => this.#client.send(new HeadBucketCommand({ Bucket: this.#bucket })));
+    await this.#client.config.region().catch(throwFatal);
+    await this.#client.config.credentials().catch(throwFatal);
+    await this.#request(() => this.#client.send(new HeadBucketCommand({ Bucket: this.#bucket })));
   }
 
   async create(name: string, content: ScratchFile, metadata: Metadata): Promise<boolean> {
@@ -57,7 +57,7 @@ export class S3Place implements Place {
       IfNoneMatch: '*',
     });
     try {
-      const status = await this.#ask(() => this.#client.send(put), 412);
+      const status = await this.#request(() => this.#client.send(put), 412);
       return status !== 412;
     } finally {
       Body.destroy();
@@ -66,14 +66,14 @@ export class S3Place implements Place {
 
   async metadata(name: string): Promise<Metadata | undefined> {
     const head = new HeadObjectCommand({ Bucket: this.#bucket, Key: name });
-    const found = await this.#ask(() => this.#client.send(head), 404);
+    const found = await this.#request(() => this.#client.send(head), 404);
     return found === 404 ? undefined : (found.Metadata ?? {});
   }
 
   async tail(name: string, length: number): Promise<Buffer> {
     const get = new GetObjectCommand({ Bucket: this.#bucket, Key: name, Range: `bytes=-${length}` });
     // A range request for an empty object fails with 416.
-    const found = await this.#ask(() => this.#client.send(get), 416);
+    const found = await this.#request(() => this.#client.send(get), 416);
     const bytes = found === 416 ? undefined : await found.Body?.transformToByteArray();
     return Buffer.from(bytes ?? []).subarray(-length);
   }
@@ -86,14 +86,14 @@ export class S3Place implements Place {
         Prefix: directory,
         ContinuationToken: token,
       });
-      const page = await this.#ask(() => this.#client.send(list));
+      const page = await this.#request(() => this.#client.send(list));
       for (const { Key = '' } of page.Contents ?? []) yield Key;
       token = page.NextContinuationToken;
     } while (token);
   }
 
   async remove(name: string): Promise<void> {
-    await this.#ask(
+    await this.#request(
       () => this.#client.send(new DeleteObjectCommand({ Bucket: this.#bucket, Key: name })),
       404,
     );
@@ -128,6 +128,6 @@ function rejectionOf(error: Error): Rejection {
   return [status, reason && `${reason} (${error.name})`];
 }
 
-function refused(cause: unknown): never {
+function throwFatal(cause: unknown): never {
   throw new SinkError('STORE_REFUSES', asError(cause).message, { cause });
 }

@@ -4,7 +4,7 @@ import type { AvroType, NamedType } from '../../registry/formats/avro/types.ts';
  * Thrown for a value that does not match its Avro type. Enclosing records and arrays prepend their part of
  * the path.
  */
-export class Misfit extends TypeError {
+export class AvroTypeError extends TypeError {
   readonly #reason: string;
   #path = '';
 
@@ -24,7 +24,7 @@ export class Misfit extends TypeError {
 }
 
 export function within(step: string, error: unknown): unknown {
-  if (error instanceof Misfit) error.addStep(step);
+  if (error instanceof AvroTypeError) error.addStep(step);
   return error;
 }
 

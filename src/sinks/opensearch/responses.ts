@@ -4,7 +4,7 @@ import { asError } from '../../platform/as-error.ts';
 import { SinkError } from '../errors.ts';
 
 /** The result of one operation in a bulk response. */
-export interface Answer {
+export interface ItemResult {
   readonly status: number;
   readonly error?: Reason;
 }
@@ -29,16 +29,16 @@ const UNAVAILABLE_INDEX =
   /^(index_closed_exception|cluster_block_exception|(validation|illegal_argument)_exception: (\[\w+\] Reason: )?Validation Failed: .*(maximum( \w+)? shards open|total shards))/;
 
 /** The document has the same version already, or a higher one. */
-export const isConflict = ({ status }: Answer): boolean => status === 409;
+export const isConflict = ({ status }: ItemResult): boolean => status === 409;
 
 /**
  * Classifies the result of an operation. Returns undefined for success, a reason if the document is rejected
  * permanently, an `Error` if it should be retried, and a `SinkError` if the sink must stop.
  */
-export function verdictOf(answer: Answer): undefined | string | Error {
-  const { status, error } = answer;
+export function verdictOf(result: ItemResult): undefined | string | Error {
+  const { status, error } = result;
   // Deleting a missing document returns 404 without an `error`, which counts as success.
-  if (!error || isConflict(answer)) return undefined;
+  if (!error || isConflict(result)) return undefined;
   const reason = reasonOf(error);
   if (status === 429 || status >= 500 || UNAVAILABLE_INDEX.test(reason)) return new Error(reason);
   if ((status === 400 && !WRONG_INDEX.test(reason)) || status === 413) return reason;
@@ -59,11 +59,11 @@ export const statusOf = (error: unknown): number | undefined =>
 export function failureOf(error: unknown): Error {
   const status = statusOf(error);
   const { message } = asError(error);
-  const told = status === undefined ? message : `the store returned HTTP ${status}: ${message}`;
-  const isRefused =
+  const description = status === undefined ? message : `the store returned HTTP ${status}: ${message}`;
+  const isPermanent =
     status !== undefined && status < 500 && ![408, 429].includes(status) && !UNAVAILABLE_INDEX.test(message);
   // Certificate errors and a missing AWS signing package are permanent too.
-  return isRefused || /certificate|altnames|Missing '@aws-sdk/i.test(message)
-    ? new SinkError('STORE_REFUSES', told)
-    : new Error(told);
+  return isPermanent || /certificate|altnames|Missing '@aws-sdk/i.test(message)
+    ? new SinkError('STORE_REFUSES', description)
+    : new Error(description);
 }

@@ -3,14 +3,14 @@
 import type { HttpCall } from '../transport/http-router.ts';
 import type { RegisteredSchema } from './schema.ts';
 
-type Asked = Pick<HttpCall, 'headers'>;
+type RequestHeaders = Pick<HttpCall, 'headers'>;
 
 /** The response to `GET /schemas/ids/{id}`. */
-export const schemaTold = (
+export const schemaResponse = (
   { type, text, references, metadata, ruleSet, guid }: RegisteredSchema,
-  asked: Asked,
+  request: RequestHeaders,
 ) => ({
-  ...(knowsGuids(asked) ? { guid } : {}),
+  ...(acceptsUnknownFields(request) ? { guid } : {}),
   ...(type === 'AVRO' ? {} : { schemaType: type }),
   schema: text,
   ...(references.length === 0 ? {} : { references }),
@@ -19,23 +19,27 @@ export const schemaTold = (
 });
 
 /** The response that describes one version of a subject. */
-export const versionTold = (registered: RegisteredSchema, asked: Asked) => {
+export const versionResponse = (registered: RegisteredSchema, request: RequestHeaders) => {
   const { subject, version, id } = registered;
-  return { subject, version, id, ...schemaTold(registered, asked) };
+  return { subject, version, id, ...schemaResponse(registered, request) };
 };
 
 /** The response to a lookup by id with a subject hint. Clients resolve references in the context of its `subject`. */
-export const hintedSchemaTold = (registered: RegisteredSchema, asked: Asked) => {
+export const hintedSchemaResponse = (registered: RegisteredSchema, request: RequestHeaders) => {
   const { subject, version } = registered;
-  return { ...(knowsGuids(asked) && { subject, version }), ...schemaTold(registered, asked) };
+  return {
+    ...(acceptsUnknownFields(request) && { subject, version }),
+    ...schemaResponse(registered, request),
+  };
 };
 
 /** The response to a registration. */
-export const registrationTold = (registered: RegisteredSchema, asked: Asked) =>
-  knowsGuids(asked) ? versionTold(registered, asked) : { id: registered.id };
+export const registrationResponse = (registered: RegisteredSchema, request: RequestHeaders) =>
+  acceptsUnknownFields(request) ? versionResponse(registered, request) : { id: registered.id };
 
 /**
  * Older clients fail on unknown fields such as `guid`. Newer clients send this header to declare that they
  * ignore them.
  */
-const knowsGuids = ({ headers }: Asked): boolean => headers['confluent-accept-unknown-properties'] === 'true';
+const acceptsUnknownFields = ({ headers }: RequestHeaders): boolean =>
+  headers['confluent-accept-unknown-properties'] === 'true';

@@ -6,7 +6,7 @@ import { pipeline } from 'node:stream/promises';
 import { asError } from '../../platform/as-error.ts';
 import { nodeRandom } from '../../platform/crypto/random.ts';
 import { SinkError } from '../errors.ts';
-import { AccessDenied, type Metadata, type Place } from './place.ts';
+import { AccessDenied, type Metadata, type ObjectStore } from './object-store.ts';
 import type { ScratchFile } from './scratch-file.ts';
 
 /** The extended attribute that stores a file's metadata as JSON. */
@@ -41,7 +41,7 @@ interface Listing {
  * An object store on HDFS, accessed through WebHDFS. Uploads are not atomic, so a file is written to a
  * temporary directory that readers ignore, and then renamed. The rename fails if the target exists.
  */
-export class HdfsPlace implements Place {
+export class HdfsObjectStore implements ObjectStore {
   readonly #options: Options;
   #active = 0;
 
@@ -51,30 +51,30 @@ export class HdfsPlace implements Place {
 
   /** @throws SinkError if HDFS denies access */
   async check(): Promise<void> {
-    await this.#ask('GET', '', { op: 'GETFILESTATUS' });
+    await this.#callNameNode('GET', '', { op: 'GETFILESTATUS' });
   }
 
   async create(name: string, content: ScratchFile, metadata: Metadata): Promise<boolean> {
-    const folder = name.replace(/[^/]+$/, '_$&');
-    const temporary = `${folder}/${Buffer.from(nodeRandom.bytes(8)).toString('hex')}`;
+    const stagingDirectory = name.replace(/[^/]+$/, '_$&');
+    const temporary = `${stagingDirectory}/${Buffer.from(nodeRandom.bytes(8)).toString('hex')}`;
     await this.#upload(temporary, content);
     const value = BASE64 + Buffer.from(JSON.stringify(metadata)).toString('base64');
-    await this.#ask('PUT', temporary, {
+    await this.#callNameNode('PUT', temporary, {
       op: 'SETXATTR',
       'xattr.name': ATTRIBUTE,
       'xattr.value': value,
       flag: 'CREATE',
     });
-    const renamed = await this.#ask('PUT', temporary, { op: 'RENAME', destination: `/${name}` });
+    const renamed = await this.#callNameNode('PUT', temporary, { op: 'RENAME', destination: `/${name}` });
     // This also removes partial uploads left by crashed processes.
-    await this.#ask('DELETE', folder, { op: 'DELETE', recursive: 'true' });
+    await this.#callNameNode('DELETE', stagingDirectory, { op: 'DELETE', recursive: 'true' });
     return (JSON.parse(renamed.body.toString()) as { readonly boolean: boolean }).boolean;
   }
 
   async metadata(name: string): Promise<Metadata | undefined> {
-    const answer = await this.#ask('GET', name, { op: 'GETXATTRS', encoding: 'base64' }, 404);
-    if (answer.status === 404) return undefined;
-    const { XAttrs } = JSON.parse(answer.body.toString()) as {
+    const result = await this.#callNameNode('GET', name, { op: 'GETXATTRS', encoding: 'base64' }, 404);
+    if (result.status === 404) return undefined;
+    const { XAttrs } = JSON.parse(result.body.toString()) as {
       readonly XAttrs: readonly { readonly name: string; readonly value: string }[];
     };
     const value = XAttrs.find((attribute) => attribute.name === ATTRIBUTE)?.value;
@@ -84,13 +84,13 @@ export class HdfsPlace implements Place {
   }
 
   async tail(name: string, length: number): Promise<Buffer> {
-    const { body } = await this.#ask('GET', name, { op: 'GETFILESTATUS' });
+    const { body } = await this.#callNameNode('GET', name, { op: 'GETFILESTATUS' });
     const { FileStatus } = JSON.parse(body.toString()) as {
       readonly FileStatus: { readonly length: number };
     };
     const offset = String(Math.max(0, FileStatus.length - length));
     // A name node redirects to a data node, and HttpFS responds itself.
-    const opened = await this.#ask('GET', name, { op: 'OPEN', offset }, 307);
+    const opened = await this.#callNameNode('GET', name, { op: 'OPEN', offset }, 307);
     if (!opened.location) return opened.body;
     const response = await fetch(opened.location, { signal: AbortSignal.timeout(UPLOAD_MS_MAX) });
     if (!response.ok) throw errorOf(name, response.status, await response.text());
@@ -98,7 +98,7 @@ export class HdfsPlace implements Place {
   }
 
   async *list(directory: string): AsyncGenerator<string> {
-    const { status, body } = await this.#ask('GET', directory, { op: 'LISTSTATUS' }, 404);
+    const { status, body } = await this.#callNameNode('GET', directory, { op: 'LISTSTATUS' }, 404);
     if (status === 404) return;
     for (const { pathSuffix, type } of (JSON.parse(body.toString()) as Listing).FileStatuses.FileStatus) {
       if (type === 'DIRECTORY') yield* this.list(`${directory}${pathSuffix}/`);
@@ -107,14 +107,14 @@ export class HdfsPlace implements Place {
   }
 
   async remove(name: string): Promise<void> {
-    await this.#ask('DELETE', name, { op: 'DELETE' });
+    await this.#callNameNode('DELETE', name, { op: 'DELETE' });
   }
 
   async close(): Promise<void> {}
 
   /** Uploads a file to the data node that the name node redirects to. */
   async #upload(name: string, content: ScratchFile): Promise<void> {
-    const { location } = await this.#ask('PUT', name, { op: 'CREATE', overwrite: 'false' }, 307);
+    const { location } = await this.#callNameNode('PUT', name, { op: 'CREATE', overwrite: 'false' }, 307);
     const url = new URL(location ?? '');
     // Data nodes send an unsolicited 100 Continue, which `fetch` treats as an error.
     const upload = (url.protocol === 'https:' ? https : http).request(url, {
@@ -126,12 +126,12 @@ export class HdfsPlace implements Place {
       once(upload, 'response'),
       pipeline(content.read(), upload),
     ])) as [[IncomingMessage], unknown];
-    const answer = await text(response);
-    if (response.statusCode !== CREATED) throw errorOf(name, response.statusCode, answer);
+    const result = await text(response);
+    if (response.statusCode !== CREATED) throw errorOf(name, response.statusCode, result);
   }
 
   /** Tries each name node once, starting with the one that responded last. */
-  async #ask(
+  async #callNameNode(
     method: string,
     name: string,
     parameters: Readonly<Record<string, string>>,

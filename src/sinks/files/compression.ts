@@ -14,7 +14,7 @@ export async function compressorOf(compression: Compression): Promise<(bytes: Ui
 }
 
 /** Compresses appended bytes into a scratch file. Calls must not overlap. */
-export interface PackedFile {
+export interface CompressedFile {
   /** The compressed size so far, excluding data that the compressor still buffers. */
   readonly bytes: number;
   /** The caller may reuse `bytes` once the promise resolves. */
@@ -23,7 +23,7 @@ export interface PackedFile {
   drop(): Promise<void>;
 }
 
-export async function packed(compression: Compression): Promise<PackedFile> {
+export async function compressedFile(compression: Compression): Promise<CompressedFile> {
   if (compression === 'gzip') return gzipped(await ScratchFile.create());
   const compress = await compressorOf(compression);
   const file = await ScratchFile.create();
@@ -42,7 +42,7 @@ export async function packed(compression: Compression): Promise<PackedFile> {
  * Writes a single gzip member, because some readers stop after the first. Compression runs on Node's thread
  * pool.
  */
-function gzipped(file: ScratchFile): PackedFile {
+function gzipped(file: ScratchFile): CompressedFile {
   const gzip = createGzip();
   const written = (async () => {
     for await (const chunk of gzip) await file.append(chunk);
