@@ -1,6 +1,6 @@
 /**
  * Avro, JSON Schema and Protobuf serdes and a schema registry client, for Node.js and browsers.
- * @module odradek/schema
+ * @packageDocumentation
  */
 
 export { Decimal } from '../values/numbers.ts';

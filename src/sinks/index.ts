@@ -1,6 +1,6 @@
 /**
  * Copies topics to PostgreSQL, OpenSearch, Elasticsearch, S3, Google Cloud Storage or HDFS, exactly once.
- * @module odradek/sinks
+ * @packageDocumentation
  */
 
 import { createServer } from 'node:http';

@@ -265,3 +265,10 @@ test('Ajv accepts the data of schemas reported as compatible', () => {
   expect(readable).toBeGreaterThan(50);
   expect(checked).toBeGreaterThan(200);
 });
+
+test.each([
+  ['499 nested subschemas', `${'{"not":'.repeat(499)}{}${'}'.repeat(499)}`],
+  ['a lone surrogate in a property name', '{"properties":{"\\ud800":{}}}'],
+])('a new schema with %s passes meta-schema validation', (_, text) => {
+  expect(jsonSchema.canonical(jsonSchema.parse(text, [], 'new'))).toBe(text);
+});

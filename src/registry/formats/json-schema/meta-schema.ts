@@ -1,4 +1,11 @@
-/** Checks a JSON schema against the meta-schema of its draft. */
+/**
+ * Checks a JSON schema against the meta-schema of its draft.
+ *
+ * This uses Ajv, although the serializers use `@cfworker/json-schema`, which needs no code generation and so
+ * works under a Content Security Policy. That library cannot replace Ajv here: it overflows the stack within
+ * the permitted nesting depth, throws on a lone surrogate in a property name, and would block the event loop
+ * several times longer for a large schema.
+ */
 import { Ajv, type Options } from 'ajv';
 import { Ajv2019 } from 'ajv/dist/2019.js';
 import { Ajv2020 } from 'ajv/dist/2020.js';
