@@ -66,7 +66,7 @@ describe('compression', () => {
     await fake.world.settle(producer.close());
     const ratio = new CompressionRatio();
     for (let i = 0; i < 200; i++) ratio.observe('t', 0.01);
-    expect(ratio.plainBytes('t', 16_777_216)).toBe(OPENED_BYTES_MAX);
+    expect(ratio.uncompressedBytes('t', 16_777_216)).toBe(OPENED_BYTES_MAX);
   });
 
   test('an invalid codec or compression level is rejected immediately', () => {
