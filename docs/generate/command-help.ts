@@ -4,7 +4,7 @@ import { odradekCommandLine } from '../../src/cli/command-line.ts';
 
 type CommandLine = (args: Argv) => Argv;
 
-/** Options that every command takes are told once. */
+/** Matches the global options, which are shown only in the overview. */
 const SHARED = /^ +(-h, )?--(bootstrap|json|help|version) .*$(\n {12,}\S.*$)*\n?/gm;
 
 /** The help of every command of `odradek` and of `bin/cluster`. */
@@ -14,7 +14,7 @@ export async function commandHelp(): Promise<string> {
   return [...odradek, cluster].map((text) => `\`\`\`text\n${text.trim()}\n\`\`\``).join('\n\n');
 }
 
-/** The overview, then one text for each command, with all that is below it. */
+/** Returns the overview, followed by the help of each command and its subcommands. */
 async function helpOf(commandLine: CommandLine, name: string): Promise<string[]> {
   const overview = await help(commandLine, []);
   const texts = await Promise.all(
@@ -32,7 +32,7 @@ async function treeOf(commandLine: CommandLine, name: string, path: readonly str
   return texts.join('\n\n');
 }
 
-/** The names of the commands that a help lists. Its examples look the same. */
+/** Extracts the command names from the "Commands:" section of a help text. */
 function commandsIn(text: string, prefix: string): string[] {
   const [list = ''] = /^Commands:\n(?:.+\n)*/m.exec(text) ?? [];
   return list.split('\n').flatMap((line) => {

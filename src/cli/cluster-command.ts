@@ -4,7 +4,7 @@ import { packageRoot } from '../platform/process/package.ts';
 
 const isCheckout = existsSync(join(packageRoot, 'src/cli'));
 
-/** The name that the usage and the errors of `bin/cluster` begin with. */
+/** The program name shown in the help and error messages of `bin/cluster`. */
 export const CLUSTER_NAME = isCheckout ? 'cluster' : 'odradek-cluster';
-/** The same command as a person types it: in a checkout by its path, elsewhere as npm installed it. */
+/** The command to suggest to the user: its path in a checkout, or its npm name in an installed package. */
 export const CLUSTER_COMMAND = isCheckout ? 'bin/cluster' : 'npx odradek-cluster';

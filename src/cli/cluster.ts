@@ -1,5 +1,5 @@
 /**
- * `bin/cluster`: a cluster of node processes on this machine, for trying out and for tests. Begin reading in
+ * `bin/cluster` runs a cluster of node processes on this machine, for development and tests. Start reading in
  * `cluster/local-cluster.ts`.
  */
 
@@ -10,6 +10,6 @@ import { CLUSTER_NAME } from './cluster-command.ts';
 import { run } from './run.ts';
 
 export function main(args: string[]): Promise<void> {
-  // Its errors end with lines from the log of a node.
+  // Keep line breaks in error messages, which may include the tail of a node's log.
   return run(CLUSTER_NAME, () => localClusterCommandLine(yargs(args)).parseAsync(), printableLines);
 }

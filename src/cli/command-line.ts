@@ -19,26 +19,27 @@ import { usersCommand } from './commands/users.ts';
 import { DEFAULT_BOOTSTRAP, oneText } from './options.ts';
 import { usage } from './run.ts';
 
-const EXIT_STATUSES = `Exit status: 0 done, 1 failed (one line says what to do), 2 the command line or the configuration is wrong.`;
+const EXIT_STATUSES =
+  'Exit status: 0 on success, 1 on failure, 2 if the command line or the configuration is invalid.';
 
-/** The whole command line of `odradek`. Commands import heavy modules, such as the client, when they run. */
+/** Defines the commands and options of `odradek`. Commands load large modules, such as the client, on demand. */
 export function odradekCommandLine(args: Argv): Argv {
   const cli = usage(args, 'odradek')
-    .usage('odradek <command>: a replicated log, its nodes and its clients')
+    .usage('odradek <command>: run a node, produce and consume records, or administer a cluster')
     .option('bootstrap', {
       type: 'string',
       nargs: 1,
       default: DEFAULT_BOOTSTRAP,
       defaultDescription: '$ODRADEK_BOOTSTRAP, else ws://127.0.0.1:7001',
       coerce: (value: unknown) => oneText('--bootstrap')(value) ?? DEFAULT_BOOTSTRAP,
-      describe: 'Nodes to ask first, separated by commas',
+      describe: 'Bootstrap node URLs, separated by commas',
     })
     .option('json', { type: 'boolean', default: false, describe: 'Print JSON' })
     .version(packageVersion())
     .epilogue(EXIT_STATUSES)
     .demandCommand(
       1,
-      'Name a command: start, topics, produce, consume, groups, transactions, schemas, sink, acls, users, quotas, cluster, quorum, log, metadata, config or completion',
+      'Specify a command: start, topics, produce, consume, groups, transactions, schemas, sink, acls, users, quotas, cluster, quorum, log, metadata, config or completion',
     );
   startCommand(cli);
   for (const add of [

@@ -7,11 +7,14 @@ import { packageRoot } from '../platform/process/package.ts';
 
 interface LoadedProgram<Exports> {
   readonly exports: Exports;
-  /** Keeps what V8 has compiled of the program by now, for the next process. Call it once the program is busy. */
+  /**
+   * Saves V8's code cache for the next process. Call it after startup, when most functions have been
+   * compiled.
+   */
   readonly keepCompiled: () => void;
 }
 
-/** A bundled program. The build writes it as the function that Node.js would make of a CommonJS module. */
+/** A bundled program. The build emits it inside a CommonJS module wrapper function. */
 type ModuleFunction = (
   exports: unknown,
   require: NodeJS.Require,
@@ -24,18 +27,19 @@ const DIGEST = 'sha1';
 const DIGEST_BYTES = 20;
 
 /**
- * Loads one of the programs that the build bundles, with its compiled code, if there is any. A third of the time in which a node
- * starts would go into compiling. The compiled code lies beside the program, where only those can write who can change the program
- * itself; if this process cannot, each start compiles anew.
+ * Loads a bundled program, using V8's code cache if one exists. Compilation would otherwise take a third of a
+ * node's startup time. The cache is stored next to the program, so only users who can modify the program can
+ * modify the cache. If that directory is read-only, every start compiles the program.
  */
 export function loadProgram<Exports>(
   name: string,
   folder: string = join(packageRoot, 'dist/programs'),
 ): LoadedProgram<Exports> {
   const file = join(folder, `${name}.cjs`);
-  // The bundler writes ASCII alone. Read as Latin-1 the text takes a byte for each character, and nothing is decoded.
+  // The bundle is pure ASCII, so reading it as Latin-1 avoids decoding and uses one byte per character.
   const source = readFileSync(file, 'latin1');
-  // V8 itself refuses what another version or another processor compiled, but only looks at the length of the source.
+  // V8 rejects a cache from another version or CPU, but checks only the length of the source. The file's
+  // change time detects other edits.
   const { ctimeMs } = statSync(file);
   const compiledFile = `${file}.compiled`;
   const cachedData = readCompiled(compiledFile, ctimeMs);
@@ -52,7 +56,7 @@ export function loadProgram<Exports>(
   };
 }
 
-/** Returns the compiled code if it is undamaged and was made from the program as it is now. */
+/** Returns the code cache if it is intact and matches the current program file. */
 function readCompiled(file: string, programMs: number): Buffer | undefined {
   let bytes: Buffer;
   try {
@@ -65,14 +69,14 @@ function readCompiled(file: string, programMs: number): Buffer | undefined {
 }
 
 function writeCompiled(file: string, programMs: number, code: Buffer): void {
-  // Several nodes may do this at the same time.
+  // Several nodes may write the cache concurrently, so each uses its own temporary file.
   const own = `${file}-${process.pid}`;
   try {
     writeFileSync(own, Buffer.concat([digestOf(code, programMs), code]));
     renameSync(own, file);
   } catch {
-    // The package belongs to somebody else, or the disk is full or read-only.
-    rm(own, { force: true }, () => {}); // nor does the node depend on this
+    // The cache is optional. The directory may belong to another user, or the disk may be full or read-only.
+    rm(own, { force: true }, () => {});
   }
 }
 

@@ -1,4 +1,4 @@
-/** Connects a command's client before its work begins, to report a missing cluster within seconds. */
+/** Connects to the cluster before a command runs, so that an unreachable cluster is reported within seconds. */
 import type { Admin, ClusterDescription, Odradek, OdradekOptions } from '../client/node.ts';
 import { CLUSTER_SECRET } from '../security/principal.ts';
 import { CLUSTER_COMMAND } from './cluster-command.ts';
@@ -17,8 +17,8 @@ const CONNECT_TIMEOUT_MS = 4000;
 const ADMIN_TIMEOUT_MS = 15_000;
 
 /**
- * Connects, runs `work`, and closes the client even if that fails.
- * @throws Error that says what to do when no node answers
+ * Connects, runs `work`, and always closes the client.
+ * @throws Error with advice if no node responds
  */
 export async function withConnection<T>(
   bootstrap: string,
@@ -42,8 +42,8 @@ export async function withConnection<T>(
 }
 
 /**
- * The identity of the environment: a user, or whoever has the secret of the cluster, as on a node's own machine.
- * It is no option, since others on the machine can read the command line.
+ * Reads credentials from the environment: a user and password, or the cluster secret. They are not options,
+ * because other local users can read a command line.
  */
 function loginOf(env: NodeJS.ProcessEnv): Pick<OdradekOptions, 'sasl'> {
   const { ODRADEK_USER: username, ODRADEK_PASSWORD: password = '' } = env;
@@ -61,18 +61,18 @@ async function reach(client: Odradek, bootstrap: string): Promise<ClusterDescrip
   } catch (error) {
     const reason = error instanceof Error ? ` (${error.message})` : '';
     throw new Error(
-      `no node answers at ${bootstrap}${reason}; is the cluster up ("${CLUSTER_COMMAND} status"), is ${sourceOf(bootstrap)} right?`,
+      `no node responds at ${bootstrap}${reason}; check that the cluster is running ("${CLUSTER_COMMAND} status") and that ${sourceOf(bootstrap)} is correct`,
     );
   }
 }
 
-/** Turns a broker's "unknown topic" into an error that says what to do. Other errors pass unchanged. */
+/** Adds advice to an UNKNOWN_TOPIC_OR_PARTITION error. Other errors are rethrown unchanged. */
 export async function explainingTopic<T>(topic: string, work: () => Promise<T>): Promise<T> {
   try {
     return await work();
   } catch (error) {
     if (error instanceof Error && 'code' in error && error.code === 'UNKNOWN_TOPIC_OR_PARTITION') {
-      throw new Error(`there is no topic "${topic}"; "odradek topics list" shows those there are`, {
+      throw new Error(`there is no topic "${topic}"; "odradek topics list" shows all topics`, {
         cause: error,
       });
     }

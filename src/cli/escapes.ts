@@ -3,7 +3,7 @@ import { UsageError } from './run.ts';
 const SIMPLE: Readonly<Record<string, number>> = { n: 10, r: 13, t: 9, '0': 0, '\\': 92 };
 
 /**
- * The bytes of a text in which `\n`, `\r`, `\t`, `\0`, `\\` and `\xNN` stand for one byte each.
+ * Converts text to bytes, expanding the escapes `\n`, `\r`, `\t`, `\0`, `\\` and `\xNN`.
  * @throws UsageError
  */
 export function unescaped(text: string, option: string): Uint8Array {
@@ -17,5 +17,7 @@ export function unescaped(text: string, option: string): Uint8Array {
 }
 
 function unknown(piece: string, option: string): never {
-  throw new UsageError(`${option}: there is no ${piece}; there are \\n, \\r, \\t, \\0, \\\\ and \\xNN`);
+  throw new UsageError(
+    `${option}: unknown escape ${piece}; the escapes are \\n, \\r, \\t, \\0, \\\\ and \\xNN`,
+  );
 }

@@ -1,4 +1,4 @@
-/** Shows a plan, or has the cluster carry it out and watches until that is done. */
+/** Prints a reassignment plan, or executes it and waits for it to complete. */
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { gatherLogs } from '../client/admin/health/cluster-state.ts';
@@ -14,14 +14,14 @@ import { sizeText } from './partition-table.ts';
 export interface MovingOptions {
   readonly json: boolean;
   readonly 'dry-run': boolean;
-  /** MiB a second that each node may copy. */
+  /** The replication rate limit per node, in MiB/s. */
   readonly throttle: number | undefined;
 }
 
-/** The config of a broker that throttles what moves to it. */
+/** The broker config that throttles replication to new replicas. */
 const COPY_RATE = 'follower.replication.throttled.rate';
 const MEBIBYTE = 2 ** 20;
-/** An estimate of what a node copies without a throttle. */
+/** The assumed replication rate of an unthrottled node, used for time estimates. */
 const MEBIBYTES_PER_SEC = 100;
 const LOOK_MS = 500;
 const CLEAR_LINE = '\r\x1b[K';
@@ -29,7 +29,7 @@ const CLEAR_LINE = '\r\x1b[K';
 const addedBy = ({ from, replicas }: Move): number[] => replicas.filter((id) => !from.replicas.includes(id));
 const nameOf = ({ from }: Move): string => partitionName(from);
 
-/** Bytes that a plan copies, in all and to each node. */
+/** Returns the bytes that a plan copies, in total and per target node. */
 function copiesOf(moves: readonly Move[]): { bytes: number; toEach: ReadonlyMap<number, number> } {
   const toEach = new Map<number, number>();
   for (const move of moves)
@@ -37,7 +37,7 @@ function copiesOf(moves: readonly Move[]): { bytes: number; toEach: ReadonlyMap<
   return { bytes: [...toEach.values()].reduce((sum, bytes) => sum + bytes, 0), toEach };
 }
 
-/** Carries out a plan, or only shows it with `--dry-run`. */
+/** Executes a plan, or only prints it with `--dry-run`. */
 export async function carryOut(
   connection: Connection,
   moves: readonly Move[],
@@ -47,7 +47,7 @@ export async function carryOut(
   const { bytes, toEach } = copiesOf(moves);
   const rate = throttle ?? MEBIBYTES_PER_SEC;
   const seconds = Math.ceil(Math.max(0, ...toEach.values()) / rate / MEBIBYTE);
-  const summary = `${partitions(moves.length)}, ${sizeText(bytes)} to copy, about ${seconds} s at ${rate} MiB/s a node`;
+  const summary = `${partitions(moves.length)}, ${sizeText(bytes)} to copy, about ${seconds} s at ${rate} MiB/s per node`;
   if (options['dry-run']) {
     const shown = moves.map((move) => ({
       topic: move.from.topic,
@@ -70,7 +70,7 @@ export async function carryOut(
     return;
   }
   if (moves.length > 0) {
-    if (!json) say(`Moving ${summary}. Ctrl-C ends the watching, not the move.`);
+    if (!json) say(`Moving ${summary}. Ctrl-C stops waiting, but does not cancel the move.`);
     await setCopyRate(connection, [...toEach.keys()], throttle);
     const wanted = moves.map(({ from: { topic, partition }, replicas }) => ({ topic, partition, replicas }));
     refuseNone(await connection.admin.alterPartitionReassignments(wanted));
@@ -80,7 +80,7 @@ export async function carryOut(
   else say(moves.length === 0 ? 'Nothing to move.' : `Moved ${partitions(moves.length)}.`);
 }
 
-/** Cancels reassignments under way: of the partitions that are chosen. */
+/** Cancels the ongoing reassignments of the selected partitions. */
 export async function cancelMoves(
   { admin }: Connection,
   json: boolean,
@@ -89,10 +89,15 @@ export async function cancelMoves(
   const chosen = (await admin.listPartitionReassignments()).filter(isChosen);
   const wanted = chosen.map(({ topic, partition }) => ({ topic, partition, replicas: null }));
   const results = await admin.alterPartitionReassignments(wanted);
-  // A move that is complete by now needs no cancelling.
+  // Ignore reassignments that completed in the meantime.
   refuseNone(results.filter(({ error }) => error?.code !== 'NO_REASSIGNMENT_IN_PROGRESS'));
   if (json) sayJson({ cancelled: chosen.length });
-  else say(chosen.length === 0 ? 'Nothing is moving.' : `${partitions(chosen.length)} stay where they were.`);
+  else
+    say(
+      chosen.length === 0
+        ? 'Nothing is moving.'
+        : `Cancelled the reassignment of ${partitions(chosen.length)}.`,
+    );
 }
 
 const partitions = (count: number) => `${count} partition${count === 1 ? '' : 's'}`;
@@ -106,7 +111,7 @@ function refuseNone(results: readonly ReassignmentResult[]): void {
     );
 }
 
-/** Without a throttle, the one of an earlier move is removed. */
+/** Sets the replication throttle of each broker. If `throttle` is undefined, any earlier throttle is removed. */
 async function setCopyRate(
   { admin }: Connection,
   brokers: readonly number[],
@@ -116,7 +121,7 @@ async function setCopyRate(
   for (const broker of brokers) await admin.alterConfigs({ broker }, { [COPY_RATE]: rate });
 }
 
-/** Shows the progress until everything has moved. Returns false if the user does not wait for it. */
+/** Shows progress until all reassignments complete. Returns false if the user interrupts the wait. */
 async function watch(connection: Connection, moves: readonly Move[], bytes: number): Promise<boolean> {
   const { admin } = connection;
   const signal = interruption();
@@ -143,7 +148,7 @@ async function watch(connection: Connection, moves: readonly Move[], bytes: numb
   return true;
 }
 
-/** The bytes that the new replicas of these partitions still lack. */
+/** Returns the number of bytes that remain to be copied to the new replicas. */
 async function lackingBytes({ client, admin }: Connection, moves: readonly Move[]): Promise<number> {
   const which = moves.map(({ from: { topic, partition } }) => ({ topic, partition }));
   const logs = new ReplicaLogs(await gatherLogs(client, await admin.describeCluster(), which));
@@ -155,7 +160,7 @@ async function lackingBytes({ client, admin }: Connection, moves: readonly Move[
   );
 }
 
-/** @throws Error if somebody else has cancelled or changed the move */
+/** @throws Error if another client cancelled or changed a reassignment */
 async function checkArrival({ admin }: Connection, moves: readonly Move[]): Promise<void> {
   const topics = await admin.describeTopics([...new Set(moves.map(({ from }) => from.topic))]);
   const replicas = new Map(
@@ -166,6 +171,6 @@ async function checkArrival({ admin }: Connection, moves: readonly Move[]): Prom
   const elsewhere = moves.filter((move) => replicas.get(nameOf(move))?.join() !== move.replicas.join());
   if (elsewhere.length > 0)
     throw new Error(
-      `${partitions(elsewhere.length)} did not arrive, ${elsewhere.slice(0, 5).map(nameOf).join(', ')}: the move was cancelled or changed`,
+      `${partitions(elsewhere.length)} did not reach the target replicas (${elsewhere.slice(0, 5).map(nameOf).join(', ')}): the move was cancelled or changed`,
     );
 }

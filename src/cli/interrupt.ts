@@ -3,8 +3,8 @@ import { whenReaderGone } from './output.ts';
 const EXIT_INTERRUPTED = 130;
 
 /**
- * Returns a signal that fires on the first Ctrl-C or SIGTERM, or when the reader of the standard output is
- * gone. The command then finishes in good order. A second Ctrl-C or SIGTERM ends the process at once.
+ * Returns a signal that aborts on the first Ctrl-C or SIGTERM, or when standard output is closed, so that the
+ * command can shut down gracefully. A second Ctrl-C or SIGTERM exits immediately.
  */
 export function interruption(): AbortSignal {
   const controller = new AbortController();

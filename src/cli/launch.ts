@@ -1,4 +1,4 @@
-/** The commands in `bin/` begin here. */
+/** The entry point of the scripts in `bin/`. */
 import { loadProgram } from './compiled.ts';
 import { plainStart, startNode } from './start-node.ts';
 

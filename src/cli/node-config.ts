@@ -1,4 +1,4 @@
-/** A node's configuration for the commands that need it: from `--config`, the environment and `--set`. */
+/** Loads a node's configuration from `--config`, the environment and `--set`. */
 import { readFileSync } from 'node:fs';
 import type { Argv } from 'yargs';
 import { asError } from '../platform/as-error.ts';
@@ -16,18 +16,18 @@ export function configOptions<T>(command: Argv<T>) {
   return command
     .option('config', {
       type: 'string',
-      describe: "The node's config file (YAML); ODRADEK_CONFIG names it too",
+      describe: 'Node config file in YAML (default: $ODRADEK_CONFIG)',
     })
     .option('set', {
       type: 'string',
       array: true,
       nargs: 1,
       default: [] as string[],
-      describe: 'Override a key of the config, key=value; may be repeated',
+      describe: 'Override a config key, as key=value; may be repeated',
     });
 }
 
-/** @throws UsageError that lists every mistake with the place where it is written */
+/** @throws UsageError that lists every invalid setting with its location */
 export async function loadConfig({ config, set }: ConfigArguments): Promise<ResolvedConfig> {
   const [{ CONFIG_FILE_ENV, resolveConfig }, { ConfigError }] = await Promise.all([
     import('../server/config-sources.ts'),
@@ -39,10 +39,10 @@ export async function loadConfig({ config, set }: ConfigArguments): Promise<Reso
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error;
     const mistakes = error.message.split('\n');
-    const list = `${mistakes.length} mistakes in the configuration:\n  ${mistakes.join('\n  ')}`;
+    const list = `${mistakes.length} errors in the configuration:\n  ${mistakes.join('\n  ')}`;
     throw new UsageError(
       mistakes.length > 1 ? list : error.message,
-      'docs/configuration.md lists every key.',
+      'docs/reference/configuration.md lists every key.',
     );
   }
 }

@@ -1,4 +1,4 @@
-/** The program of a node: `odradek start` runs it, through `start-node.ts`. */
+/** The main program of a node. `odradek start` loads it through `start-node.ts`. */
 import { resolve } from 'node:path';
 import { DiskError } from '../platform/ports.ts';
 import { crashOnUncaught, endAtOnce, exitProcess } from '../platform/process/crash.ts';
@@ -11,21 +11,21 @@ import { run } from './run.ts';
 
 /** The exit status that a shell reports for a process ended by a signal: 128 plus the signal's number. */
 const EXIT_SIGNALLED = { SIGINT: 130, SIGTERM: 143 } as const;
-const OWN_ADDRESS = 'host has to be an address of this machine, or 0.0.0.0 for all of them';
-/** Advice on the errors of a listener, by their code. */
+const OWN_ADDRESS = 'host must be an address of this machine, or 0.0.0.0 for all interfaces';
+/** Advice for listener errors, by error code. */
 const ADVICE: Readonly<Record<string, string>> = {
   EADDRNOTAVAIL: OWN_ADDRESS,
   ENOTFOUND: OWN_ADDRESS,
   EAI_AGAIN: OWN_ADDRESS,
-  EACCES: 'choose a port above 1023; those below are for root',
+  EACCES: 'choose a port above 1023; lower ports require root',
 };
 /**
- * A stopping node has this long, beyond `controlledShutdownTimeoutMs`, to hand over the quorum, close its
- * connections, and sync and close its logs.
+ * The time allowed after `controlledShutdownTimeoutMs` for transferring quorum leadership, closing
+ * connections, and syncing and closing the logs.
  */
 const CLOSE_TIMEOUT_MS = 10_000;
 
-/** Runs a node in this process until it is told to stop. `keepCompiled` saves the next one from compiling as much. */
+/** Runs a node until SIGTERM or SIGINT. `keepCompiled` saves V8's code cache for the next start. */
 export function main(args: ConfigArguments, keepCompiled: () => void): Promise<void> {
   return run('odradek', () => runNode(args, keepCompiled));
 }
@@ -33,10 +33,10 @@ export function main(args: ConfigArguments, keepCompiled: () => void): Promise<v
 async function runNode(args: ConfigArguments, keepCompiled: () => void): Promise<void> {
   let node: OdradekNode | undefined;
   crashOnUncaught();
-  // Signals are handled before anything that takes time, because without a handler a signal does not even end
-  // process 1 of a container.
+  // Install the signal handlers before any slow work: PID 1 in a container ignores signals that have no
+  // handler.
   const stopped = stopOnSignals(async () => {
-    // Without a node there is nothing to hand over, and an interrupted recovery of the logs can be repeated.
+    // Exiting before the node exists is safe: it leads no partitions yet, and log recovery can be repeated.
     if (!node) return exitProcess(0);
     await stopInTime(node);
   });
@@ -45,8 +45,8 @@ async function runNode(args: ConfigArguments, keepCompiled: () => void): Promise
     import('../server/main.ts'),
     import('../registry/serve.ts'),
   ]);
-  // The path of the data folder is made absolute, and log lines show it in full. Started from another place,
-  // a relative path would name another folder, and so a blank node.
+  // Resolve the data directory so that log lines show the absolute path. With a relative path, starting from
+  // another working directory would create an empty node.
   const config = { ...written.config, dataDir: resolve(written.config.dataDir) };
   try {
     node = await createNode(config);
@@ -57,7 +57,7 @@ async function runNode(args: ConfigArguments, keepCompiled: () => void): Promise
     followInlining(node.store, inline);
   } catch (error) {
     if (!wasStopped(error)) {
-      // The timers and connections that are left of the node must not keep the process alive.
+      // Exit explicitly, because the node's remaining timers and connections would keep the process alive.
       process.stderr.write(`odradek: ${await explain(error, config)}\n`);
       await exitProcess(1);
     }
@@ -66,7 +66,7 @@ async function runNode(args: ConfigArguments, keepCompiled: () => void): Promise
   await exitProcess(0);
 }
 
-/** Resolves once the first SIGTERM or SIGINT has stopped the node; a second one ends the process at once. */
+/** Resolves once the first SIGTERM or SIGINT has stopped the node. A second signal exits immediately. */
 function stopOnSignals(stop: () => Promise<void>): Promise<void> {
   return new Promise((resolve, reject) => {
     let stopping = false;
@@ -80,12 +80,12 @@ function stopOnSignals(stop: () => Promise<void>): Promise<void> {
   });
 }
 
-/** Stops the node, or ends the process if that takes too long. A supervisor would do so too, only later. */
+/** Stops the node gracefully, and exits with status 1 if the shutdown times out. */
 async function stopInTime(node: OdradekNode): Promise<void> {
   const timeoutMs = node.config.limits.controlledShutdownTimeoutMs + CLOSE_TIMEOUT_MS;
   const limit = setTimeout(() => {
     process.stderr.write(
-      `odradek: still stopping after ${timeoutMs} ms; the logs are recovered at the next start\n`,
+      `odradek: still stopping after ${timeoutMs} ms; the logs will be recovered at the next start\n`,
     );
     void exitProcess(1);
   }, timeoutMs);
@@ -93,7 +93,7 @@ async function stopInTime(node: OdradekNode): Promise<void> {
   clearTimeout(limit);
 }
 
-/** True if the node was told to stop before it knew its cluster, which is no failure. */
+/** True if the node was stopped before it joined the cluster, which is not a failure. */
 function wasStopped(error: unknown): boolean {
   return error instanceof Error && 'code' in error && error.code === 'STOPPED';
 }
@@ -102,11 +102,11 @@ async function explain(error: unknown, config: NodeConfig): Promise<string> {
   const { dataDir } = config;
   if (!(error instanceof Error)) return String(error);
   if (error instanceof DiskError && error.code !== 'EBUSY')
-    return `the data folder ${dataDir} cannot be used: ${error.message}; mend that, or set dataDir to another`;
+    return `the data directory ${dataDir} cannot be used: ${error.message}; fix this error, or set dataDir to another directory`;
   if ('code' in error && error.code === 'EADDRINUSE' && 'port' in error) {
     const { listenerConfigs } = await import('../server/listener-config.ts');
     const key = listenerConfigs(config).find(({ port }) => port === error.port)?.portKey;
-    return `port ${error.port} is in use by another process; stop that one, or choose another with --set ${key}=N`;
+    return `port ${error.port} is in use by another process; stop that process, or choose another port with --set ${key}=N`;
   }
   const advice = 'code' in error ? ADVICE[String(error.code)] : undefined;
   return advice ? `${error.message}; ${advice}` : error.message;

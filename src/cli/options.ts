@@ -1,22 +1,19 @@
-/** Parses and checks the values of options. A wrong value is a usage error that says what would be right. */
+/** Parses and validates option values. An invalid value causes a usage error that states what is expected. */
 import { homedir } from 'node:os';
 import { UsageError } from './run.ts';
 
 export const BOOTSTRAP_ENV = 'ODRADEK_BOOTSTRAP';
-/** With `true`, all nodes are reached by that address, as through a forwarded port. */
+/** If this variable is `true`, all nodes are reached through the bootstrap address, such as a forwarded port. */
 export const ONE_ADDRESS_ENV = 'ODRADEK_ONE_ADDRESS';
-/** The nodes to ask when there is no --bootstrap. */
+/** The default value of --bootstrap. */
 export const DEFAULT_BOOTSTRAP = process.env[BOOTSTRAP_ENV] || 'ws://127.0.0.1:7001';
 
-/**
- * Replaces a leading `~` with the home folder, because shells leave it as it is in --config=~/node.yaml and
- * in quotes.
- */
+/** Expands a leading `~` to the home directory. Shells do not expand it in quotes or in --config=~/node.yaml. */
 export function expandHome(path: string): string {
   return /^~(?=$|[/\\])/.test(path) ? homedir() + path.slice(1) : path;
 }
 
-/** For yargs' `coerce`: an option that takes one text and is given at most once. */
+/** Returns a yargs `coerce` function for a string option that must not be repeated. */
 export function oneText(name: string): (value: unknown) => string | undefined {
   return (value) => {
     if (value === undefined) return undefined;
@@ -25,7 +22,7 @@ export function oneText(name: string): (value: unknown) => string | undefined {
   };
 }
 
-/** For yargs' `coerce`: an optional text, converted by `parse`. */
+/** Returns a yargs `coerce` function that converts an optional string with `parse`. */
 export function optional<T>(name: string, parse: (text: string) => T): (value: unknown) => T | undefined {
   const one = oneText(name);
   return (value) => {
@@ -34,7 +31,7 @@ export function optional<T>(name: string, parse: (text: string) => T): (value: u
   };
 }
 
-/** For yargs' `coerce` of a string option: an integer from `low` to `high`, in plain digits. */
+/** Returns a yargs `coerce` function that accepts a decimal integer from `low` to `high`. */
 export function integer(
   name: string,
   low: number,
@@ -47,15 +44,16 @@ export function integer(
     const number = /^\d+$/.test(digits) ? Number(digits) : Number.NaN;
     if (number >= low && number <= high) return number;
     const range = high === Number.MAX_SAFE_INTEGER ? `${low} or more` : `${low} to ${high}`;
-    throw new UsageError(`${name} is an integer, ${range}, not "${digits}"`);
+    throw new UsageError(`${name} must be an integer, ${range}, not "${digits}"`);
   };
 }
 
-/** Turns `k=v` pairs into one object. An empty value stays an empty text. @throws UsageError */
+/** Converts `key=value` pairs to an object. Empty values are kept as empty strings. @throws UsageError */
 export function keyValues(pairs: readonly string[], name: string): Record<string, string> {
   const entries = pairs.map((pair): [string, string] => {
     const at = pair.indexOf('=');
-    if (at < 1) throw new UsageError(`${name} takes key=value, such as retention.ms=3600000, not "${pair}"`);
+    if (at < 1)
+      throw new UsageError(`${name} requires key=value, such as retention.ms=3600000, not "${pair}"`);
     return [pair.slice(0, at), pair.slice(at + 1)];
   });
   const keys = entries.map(([key]) => key);
@@ -70,7 +68,7 @@ export const csvSeparatorOption = {
   coerce: optional('--csv-separator', (text) => {
     if (text === 'tab' || text === '\\t') return '\t';
     if (/^[^"'\w\r\n]$/.test(text)) return text;
-    throw new UsageError(`--csv-separator is one character, such as ";" or "tab", not "${text}"`);
+    throw new UsageError(`--csv-separator must be one character, such as ";" or "tab", not "${text}"`);
   }),
-  describe: 'What separates the cells of CSV, such as ";" or "tab"',
+  describe: 'CSV field separator, such as ";" or "tab"',
 } as const;

@@ -5,12 +5,12 @@ import { aroundColours } from './style.ts';
 
 let readerGone: () => void = () => process.exit(process.exitCode ?? 0);
 
-/** Sets what happens when the reader of the output is gone (`| head`). By default the process ends. */
+/** Sets the action to run when standard output is closed, as by `| head`. The default is to exit. */
 export function whenReaderGone(action: () => void): void {
   readerGone = action;
 }
 
-/** Treats a reader that is gone as a normal end, and any other failure to write as an error. */
+/** Handles errors on standard output. EPIPE is a normal exit, and any other error is a failure. */
 export function watchOutput(): void {
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
     if (error.code === 'EPIPE') readerGone();
@@ -22,8 +22,8 @@ export function watchOutput(): void {
 }
 
 /**
- * Prints lines for people. No control character gets through but line feeds, tabs and our own colours. A name that
- * others choose also needs `printable`, or a line feed in it could forge a line; `table` does that for its cells.
+ * Prints text, escaping all control characters except line feeds, tabs and our own colours. Pass untrusted
+ * names through `printable` first, because a line feed could forge a line. `table` does this for its cells.
  */
 export function say(text: string): void {
   process.stdout.write(`${forTerminal(text)}\n`);
@@ -36,7 +36,7 @@ export function note(text: string): void {
   process.stderr.write(`odradek: ${printable(text)}\n`);
 }
 
-/** Returns a `note` that skips the texts that it has printed. Use it for a bounded number of texts. */
+/** Returns a `note` function that prints each message only once. It keeps every distinct message in memory. */
 export function noteOnce(): (text: string) => void {
   const printed = new Set<string>();
   return (text) => {

@@ -18,7 +18,7 @@ const PAINT: Readonly<Record<PartitionState, (text: string) => string>> = {
   ok: (text) => text,
 };
 
-/** `12 partitions: 2 under-replicated`, in the colour of the worst. */
+/** Formats a summary such as `12 partitions: 2 under-replicated`, coloured by the worst state. */
 export function healthLine(partitions: readonly PartitionHealth[]): string {
   const counts = countStates(partitions);
   const total = `${partitions.length} partition${partitions.length === 1 ? '' : 's'}`;
@@ -28,7 +28,7 @@ export function healthLine(partitions: readonly PartitionHealth[]): string {
   return PAINT[worst](`${total}: ${bad.map((state) => `${counts[state]} ${state}`).join(', ')}`);
 }
 
-/** One row a partition. The lags stand in the order of the replicas; a question mark means no answer. */
+/** Formats one row per partition. Lags are listed in replica order, with `?` if a broker did not respond. */
 export function partitionTable(
   partitions: readonly PartitionHealth[],
   withTopic: boolean,
@@ -62,7 +62,7 @@ function lostLine(lost: PartitionHealth): string {
 
 const UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
 
-/** `512 B`, `1.5 MiB`. */
+/** Formats a size, such as `512 B` or `1.5 MiB`. */
 export function sizeText(bytes: number): string {
   let [size, unit] = [bytes, 0];
   while (size >= 1024 && unit < UNITS.length - 1) [size, unit] = [size / 1024, unit + 1];

@@ -5,7 +5,7 @@ import { bold, red } from './style.ts';
 
 type Quorum = Awaited<ReturnType<Admin['describeQuorum']>>;
 
-/** The metadata quorum as text: each node's role, and the entries that it lacks according to the leader. */
+/** Formats the metadata quorum, with each node's role and lag as seen by the leader. */
 export function quorumText(quorum: Quorum, { directories = false } = {}): string {
   const { leaderId, leaderEpoch, highWatermark, currentVoters, observers } = quorum;
   const nodes = [
@@ -28,7 +28,7 @@ export function quorumText(quorum: Quorum, { directories = false } = {}): string
     bold(head),
     ...lines,
     ...votersLost(quorum).map((id) =>
-      red(`node ${id} came back with another disk and does not vote (yet): the quorum lacks a voter`),
+      red(`node ${id} restarted with a different disk and is not voting: the quorum is missing a voter`),
     ),
   ].join('\n');
 }

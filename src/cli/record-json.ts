@@ -71,7 +71,7 @@ export const isBytesJson = (value: Value): boolean =>
   (isFields(value) && value.size === 1 && (value.has('base64') || value.has('hex')));
 
 /**
- * Returns the bytes that a text, null, `{"base64": ...}` or `{"hex": ...}` stands for.
+ * Decodes a string, null, `{"base64": ...}` or `{"hex": ...}` to bytes.
  * @throws Error naming `what`
  */
 export function bytesFromJson(value: Value, what: string): Uint8Array | null {
@@ -82,10 +82,10 @@ export function bytesFromJson(value: Value, what: string): Uint8Array | null {
     if (typeof base64 === 'string' && isBase64(base64)) return Buffer.from(base64, 'base64');
     if (typeof hex === 'string' && /^([0-9a-f]{2})*$/i.test(hex)) return Buffer.from(hex, 'hex');
   }
-  throw new Error(`${what} is neither a text nor null nor {"base64": "..."} nor {"hex": "..."}`);
+  throw new Error(`${what} must be a string, null, {"base64": "..."} or {"hex": "..."}`);
 }
 
-/** @throws Error naming `what`, where `Buffer.from` would write U+FFFD */
+/** Encodes UTF-8. Throws on a lone surrogate, which `Buffer.from` would replace with U+FFFD. */
 export function utf8Bytes(text: string, what: string): Uint8Array {
   if (/\p{Surrogate}/u.test(text)) throw new Error(`${what} has a lone surrogate, which UTF-8 cannot encode`);
   return Buffer.from(text);
@@ -95,12 +95,12 @@ export function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
-/** For yargs' `coerce` of an option that names a format of bytes. */
+/** Returns a yargs `coerce` function for an option that selects a `BytesFormat`. */
 export function bytesFormat(name: string): (value: unknown) => BytesFormat {
   return (value) => {
     const found = BYTES_FORMATS.find((format) => format === value);
     if (found) return found;
-    throw new UsageError(`${name} is one of ${BYTES_FORMATS.join(', ')}, not "${String(value)}"`);
+    throw new UsageError(`${name} must be one of ${BYTES_FORMATS.join(', ')}, not "${String(value)}"`);
   };
 }
 
@@ -113,7 +113,7 @@ export function jsonIn(bytes: Uint8Array): Value | undefined {
   }
 }
 
-/** Readers of a dump that use doubles would otherwise see different ids as the same. */
+/** Converts long numbers to strings, because tools that parse JSON numbers as doubles would round them. */
 function quotingLongNumbers(value: Value): Value {
   if (isFields(value)) return new Map(Array.from(value, ([name, each]) => [name, quotingLongNumbers(each)]));
   if (isList(value)) return value.map(quotingLongNumbers);

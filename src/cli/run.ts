@@ -4,10 +4,10 @@ import { nearest } from '../platform/text/nearest.ts';
 import { printable, printableLines } from '../platform/text/printable.ts';
 import { watchOutput } from './output.ts';
 
-/** The command line, or the configuration that it names, is wrong: exit status 2. */
+/** An invalid command line or configuration. The process exits with status 2. */
 export class UsageError extends Error {
   override readonly name = 'UsageError';
-  /** Tells where to read what would be right; by default, in the command's help. */
+  /** A hint printed after the message. The default hint points to `--help`. */
   readonly advice: string | undefined;
 
   constructor(message: string, advice?: string) {
@@ -16,12 +16,12 @@ export class UsageError extends Error {
   }
 }
 
-/** Sets up what all commands share: strict options, help, and usage errors told apart from failures. */
+/** Applies the settings shared by all commands: strict parsing, help and usage errors. */
 export function usage<T>(command: Argv<T>, name: string): Argv<T> {
   return (
     command
       .scriptName(name)
-      // An option that takes one value (nargs: 1) takes the next word, also one that begins with a dash.
+      // An option with `nargs: 1` consumes the next word, even if it begins with a dash.
       .parserConfiguration({ 'nargs-eats-options': true })
       .strict()
       .recommendCommands()
@@ -31,7 +31,7 @@ export function usage<T>(command: Argv<T>, name: string): Argv<T> {
       .wrap(110)
       .exitProcess(false)
       .fail((message, error, yargs) => {
-        // yargs hands over its own complaints as a message; what a command throws comes as the error alone.
+        // yargs reports validation failures in `message`, and errors thrown by a command only in `error`.
         if (error instanceof UsageError) throw error;
         if (message && !(error && error.name !== 'YError'))
           throw new UsageError(plainer(message, optionsOf(yargs)));
@@ -41,7 +41,7 @@ export function usage<T>(command: Argv<T>, name: string): Argv<T> {
 }
 
 /**
- * The options that the current command describes. yargs passes its usage here, which @types/yargs does not
+ * Returns the option names of the current command from yargs' usage object, which @types/yargs does not
  * declare.
  */
 function optionsOf(yargs: unknown): string[] {
@@ -62,21 +62,21 @@ function unknownOption(name: string, known: readonly string[]): string {
 
 function plainer(message: string, options: readonly string[]): string {
   const [, name, given, choices] = /Argument: (.+), Given: (.*), Choices: (.*)/.exec(message) ?? [];
-  if (name !== undefined) return `${name} is one of ${choices}, not ${given}`;
+  if (name !== undefined) return `${name} must be one of ${choices}, not ${given}`;
   const [, unknown] = /^Unknown arguments?: ([^,]+)/.exec(message) ?? [];
   if (unknown !== undefined && process.argv.some((argument) => argument.startsWith(`--${unknown}`)))
     return unknownOption(unknown, options);
   const [, lacking] = /^Not enough arguments following: (.+)/.exec(message) ?? [];
-  if (lacking !== undefined) return `${lacking.length > 1 ? '--' : '-'}${lacking} lacks its value`;
+  if (lacking !== undefined) return `${lacking.length > 1 ? '--' : '-'}${lacking} requires a value`;
   return message.startsWith('Not enough non-option arguments')
-    ? 'the command lacks the name of what it is about (a topic, a group, a node)'
+    ? 'a required argument is missing, such as a topic name, group id or node id'
     : message;
 }
 
 /**
- * Runs a command and sets the exit status: 0 (done), 1 (failed, with the reason on standard error) or 2
- * (wrong usage). An error may quote a name from the cluster, so it is escaped to one line, unless it is about the
- * user's own input.
+ * Runs a command and sets the exit status: 0 for success, 1 for failure and 2 for a usage error. Error
+ * messages may quote untrusted names from the cluster, so they are escaped to a single line. Usage errors
+ * keep their line breaks.
  */
 export async function run(
   name: string,
@@ -90,7 +90,7 @@ export async function run(
     const text = (error instanceof UsageError ? printableLines : escapeError)(asError(error).message);
     process.stderr.write(`${name}: ${text}\n`);
     if (error instanceof UsageError)
-      process.stderr.write(`${error.advice ?? `Run "${name} --help" for what it takes.`}\n`);
+      process.stderr.write(`${error.advice ?? `Run "${name} --help" for usage.`}\n`);
     process.exitCode = error instanceof UsageError ? 2 : 1;
   }
 }

@@ -1,4 +1,7 @@
-/** Reads and prints the text of schemas. Neither parses JSON, which would round a 64-bit default or limit. */
+/**
+ * Reads and formats schemas as text. `JSON.parse` is avoided because it would round 64-bit defaults and
+ * limits.
+ */
 
 import { readFileSync } from 'node:fs';
 import { applyEdits, format, stripComments } from 'jsonc-parser';
@@ -18,7 +21,7 @@ export function readSchemaFile(path: string, schemaType: SchemaType): string {
   }
   // A Protobuf comment ends only at a line feed.
   const lines = text.replace(/\r(?!\n)/g, '\n');
-  // Avro's Java parser accepts comments. Other clients do not, so the registry never gets them.
+  // Strip comments, which Avro's Java parser accepts but other clients reject.
   return schemaType === 'PROTOBUF' ? lines : stripComments(lines, ' ');
 }
 

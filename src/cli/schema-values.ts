@@ -2,7 +2,7 @@
 
 import type { TypedSchemas } from '../schema/typed.ts';
 
-/** The registry of the nodes to ask first, for the user of the environment. */
+/** Returns the registry URLs of the bootstrap nodes, with the credentials from the environment. */
 export function registryUrl(bootstrap: string): string {
   const { ODRADEK_USER: user, ODRADEK_PASSWORD: password = '' } = process.env;
   const login = user ? `${encodeURIComponent(user)}:${encodeURIComponent(password)}@` : '';

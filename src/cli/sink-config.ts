@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs';
-// A bundle can't load it by `import()`: the library is CommonJS, whose names only a declaration finds.
+// The YAML library is CommonJS, so the bundler resolves its named exports only through a static import.
 import { parse } from 'yaml';
 import { asError } from '../platform/as-error.ts';
 import { expandHome } from './options.ts';
@@ -7,9 +7,9 @@ import { UsageError } from './run.ts';
 import { textOf } from './text-encoding.ts';
 import { withVariables } from './variables.ts';
 
-export const CONFIG_ADVICE = 'docs/sinks.md lists every key.';
+export const CONFIG_ADVICE = 'docs/reference/sinks.md lists every key.';
 
-/** The keys of a sink in a YAML file, with variables of the environment in their places. @throws UsageError */
+/** Reads a sink config from a YAML file and substitutes environment variables. @throws UsageError */
 export function readSinkConfig(file: string): object {
   let config: object;
   try {

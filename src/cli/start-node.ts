@@ -7,9 +7,9 @@ interface StartArguments extends ConfigArguments {
   readonly pretty: boolean;
 }
 
-/** Runs a node in this process until it is told to stop. */
+/** Runs a node in this process until SIGTERM or SIGINT. */
 export function startNode({ config, set, pretty }: StartArguments): Promise<void> {
-  // V8 takes compiled code only under the flags that it was compiled under.
+  // Set the V8 flags first: V8 accepts a code cache only under the flags that it was created with.
   collectLessOften();
   stayOptimized();
   spareHelperThreads();
@@ -18,8 +18,8 @@ export function startNode({ config, set, pretty }: StartArguments): Promise<void
 }
 
 /**
- * Reads the arguments of a plain `start` without yargs, whose loading is a good part of a node's start. Returns undefined to
- * leave them to yargs: for help, and to report mistakes.
+ * Parses the arguments of `start` without loading yargs, which would slow a node's startup. Returns undefined
+ * for `--help` and invalid arguments, which yargs then handles.
  */
 export function plainStart(args: readonly string[]): StartArguments | undefined {
   if (args[0] !== 'start') return undefined;

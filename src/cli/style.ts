@@ -1,4 +1,4 @@
-/** Colours on a terminal that wants them (https://no-color.org), plain text everywhere else. */
+/** Colours output on a terminal, unless NO_COLOR is set (https://no-color.org). */
 
 type Paint = (text: string) => string;
 
@@ -15,7 +15,7 @@ export const yellow = paint(33);
 // biome-ignore lint/suspicious/noControlCharactersInRegex: it matches the sequences that `paint` writes
 const COLOUR = /(\x1b\[(?:0|1|31|32|33)m)/;
 
-/** Changes a text, but not the colours in it. */
+/** Applies `change` to the text between colour sequences, leaving the sequences intact. */
 export function aroundColours(text: string, change: (plain: string) => string): string {
   if (!isColourful()) return change(text);
   return text

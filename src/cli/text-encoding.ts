@@ -1,7 +1,4 @@
-/**
- * Converts text to UTF-8 from the forms in which people save it: with a byte order mark, in UTF-16, or in a
- * legacy code page.
- */
+/** Converts text to UTF-8, handling byte order marks, UTF-16 and legacy code pages. */
 
 import { TextDecoder } from 'node:util';
 
@@ -37,7 +34,7 @@ const MARKS: readonly (readonly [TextEncoding, Buffer])[] = [
 ];
 
 /**
- * The characters of Windows-1252 from 0x80 to 0x9f. TextDecoder takes them for control characters in many
+ * The characters of Windows-1252 from 0x80 to 0x9f. TextDecoder decodes them as control characters in many
  * releases of Node.js 20 to 24.
  */
 const WINDOWS_1252 = '€\x81‚ƒ„…†‡ˆ‰Š‹Œ\x8dŽ\x8f\x90‘’“”•–—˜™š›œ\x9džŸ';
@@ -81,7 +78,7 @@ function recoding(encoding: TextEncoding): Recoding {
 class TextReader {
   readonly #encoding: TextEncoding;
   readonly #strict: TextDecoder;
-  /** Puts U+FFFD where the strict decoder throws, which tells the line of the mistake. */
+  /** Emits U+FFFD where the strict decoder throws, which locates the invalid line. */
   readonly #lenient: TextDecoder;
   #line = 1;
 
@@ -118,7 +115,7 @@ function startOf(bytes: Uint8Array, expected: TextEncoding): Start {
   return { encoding: expected === 'utf-8' && isUtf16(bytes) ? 'utf-16le' : expected, markBytes: 0 };
 }
 
-/** Recognizes UTF-16 without a mark: a zero follows every letter of the first line, and its line end. */
+/** Detects UTF-16LE without a byte order mark: every second byte of the first line is zero. */
 function isUtf16(bytes: Uint8Array): boolean {
   const end = bytes.indexOf(0x0a);
   return (
@@ -134,8 +131,8 @@ export function unmarked(text: Uint8Array): Uint8Array {
 }
 
 /**
- * Joins the first chunks until it is clear whether they begin with a mark, and no longer, because a typed
- * line must not wait for the next one.
+ * Buffers the first chunks only while they could be an incomplete byte order mark, so that interactive input
+ * is not delayed.
  */
 async function* startTogether(input: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   let start: Uint8Array | undefined = NOTHING;

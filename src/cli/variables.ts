@@ -1,8 +1,9 @@
 import { UsageError } from './run.ts';
 
 /**
- * Puts variables of the environment in place of `${NAME}` in every text of a config, so that no secret has to stand in the file.
- * @throws UsageError that names a missing one
+ * Replaces `${NAME}` in every string of a config with the environment variable, which keeps secrets out of
+ * the file.
+ * @throws UsageError if a variable is not set
  */
 export function withVariables<T>(config: T, env: NodeJS.ProcessEnv): T {
   if (typeof config === 'string')
@@ -17,6 +18,6 @@ export function withVariables<T>(config: T, env: NodeJS.ProcessEnv): T {
 function variable(name: string, env: NodeJS.ProcessEnv): string {
   const value = env[name];
   if (value === undefined)
-    throw new UsageError(`the environment has no variable ${name}, which the config takes`);
+    throw new UsageError(`the config refers to the environment variable ${name}, which is not set`);
   return value;
 }

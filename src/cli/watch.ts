@@ -1,4 +1,4 @@
-/** `--watch`: shows something again and again, in place on a terminal, one after the other elsewhere. */
+/** `--watch` refreshes the output periodically. It redraws in place on a terminal, and appends otherwise. */
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Argv } from 'yargs';
@@ -25,9 +25,7 @@ const HOME = '\x1b[H';
 const CLEAR_SCREEN = '\x1b[2J';
 const CLEAR_LINE = '\x1b[K';
 const CLEAR_BELOW = '\x1b[J';
-/**
- * Hides the cursor and cuts long lines at the edge, because folded ones would push the rest off the screen.
- */
+/** Hides the cursor and disables line wrapping, which would push rows off the screen. */
 const BEGIN_IN_PLACE = `\x1b[?25l\x1b[?7l${CLEAR_SCREEN}`;
 const END_IN_PLACE = '\x1b[?7h\x1b[?25h';
 
@@ -37,17 +35,17 @@ export const withWatch = <T>(command: Argv<T>) =>
       alias: 'w',
       type: 'boolean',
       default: false,
-      describe: 'Show it again and again, until Ctrl-C',
+      describe: 'Refresh the output until Ctrl-C',
     })
     .option('interval', {
       type: 'string',
       coerce: integer('--interval', 1, 3600),
-      describe: `Seconds between two looks with --watch (${INTERVAL_SECONDS} by default)`,
+      describe: `Seconds between refreshes with --watch (default: ${INTERVAL_SECONDS})`,
     });
 
 /**
- * Shows a view once, or with `--watch` again and again until Ctrl-C. Errors are then shown instead of ending
- * the command, since they may pass.
+ * Prints a view once, or with `--watch` repeatedly until Ctrl-C. In watch mode, errors may be transient, so
+ * they are displayed without exiting.
  */
 export async function show(options: WatchOptions, look: () => Promise<View>): Promise<void> {
   if (!options.watch) {
@@ -60,7 +58,7 @@ export async function show(options: WatchOptions, look: () => Promise<View>): Pr
   const intervalMs = (options.interval ?? INTERVAL_SECONDS) * 1000;
   const inPlace = process.stdout.isTTY === true && !options.json;
   if (inPlace) {
-    // Restores the terminal however the process ends.
+    // Restore the terminal on exit.
     process.on('exit', () => process.stdout.write(END_IN_PLACE));
     process.stdout.write(BEGIN_IN_PLACE);
   }
@@ -79,7 +77,7 @@ export async function show(options: WatchOptions, look: () => Promise<View>): Pr
   }
 }
 
-/** Draws the text over the previous one, cut to the height of the terminal. */
+/** Draws the text over the previous screen, truncated to the height of the terminal. */
 function screenful(text: string): string {
   const lines = [new Date().toLocaleTimeString(), ...text.split('\n')];
   const rows = (process.stdout.rows ?? 25) - 1;

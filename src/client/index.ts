@@ -1,14 +1,13 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 
 /**
- * The client: producer, consumer and administrator, for Node.js and browsers. It imports protocol, the
- * transport's RpcClient and the parts of platform that run anywhere, and no `node:` module: it is given its
- * WebSocket dialer, clock, timers and random numbers. `import 'odradek'` loads `node.ts` in Node.js and
- * `browser.ts` in browsers, which supply them.
+ * The producer, consumer and admin client, for Node.js and browsers. This layer imports no `node:` module,
+ * only `protocol/`, the transport's RpcClient and the portable parts of `platform/`. The WebSocket dialer,
+ * clock, timers and random source are injected by `node.ts` or `browser.ts`, the two entry points of `import
+ * 'odradek'`.
  *
- * Begin reading in `producer/producer.ts`, `consumer/consumer.ts` or `admin/admin.ts`; all three send their
- * requests through `cluster/cluster.ts`. `producer/sender.ts` decides what is sent, and `fetch-positions.ts`
- * and `group-member.ts` in `consumer/` keep a consumer's state.
+ * Start reading in `producer/producer.ts`, `consumer/consumer.ts` or `admin/admin.ts`. All three send their
+ * requests through `cluster/cluster.ts`.
  */
 
 import { consoleLogger } from '../platform/logging/console-logger.ts';
@@ -78,13 +77,13 @@ export interface ClientPorts {
   readonly clock: Clock;
   readonly timers: Timers;
   /**
-   * Timers are late only while the event loop is blocked, so that such time can be left out of timeouts. Not so in
-   * browsers, which delay the timers of hidden pages.
+   * True if timers fire late only when the event loop is blocked, so that timeouts can exclude the blocked
+   * time. False in browsers, which throttle the timers of hidden pages.
    */
   readonly hasPunctualTimers?: boolean;
   readonly random: Random;
   readonly logger?: Logger;
-  /** Much faster ones than those in plain JavaScript, by which passwords are proved otherwise. */
+  /** Native hash functions for SCRAM. The default is a much slower JavaScript implementation. */
   readonly digests?: Digests;
   /** Loads the compression codecs. Without it, only uncompressed batches can be written and read. */
   readonly codecs?: CodecLoader;
@@ -98,7 +97,7 @@ interface Closable {
 const TIMEOUT_MS_MAX = 2 ** 31 - 1;
 const LINK_DEFAULTS = { connectTimeoutMs: 2_000, responseBytesMax: 134_217_728 };
 
-/** One client of a cluster; its producers, consumers and admins share connections and metadata. */
+/** A client for one cluster. Its producers, consumers and admin clients share connections and metadata. */
 export class OdradekClient {
   readonly #cluster: Cluster;
   readonly #runningTime: RunningTime | undefined;
@@ -119,7 +118,7 @@ export class OdradekClient {
     const login = loginOf(options.sasl, ports);
     const { oneAddress = false } = options;
     if (oneAddress && bootstrap.length > 1)
-      throw new ClientError('INVALID_CONFIG', 'client: with oneAddress, bootstrap takes one address');
+      throw new ClientError('INVALID_CONFIG', 'client: with oneAddress, bootstrap must be a single address');
     const openLink = (url: string, onDisconnected: (reason: string) => void) => {
       const serverId = nodeIn(url);
       const asked = serverId === undefined ? {} : { serverId };
@@ -151,11 +150,9 @@ export class OdradekClient {
   }
 
   /**
-   * Makes a producer. Types of keys and values come from the serializers:
-   * `client.producer({ value: json<Order>() })`. With a `transactionalId`, its records count together or not at
-   * all.
+   * Creates a transactional producer. The records of each transaction are committed or aborted atomically.
    *
-   * @throws ClientError `INVALID_CONFIG` naming the option, `CLOSED` after `close`
+   * @throws ClientError `INVALID_CONFIG` for an invalid option, `CLOSED` after `close`
    */
   producer<K = TextOrBytes, V = TextOrBytes>(
     options: ProducerOptions<K, V> & { readonly transactionalId: string },
@@ -169,10 +166,10 @@ export class OdradekClient {
   }
 
   /**
-   * Makes a consumer; `subscribe` or `assign` comes next. Types of keys and values come from the
-   * deserializers.
+   * Creates a consumer whose key and value types are inferred from its deserializers. Call `subscribe` or
+   * `assign` to start reading.
    *
-   * @throws ClientError `INVALID_CONFIG` naming the option, `CLOSED` after `close`
+   * @throws ClientError `INVALID_CONFIG` for an invalid option, `CLOSED` after `close`
    */
   consumer<K = Uint8Array, V = Uint8Array>(options: ConsumerOptions<K, V>): Consumer<K, V>;
   consumer(options?: ConsumerOptions): Consumer;
@@ -180,28 +177,30 @@ export class OdradekClient {
     return this.#track(new Consumer(this.#ready('consumer', options), options));
   }
 
-  /** Makes an administrator. It tries each operation for up to `timeoutMs`, 30,000 by default. */
+  /** Creates an admin client, which retries each request for up to `timeoutMs` (default 30,000). */
   admin(options: AdminOptions = {}): Admin {
     return new Admin(this.#ready('admin', options), options);
   }
 
   /**
-   * Calls `listener` for each event of this name until the returned function is called. Events of the
-   * producers and consumers that this client made are included.
+   * Adds a listener for an event of this client or of its producers and consumers. Returns a function that
+   * removes the listener.
    */
   on<N extends keyof ClientEvents>(name: N, listener: (event: ClientEvents[N]) => void): () => void {
     return this.#cluster.events.on(name, listener);
   }
 
-  /** Connections and requests since the start, those of its producers and consumers included. */
+  /**
+   * Returns connection and request statistics since the client was created, including its producers and
+   * consumers.
+   */
   metrics(): ClientMetrics {
     return this.#cluster.stats.snapshot();
   }
 
   /**
-   * Closes the producers (which flush) and the consumers (which commit, if that is automatic) of this client,
-   * then its connections. `timeoutMs` bounds all of it, even where a producer or consumer is being closed
-   * already. Without it, each takes its own time: a producer its `deliveryTimeoutMs`, a consumer 10,000 ms.
+   * Closes this client's producers and consumers, and then its connections. Producers flush their records,
+   * and consumers with auto-commit commit their offsets.
    */
   async close(options: { readonly timeoutMs?: number } = {}): Promise<void> {
     const { runtime } = this.#cluster;
@@ -238,7 +237,10 @@ answerOtherMethods('producer', Producer);
 answerOtherMethods('consumer', Consumer);
 answerOtherMethods('admin', Admin);
 
-/** A dialer's own connect timeout counts real time. The link has the same timeout, on its own timers. */
+/**
+ * Disables the dialer's connect timeout. The link enforces its own, which excludes time when the event loop
+ * is blocked.
+ */
 function withoutTimeout(dialer: Dialer): Dialer {
   const { silenceMsMax } = dialer;
   return {
@@ -248,7 +250,7 @@ function withoutTimeout(dialer: Dialer): Dialer {
   };
 }
 
-/** The salted password is kept, so that only the first connection takes the time to make it. */
+/** Returns the SASL authenticator. All connections share it, so the salted password is computed only once. */
 function loginOf(sasl: ClientOptions['sasl'], { random, digests }: ClientPorts): Login | undefined {
   if (sasl === undefined) return undefined;
   const isToken = 'token' in sasl;
@@ -256,7 +258,7 @@ function loginOf(sasl: ClientOptions['sasl'], { random, digests }: ClientPorts):
   if (needed.includes(false))
     throw new ClientError(
       'INVALID_CONFIG',
-      'client: sasl takes { username, password } or { token: () => ... }',
+      'client: sasl must be { username, password } or { token: () => ... }',
     );
   let login: Promise<Login> | undefined;
   const load = async () => {
@@ -277,15 +279,15 @@ function loginOf(sasl: ClientOptions['sasl'], { random, digests }: ClientPorts):
 const isText = (value: unknown) => typeof value === 'string';
 
 /**
- * Returns the bootstrap addresses in one form. A program without type checks may give none; the error then
- * includes `problems`, which name the unknown options that it gave instead.
+ * Validates and normalizes the bootstrap addresses. If they are missing, the error includes `problems`,
+ * because the caller may have used a wrong option name such as `brokers`.
  */
 function addressesOf(
   bootstrap: string | readonly string[] | undefined,
   problems: readonly string[],
 ): string[] {
   if (typeof bootstrap !== 'string' && !Array.isArray(bootstrap)) {
-    const message = "client: give the address of a node, { bootstrap: 'ws://host:port' }";
+    const message = "client: the address of a node is required, { bootstrap: 'ws://host:port' }";
     throw new ClientError('INVALID_CONFIG', [message, ...problems].join('. '));
   }
   const list = (typeof bootstrap === 'string' ? bootstrap.split(',') : bootstrap)

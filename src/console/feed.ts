@@ -1,10 +1,10 @@
 import { signal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
 
-/** Something that is asked for again and again while anybody looks at it, and the last answer. */
+/** Polls for a value while any view uses it, and holds the latest result. */
 export class Feed<T> {
   readonly value = signal<T | undefined>(undefined);
-  /** The failure of the last attempt; undefined once there is an answer again. */
+  /** The error of the last poll, or undefined if it succeeded. */
   readonly error = signal<Error | undefined>(undefined);
   readonly #load: () => Promise<T>;
   readonly #restMs: (value: T | undefined) => number;
@@ -12,13 +12,16 @@ export class Feed<T> {
   #timer: ReturnType<typeof setTimeout> | undefined;
   #loading: object | undefined;
 
-  /** `restMs` is the time from one answer to the next question. It may depend on the answer, where that can be large. */
+  /**
+   * `intervalMs` is the delay between polls. It can be a function of the last result, to poll large results
+   * less often.
+   */
   constructor(load: () => Promise<T>, restMs: number | ((value: T | undefined) => number)) {
     this.#load = load;
     this.#restMs = typeof restMs === 'number' ? () => restMs : restMs;
   }
 
-  /** Keeps the answer fresh until the returned function is called. */
+  /** Keeps polling until the returned function is called. */
   watch(): () => void {
     this.#watchers += 1;
     if (this.#watchers === 1) void this.refresh();
@@ -28,7 +31,7 @@ export class Feed<T> {
     };
   }
 
-  /** Asks at once, as after a change. */
+  /** Polls immediately, for example after a change. */
   async refresh(): Promise<void> {
     clearTimeout(this.#timer);
     const loading = {};
@@ -40,7 +43,7 @@ export class Feed<T> {
       this.error.value = undefined;
     } catch (error) {
       if (this.#loading !== loading) return;
-      // Somebody logged in, so there is another client.
+      // A login replaced the client, so retry immediately with the new one.
       if ((error as { code?: string }).code === 'CLOSED') return this.#rest(0);
       this.error.value = error as Error;
     }
@@ -49,12 +52,15 @@ export class Feed<T> {
 
   #rest(ms: number): void {
     if (this.#watchers === 0) return;
-    // A page that nobody sees asks for nothing.
+    // Do not poll while the tab is hidden.
     this.#timer = setTimeout(() => (document.hidden ? this.#rest(ms) : void this.refresh()), ms);
   }
 }
 
-/** A node spends some 4 µs on each item of a long answer. With this rest between, a page costs it 2 % of a core at most. */
+/**
+ * Returns the poll interval for a response of this size. Each item costs a node about 4 µs, so the interval
+ * keeps the load under 2% of a core.
+ */
 export const restFor = (items: number): number => Math.min(Math.max(1_000, items / 5), 30_000);
 
 /** Keeps feeds fresh while a view is shown. */

@@ -1,10 +1,10 @@
-/** What several pages show of the cluster. */
+/** Feeds of cluster state that several pages share. */
 import { gatherLogs } from '../client/admin/health/cluster-state.ts';
 import type { TopicDescription } from '../client/index.ts';
 import { Feed, restFor } from './feed.ts';
 import { admin, theClient } from './session.ts';
 
-/** The nodes. Asked for so often that a killed one shows within a second. */
+/** The nodes, polled often enough to show a failure within a second. */
 export const nodes = new Feed(() => admin().describeCluster({ includeAuthorizedOperations: true }), 400);
 export const quorum = new Feed(() => admin().describeQuorum(), 2_000);
 export const topics = new Feed(
@@ -12,7 +12,7 @@ export const topics = new Feed(
   (known = []) => restFor(partitionsOf(known)),
 );
 
-/** The sizes and ends of all replicas on the disk of each node, and the time at which they were asked for. */
+/** The sizes and offset ranges of the replicas on each node, with the time of the request. */
 export const logs = new Feed(
   async () => {
     const atMs = performance.now();

@@ -3,7 +3,7 @@ import { logIn, logOut, user } from './session.ts';
 import { Dialog, Field, Form } from './ui/dialog.tsx';
 import { Icon } from './ui/icons.tsx';
 
-/** The name of who has logged in, or the way to do so. */
+/** The login button, or the logout button with the current user's name. */
 export function Login({ isNeeded }: { readonly isNeeded: boolean }) {
   const [isOpen, setOpen] = useState(false);
   useEffect(() => {
@@ -39,13 +39,13 @@ function LoginDialog({ close }: { readonly close: () => void }) {
   return (
     <Dialog title="Log in to the cluster" close={close}>
       <Form submit={submit} action="Log in" isReady={(isToken || username !== '') && secret !== ''}>
-        <Field label="With">
+        <Field label="Method">
           <select
             value={String(isToken)}
             onChange={({ currentTarget }) => setToken(currentTarget.value === 'true')}
           >
             <option value="false">User and password</option>
-            <option value="true">Token of an issuer</option>
+            <option value="true">OAuth token</option>
           </select>
         </Field>
         {!isToken && (
@@ -58,7 +58,10 @@ function LoginDialog({ close }: { readonly close: () => void }) {
             />
           </Field>
         )}
-        <Field label={isToken ? 'Token' : 'Password'} hint="The page forgets it when it is closed">
+        <Field
+          label={isToken ? 'Token' : 'Password'}
+          hint="Kept in memory until the page is closed or reloaded"
+        >
           <input
             type={'password'}
             autocomplete={isToken ? 'off' : 'current-password'}

@@ -2,7 +2,7 @@ import { nodes } from './feeds.ts';
 import { nodeBehind } from './origins.ts';
 import { origin } from './session.ts';
 
-/** Says that the node which served the page is down, or that none answers. */
+/** A banner shown when the node that served the page is down, or when no node responds. */
 export function Lost() {
   const own = nodeBehind(origin, nodes.value.value?.brokers ?? []);
   const isLost = nodes.error.value !== undefined;
@@ -11,13 +11,13 @@ export function Lost() {
     <div class="problems">
       {isLost ? (
         <div class="bad" role="alert">
-          <b>No node answers</b>
-          <span>What you see is old. The page tries again by itself.</span>
+          <b>No node is responding</b>
+          <span>The data shown is out of date. The console will reconnect automatically.</span>
         </div>
       ) : (
         <div class="warning" role="status">
           <b>Node {own?.id}, which served this page, is down</b>
-          <span>The page goes on by way of the others.</span>
+          <span>The console is now connected through the other nodes.</span>
         </div>
       )}
     </div>

@@ -1,9 +1,9 @@
 /**
- * The web console: a page that every node serves, and a client of the cluster like any other, in the browser. It may
- * import the client, and from `cli/` what judges and reads the cluster, but nothing of a node.
+ * The web console, which every node serves. It runs in the browser as an ordinary client, so it may import
+ * `client/` but no server or CLI code.
  *
- * `shell.tsx` is the frame and lists the sections, each a folder: its `.ts` files decide and are pure, its `.tsx` files
- * show. `feeds.ts` keeps what they show fresh.
+ * `shell.tsx` holds the page layout and lists the sections. Each section has a directory, with logic in `.ts`
+ * files and views in `.tsx` files. `feeds.ts` polls the cluster state.
  */
 import { render } from 'preact';
 import { Shell } from './shell.tsx';

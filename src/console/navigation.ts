@@ -1,14 +1,14 @@
 import { signal } from '@preact/signals';
 import { linkTo, placeOf } from './route.ts';
 
-/** Where the page is. The browser's back button changes it like any link does. */
+/** The current route, which follows links and the browser's back button. */
 export const place = signal(placeOf(location.hash));
 
 addEventListener('hashchange', () => {
   place.value = placeOf(location.hash);
 });
 
-/** Goes to a place, or with `replace` corrects the present one, which the back button then skips. */
+/** Navigates to a route. With `replace`, it replaces the current history entry instead of adding one. */
 export function go(
   path: readonly string[],
   query: Readonly<Record<string, string | number | undefined>> = {},

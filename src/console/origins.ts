@@ -3,11 +3,14 @@ import { addressText, leadsTo } from '../platform/text/address.ts';
 
 type Broker = ClusterDescription['brokers'][number];
 
-/** The node that a page came from; undefined behind a proxy, where nobody reaches the nodes themselves. */
+/** Returns the node that served the page, or undefined if the page was loaded through a proxy. */
 export const nodeBehind = (page: string, brokers: readonly Broker[]): Broker | undefined =>
   brokers.find(({ host, port }) => leadsTo(page, host, port));
 
-/** Where a page can ask over HTTP: the address that it came from, or while that node is down those of the others. */
+/**
+ * Returns the origins for HTTP requests: the page's own or, while that node is down, those of the other
+ * nodes.
+ */
 export function originsOf(page: string, brokers: readonly Broker[]): string[] {
   if (!nodeBehind(page, brokers)?.isFenced) return [page];
   const { protocol } = new URL(page);

@@ -1,24 +1,27 @@
-/** What the user may do. The page offers nothing else. */
+/** Checks the user's permissions, so that the console offers only authorized actions. */
 import type { Operation } from '../protocol/access.ts';
 import { Feed } from './feed.ts';
 import { nodes } from './feeds.ts';
 import { admin } from './session.ts';
 
-/** A resource as the cluster describes it to its user. */
+/** A topic, group or cluster description that includes the user's authorized operations. */
 interface Described {
   readonly authorizedOperations?: readonly Operation[] | undefined;
 }
 
-/** False until the cluster has answered. Where a node of an older release does not say, it will refuse by itself. */
+/**
+ * Returns false until the description has loaded. Older nodes do not report authorized operations, so this
+ * assumes true and leaves enforcement to the node.
+ */
 export const allows = (described: Described | undefined, operation: Operation): boolean =>
   described !== undefined && (described.authorizedOperations?.includes(operation) ?? true);
 
-/** Returns whether the user may do that with the cluster. */
+/** Returns whether the user may perform an operation on the cluster. */
 export const may = (operation: Operation): boolean => allows(nodes.value.value, operation);
 
 /**
- * What the user may do with some topic or other, since rights to create or write may be for certain names alone. A node
- * has to judge every topic for that, so it is asked rarely, and not at all for users with these rights to the cluster.
+ * The operations that the user may perform on at least one topic. The node must authorize every topic to
+ * compute this, so it is polled rarely, and skipped for users with cluster-wide create and write permissions.
  */
 export const onSomeTopic = new Feed(async (): Promise<ReadonlySet<Operation>> => {
   const cluster =
@@ -28,7 +31,7 @@ export const onSomeTopic = new Feed(async (): Promise<ReadonlySet<Operation>> =>
   return new Set(topics.flatMap(({ authorizedOperations }) => authorizedOperations ?? []));
 }, 30_000);
 
-/** These ask `onSomeTopic`, which the page has to keep fresh. */
+/** Callers of the next two functions must watch the `onSomeTopic` feed. */
 export const mayCreateTopics = (): boolean =>
   may('create') || onSomeTopic.value.value?.has('create') === true;
 export const mayWriteToSomeTopic = (): boolean =>

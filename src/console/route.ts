@@ -1,6 +1,6 @@
-/** The part of the page's address behind `#`, such as `#/topics/orders/records?from=latest`. */
+/** A parsed URL fragment, such as `#/topics/orders/records?from=latest`. */
 export interface Place {
-  /** The decoded segments; none for the first page. */
+  /** The decoded path segments. The home page has none. */
   readonly path: readonly string[];
   readonly query: Readonly<Record<string, string>>;
 }
@@ -13,7 +13,7 @@ export function placeOf(hash: string): Place {
   };
 }
 
-/** The link to a place. What is undefined or empty in the query is left out. */
+/** Builds the link to a route, omitting undefined and empty query parameters. */
 export function linkTo(
   path: readonly string[],
   query: Readonly<Record<string, string | number | undefined>> = {},
@@ -25,7 +25,7 @@ export function linkTo(
   return `#/${path.map(encodeURIComponent).join('/')}${search && `?${search}`}`;
 }
 
-/** Somebody may have typed the address. */
+/** Decodes a path segment, tolerating malformed escapes in a hand-typed URL. */
 function decoded(segment: string): string {
   try {
     return decodeURIComponent(segment);

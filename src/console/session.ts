@@ -1,26 +1,26 @@
-/** The client of the cluster that all parts of the page share, and who has logged in. */
+/** The shared cluster client and the current user. */
 import { signal } from '@preact/signals';
 import { Odradek, type SaslOptions, type SaslTokenOptions } from '../client/browser.ts';
 import { originsOf } from './origins.ts';
 
 const CLIENT_ID = 'odradek-console';
-/** Refusals and what cannot be reached should show soon, and a view asks again by itself. */
+/** The timeout is short so that errors appear quickly. Views retry on their next poll. */
 const TIMEOUT_MS = 4_000;
 
-/** Where the page came from, without its own name: behind a proxy, there may be a path. */
+/** The base URL of the console, including any path prefix added by a proxy. */
 export const origin = `${location.origin}${location.pathname.replace(/\/[^/]*$/, '')}`;
 
 export type Credentials = SaslOptions | SaslTokenOptions;
 
-/** The name to show. The page keeps a login in its memory alone, so one that is loaded anew asks again. */
+/** The current user's display name. Credentials are kept only in memory, so a reload requires a new login. */
 export const user = signal<string | undefined>(undefined);
 
 let credentials: Credentials | undefined;
 let client = connect();
 
 /**
- * The node that served the page passes on what is for others, so this works wherever the page can be loaded. While that
- * node is down, the client reaches the others at their own addresses if it can.
+ * Connects through the node that served the page, which proxies requests for other nodes. If that node is
+ * down, the client tries the other nodes directly.
  */
 function connect(sasl?: Credentials): Odradek {
   const bootstrap = origin.replace(/^http/, 'ws');
@@ -31,7 +31,7 @@ export const theClient = (): Odradek => client;
 
 export const admin = () => client.admin({ timeoutMs: TIMEOUT_MS });
 
-/** @throws KafkaError if the cluster does not know this user or token */
+/** @throws KafkaError if authentication fails */
 export async function logIn(name: string, sasl: Credentials): Promise<void> {
   const next = connect(sasl);
   try {
@@ -44,7 +44,7 @@ export async function logIn(name: string, sasl: Credentials): Promise<void> {
   [client, credentials, user.value] = [next, sasl, name];
 }
 
-/** Loads the page anew, so that nothing stays of what this user could see. */
+/** Reloads the page to discard the credentials and all data that the user loaded. */
 export async function logOut(): Promise<void> {
   const [first = origin] = await origins().catch(() => []);
   if (first === origin) location.reload();
@@ -56,7 +56,7 @@ async function origins(): Promise<string[]> {
   return originsOf(origin, brokers);
 }
 
-/** Where the schema registry is asked, and as whom: over HTTP, the node has to be told a password. */
+/** Returns the schema registry URLs and the HTTP Authorization header for the current user. */
 export async function registry(): Promise<{ url: string; headers: Record<string, string> }> {
   const headers = credentials ? { authorization: await authorization(credentials) } : {};
   const urls = (await origins()).map((each) => `${each}/registry`);

@@ -20,13 +20,13 @@ import { ThemeButton } from './ui/theme.tsx';
 
 interface Section {
   readonly title: string;
-  /** The first segment of its addresses. */
+  /** The first path segment of the section's routes. */
   readonly name: string;
   readonly icon: IconName;
   readonly page: ComponentType;
-  /** Shows one thing of the section, which the second segment names. */
+  /** The detail page for the item named by the second path segment. */
   readonly detail?: ComponentType;
-  /** The right to the cluster without which it would only show refusals. */
+  /** The cluster permission required to show this section. */
   readonly needs?: Operation;
 }
 
@@ -65,7 +65,7 @@ const SECTIONS: readonly [Section, ...Section[]] = [
     name: 'access',
     icon: 'access',
     page: later(async () => {
-      // The client would load this part with the first question for users.
+      // Preload the security module, which the client would otherwise load on the first request.
       const [{ AccessPage }] = await Promise.all([
         import('./access/access-page.tsx'),
         import('../client/security.ts'),
@@ -76,16 +76,16 @@ const SECTIONS: readonly [Section, ...Section[]] = [
   },
 ];
 
-/** Another login begins anew: it may see other things. */
+/** Remounts the page when the user changes, because permissions may differ. */
 export const Shell = () => <Frame key={user.value} />;
 
-/** Surrounds every page. */
+/** The navigation and layout around every page. */
 function Frame() {
   useFeeds(nodes, topics, logs);
   const [name = '', detail] = place.value.path;
   const section = SECTIONS.find((each) => each.name === name) ?? SECTIONS[0];
   useEffect(() => {
-    // Phones show only some of the sections.
+    // Scroll the current section into view, because the navigation bar overflows on phones.
     document
       .querySelector('.sections [aria-current]')
       ?.scrollIntoView({ block: 'nearest', inline: 'center' });
@@ -125,11 +125,11 @@ function Frame() {
   );
 }
 
-/** Tells whether the cluster answers. The feeds go on asking, so a lost connection comes back by itself. */
+/** Shows the connection status. The feeds keep polling, so the console reconnects automatically. */
 function Connection() {
   const isLost = nodes.error.value !== undefined;
   const isKnown = nodes.value.value !== undefined;
-  const text = isLost ? 'no node answers' : isKnown ? 'live' : 'connecting';
+  const text = isLost ? 'disconnected' : isKnown ? 'live' : 'connecting';
   return (
     <span class={`connection ${isLost ? 'lost' : isKnown ? 'live' : ''}`} role="status">
       <i aria-hidden="true" />

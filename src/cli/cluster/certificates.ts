@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** A certificate that vouches for itself, and its key, as PEM files. */
+/** The PEM files of a self-signed certificate and its private key. */
 export interface Certificate {
   readonly certFile: string;
   readonly keyFile: string;
@@ -12,8 +12,8 @@ const NAMES = 'subjectAltName=DNS:localhost,IP:127.0.0.1,IP:::1';
 const DAYS = 3650;
 
 /**
- * Makes a certificate for this machine's own addresses in a folder, unless it has one.
- * @throws Error when there is no `openssl`
+ * Creates a certificate for the loopback addresses in `dir`, unless one already exists there.
+ * @throws Error if `openssl` is not installed
  */
 export function makeCertificate(dir: string, name = 'odradek'): Certificate {
   const [certFile, keyFile] = [join(dir, `${name}.pem`), join(dir, `${name}.key`)];
@@ -22,6 +22,7 @@ export function makeCertificate(dir: string, name = 'odradek'): Certificate {
   const about = ['-days', String(DAYS), '-subj', `/O=Odradek/CN=${name}`, '-addext', NAMES];
   const args = ['req', '-x509', ...curve, ...about, '-keyout', keyFile, '-out', certFile];
   const { status, error, stderr } = spawnSync('openssl', args, { encoding: 'utf8' });
-  if (status !== 0) throw new Error(`openssl is needed to make a certificate: ${error?.message ?? stderr}`);
+  if (status !== 0)
+    throw new Error(`openssl is required to create a certificate: ${error?.message ?? stderr}`);
   return { certFile, keyFile };
 }

@@ -26,21 +26,21 @@ interface OneNode extends Common {
 const NODES_MAX = 100;
 const BASE_PORT_MAX = 63_000;
 
-/** The whole command line of `bin/cluster`. */
+/** Defines the commands and options of `bin/cluster`. */
 export function localClusterCommandLine(args: Argv): Argv<Common> {
   const cli = usage(args, CLUSTER_NAME)
-    .usage(`${CLUSTER_NAME} <command>: a cluster of node processes on this machine`)
+    .usage(`${CLUSTER_NAME} <command>: run a cluster of node processes on this machine`)
     .option('nodes', {
       type: 'string',
       defaultDescription: `${NODES}`,
       coerce: integer('--nodes', 1, NODES_MAX),
-      describe: 'How many nodes; the first three vote',
+      describe: 'Number of nodes; the first three are voters',
     })
     .option('dir', {
       type: 'string',
       default: 'data/cluster',
       coerce: (value: unknown) => expandHome(oneText('--dir')(value) ?? ''),
-      describe: 'The folder of data, logs and process ids',
+      describe: 'Directory for data, logs and PID files',
     })
     .option('base-port', {
       type: 'string',
@@ -51,17 +51,17 @@ export function localClusterCommandLine(args: Argv): Argv<Common> {
     .option('kafka-base-port', {
       type: 'string',
       coerce: integer('--kafka-base-port', 1, 65_000),
-      describe: `The same for Kafka's clients; base port + ${KAFKA_PORT_OFFSET} unless set`,
+      describe: `Base port of the Kafka listeners (default: base port + ${KAFKA_PORT_OFFSET})`,
     })
     .option('machines', {
       type: 'string',
       coerce: integer('--machines', 1, NODES_MAX),
-      describe: 'Place replicas as if the nodes ran on so many machines, which several of them share',
+      describe: 'Place replicas as if the nodes shared this number of machines',
     })
     .option('json', { type: 'boolean', default: false, describe: 'Print JSON' });
   return addCommands(cli as unknown as Argv<Common>).demandCommand(
     1,
-    'Name a command: up, down, status, kill, stop, start or logs',
+    'Specify a command: up, down, status, kill, stop, start or logs',
   );
 }
 
@@ -74,21 +74,21 @@ function addCommands(cli: Argv<Common>): Argv<Common> {
         command.option('secure', {
           type: 'boolean',
           default: false,
-          describe: 'With TLS, a user and permissions; prints how to connect',
+          describe: 'Enable TLS, authentication and ACLs, and print how to connect',
         }),
       up,
     )
     .command('down', 'Stop every node gracefully', (command) => command, down)
-    .command('status', "Every node's process id, state and listeners", (command) => command, status)
-    .command('kill <node>', 'SIGKILL a node', oneNode, (argv) => end(argv, 'kill'))
-    .command('stop <node>', 'Stop a node gracefully: its leaders move first', oneNode, (argv) =>
+    .command('status', "Show each node's process id, state and listeners", (command) => command, status)
+    .command('kill <node>', 'Kill a node with SIGKILL', oneNode, (argv) => end(argv, 'kill'))
+    .command('stop <node>', 'Stop a node gracefully, moving partition leadership first', oneNode, (argv) =>
       end(argv, 'stop'),
     )
-    .command('start <node>', 'Start a node again and wait until it serves', oneNode, start)
+    .command('start <node>', 'Start a stopped node and wait until it is ready', oneNode, start)
     .command('logs <node>', "Print a node's log", oneNode, logs)
     .demandCommand(
       1,
-      'Name a command: up, down, status, kill, stop, start or logs',
+      'Specify a command: up, down, status, kill, stop, start or logs',
     ) as unknown as Argv<Common>;
 }
 
@@ -97,7 +97,7 @@ function oneNode(command: Argv<Common>) {
     type: 'string',
     demandOption: true,
     coerce: (value: unknown) => integer('<node>', 1, NODES_MAX)(value) ?? 0,
-    describe: 'The id of the node',
+    describe: 'Node id',
   });
 }
 
@@ -119,7 +119,7 @@ async function up(options: Common & { readonly secure: boolean }): Promise<void>
   else {
     say(`${count} node${count === 1 ? ' is' : 's are'} ready after ${seconds} s.`);
     say(`bootstrap: ${bootstrap}\nkafka: ${kafka}`);
-    // The registry is closed where clients log in.
+    // A secure cluster does not give anonymous clients access to the registry.
     if (!security) say(`schemas: ${schemas}`);
     say(`console: ${consoleUrl}`);
   }
@@ -128,7 +128,7 @@ async function up(options: Common & { readonly secure: boolean }): Promise<void>
   const without = cluster.nodes.filter(({ hasRegistryPort }) => !hasRegistryPort).map(({ id }) => id);
   if (without.length > 0)
     process.stderr.write(
-      `Others have the usual port for schemas of node ${without.join(', ')}: it is where the node itself is.\n`,
+      `The schema registry port of node ${without.join(', ')} is in use; use /registry on the node's own port.\n`,
     );
 }
 

@@ -1,12 +1,12 @@
 import { createServer } from 'node:net';
 import { KAFKA_PORT_OFFSET } from './ports.ts';
 
-/** The ports lie below the range from which systems draw ports for outgoing connections. */
+/** This range is below the ephemeral ports that operating systems assign to outgoing connections. */
 const LOWEST = 10_000;
 const HIGHEST = 30_000;
 const ATTEMPTS_MAX = 100;
 
-/** A base port whose next `count` ports, and those for Kafka's clients, are free on this machine. */
+/** Finds a base port for which the WebSocket and Kafka ports of `count` nodes are all free. */
 export async function freeBasePort(count: number): Promise<number> {
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
     const base = LOWEST + Math.floor(Math.random() * (HIGHEST - LOWEST - count));
@@ -15,7 +15,7 @@ export async function freeBasePort(count: number): Promise<number> {
     const free = await Promise.all(ports.map(isFree));
     if (free.every(Boolean)) return base;
   }
-  throw new Error(`no ${count} free ports in a row between ${LOWEST} and ${HIGHEST}`);
+  throw new Error(`no ${count} consecutive free ports between ${LOWEST} and ${HIGHEST}`);
 }
 
 function isFree(port: number): Promise<boolean> {

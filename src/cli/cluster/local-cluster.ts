@@ -18,20 +18,20 @@ interface Layout {
   readonly nodes?: number | undefined;
   /** Node N listens on this port + N; 7000 by default. */
   readonly basePort?: number | undefined;
-  /** Node N listens for Kafka's clients on this port + N; by default `basePort` + `KAFKA_PORT_OFFSET`. */
+  /** Node N has its Kafka listener on this port + N. Defaults to `basePort` + `KAFKA_PORT_OFFSET`. */
   readonly kafkaBasePort?: number | undefined;
-  /** The nodes count as running on so many machines of one rack; by default each is in a rack of its own. */
+  /** The number of simulated machines, all in one rack. By default, each node is in its own rack. */
   readonly machines?: number | undefined;
   /** Origins of the web pages that may connect to the nodes. */
   readonly allowedOrigins?: readonly string[];
-  /** With TLS, logins and permissions. */
+  /** Enables TLS, authentication and ACLs. */
   readonly secure?: boolean | undefined;
 }
 
-/** A cluster of node processes on this machine. Its layout is kept in `cluster.json` of its folder. */
+/** A cluster of node processes on this machine. Its layout is stored in `cluster.json` in its directory. */
 export class LocalCluster {
   readonly nodes: readonly NodeProcess[];
-  /** Undefined for a cluster that trusts everybody. */
+  /** Undefined unless the cluster was created with `secure`. */
   readonly security: ClusterSecurity | undefined;
 
   private constructor(dir: string, layout: Layout) {
@@ -65,14 +65,14 @@ export class LocalCluster {
     });
   }
 
-  /** Opens the cluster of a folder. An existing one keeps the layout that it was made with. */
+  /** Opens the cluster in `dir`. A stored layout takes precedence over `layout`. */
   static open(dir: string, layout: Layout): LocalCluster {
     return new LocalCluster(dir, keptLayout(dir) ?? layout);
   }
 
   /**
-   * Opens the cluster of a folder and saves the layout of a new one.
-   * @throws UsageError when the folder has a cluster with another layout
+   * Opens the cluster in `dir`, and stores the layout if the cluster is new.
+   * @throws UsageError if the directory holds a cluster with a different layout
    */
   static create(dir: string, layout: Layout): LocalCluster {
     const kept = keptLayout(dir);
@@ -89,22 +89,22 @@ export class LocalCluster {
     return this.nodes.map((node) => node.url).join(',');
   }
 
-  /** The nodes' addresses for the setting `bootstrap.servers` of Kafka's clients. */
+  /** The value of `bootstrap.servers` for Kafka clients. */
   get kafkaBootstrap(): string {
     return this.nodes.map((node) => `127.0.0.1:${node.kafkaPort}`).join(',');
   }
 
-  /** Where clients of a schema registry find one, on every node. */
+  /** The schema registry URLs of all nodes, separated by commas. */
   get registries(): string {
     return this.nodes.map(({ registryUrl }) => registryUrl).join(',');
   }
 
-  /** Where a browser finds the console, which every node serves. */
+  /** The URL of the web console on the first node. */
   get consoleUrl(): string {
     return `${this.nodes[0]?.url.replace(/^ws/, 'http')}/`;
   }
 
-  /** @throws Error naming the ids that there are. */
+  /** @throws Error if no node has this id */
   node(id: number): NodeProcess {
     const node = this.nodes.find((each) => each.id === id);
     if (!node) throw new Error(`there is no node ${id}; this cluster has nodes 1 to ${this.nodes.length}`);
@@ -112,8 +112,8 @@ export class LocalCluster {
   }
 
   /**
-   * Starts every node that is not running and resolves once all of them serve. If one of them fails to, or
-   * `signal` aborts, the nodes that were started are stopped again.
+   * Starts the nodes that are not running and waits until all nodes are ready. If a node fails to start or
+   * `signal` aborts, the newly started nodes are stopped.
    */
   async up(signal?: AbortSignal): Promise<void> {
     const started = this.nodes.filter(({ pid }) => pid === null);
@@ -134,7 +134,7 @@ export class LocalCluster {
     await node.untilReady(Date.now() + START_TIMEOUT_MS);
   }
 
-  /** Stops every node gracefully; returns the ids of those that ran. */
+  /** Stops all nodes gracefully and returns the ids of the nodes that were running. */
   async down(): Promise<number[]> {
     const ended = await Promise.all(this.nodes.map((node) => node.end('stop')));
     return this.nodes.filter((_, index) => ended[index]).map(({ id }) => id);
@@ -153,8 +153,8 @@ function keptLayout(dir: string): Layout | undefined {
 function refuseOther(dir: string, kept: Layout, asked: Layout): void {
   if (asked.secure && !kept.secure)
     throw new UsageError(
-      `the cluster in ${dir} was made without --secure`,
-      'Make a new one in another folder with --dir.',
+      `the cluster in ${dir} was created without --secure`,
+      'Create a new cluster in another directory with --dir.',
     );
   const { nodes, basePort = BASE_PORT, kafkaBasePort = basePort + KAFKA_PORT_OFFSET } = kept;
   for (const [option, value, wanted] of [
@@ -165,8 +165,8 @@ function refuseOther(dir: string, kept: Layout, asked: Layout): void {
   ] as const) {
     if (wanted === undefined || wanted === value) continue;
     throw new UsageError(
-      `the cluster in ${dir} was made with ${option} ${value}, not ${wanted}`,
-      `Leave ${option} out, or make a new cluster in another folder with --dir.`,
+      `the cluster in ${dir} was created with ${option} ${value}, not ${wanted}`,
+      `Omit ${option}, or create a new cluster in another directory with --dir.`,
     );
   }
 }

@@ -3,8 +3,8 @@ import { dirname } from 'node:path';
 import { DIRECTORY_MODE } from '../../platform/disk/file-modes.ts';
 
 /**
- * Makes a folder and its parents. The recursive `mkdir` of Node.js never returns on a file system that takes
- * no folders, such as `/proc`.
+ * Creates a directory and its parents. The recursive `mkdir` of Node.js hangs on file systems that do not
+ * allow new directories, such as `/proc`.
  */
 export function makeDirectory(path: string): void {
   if (existsSync(path)) return;

@@ -22,28 +22,28 @@ export interface NodeStatus {
 interface Place {
   readonly port: number;
   readonly kafkaPort: number;
-  /** For the clients of a schema registry, if nobody has this port. */
+  /** The port of the schema registry. It is used only if it is free. */
   readonly registryPort?: number;
   /** The address to listen on, 127.0.0.1 by default. */
   readonly host?: string;
-  /** A command put before the node's to run it elsewhere, such as in a network namespace. */
+  /** A command prefix for the node process, for example to run it in a network namespace. */
   readonly within?: readonly string[];
   /** Environment variables in addition to those of this process. */
   readonly env?: Readonly<Record<string, string>> | undefined;
-  /** The authority of the node's certificate, if it speaks TLS alone. */
+  /** The CA certificate that verifies the node. Set only if the node requires TLS. */
   readonly caFile?: string | undefined;
 }
 
 const LOCALHOST = '127.0.0.1';
-/** Longer than a controlled shutdown may take. */
+/** Exceeds the timeout of a controlled shutdown. */
 const STOP_TIMEOUT_MS = 15_000;
-/** The kernel gets this long to close the sockets of a dead process. */
+/** Maximum wait for the kernel to close the sockets of a dead process. */
 const CLOSE_TIMEOUT_MS = 5000;
 const POLL_MS = 10;
-/** A starting node that logs nothing is asked no sooner than after this time: the answer takes time from its start. */
+/** Interval between readiness probes while a node logs nothing. More frequent probes would slow its startup. */
 const QUIET_MS_MAX = 100;
 
-/** One node of a local cluster: its process, its folder and its log file. */
+/** One node of a local cluster: its process, directory and log file. */
 export class NodeProcess {
   readonly id: number;
   readonly port: number;
@@ -56,7 +56,7 @@ export class NodeProcess {
   readonly #dir: string;
   readonly #overrides: readonly string[];
   #spawning: Promise<void> | undefined;
-  /** The process that was started from here last. */
+  /** The child process that this object spawned most recently. */
   #child: ChildProcess | undefined;
 
   constructor(id: number, clusterDir: string, place: Place, overrides: readonly string[]) {
@@ -76,7 +76,10 @@ export class NodeProcess {
     return `${this.#caFile ? 'wss' : 'ws'}://${addressText(this.host, this.port)}`;
   }
 
-  /** Where its schema registry is: on a port of its own if that was free at the start, else on the node's. */
+  /**
+   * The schema registry URL. It uses the dedicated port if that was free at startup, otherwise the node's
+   * port.
+   */
   get registryUrl(): string {
     if (this.hasRegistryPort) return readFileSync(this.#registryFile, 'utf8');
     return `http://${addressText(this.host, this.port)}/registry`;
@@ -107,9 +110,8 @@ export class NodeProcess {
   }
 
   /**
-   * Starts the process in the background; it outlives this one. A running node is left alone, and so is one that is being
-   * started.
-   * @throws Error when another process has its port
+   * Starts the node as a detached process. Does nothing if the node is already running or starting.
+   * @throws Error if one of its ports is in use
    */
   spawn(): Promise<void> {
     this.#spawning ??= this.#spawn().finally(() => {
@@ -124,7 +126,7 @@ export class NodeProcess {
       if (!(await isListening(this.host, port))) continue;
       const option = port === this.port ? '--base-port' : '--kafka-base-port';
       throw new Error(
-        `port ${port}, which node ${this.id} needs, is in use by another process; stop that one or choose other ports (${option}, with another --dir)`,
+        `port ${port}, which node ${this.id} needs, is in use by another process; stop that process or choose other ports (${option}, with another --dir)`,
       );
     }
     makeDirectory(this.#dir);
@@ -133,9 +135,8 @@ export class NodeProcess {
     if (isFree) writeFileSync(this.#registryFile, `http://${addressText(this.host, port)}`);
     else rmSync(this.#registryFile, { force: true });
     const log = openSync(this.logFile, 'a');
-    // The options of Node.js itself (a heap limit, a profiler) apply to the nodes too. A node syncs all
-    // partitions that were written to at the same time, each on a thread of its own, so it gets a larger
-    // thread pool.
+    // The node inherits our Node.js options, such as a heap limit or a profiler. It gets a larger thread pool
+    // because it syncs all dirty partitions concurrently, one per thread.
     const [command = process.execPath, ...args] = [
       ...this.#within,
       process.execPath,
@@ -167,7 +168,10 @@ export class NodeProcess {
     };
   }
 
-  /** Resolves once the node serves. @throws Error when its process ends first, with the end of its log. */
+  /**
+   * Waits until the node is ready.
+   * @throws Error with the tail of the node's log, if the process exits or the deadline passes
+   */
   async untilReady(deadlineMs: number, signal?: AbortSignal): Promise<void> {
     for (;;) {
       if (signal?.aborted) throw new Error(`interrupted before node ${this.id} was ready`);
@@ -175,10 +179,10 @@ export class NodeProcess {
       const status = await this.status();
       if (status.state === 'ready') return;
       if (status.state === 'stopped')
-        throw new Error(`node ${this.id} ended while starting:\n${this.logTail(5)}`);
+        throw new Error(`node ${this.id} exited during startup:\n${this.logTail(5)}`);
       if (Date.now() > deadlineMs) {
         throw new Error(
-          `node ${this.id} is not ready: it waits for ${status.waitingFor}\n${this.logTail(5)}`,
+          `node ${this.id} is not ready: it is waiting for ${status.waitingFor}\n${this.logTail(5)}`,
         );
       }
       await this.#untilNews(loggedBytes);
@@ -189,15 +193,15 @@ export class NodeProcess {
     return statSync(this.logFile, { throwIfNoEntry: false })?.size;
   }
 
-  /** Waits until the node has logged more than that, or has been quiet for a while. */
+  /** Waits until the log file grows beyond `loggedBytes`, for at most `QUIET_MS_MAX`. */
   async #untilNews(loggedBytes: number | undefined): Promise<void> {
     const sinceMs = Date.now();
     while (this.#loggedBytes === loggedBytes && Date.now() - sinceMs < QUIET_MS_MAX) await sleep(POLL_MS);
   }
 
   /**
-   * Ends the process: `kill` sends SIGKILL; `stop` sends SIGTERM and, if the process does not end in time,
-   * SIGKILL. Returns false when the node was not running.
+   * Terminates the process. `kill` sends SIGKILL. `stop` sends SIGTERM, followed by SIGKILL after a timeout.
+   * Returns false if the node was not running.
    */
   async end(how: 'kill' | 'stop'): Promise<boolean> {
     const { pid } = this;
@@ -214,9 +218,8 @@ export class NodeProcess {
   }
 
   /**
-   * Waits until the node's ports are closed. A dying process loses its command line before the kernel has
-   * ended all of its threads and closed its sockets. A node that is started again at once would find its
-   * ports taken.
+   * Waits until the node's ports are closed. The command line of an exiting process disappears from /proc
+   * before the kernel closes its sockets, so an immediate restart could find the ports still in use.
    */
   async #untilClosed(): Promise<void> {
     const deadlineMs = Date.now() + CLOSE_TIMEOUT_MS;
@@ -257,17 +260,17 @@ export class NodeProcess {
     return [join(packageRoot, 'bin/odradek'), 'start', '--config', template, ...sets];
   }
 
-  /** True if a process with this id runs and is this node, not another process that got the same id later. */
+  /** Returns true if `pid` is this node's running process, and has not been reused by another process. */
   #isOurs(pid: number): boolean {
-    // Node.js knows when its own child has ended. A command line would not do: there is none while one program loads another
-    // in its place, and the node would be taken for one that has ended and be started a second time.
+    // For our own child, rely on its exit status. The command line in /proc is briefly empty during exec, so
+    // the node would appear to have exited and would be started twice.
     if (pid === this.#child?.pid) return this.#child.exitCode === null && this.#child.signalCode === null;
     try {
       process.kill(pid, 0);
     } catch {
       return false;
     }
-    // Without /proc there is no way to tell.
+    // Without /proc, a reused process id cannot be detected.
     if (!existsSync('/proc/self/cmdline')) return true;
     try {
       return readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0').includes(this.#dataDirSetting);
@@ -277,7 +280,7 @@ export class NodeProcess {
   }
 }
 
-/** Sends a signal. A process that has ended in the meantime is no error. */
+/** Sends a signal, ignoring the error if the process has already exited. */
 function signal(pid: number, name: NodeJS.Signals): void {
   try {
     process.kill(pid, name);

@@ -1,6 +1,6 @@
 /**
- * Node N listens on the base port + N, for Kafka's clients `KAFKA_PORT_OFFSET` above that, and for those of a schema
- * registry `REGISTRY_PORT_OFFSET` above it: 8081 for the first node, as everywhere.
+ * Node N listens on the base port + N. Its Kafka and schema registry ports are at fixed offsets from that
+ * port. By default, the registry of node 1 is on the conventional port 8081.
  */
 export const BASE_PORT = 7000;
 export const KAFKA_PORT_OFFSET = 2090;

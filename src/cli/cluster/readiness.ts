@@ -10,7 +10,10 @@ export interface Readiness {
 
 const ANSWER_TIMEOUT_MS = 1000;
 
-/** Asks a node whether it serves, by TLS if there is an authority for its certificate. This avoids `fetch`, since loading that costs more than the question. */
+/**
+ * Probes a node's `/readyz` endpoint, over TLS if `caFile` is set. Loading `fetch` would take longer than the
+ * request, so this uses `node:http`.
+ */
 export async function askReadiness(host: string, port: number, caFile?: string): Promise<Readiness> {
   const get = caFile === undefined ? getPlainly : (await import('node:https')).get;
   const ca = caFile === undefined ? {} : { ca: readFileSync(caFile) };
@@ -24,7 +27,7 @@ export async function askReadiness(host: string, port: number, caFile?: string):
           body += text;
         });
         response.on('end', () => resolve({ ready: response.statusCode === 200, reason: body.trim() }));
-        response.on('error', () => resolve({ ready: false, reason: 'its listener to answer' }));
+        response.on('error', () => resolve({ ready: false, reason: 'its listener to respond' }));
       },
     );
     request.on('timeout', () => request.destroy());
@@ -34,7 +37,7 @@ export async function askReadiness(host: string, port: number, caFile?: string):
 
 export function isListening(host: string, port: number): Promise<boolean> {
   return new Promise((resolve) => {
-    // A host that is off the network never answers, and the kernel would wait for it for a minute or two.
+    // Without a timeout, connecting to an unreachable host would block for a minute or two.
     const socket = connect({ host, port, timeout: ANSWER_TIMEOUT_MS });
     const answer = (listening: boolean) => {
       socket.destroy();

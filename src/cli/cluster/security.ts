@@ -15,14 +15,17 @@ interface Secrets {
   readonly adminPassword: string;
 }
 
-/** The certificate, the secrets and the first user of a local cluster, kept in its folder. */
+/** The certificate, secrets and admin user of a local cluster, stored in the cluster's directory. */
 export class ClusterSecurity {
   readonly certFile: string;
   readonly #keyFile: string;
   readonly #dir: string;
   readonly #secrets: Secrets;
 
-  /** Makes what is not there yet. @throws Error when there is no `openssl` */
+  /**
+   * Creates the certificate and secrets if they are missing.
+   * @throws Error if `openssl` is not installed
+   */
   constructor(dir: string) {
     this.#dir = resolve(dir);
     const { certFile, keyFile } = makeCertificate(this.#dir);
@@ -36,7 +39,7 @@ export class ClusterSecurity {
     this.#secrets = JSON.parse(readFileSync(file, 'utf8')) as Secrets;
   }
 
-  /** The settings of each node, in the form of `--set`. */
+  /** Config overrides for every node, as `key=value` arguments of `--set`. */
   get settings(): string[] {
     const { certFile } = this;
     return [
@@ -46,15 +49,15 @@ export class ClusterSecurity {
     ];
   }
 
-  /** The secrets that others on this machine must not see on a command line. */
+  /** Secrets are passed in the environment, because other local users can read a command line. */
   get env(): Readonly<Record<string, string>> {
     return { ODRADEK_SECURITY_CLUSTER_SECRET: this.#secrets.clusterSecret };
   }
 
-  /** Adds the first user, who may do everything. Later starts leave that name and its password as they are. */
+  /** Creates the admin super user on the first start. Later starts do not change the user or its password. */
   addAdmin(bootstrap: string): void {
     if (existsSync(this.#clientEnv)) return;
-    // A process of its own, since Node.js reads further authorities only when it starts.
+    // This needs a child process, because Node.js reads NODE_EXTRA_CA_CERTS only at startup.
     const env = { ...process.env, ...this.env, ODRADEK_USER: '', NODE_EXTRA_CA_CERTS: this.certFile };
     const command = [join(packageRoot, 'bin/odradek'), 'users', 'set', ADMIN, '--password-stdin'];
     const { status, stderr } = spawnSync(process.execPath, [...command, '--bootstrap', bootstrap], {
@@ -62,14 +65,14 @@ export class ClusterSecurity {
       encoding: 'utf8',
       input: `${this.#secrets.adminPassword}\n`,
     });
-    if (status !== 0) throw new Error(`the first user could not be added: ${stderr}`);
+    if (status !== 0) throw new Error(`could not create the admin user: ${stderr}`);
   }
 
   get #clientEnv(): string {
     return join(this.#dir, 'client.env');
   }
 
-  /** Writes a config for each kind of client, and returns how to use it. */
+  /** Writes config files for the Odradek CLI, kcat and the Java tools, and returns usage instructions. */
   writeClientConfigs(bootstrap: string, kafkaBootstrap: string): string {
     const { adminPassword } = this.#secrets;
     const write = (name: string, lines: readonly string[]) => {
@@ -94,7 +97,7 @@ export class ClusterSecurity {
       `sasl.jaas.config=${login} username="${ADMIN}" password="${adminPassword}";`,
     ]);
     return [
-      `Clients log in as ${ADMIN}, by TLS:`,
+      `Clients authenticate as ${ADMIN} over TLS:`,
       `  . ${ours}; odradek topics list`,
       `  kcat -F ${kcat} -L`,
       `  kafka-topics.sh --bootstrap-server ${kafkaBootstrap} --command-config ${java} --list`,

@@ -30,20 +30,20 @@ const OPERATIONS = Object.keys(OPERATION).filter((name) => name !== 'any');
 
 /** `odradek acls list|allow|deny|remove`. */
 export function aclsCommand(cli: Argv<Common>): Argv<Common> {
-  return cli.command('acls', 'Permissions: who may do what', (acls) =>
+  return cli.command('acls', 'Manage access control lists (ACLs)', (acls) =>
     acls
       .command(
         'list',
-        'List the entries of the access control list',
+        'List ACL entries',
         (command: Argv<Common>) =>
           command
             .option('principal', {
               type: 'string',
               nargs: 1,
               coerce: oneText('--principal'),
-              describe: 'Only those of this one, such as User:alice',
+              describe: 'Filter by principal, such as User:alice',
             })
-            .example('$0 acls list --principal User:alice', 'What she may do, and what not'),
+            .example('$0 acls list --principal User:alice', 'List the entries of one user'),
         list,
       )
       .command(
@@ -51,44 +51,60 @@ export function aclsCommand(cli: Argv<Common>): Argv<Common> {
         'Allow operations on a resource',
         (command: Argv<Common>) =>
           entry(command)
-            .example('$0 acls allow User:alice read write --topic orders', 'On one topic')
-            .example('$0 acls allow User:alice read --group shop- --prefix', 'On all groups that begin so'),
+            .example(
+              '$0 acls allow User:alice read write --topic orders',
+              'Allow reading and writing one topic',
+            )
+            .example(
+              '$0 acls allow User:alice read --group shop- --prefix',
+              'Allow reading with any group whose name starts with shop-',
+            ),
         (options: EntryOptions) => add('allow', options),
       )
       .command(
         'deny <principal> <operations..>',
-        'Deny operations on a resource, whatever else allows them',
+        'Deny operations on a resource, overriding any allow entry',
         (command: Argv<Common>) =>
-          entry(command).example("$0 acls deny 'User:*' delete --topic orders", 'For everybody'),
+          entry(command).example(
+            "$0 acls deny 'User:*' delete --topic orders",
+            'Deny all users the deletion of a topic',
+          ),
         (options: EntryOptions) => add('deny', options),
       )
       .command(
         'remove <principal> [operations..]',
-        'Remove entries, whether they allow or deny',
+        'Remove matching allow and deny entries',
         (command: Argv<Common>) =>
-          entry(command).example('$0 acls remove User:alice --topic orders', 'All of hers for this topic'),
+          entry(command).example(
+            '$0 acls remove User:alice --topic orders',
+            "Remove all of a user's entries for a topic",
+          ),
         remove,
       )
-      .demandCommand(1, 'Name what to do: list, allow, deny or remove'),
+      .demandCommand(1, 'Specify a subcommand: list, allow, deny or remove'),
   );
 }
 
 const entry = (command: Argv<Common>) =>
   command
-    .positional('principal', { type: 'string', demandOption: true, describe: 'Such as User:alice' })
+    .positional('principal', {
+      type: 'string',
+      demandOption: true,
+      describe: 'Principal, such as User:alice',
+    })
     .positional('operations', {
       type: 'string',
       array: true,
       default: [] as string[],
       choices: OPERATIONS,
-      describe: 'What it is about; "all" is everything',
+      describe: 'Operations; "all" covers every operation',
     })
-    .option('topic', named('--topic', 'The topic; * for all'))
-    .option('group', named('--group', 'The group; * for all'))
-    .option('transactional-id', named('--transactional-id', 'The transactional id; * for all'))
-    .option('cluster', { type: 'boolean', default: false, describe: 'The cluster itself' })
-    .option('prefix', { type: 'boolean', default: false, describe: 'All whose names begin like this' })
-    .option('host', named('--host', 'Only from this IP address'));
+    .option('topic', named('--topic', 'Topic name, or * for all topics'))
+    .option('group', named('--group', 'Group id, or * for all groups'))
+    .option('transactional-id', named('--transactional-id', 'Transactional id, or * for all ids'))
+    .option('cluster', { type: 'boolean', default: false, describe: 'Select the cluster resource' })
+    .option('prefix', { type: 'boolean', default: false, describe: 'Treat the resource name as a prefix' })
+    .option('host', named('--host', 'Client IP address that the entry applies to'));
 
 const named = (name: string, describe: string) =>
   ({ type: 'string', nargs: 1, coerce: oneText(name), describe }) as const;
@@ -139,7 +155,7 @@ function remove(options: EntryOptions): Promise<void> {
   });
 }
 
-/** The one resource that the options name. */
+/** Returns the resource that the options select. Exactly one is required. */
 function targetOf({ topic, group, transactionalId, cluster, prefix, host }: Target) {
   const targets = [
     { resource: 'topic', name: topic } as const,
@@ -149,7 +165,7 @@ function targetOf({ topic, group, transactionalId, cluster, prefix, host }: Targ
   ].flatMap(({ resource, name }) => (name === undefined ? [] : [{ resource, name }]));
   const [target] = targets;
   if (!target || targets.length > 1)
-    throw new UsageError('name one resource: --topic, --group, --transactional-id or --cluster');
+    throw new UsageError('specify exactly one resource: --topic, --group, --transactional-id or --cluster');
   const pattern = prefix ? ('prefixed' as const) : ('literal' as const);
   return { ...target, pattern, ...(host !== undefined && { host }) };
 }

@@ -17,28 +17,28 @@ interface Options extends Common {
 export function brokerConfigsCommand(cluster: Argv<Common>): Argv<Common> {
   return cluster.command(
     'configs [configs..]',
-    'Show or set configs that nodes take while they run (an empty value resets one)',
+    'Show or set dynamic broker configs (an empty value resets a config)',
     (command: Argv<Common>) =>
       command
         .positional('configs', {
           type: 'string',
           array: true,
           default: [] as string[],
-          describe: 'What to set, such as log.retention.ms=3600000; nothing shows what is set',
+          describe: 'Configs to set, as key=value; omit to show the current values',
         })
         .option('node', {
           type: 'string',
           nargs: 1,
           coerce: integer('--node', 0),
-          describe: 'Of this node alone, instead of all',
+          describe: 'Node id (default: all nodes)',
         })
-        .example('$0 cluster configs log.retention.ms=3600000', 'For all topics without their own')
-        .example('$0 cluster configs --node 2 max.connections=500', 'One node takes fewer'),
+        .example('$0 cluster configs log.retention.ms=3600000', 'Set the default retention to one hour')
+        .example('$0 cluster configs --node 2 max.connections=500', 'Limit the connections of one node'),
     configs,
   );
 }
 
-/** Async, so that a wrong pair rejects instead of throwing and is reported like any other usage error. */
+/** This function is async so that an invalid pair becomes a rejection, which is reported as a usage error. */
 async function configs({ bootstrap, json, configs: pairs, node }: Options): Promise<void> {
   const wanted = Object.entries(keyValues(pairs, 'cluster configs'));
   const changes = Object.fromEntries(wanted.map(([name, value]) => [name, value === '' ? null : value]));

@@ -32,26 +32,26 @@ interface Common {
 
 type Quorum = Awaited<ReturnType<Admin['describeQuorum']>>;
 
-/** `topics describe` shows the others. */
+/** Limits the unhealthy partitions listed. `topics describe` shows all partitions of a topic. */
 const UNHEALTHY_SHOWN_MAX = 20;
 
 /** `odradek cluster describe`. */
 export function clusterCommand(cli: Argv<Common>): Argv<Common> {
   return cli.command(
     'cluster',
-    'The health of the cluster, and the spread of partitions over it',
+    'Show cluster health, set broker configs and rebalance partitions',
     (cluster) =>
       brokerConfigsCommand(movingCommands(cluster))
         .command(
           'describe',
-          'Brokers, the metadata quorum with its lag, and what is not in sync',
+          'Show brokers, the metadata quorum and unhealthy partitions',
           (command: Argv<Common>) =>
             withWatch(command)
-              .example('$0 cluster describe --watch', 'Look on while nodes are restarted')
-              .example('$0 cluster describe --json', 'All there is, for a program'),
+              .example('$0 cluster describe --watch', 'Monitor a rolling restart')
+              .example('$0 cluster describe --json', 'Print the full report as JSON'),
           describe,
         )
-        .demandCommand(1, 'Name what to do: describe, configs, rebalance, drain or add'),
+        .demandCommand(1, 'Specify a subcommand: describe, configs, rebalance, drain or add'),
   );
 }
 
@@ -120,7 +120,7 @@ function asText(picture: Picture): string {
   const unhealthy = partitions.filter(({ state }) => state !== 'ok');
   const shown = unhealthy.slice(0, UNHEALTHY_SHOWN_MAX);
   const text = [
-    `cluster ${cluster.clusterId}  controller ${cluster.controllerId ?? red('none (no quorum, or an election is under way)')}`,
+    `cluster ${cluster.clusterId}  controller ${cluster.controllerId ?? red('none (no quorum, or an election is in progress)')}`,
     ...(quorum ? [levelText(quorum)] : []),
     healthLine(partitions),
   ];
@@ -128,24 +128,24 @@ function asText(picture: Picture): string {
     text.push(partitionTable(shown, true, ({ startOffset, endOffset }) => [startOffset, endOffset]));
   if (unhealthy.length > shown.length)
     text.push(
-      `... ${unhealthy.length - shown.length} more; "odradek topics describe NAME" shows those of a topic`,
+      `... ${unhealthy.length - shown.length} more; "odradek topics describe NAME" shows all partitions of a topic`,
     );
   text.push('', brokerTable(picture));
   for (const [id, listeners] of open)
     text.push(
       red(
-        `broker ${id} lets in anybody from other machines (listener ${listeners}): set "security" in its config`,
+        `broker ${id} accepts unauthenticated remote clients (listener ${listeners}): set "security" in its config`,
       ),
     );
   if (quorum) text.push('', quorumText(quorum));
   return text.join('\n');
 }
 
-/** Shows the catalogue level, which all nodes can read, and the nodes that hold back a higher one. */
+/** Formats the cluster's feature level, and lists the nodes that prevent it from rising. */
 function levelText({ catalogueLevel: level, catalogueHeldBackBy: nodes }: Quorum): string {
-  if (nodes.length === 0) return `catalogue level ${level}`;
+  if (nodes.length === 0) return `feature level ${level}`;
   const who = nodes.length === 1 ? `node ${nodes[0]}` : `nodes ${nodes.join(', ')}`;
-  return red(`catalogue level ${level}, held back by ${who}: upgrade, or raise catalogueVersion there`);
+  return red(`feature level ${level}, held back by ${who}: upgrade, or raise catalogueVersion there`);
 }
 
 function brokerTable({ cluster, scheme, logs, partitions }: Picture): string {

@@ -5,12 +5,15 @@ import { SCRIPTS, SHELLS } from '../completion/scripts.ts';
 export function completionCommand<T>(cli: Argv<T>): Argv<T> {
   return cli.command(
     'completion <shell>',
-    'Print a script with which a shell completes commands, topics and groups',
+    'Print a shell completion script for commands, topics and groups',
     (command) =>
       command
-        .positional('shell', { choices: SHELLS, demandOption: true, describe: 'The shell' })
-        .example('source <($0 completion bash)', 'In ~/.bashrc; for zsh in ~/.zshrc')
-        .example('$0 completion fish | source', 'In ~/.config/fish/config.fish'),
+        .positional('shell', { choices: SHELLS, demandOption: true, describe: 'Shell name' })
+        .example(
+          'source <($0 completion bash)',
+          'Add this line to ~/.bashrc (for zsh, use "completion zsh" in ~/.zshrc)',
+        )
+        .example('$0 completion fish | source', 'Add this line to ~/.config/fish/config.fish'),
     ({ shell }) => {
       process.stdout.write(SCRIPTS[shell]);
     },

@@ -6,23 +6,23 @@ interface Common {
   readonly json: boolean;
 }
 
-/** `odradek config show` and `check` tell how `start` would read a file, the environment and `--set`. */
+/** `odradek config show|check`. Both resolve the file, the environment and `--set` exactly as `start` does. */
 export function configCommand(cli: Argv<Common>): Argv<Common> {
   return cli.command('config', "Show or check a node's configuration", (config) =>
     config
       .command(
         'show',
-        'Every key with its value and where that comes from',
+        'Show every key with its value and source',
         (command) => configOptions(command),
         (args) => show(args),
       )
       .command(
         'check',
-        'Say what is wrong, if anything; the exit status is 0 or 2',
+        'Validate the configuration; the exit status is 0 if valid, 2 if not',
         (command) => configOptions(command),
         (args) => check(args),
       )
-      .demandCommand(1, 'Name what to do: show or check'),
+      .demandCommand(1, 'Specify a subcommand: show or check'),
   );
 }
 
@@ -33,7 +33,7 @@ async function show(args: ConfigArguments & Common): Promise<void> {
     import('../../server/written-config.ts'),
   ]);
   const written = new Map(writtenConfig(config));
-  // The keys of a section that the config names itself are those that were written.
+  // Skip the placeholder keys of user-named sections. Their actual keys are in `written`.
   const names = [...configKeys().keys()].filter((name) => !name.includes('.NAME.'));
   const rows = Array.from(new Set([...names, ...written.keys()]), (name) => ({
     name,

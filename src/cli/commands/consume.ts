@@ -50,12 +50,12 @@ interface ConsumeOptions extends Common, CsvOutputOptions {
   readonly grepIn: readonly GrepPlace[] | undefined;
 }
 
-/** The choices that are settled before the command begins to read. */
+/** The settings and offsets that are resolved before consumption starts. */
 interface Reading extends LogEnds {
   readonly topic: string;
   readonly topicId: string;
   readonly group: string | undefined;
-  /** The offset to begin at in each partition; undefined continues at the group's committed offsets. */
+  /** The start offset of each partition. If undefined, consumption resumes at the group's committed offsets. */
   readonly from: ReadonlyMap<number, number> | undefined;
   readonly signal: AbortSignal;
   readonly format: RecordFormatter;
@@ -72,7 +72,7 @@ const LEAVE_TIMEOUT_MS = 3000;
 export function consumeCommand(cli: Argv<Common>): Argv<Common> {
   return cli.command(
     'consume <topic>',
-    'Print the records of a topic, one line each, until Ctrl-C',
+    'Print the records of a topic, one per line, until Ctrl-C',
     (command: Argv<Common>) =>
       command
         .positional('topic', { type: 'string', demandOption: true, describe: 'The topic to read' })
@@ -80,51 +80,52 @@ export function consumeCommand(cli: Argv<Common>): Argv<Common> {
           type: 'string',
           nargs: 1,
           coerce: oneText('--group'),
-          describe: 'Share the partitions with the other members of this group, and commit what was printed',
+          describe: 'Join this consumer group and commit the offsets of printed records',
         })
         .option('from', {
           type: 'string',
           nargs: 1,
           coerce: optional('--from', parseStart),
           describe:
-            'earliest, latest, committed, an offset, -N (the last N of each partition) or @TIME (ms or ISO 8601); the default is committed with a group (else earliest)',
+            'Start at earliest, latest, committed, an offset, -N (the last N records of each partition) or @TIME (ms or ISO 8601). Default: committed with --group, otherwise earliest',
         })
         .option('to', {
           type: 'string',
           nargs: 1,
           coerce: optional('--to', parseEnd),
-          describe: 'Stop before this offset or @TIME, at the latest at the end that there was at the start',
+          describe: 'Stop before this offset or @TIME, or at the current end offsets if those come first',
         })
         .option('partition', {
           type: 'string',
           nargs: 1,
           coerce: integer('--partition', 0),
-          describe: 'Read this partition alone',
+          describe: 'Read only this partition',
         })
         .option('max-records', {
           alias: 'max',
           type: 'string',
           nargs: 1,
           coerce: integer('--max-records', 1),
-          describe: 'Stop after so many records; a group hears of that, and not of "| head"',
+          describe:
+            'Stop after this many records. With --group, exactly these records are committed, unlike with "| head"',
         })
         .option('exit-at-end', {
           type: 'boolean',
           default: false,
           describe:
-            'Stop at the end offsets that the partitions had at the start (--to latest); with --group once the group has committed them, so it waits for as long as another member does not commit',
+            'Stop at the current end offsets (same as --to latest). With --group, also wait until the other members have committed those offsets',
         })
         .option('isolation-level', {
           choices: ISOLATION_LEVELS,
           nargs: 1,
           default: 'read_uncommitted' as const,
           describe:
-            'read_committed leaves out aborted transactions, and ends the log before the first open one',
+            'read_committed skips aborted transactions and reads only up to the first open transaction',
         })
         .option('skip-unreadable', {
           type: 'boolean',
           default: false,
-          describe: 'Report records and batches that cannot be decoded on standard error, and go on',
+          describe: 'Skip records and batches that cannot be decoded, and report them on standard error',
         })
         .option('format', {
           type: 'string',
@@ -132,12 +133,12 @@ export function consumeCommand(cli: Argv<Common>): Argv<Common> {
           default: 'value',
           coerce: checkedFormat,
           describe:
-            'value, json (all there is; also --json), csv, or tokens: %t topic, %p partition, %o offset, %k key, %v value, %h headers, %T timestamp, %K %S lengths, \\n \\t \\xNN',
+            'Output format: value, json (all fields; same as --json), csv, or a format string with %t topic, %p partition, %o offset, %k key, %v value, %h headers, %T timestamp, %K %S lengths, \\n \\t \\xNN',
         })
         .option('schemas', {
           type: 'boolean',
           default: false,
-          describe: 'Show keys and values that have a schema in the registry as JSON',
+          describe: 'Decode keys and values with their registry schemas and print them as JSON',
         })
         .option('schemas-in', {
           choices: RECORD_PARTS,
@@ -154,42 +155,48 @@ export function consumeCommand(cli: Argv<Common>): Argv<Common> {
           choices: ['iso', 'epoch'] as const,
           nargs: 1,
           default: 'iso' as const,
-          describe: 'With --schemas: print Avro dates and times in ISO 8601, or as the count of their unit',
+          describe: 'With --schemas: print Avro dates and times in ISO 8601 or as the stored integer',
         })
         .option('columns', {
           type: 'string',
           nargs: 1,
           coerce: optional('--columns', (text) => text.split(',')),
           describe:
-            'With --format csv: fields of the value and the tokens %t %p %o %T %k %v %h, separated by commas; the fields of the first value by default',
+            'With --format csv: comma-separated value fields and tokens (%t %p %o %T %k %v %h). Default: the fields of the first value',
         })
         .option('csv-separator', { ...csvSeparatorOption, defaultDescription: ',' })
         .option('spreadsheet', {
           type: 'boolean',
           defaultDescription: 'true',
           describe:
-            'With --format csv: put an apostrophe before what a spreadsheet would run or change; --no-spreadsheet prints exact cells',
+            'With --format csv: add an apostrophe to cells that a spreadsheet would evaluate or alter; --no-spreadsheet prints cells unchanged',
         })
         .option('grep', {
           type: 'string',
           nargs: 1,
           coerce: oneText('--grep'),
-          describe: 'Only records with this text, or /regular expression/i, in key, value or headers',
+          describe: 'Print only records whose key, value or headers match this text or /regular expression/i',
         })
         .option('grep-in', {
           choices: GREP_PLACES,
           array: true,
           nargs: 1,
-          describe: 'Where --grep looks; may be repeated',
+          describe: 'Part of the record that --grep searches; may be repeated',
         })
-        .example("$0 consume flights --from -10 --format '%p:%o %k %v\\n'", 'The last ten, then what comes')
-        .example('$0 consume flights --from @2026-01-01 --to @2026-01-02 --json', 'A day')
-        .example('$0 consume flights --partition 0 --from 10 --to 20', 'Offsets 10 to 19'),
+        .example(
+          "$0 consume flights --from -10 --format '%p:%o %k %v\\n'",
+          'Print the last ten records of each partition, then follow new records',
+        )
+        .example(
+          '$0 consume flights --from @2026-01-01 --to @2026-01-02 --json',
+          'Print the records of one day',
+        )
+        .example('$0 consume flights --partition 0 --from 10 --to 20', 'Print offsets 10 to 19'),
     consume,
   );
 }
 
-/** Async, so that a wrong option rejects instead of throwing and is reported like any other usage error. */
+/** This function is async so that an invalid option becomes a rejection, which is reported as a usage error. */
 async function consume(options: ConsumeOptions): Promise<void> {
   const { topic, group, grep } = options;
   check(options);
@@ -246,14 +253,13 @@ function check(options: ConsumeOptions): void {
     throw new UsageError('--columns, --csv-separator and --spreadsheet require --format csv');
   if (group === '') throw new UsageError('--group is empty');
   if (grep === '') throw new UsageError('--grep is empty');
-  if (grepIn !== undefined && grep === undefined) throw new UsageError('--grep-in needs --grep');
-  if (from === 'committed' && group === undefined)
-    throw new UsageError('--from committed needs --group: only groups commit');
+  if (grepIn !== undefined && grep === undefined) throw new UsageError('--grep-in requires --grep');
+  if (from === 'committed' && group === undefined) throw new UsageError('--from committed requires --group');
   const value = (place: Start | undefined, name: string) =>
     typeof place === 'object' ? (Object.entries(place).find(([key]) => key === name)?.[1] ?? -1) : -1;
   for (const name of ['offset', 'timestamp']) {
     if (value(to, name) >= 0 && value(from, name) >= value(to, name))
-      throw new UsageError('--to is not behind --from: the range is empty');
+      throw new UsageError('--to must be after --from: the range is empty');
   }
 }
 
@@ -279,7 +285,7 @@ async function settle(connection: Connection, options: ConsumeOptions): Promise<
 
 async function describe({ admin }: Connection, topic: string): Promise<TopicDescription> {
   const [description] = await admin.describeTopics([topic]);
-  if (description === undefined) throw new Error(`no broker describes topic "${topic}"`);
+  if (description === undefined) throw new Error(`the cluster returned no metadata for topic "${topic}"`);
   return description;
 }
 
@@ -299,7 +305,9 @@ function endGoal(
     offsets,
     check: async () => {
       if ((await describe(connection, topic)).topicId === topicId) return;
-      throw new Error(`topic "${topic}" was deleted and made again while it was read: begin again`);
+      throw new Error(
+        `topic "${topic}" was deleted and recreated while it was being read; run the command again`,
+      );
     },
     ...(progress && {
       committed: () => (from === undefined ? progress.committed() : progress.committedBeside(consumer)),
@@ -322,8 +330,8 @@ async function read(
   } else {
     consumer.subscribe([topic], {
       onAssigned: async (partitions) => {
-        // If the topic was deleted and made again, these offsets belong to other records, so it is read from
-        // its start.
+        // If the topic was deleted and recreated, the start offsets no longer apply, so the new topic is read
+        // from the beginning.
         if (reading.from === undefined) return;
         const { topicId } = await describe(connection, topic);
         if (topicId === reading.topicId) start.place(partitions);
@@ -343,28 +351,27 @@ async function read(
 }
 
 /**
- * Makes the last commit. A failure of an earlier one is made up for by the next, but the user has to know
- * when the last one fails.
+ * Commits the final offsets. Unlike a failed periodic commit, a failure here is reported, because no later
+ * commit follows.
  */
 async function commitLast(consumer: BytesConsumer, group: string): Promise<void> {
   try {
     await consumer.commitSync();
   } catch (error) {
     const reason = asError(error).message;
-    throw new Error(`group "${group}" may not know how far this got, and read some records again: ${reason}`);
+    throw new Error(
+      `the final commit for group "${group}" failed, so some records may be consumed again: ${reason}`,
+    );
   }
 }
 
 function onUnreadable(error: DeserializationError, isSkipped: boolean): void {
   if (!isSkipped)
-    throw new Error(`${error.message}; --skip-unreadable goes on behind it`, { cause: error.cause });
+    throw new Error(`${error.message}; use --skip-unreadable to skip it`, { cause: error.cause });
   note(`skipped: ${error.message}`);
 }
 
-/**
- * Writes a chunk and waits while the reader is behind. A reader that is gone aborts the signal, which ends
- * the wait.
- */
+/** Writes a chunk to standard output, respecting backpressure. If the pipe closes, `signal` aborts the wait. */
 async function writeOut(chunk: Buffer, signal: AbortSignal): Promise<void> {
   if (process.stdout.write(chunk) || signal.aborted) return;
   try {

@@ -20,26 +20,29 @@ interface Options extends Common {
 export function deleteRecordsCommand(topics: Argv<Common>): Argv<Common> {
   return topics.command(
     'delete-records <name>',
-    'Delete the oldest records of a topic, for good',
+    'Permanently delete the oldest records of a topic',
     (command: Argv<Common>) =>
       command
-        .positional('name', { type: 'string', demandOption: true, describe: 'The topic' })
+        .positional('name', { type: 'string', demandOption: true, describe: 'Topic name' })
         .option('before', {
           type: 'string',
           nargs: 1,
           demandOption: true,
           coerce: (value: unknown) => parseBefore(oneText('--before')(value) ?? ''),
           describe:
-            'Delete what is before this offset, this @TIME (ms or ISO 8601), the last N of each partition (-N), or everything (latest)',
+            'Delete records before this offset or @TIME (ms or ISO 8601). -N keeps the last N records of each partition; latest deletes all records',
         })
         .option('partition', {
           type: 'string',
           nargs: 1,
           coerce: integer('--partition', 0),
-          describe: 'Delete in this partition alone',
+          describe: 'Delete only from this partition',
         })
-        .example('$0 topics delete-records flights --before @2026-01-01', 'Everything older')
-        .example('$0 topics delete-records flights --before 1200 --partition 0', 'Offsets up to 1199'),
+        .example('$0 topics delete-records flights --before @2026-01-01', 'Delete records older than a date')
+        .example(
+          '$0 topics delete-records flights --before 1200 --partition 0',
+          'Delete offsets up to and including 1199',
+        ),
     deleteRecords,
   );
 }

@@ -1,6 +1,6 @@
 /**
- * `odradek log dump` and `odradek metadata dump` print what is on the disk of a node, running or stopped.
- * They write nothing to it.
+ * `odradek log dump` and `odradek metadata dump` print the files of a running or stopped node. Both are
+ * read-only.
  */
 
 import type { Argv } from 'yargs';
@@ -11,72 +11,75 @@ import { BYTES_FORMATS, type BytesFormat, bytesFormat } from '../record-json.ts'
 
 /** `odradek log dump`. */
 export function logCommand<T>(cli: Argv<T>): Argv<T> {
-  return cli.command('log', "Look into partitions' logs on a node's disk", (log) =>
+  return cli.command('log', "Inspect partition logs on a node's disk", (log) =>
     log
       .command(
         'dump',
-        'Print segments, batches and records as JSON lines; exit status 1 when something is corrupt',
+        'Print segments, batches and records as JSON lines; exit with status 1 on corruption',
         (command: Argv<T>) =>
           withFolder(command)
             .option('topic', {
               type: 'string',
               nargs: 1,
               coerce: oneText('--topic'),
-              describe: 'This topic alone, by its name or id',
+              describe: 'Dump only this topic (name or id)',
             })
             .option('partition', {
               type: 'string',
               nargs: 1,
               coerce: integer('--partition', 0),
-              describe: 'This partition alone',
+              describe: 'Dump only this partition',
             })
             .option('offset', {
               type: 'string',
               nargs: 1,
               coerce: optional('--offset', parseOffsetRange),
-              describe: 'START:END (up to but not including END), START: or :END, or one offset',
+              describe: 'Offset range: START:END (END is exclusive), START:, :END, or a single offset',
             })
             .option('verify', {
               type: 'boolean',
               default: false,
               describe: 'Also compare indexes, epoch checkpoints and producer snapshots with the segments',
             })
-            .option('keys', withBytesFormat('--keys', 'How keys are shown'))
-            .option('values', withBytesFormat('--values', 'How values are shown'))
-            .example('$0 log dump --data-dir data/cluster/node-1 --topic flights --records', 'All of a topic')
+            .option('keys', withBytesFormat('--keys', 'Output format of keys'))
+            .option('values', withBytesFormat('--values', 'Output format of values'))
+            .example(
+              '$0 log dump --data-dir data/cluster/node-1 --topic flights --records',
+              'Print all records of a topic',
+            )
             .example(
               '$0 log dump --config config/node-1.yaml --verify | grep -v batch',
-              'Is everything whole?',
+              "Check a node's logs for corruption",
             ),
         dumpLog,
       )
-      .demandCommand(1, 'Name what to do: dump'),
+      .demandCommand(1, 'Specify a subcommand: dump'),
   );
 }
 
 /** `odradek metadata dump`. */
 export function metadataCommand<T>(cli: Argv<T>): Argv<T> {
-  return cli.command('metadata', "Look into the quorum's log on a node's disk", (metadata) =>
+  return cli.command('metadata', "Inspect the metadata log on a node's disk", (metadata) =>
     metadata
       .command(
         'dump',
-        'Print snapshots and entries of the metadata log as JSON lines; exit status 1 when something is corrupt',
+        'Print metadata snapshots and log entries as JSON lines; exit with status 1 on corruption',
         (command: Argv<T>) =>
           withFolder(command)
             .option('from', {
               type: 'string',
               nargs: 1,
               coerce: integer('--from', 0),
-              describe: 'Leave out what is below this index',
+              describe: 'Start at this log index',
             })
-            .example('$0 metadata dump --data-dir data/cluster/node-1', 'What is there')
+            .example('$0 metadata dump --data-dir data/cluster/node-1', 'List the snapshots and log entries')
             .example(
               `$0 metadata dump --data-dir data/cluster/node-1 --records | grep GroupOffsets`,
-              'Committed offsets',
+              'Show committed offsets',
             ),
         dumpMetadata,
       )
-      .demandCommand(1, 'Name what to do: dump'),
+      .demandCommand(1, 'Specify a subcommand: dump'),
   );
 }
 
@@ -86,13 +89,13 @@ const withFolder = <T>(command: Argv<T>) =>
       type: 'string',
       nargs: 1,
       coerce: oneText('--data-dir'),
-      describe: "The node's data folder; the node may be running",
+      describe: "The node's data directory; the node may be running",
     })
     .option('config', {
       type: 'string',
       nargs: 1,
       coerce: oneText('--config'),
-      describe: "The node's config file, which names that folder",
+      describe: 'Node config file from which to read the data directory',
     })
     .option('records', { type: 'boolean', default: false, describe: 'Print the records too' });
 
@@ -102,7 +105,7 @@ const withBytesFormat = (name: string, describe: string) =>
     choices: BYTES_FORMATS,
     default: 'text' as BytesFormat,
     coerce: bytesFormat(name),
-    describe: `${describe} (text falls back to base64 where the bytes are no UTF-8)`,
+    describe: `${describe} (text falls back to base64 for invalid UTF-8)`,
   }) as const;
 
 async function dumpLog(options: LogDumpArguments): Promise<void> {

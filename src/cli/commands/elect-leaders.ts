@@ -20,15 +20,15 @@ interface Options extends Common {
 export function electLeadersCommand(topics: Argv<Common>): Argv<Common> {
   return topics.command(
     'elect-leaders <name>',
-    'Elect the preferred leaders of a topic, or accept the loss of offline partitions',
+    'Run a preferred or unclean leader election for a topic',
     (command: Argv<Common>) =>
       command
-        .positional('name', { type: 'string', demandOption: true, describe: 'The topic' })
+        .positional('name', { type: 'string', demandOption: true, describe: 'Topic name' })
         .option('partition', {
           type: 'string',
           nargs: 1,
           coerce: integer('--partition', 0),
-          describe: 'Only this partition',
+          describe: 'Elect a leader only for this partition',
         })
         .option('unclean', {
           type: 'boolean',
@@ -37,7 +37,10 @@ export function electLeadersCommand(topics: Argv<Common>): Argv<Common> {
             'Let any live replica lead an offline partition; the records that it lacks are lost permanently',
         })
         .example('$0 topics elect-leaders flights', 'Move leadership back to the preferred replicas')
-        .example('$0 topics elect-leaders flights --partition 2 --unclean', 'Accept the loss of a partition'),
+        .example(
+          '$0 topics elect-leaders flights --partition 2 --unclean',
+          'Bring an offline partition back online, accepting data loss',
+        ),
     electLeaders,
   );
 }

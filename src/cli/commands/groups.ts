@@ -24,42 +24,38 @@ const END_TIMEOUT_MS = 2000;
 
 /** `odradek groups list|describe|delete|reset-offsets`. */
 export function groupsCommand(cli: Argv<Common>): Argv<Common> {
-  return cli.command('groups', 'Consumer groups: members, lag, offsets', (groups) =>
+  return cli.command('groups', 'Manage consumer groups and their offsets, and show consumer lag', (groups) =>
     groups
       .command(
         'list',
-        'List the groups',
-        (command) => command.example('$0 groups list --json', 'For a program'),
+        'List consumer groups',
+        (command) => command.example('$0 groups list --json', 'List the groups as JSON'),
         list,
       )
       .command(
         'describe <group>',
-        "A group's members, committed offsets and lag",
+        "Show a group's members, committed offsets and lag",
         (command: Argv<Common>) =>
-          withWatch(named(command)).example(
-            '$0 groups describe airports --watch',
-            'Look on while it catches up',
-          ),
+          withWatch(named(command)).example('$0 groups describe airports --watch', 'Monitor consumer lag'),
         describe,
       )
       .command(
         'delete <group>',
-        'Delete a group without members, and its offsets',
-        (command: Argv<Common>) => named(command).example('$0 groups delete airports', 'Without asking back'),
+        'Delete an empty group and its offsets',
+        (command: Argv<Common>) =>
+          named(command).example(
+            '$0 groups delete airports',
+            'Delete a group (there is no confirmation prompt)',
+          ),
         remove,
       )
-      .command(
-        'reset-offsets <group>',
-        'Move the committed offsets of a group without members',
-        withReset,
-        reset,
-      )
-      .demandCommand(1, 'Name what to do: list, describe, delete or reset-offsets'),
+      .command('reset-offsets <group>', 'Reset the committed offsets of an empty group', withReset, reset)
+      .demandCommand(1, 'Specify a subcommand: list, describe, delete or reset-offsets'),
   );
 }
 
 const named = (command: Argv<Common>) =>
-  command.positional('group', { type: 'string', demandOption: true, describe: 'The group' });
+  command.positional('group', { type: 'string', demandOption: true, describe: 'Group id' });
 
 const withReset = (command: Argv<Common>) =>
   named(command)
@@ -68,54 +64,61 @@ const withReset = (command: Argv<Common>) =>
       array: true,
       nargs: 1,
       describe:
-        'Of this topic, or of some partitions (orders:0,2); may be repeated; by default of all that the group has committed',
+        'Topic, optionally with partitions (orders:0,2); may be repeated. Default: all partitions with committed offsets',
     })
     .option('partition', {
       type: 'string',
       nargs: 1,
       coerce: integer('--partition', 0),
-      describe: 'Of this partition of the topic alone',
+      describe: 'Reset only this partition',
     })
-    .option('to-earliest', { type: 'boolean', default: false, describe: 'To the first record there is' })
-    .option('to-latest', { type: 'boolean', default: false, describe: 'To the end: skip what is there' })
+    .option('to-earliest', { type: 'boolean', default: false, describe: 'Reset to the log start offset' })
+    .option('to-latest', {
+      type: 'boolean',
+      default: false,
+      describe: 'Reset to the end offset, skipping all existing records',
+    })
     .option('to-offset', {
       type: 'string',
       nargs: 1,
       coerce: integer('--to-offset', 0),
-      describe: 'To this offset, or the nearest there is',
+      describe: 'Reset to this offset, clamped to the available range',
     })
     .option('to-timestamp', {
       type: 'string',
       nargs: 1,
       coerce: oneText('--to-timestamp'),
-      describe: 'To the first record at or after this time (ms or ISO 8601)',
+      describe: 'Reset to the first record at or after this time (ms or ISO 8601)',
     })
     .option('shift-by', {
       type: 'string',
       nargs: 1,
       coerce: oneText('--shift-by'),
-      describe: 'So many records on, or back with a minus',
+      describe: 'Move forward by this many offsets, or back if negative',
     })
     .option('by-duration', {
       type: 'string',
       nargs: 1,
       coerce: oneText('--by-duration'),
-      describe: 'To the first record of the last 90m, 1h30m, 2d or PT1H',
+      describe: 'Reset to this long ago, such as 90m, 1h30m, 2d or PT1H',
     })
     .option('from-file', {
       type: 'string',
       nargs: 1,
       coerce: oneText('--from-file'),
       describe:
-        'To the offsets in a file of rows topic,partition,offset, as kafka-consumer-groups exports it',
+        'Reset to the offsets in a CSV file (topic,partition,offset), as exported by kafka-consumer-groups',
     })
     .option('dry-run', {
       type: 'boolean',
       default: false,
-      describe: 'Show what would change, and change nothing',
+      describe: 'Show the new offsets without committing them',
     })
-    .example('$0 groups reset-offsets airports --to-earliest --dry-run', 'What reading all again would mean')
-    .example('$0 groups reset-offsets airports --topic flights --to-timestamp 2026-01-01', 'Go back in time');
+    .example('$0 groups reset-offsets airports --to-earliest --dry-run', 'Preview a reset to the beginning')
+    .example(
+      '$0 groups reset-offsets airports --topic flights --to-timestamp 2026-01-01',
+      'Reset one topic to a point in time',
+    );
 
 function list({ bootstrap, json }: Common): Promise<void> {
   return withConnection(bootstrap, async ({ admin }) => {
@@ -161,14 +164,14 @@ async function explainingGroup<T>(id: string, work: () => Promise<T>): Promise<T
     if (code === 'GROUP_ID_NOT_FOUND') throw unknownGroup(id);
     if (code === 'NON_EMPTY_GROUP')
       throw new Error(
-        `group "${id}" has members; stop them first ("odradek groups describe ${id}" names them)`,
+        `group "${id}" has members; stop them first ("odradek groups describe ${id}" lists them)`,
       );
     throw error;
   }
 }
 
 function unknownGroup(id: string): Error {
-  return new Error(`there is no group "${id}"; "odradek groups list" shows those there are`);
+  return new Error(`there is no group "${id}"; "odradek groups list" shows all groups`);
 }
 
 function asText(group: GroupDescription, partitions: readonly PartitionProgress[]): string {
@@ -221,7 +224,7 @@ interface ResetArguments extends GroupOptions, ResetOptions {
   readonly dryRun: boolean;
 }
 
-/** Async, so that a wrong option rejects instead of throwing and is reported like any other usage error. */
+/** This function is async so that an invalid option becomes a rejection, which is reported as a usage error. */
 async function reset(options: ResetArguments): Promise<void> {
   const { group, dryRun } = options;
   const target = resetTarget(options);
@@ -230,7 +233,7 @@ async function reset(options: ResetArguments): Promise<void> {
     const partitions = await partitionsToReset(admin, options, committed, target);
     const moves = await planMoves(admin, partitions, committed, target);
     if (moves.length === 0)
-      throw new Error(`group "${group}" has committed nothing there that could be moved`);
+      throw new Error(`group "${group}" has no offsets to reset in the selected partitions`);
     if (!dryRun) {
       const offsets = moves.map(({ topic, partition, newOffset }) => ({
         topic,
@@ -245,8 +248,8 @@ async function reset(options: ResetArguments): Promise<void> {
 }
 
 /**
- * The partitions that were named, by options or in a file, or else those for which the group has committed
- * offsets.
+ * Returns the partitions selected by the options or the offsets file. The default is all partitions with
+ * committed offsets.
  */
 async function partitionsToReset(
   admin: Admin,
@@ -270,10 +273,13 @@ async function partitionsToReset(
     return (await Promise.all(inFile)).flat().filter(wanted);
   }
   if (committed.length > 0) return committed.filter(wanted);
-  throw new Error(`group "${group}" has committed nothing; name a --topic to begin with`);
+  throw new Error(`group "${group}" has no committed offsets; specify a --topic`);
 }
 
-/** These partitions of a topic, or all of them. @throws Error if one does not exist */
+/**
+ * Returns the given partitions of a topic, or all of them.
+ * @throws Error if a partition does not exist
+ */
 async function partitionsOf(
   admin: Admin,
   topic: string,
@@ -287,12 +293,14 @@ async function partitionsOf(
   return (some ?? all).map((partition) => ({ topic, partition }));
 }
 
-/** Reads `orders`, or `orders:0,2` for some partitions, as Kafka's own tools write it. @throws UsageError */
+/** Parses `orders` or `orders:0,2`, the syntax of Kafka's tools. @throws UsageError */
 function topicAndPartitions(text: string): [topic: string, partitions?: number[]] {
   const [topic = '', partitions] = text.split(':', 2);
   if (partitions === undefined) return [topic];
   if (/^\d+(,\d+)*$/.test(partitions)) return [topic, [...new Set(partitions.split(',').map(Number))]];
-  throw new UsageError(`--topic is a name, or one with partitions such as orders:0,2, not "${text}"`);
+  throw new UsageError(
+    `--topic must be a topic name, optionally with partitions as in orders:0,2, not "${text}"`,
+  );
 }
 
 function movesText(moves: readonly OffsetMove[], dryRun: boolean): string {
@@ -304,6 +312,6 @@ function movesText(moves: readonly OffsetMove[], dryRun: boolean): string {
   ]);
   return [
     table(['topic', 'partition', 'old offset', 'new offset'], rows),
-    dryRun ? 'Nothing was changed: --dry-run.' : 'The offsets are changed.',
+    dryRun ? 'Nothing was changed: --dry-run.' : 'The offsets were reset.',
   ].join('\n');
 }

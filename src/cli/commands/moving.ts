@@ -35,53 +35,59 @@ const withMoving = <T>(command: Argv<T>) =>
     .option('dry-run', {
       type: 'boolean',
       default: false,
-      describe: 'Show what would move where, how much and for how long, and move nothing',
+      describe: 'Show the plan, the amount of data to copy and the estimated time, without moving anything',
     })
     .option('throttle', {
       type: 'string',
       nargs: 1,
       coerce: integer('--throttle', 1),
-      describe: 'MiB a second that each node may copy; no limit if left out',
+      describe: 'Replication rate limit per node, in MiB/s (default: unlimited)',
     })
     .option('cancel', {
       type: 'boolean',
       default: false,
-      describe: 'Leave what is still on its way where it was',
+      describe: 'Cancel the reassignments that are still in progress',
     });
 
 /** `odradek topics move`. */
 export function moveCommand(topics: Argv<Common>): Argv<Common> {
   return topics.command(
     'move <names..>',
-    'Move partitions to other nodes, or give them more or fewer replicas, while they are in use',
+    'Reassign partitions or change their replication factor, without downtime',
     (command: Argv<Common>) =>
       withMoving(command)
         .positional('names', {
           type: 'string',
           array: true,
           demandOption: true,
-          describe: 'Topics, or some of their partitions, such as flights:0,3',
+          describe: 'Topics, optionally with partitions, such as flights:0,3',
         })
         .option('to', {
           type: 'string',
           nargs: 1,
           coerce: optional('--to', nodeIds),
-          describe: 'The nodes for the replicas, such as 2,3,4; they lead the partitions in turn',
+          describe: 'Target node ids, such as 2,3,4; leadership is assigned round-robin',
         })
         .option('replication-factor', {
           type: 'string',
           nargs: 1,
           coerce: integer('--replication-factor', 1, REPLICAS_MAX),
-          describe: 'Replicas of each partition; the cluster finds the nodes',
+          describe: 'New number of replicas per partition; nodes are chosen automatically',
         })
-        .example('$0 topics move flights --replication-factor 3 --dry-run', 'What three copies would cost')
-        .example('$0 topics move flights:0 --to 4,2,3', 'Node 4 leads this partition then')
-        .example('$0 topics move flights --cancel', 'Back to the nodes where it was'),
+        .example(
+          '$0 topics move flights --replication-factor 3 --dry-run',
+          'Preview a change to three replicas',
+        )
+        .example(
+          '$0 topics move flights:0 --to 4,2,3',
+          'Move partition 0, with node 4 as its preferred leader',
+        )
+        .example('$0 topics move flights --cancel', "Cancel the topic's ongoing reassignments"),
     move,
   );
 }
 
-/** The config of a broker that keeps new replicas from it (KIP-1066). */
+/** The broker config that prevents new replicas from being placed on a broker (KIP-1066). */
 const CORDONED = 'cordoned.log.dirs';
 
 /** `odradek cluster rebalance|drain|add`. */
@@ -89,61 +95,67 @@ export function movingCommands(cluster: Argv<Common>): Argv<Common> {
   return cluster
     .command(
       'rebalance',
-      'Spread partitions evenly over all nodes and racks, as after adding a node',
+      'Spread partitions evenly over all nodes and racks, for example after adding a node',
       (command: Argv<Common>) =>
         withMoving(command)
-          .example('$0 cluster rebalance --dry-run', 'What would move')
-          .example('$0 cluster rebalance --throttle 50', 'No node copies more than 50 MiB/s'),
+          .example('$0 cluster rebalance --dry-run', 'Preview the plan')
+          .example('$0 cluster rebalance --throttle 50', 'Rebalance at up to 50 MiB/s per node'),
       spread,
     )
     .command(
       'drain <node>',
-      'Move all partitions away from a node that is to leave, and place no new ones on it',
+      'Move all replicas off a node and stop placing new replicas on it',
       (command: Argv<Common>) =>
         withMoving(command)
           .positional('node', {
             type: 'string',
             demandOption: true,
             coerce: nodeId,
-            describe: 'Its id',
+            describe: 'Node id',
           })
-          .example('$0 cluster drain 3', 'Node 3 can be stopped for good afterwards'),
+          .example('$0 cluster drain 3', 'Prepare node 3 for decommissioning'),
       empty,
     )
     .command(
       'add <node>',
-      'Let a node that was drained hold partitions again',
+      'Undo "cluster drain": allow new replicas on a drained node. New nodes do not need this',
       (command: Argv<Common>) =>
         command
           .positional('node', {
             type: 'string',
             demandOption: true,
             coerce: nodeId,
-            describe: 'Its id',
+            describe: 'Node id',
           })
-          .example('$0 cluster add 3', 'New partitions are placed on node 3 again'),
+          .example(
+            '$0 cluster add 3',
+            'Undo the drain of node 3 (run "cluster rebalance" to move replicas back)',
+          ),
       add,
     );
 }
 
 function nodeId(text: unknown): number {
   if (/^\d{1,9}$/.test(String(text))) return Number(text);
-  throw new UsageError(`name the node by its id, such as 3, not "${text}"`);
+  throw new UsageError(`<node> must be a node id, such as 3, not "${text}"`);
 }
 
 function nodeIds(text: string): number[] {
   const ids = text.split(',').map((id) => id.trim());
   if (!ids.every((id) => /^\d{1,9}$/.test(id)) || new Set(ids).size < ids.length)
-    throw new UsageError(`--to takes the ids of different nodes, such as 2,3,4, not "${text}"`);
+    throw new UsageError(`--to must be a list of distinct node ids, such as 2,3,4, not "${text}"`);
   return ids.map(Number);
 }
 
-/** Returns whether a partition is among those that `flights` or `flights:0,3` name. @throws UsageError */
+/**
+ * Returns a predicate for the partitions selected by names such as `flights` or `flights:0,3`.
+ * @throws UsageError
+ */
 function chosenBy(names: readonly string[]): (partition: { topic: string; partition: number }) => boolean {
   const chosen = names.map((name) => {
     const [, topic = '', partitions] = /^([^:]+)(?::(\d+(?:,\d+)*))?$/.exec(name) ?? [];
     if (topic === '')
-      throw new UsageError(`name a topic, or its partitions as in flights:0,3, not "${name}"`);
+      throw new UsageError(`expected a topic, optionally with partitions as in flights:0,3, not "${name}"`);
     return { topic, partitions: partitions?.split(',').map(Number) };
   });
   return ({ topic, partition }) =>
@@ -154,11 +166,11 @@ function move(options: MoveOptions): Promise<void> {
   const { names, to, 'replication-factor': factor } = options;
   const isChosen = chosenBy(names);
   if ([to !== undefined, factor !== undefined, options.cancel].filter(Boolean).length !== 1)
-    throw new UsageError('say one of: --to NODES, --replication-factor N, --cancel');
+    throw new UsageError('specify exactly one of: --to NODES, --replication-factor N, --cancel');
   return withConnection(options.bootstrap, async (connection) => {
     const { hosts, partitions } = await findPlaces(connection);
     for (const name of names)
-      if (!partitions.some(chosenBy([name]))) throw new Error(`there is no partition of "${name}"`);
+      if (!partitions.some(chosenBy([name]))) throw new Error(`no partition matches "${name}"`);
     if (options.cancel) return await cancelMoves(connection, options.json, isChosen);
     const moves = to
       ? assign(partitions.filter(isChosen), to)
@@ -185,7 +197,7 @@ function empty(options: DrainOptions): Promise<void> {
     }
     const planned = await away(connection, node);
     if (options['dry-run']) return await carryOut(connection, planned, options);
-    // From now on it gets no new replicas, so what it holds is all that there is to move.
+    // Cordon the node and plan again, so that the plan includes any replica placed there in the meantime.
     await admin.alterConfigs({ broker: node }, { [CORDONED]: '*' });
     await carryOut(connection, await away(connection, node), options);
     if (!json) await tellVoter(connection, node);
@@ -200,7 +212,7 @@ function add({ bootstrap, json, node }: Common & { readonly node: number }): Pro
     if (json) sayJson({ added: node });
     else
       say(
-        `Node ${node} gets new partitions again; "odradek cluster rebalance" gives it its share of the others.`,
+        `Node ${node} accepts new replicas again. Run "odradek cluster rebalance" to move existing replicas to it.`,
       );
   });
 }
@@ -216,7 +228,7 @@ async function tellVoter({ admin }: Connection, node: number): Promise<void> {
   const isVoter = currentVoters.some(({ replicaId }) => replicaId === node);
   say(
     isVoter
-      ? `Node ${node} holds no partitions, but still votes: "odradek quorum remove-voter --id ${node}", then stop it.`
+      ? `Node ${node} holds no partitions, but is still a voter. Run "odradek quorum remove-voter --id ${node}", then stop it.`
       : `Node ${node} holds no partitions: it can be stopped.`,
   );
 }

@@ -28,7 +28,7 @@ interface ProduceOptions extends Common, InputOptions, EncodingOptions {
   readonly schemaContext: string | undefined;
 }
 
-/** An interrupted command waits this long for the answers to what it has sent. */
+/** Maximum wait for outstanding acknowledgements after Ctrl-C. */
 const LAST_ANSWERS_MS = 3000;
 /** Keeps three brokers busy, yet is small enough that latencies measure the cluster and not this queue. */
 const BUFFER_BYTES_MAX = 8 * 1024 * 1024;
@@ -42,90 +42,90 @@ const text = (name: string, describe: string) =>
 export function produceCommand(cli: Argv<Common>): Argv<Common> {
   return cli.command(
     'produce <topic> [file]',
-    'Send each line or row of a file or of the standard input as a record; ends with a summary as JSON',
+    'Send each line or row of a file or standard input as a record, then print a JSON summary',
     (command: Argv<Common>) =>
       command
         .positional('topic', { type: 'string', demandOption: true, describe: 'The topic to write to' })
-        .positional('file', { type: 'string', describe: 'The file to read; the standard input by default' })
+        .positional('file', { type: 'string', describe: 'Input file (default: standard input)' })
         .option('input', {
           choices: INPUT_FORMATS,
           defaultDescription: 'lines',
           describe:
-            'Lines, JSON lines as "consume --format json" prints them, the whole input as one value, or the rows of a JSON array, or of a CSV, Parquet or Avro container file',
+            'Input format: plain lines, the JSON lines of "consume --format json", the whole input as one value, or the rows of a JSON array or a CSV, Parquet or Avro container file',
         })
         .option('key-separator', {
           type: 'string',
           nargs: 1,
           coerce: oneText('--key-separator'),
-          describe: 'The key is what stands before the first of these in a line',
+          describe: 'Split each line into key and value at the first occurrence of this separator',
         })
         .option('key-field', {
           type: 'string',
           nargs: 1,
           coerce: oneText('--key-field'),
-          describe: 'The key is this field of a JSON line, or this column of a row',
+          describe: 'Use this JSON field or column as the key',
         })
         .option('header-separator', {
           type: 'string',
           nargs: 1,
           coerce: oneText('--header-separator'),
-          describe:
-            'Headers, name=value,name=value, are what stands before the first of these (before the key)',
+          describe: 'Separator after the headers (name=value,name=value) at the start of each line',
         })
         .option('header', {
           alias: 'H',
           type: 'string',
           array: true,
           nargs: 1,
-          describe: 'A header for every record, name=value; may be repeated',
+          describe: 'Add a header (name=value) to every record; may be repeated',
         })
         .option('delimiter', {
           type: 'string',
           nargs: 1,
           coerce: oneText('--delimiter'),
-          describe: 'What ends a record instead of a line end; \\0, \\t, \\xNN in this and in separators',
+          describe:
+            'Record delimiter (default: newline). Delimiters and separators accept \\0, \\t and \\xNN',
         })
         .option('encoding', {
           choices: ENCODINGS,
           default: 'text' as const,
           describe:
-            'Text (UTF-8, or UTF-16 with its mark), base64 or hex digits of keys and values, bytes as they are, or text in ' +
-            'the encoding named. A file is checked before anything is sent, a stream as it comes',
+            'Input encoding: text (UTF-8, or UTF-16 with a byte order mark), base64 or hex keys and values, raw bytes, ' +
+            'or a character set. A file is validated before sending, a stream as it is read',
         })
         .option('partition', {
           type: 'string',
           nargs: 1,
           coerce: integer('--partition', 0),
-          describe: 'Send to this partition, whatever the key',
+          describe: 'Send to this partition, regardless of the key',
         })
         .option('keep-partitions', {
           type: 'boolean',
           default: false,
-          describe: 'With --input json: send each record to the partition that it names',
+          describe: 'With --input json: send each record to the partition in its "partition" field',
         })
         .option('compression', {
           alias: 'z',
           choices: COMPRESSIONS,
           default: 'none' as const,
-          describe: 'How batches are compressed, once, by this producer',
+          describe: 'Compression codec for record batches',
         })
         .option('acks', {
           type: 'string',
           choices: Object.keys(ACKS),
           default: 'all',
-          describe: 'Acknowledged by every in-sync replica, by the leader (1), or not at all (0)',
+          describe: 'Required acknowledgements: all in-sync replicas (all), the leader (1) or none (0)',
         })
         .option('linger-ms', {
           type: 'string',
           nargs: 1,
           coerce: integer('--linger-ms', 0, 60_000),
-          describe: 'How long a record may wait for others to share its batch',
+          describe: 'Maximum time to wait for a batch to fill, in milliseconds',
         })
         .option('batch-size', {
           type: 'string',
           nargs: 1,
           coerce: integer('--batch-size', 1, RECORD_BYTES_MAX),
-          describe: 'A batch is sent at this size, in bytes',
+          describe: 'Batch size in bytes; a full batch is sent immediately',
         })
         .option('csv-separator', { ...csvSeparatorOption, defaultDescription: 'detected' })
         .option('skip-lines', {
@@ -140,34 +140,43 @@ export function produceCommand(cli: Argv<Common>): Argv<Common> {
             'With --input csv: remove the apostrophes that "consume --format csv" adds; --no-spreadsheet keeps them',
         })
         .options({
-          schema: text('--schema', 'Encode values with the latest schema of this subject of the registry'),
+          schema: text('--schema', 'Encode values with the latest schema of this registry subject'),
           'key-schema': text('--key-schema', 'Encode keys with the latest schema of this subject'),
-          message: text('--message', 'The full name of the Protobuf message of values; the first by default'),
-          'key-message': text('--key-message', 'The full name of the Protobuf message of keys'),
+          message: text(
+            '--message',
+            'Full name of the Protobuf message for values (default: the first in the schema)',
+          ),
+          'key-message': text('--key-message', 'Full name of the Protobuf message for keys'),
           schemas: {
             type: 'boolean',
             default: false,
-            describe: 'With --input json: encode each key and value with the schema id that its row names',
+            describe: 'With --input json: encode each key and value with the schema id in its row',
           },
-          'schema-context': text('--schema-context', 'The registry context of those ids, such as .team'),
+          'schema-context': text(
+            '--schema-context',
+            'With --schemas: the registry context of the schema ids, such as .team',
+          ),
           'ignore-unknown-fields': {
             type: 'boolean',
             default: false,
             describe: 'Drop the fields that the schema does not declare, instead of rejecting the input',
           },
         })
-        .example('$0 produce orders orders.csv --input csv --schema orders-value', 'Rows, typed by a schema')
-        .example("echo 'ATL:12' | $0 produce flights --key-separator :", 'A record with a key')
+        .example(
+          '$0 produce orders orders.csv --input csv --schema orders-value',
+          'Encode CSV rows with a schema',
+        )
+        .example("echo 'ATL:12' | $0 produce flights --key-separator :", 'Send a record with a key')
         .example(
           '$0 consume a --exit-at-end --format json | $0 produce b --input json',
-          'Copy records with keys, headers and times',
+          'Copy records with their keys, headers and timestamps',
         )
-        .example('$0 produce images --input whole -H name=map.png < map.png', 'A file as one record'),
+        .example('$0 produce images --input whole -H name=map.png < map.png', 'Send a file as one record'),
     produce,
   );
 }
 
-/** Async, so that a wrong option rejects instead of throwing and is reported like any other usage error. */
+/** This function is async so that an invalid option becomes a rejection, which is reported as a usage error. */
 async function produce(options: ProduceOptions): Promise<void> {
   const warn = noteOnce();
   const reader = new InputReader(options, warn);
@@ -175,7 +184,7 @@ async function produce(options: ProduceOptions): Promise<void> {
   const { topic, lingerMs, batchSize, bootstrap } = options;
   await withConnection(bootstrap, async ({ client, admin }) => {
     const [description] = await explainingTopic(topic, () => admin.describeTopics([topic]));
-    // A user who may write to a topic may not be allowed to see its configs, so a refusal is ignored.
+    // Ignore errors: a user with write access may not be authorized to describe the topic's configs.
     const configs = await admin.describeConfigs({ topic }).catch(() => []);
     const check = topicCheck(description?.partitions.length ?? 0, configs, options.compression !== 'none');
     const schemas = () => typedSchemas(bootstrap, options.schemaContext);
@@ -193,7 +202,7 @@ async function produce(options: ProduceOptions): Promise<void> {
     const sender = new LineSender(producer, topic, options.partition);
     const stopProgress = showProgress(() => sender.summary);
     const signal = interruption();
-    // Records that no broker takes would otherwise hold up the command for as long as the producer retries.
+    // Without this limit, undeliverable records would delay the exit until the producer stops retrying.
     const giveUp = () => setTimeout(() => void producer.close({ timeoutMs: 0 }), LAST_ANSWERS_MS).unref();
     signal.addEventListener('abort', giveUp);
     try {
@@ -204,7 +213,7 @@ async function produce(options: ProduceOptions): Promise<void> {
       if (!isAbort(error)) throw error;
     } finally {
       stopProgress();
-      // The summary is printed after a failure too, since it tells what was acknowledged before.
+      // Print the summary after a failure too, because it shows how many records were acknowledged.
       sayJson(sender.summary);
       if (watch.warning) note(watch.warning);
       process.stdin.destroy();

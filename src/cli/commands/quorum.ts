@@ -18,39 +18,42 @@ interface VoterOptions extends Common {
 
 /** `odradek quorum describe|add-voter|remove-voter`. */
 export function quorumCommand(cli: Argv<Common>): Argv<Common> {
-  return cli.command('quorum', 'The voters of the metadata quorum', (quorum) =>
+  return cli.command('quorum', 'Describe the metadata quorum and change its voters', (quorum) =>
     quorum
       .command(
         'describe',
-        'The leader, the voters and the observers, and how far each of them is',
+        'Show the leader, voters and observers with their lag',
         (command: Argv<Common>) => withWatch(command),
         describe,
       )
       .command(
         'add-voter',
-        'Give a node a vote that follows the quorum as an observer',
+        'Promote an observer to a voter',
         (command: Argv<Common>) =>
-          withVoter(command).example('$0 quorum add-voter --id 4', 'Let node 4 vote, which is running'),
+          withVoter(command).example('$0 quorum add-voter --id 4', 'Make the running node 4 a voter'),
         add,
       )
       .command(
         'remove-voter',
-        'Take the vote from a node, for good',
+        'Permanently remove a voter from the quorum',
         (command: Argv<Common>) =>
-          withVoter(command).example('$0 quorum remove-voter --id 1', 'If node 1 leads, it hands over first'),
+          withVoter(command).example(
+            '$0 quorum remove-voter --id 1',
+            'Remove node 1; if it is the leader, it transfers leadership',
+          ),
         remove,
       )
-      .demandCommand(1, 'Name what to do: describe, add-voter or remove-voter'),
+      .demandCommand(1, 'Specify a subcommand: describe, add-voter or remove-voter'),
   );
 }
 
 const withVoter = (command: Argv<Common>) =>
   command
-    .option('id', { type: 'string', coerce: integer('--id', 0), describe: 'The node' })
+    .option('id', { type: 'string', coerce: integer('--id', 0), describe: 'Node id' })
     .option('directory', {
       type: 'string',
       coerce: optional('--directory', directoryId),
-      describe: 'Its directory id, where the quorum knows more than one of this node',
+      describe: 'Directory id, needed if the quorum knows the node under several directory ids',
     });
 
 function describe(options: Common & WatchOptions): Promise<void> {
@@ -85,11 +88,11 @@ function done(json: boolean, what: string, id: number, text: string): void {
 
 function directoryId(text: string): string {
   if (/^[\w-]{22}$/.test(text)) return text;
-  const message = `--directory takes a directory id as "odradek quorum describe" shows it, not "${text}"`;
+  const message = `--directory must be a directory id from "odradek quorum describe", not "${text}"`;
   throw new UsageError(message);
 }
 
 function given(id: number | undefined): number {
-  if (id === undefined) throw new UsageError('say which node: --id N');
+  if (id === undefined) throw new UsageError('specify the node with --id N');
   return id;
 }

@@ -22,12 +22,12 @@ interface SetOptions extends Common {
 
 /** `odradek quotas list|set`. */
 export function quotasCommand(cli: Argv<Common>): Argv<Common> {
-  return cli.command('quotas', 'Limit what clients may write, read and ask for', (quotas) =>
+  return cli.command('quotas', 'Manage client quotas', (quotas) =>
     quotas
       .command('list', 'List the quotas', (command) => command, list)
       .command(
         'set <quotas..>',
-        'Set quotas of a user, a client id, both together, or an IP address (an empty value removes one)',
+        'Set quotas for a user, a client id, both, or an IP address (an empty value removes a quota)',
         (command: Argv<Common>) =>
           command
             .positional('quotas', {
@@ -35,47 +35,53 @@ export function quotasCommand(cli: Argv<Common>): Argv<Common> {
               array: true,
               demandOption: true,
               describe:
-                'producer_byte_rate=N, consumer_byte_rate=N (bytes a second and node), request_percentage=N, ' +
-                'controller_mutation_rate=N (partitions a second); for an IP address connection_creation_rate=N',
+                'producer_byte_rate=N, consumer_byte_rate=N (bytes/s per node), request_percentage=N, ' +
+                'controller_mutation_rate=N (partitions/s), or connection_creation_rate=N for an IP address',
             })
             .option('user', {
               type: 'string',
               nargs: 1,
               coerce: oneText('--user'),
-              describe: 'The user, whatever its client ids',
+              describe: 'User name',
             })
             .option('client-id', {
               type: 'string',
               nargs: 1,
               coerce: oneText('--client-id'),
-              describe: 'The client id',
+              describe: 'Client id',
             })
             .option('ip', {
               type: 'string',
               nargs: 1,
               coerce: oneText('--ip'),
-              describe: 'The IP address',
+              describe: 'Client IP address',
             })
             .option('default-user', {
               type: 'boolean',
               default: false,
-              describe: 'Every user without a quota of its own',
+              describe: 'Set the default for users without their own quota',
             })
             .option('default-client-id', {
               type: 'boolean',
               default: false,
-              describe: 'Every client id without a quota of its own',
+              describe: 'Set the default for client ids without their own quota',
             })
             .option('default-ip', {
               type: 'boolean',
               default: false,
-              describe: 'Every IP address without a quota of its own',
+              describe: 'Set the default for IP addresses without their own quota',
             })
-            .example('$0 quotas set --client-id reports consumer_byte_rate=1048576', 'Read 1 MiB a second')
-            .example('$0 quotas set --default-client-id producer_byte_rate=', 'No limit any more'),
+            .example(
+              '$0 quotas set --client-id reports consumer_byte_rate=1048576',
+              'Limit a consumer to 1 MiB/s per node',
+            )
+            .example(
+              '$0 quotas set --default-client-id producer_byte_rate=',
+              'Remove the default producer quota',
+            ),
         set,
       )
-      .demandCommand(1, 'Name what to do: list or set'),
+      .demandCommand(1, 'Specify a subcommand: list or set'),
   );
 }
 
@@ -92,7 +98,7 @@ function rowsOf({ user, clientId, ip, quotas }: QuotaDescription) {
   return Object.entries(quotas).map(([key, limit]) => [named(user), named(clientId), named(ip), key, limit]);
 }
 
-/** Async, so that a wrong option rejects instead of throwing and is reported like any other usage error. */
+/** This function is async so that an invalid option becomes a rejection, which is reported as a usage error. */
 async function set({ bootstrap, json, quotas: pairs, ...options }: SetOptions): Promise<void> {
   const entity = entityOf(options);
   const quotas = Object.fromEntries(
@@ -109,20 +115,22 @@ function limitOf(key: string, value: string): number | null {
   if (value === '') return null;
   const limit = /^\d+(\.\d+)?$/.test(value) ? Number(value) : 0;
   if (limit > 0) return limit;
-  throw new UsageError(`${key} is a number above 0, or nothing to remove it, not "${value}"`);
+  throw new UsageError(`${key} must be a positive number, or empty to remove the quota, not "${value}"`);
 }
 
 function entityOf(options: Omit<SetOptions, 'quotas' | keyof Common>): QuotaEntity {
   const { user, clientId, ip, defaultUser, defaultClientId, defaultIp } = options;
-  if (defaultUser && user !== undefined) throw new UsageError('give --user or --default-user, not both');
+  if (defaultUser && user !== undefined) throw new UsageError('specify --user or --default-user, not both');
   if (defaultClientId && clientId !== undefined)
-    throw new UsageError('give --client-id or --default-client-id, not both');
-  if (defaultIp && ip !== undefined) throw new UsageError('give --ip or --default-ip, not both');
+    throw new UsageError('specify --client-id or --default-client-id, not both');
+  if (defaultIp && ip !== undefined) throw new UsageError('specify --ip or --default-ip, not both');
   const entity = {
     ...(defaultUser ? { user: null } : user !== undefined && { user }),
     ...(defaultClientId ? { clientId: null } : clientId !== undefined && { clientId }),
     ...(defaultIp ? { ip: null } : ip !== undefined && { ip }),
   };
   if (Object.keys(entity).length > 0) return entity;
-  throw new UsageError('say whose quotas: --user, --client-id or --ip, or --default-user and so on');
+  throw new UsageError(
+    'specify --user, --client-id, --ip, --default-user, --default-client-id or --default-ip',
+  );
 }

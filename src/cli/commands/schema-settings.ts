@@ -40,8 +40,8 @@ export function schemaSettingsCommands(cli: Argv<Common>, registryOf: RegistryOf
             default: [] as string[],
             describe: `field=value; an empty value removes the field. Fields: ${[...TEXT_FIELDS, ...JSON_FIELDS].join(', ')}`,
           })
-          .example('$0 schemas config orders --set alias=orders-value', 'Give a subject a second name')
-          .example('$0 schemas config --set normalize=true', 'For all subjects'),
+          .example('$0 schemas config orders --set alias=orders-value', 'Create an alias for a subject')
+          .example('$0 schemas config --set normalize=true', 'Normalize schemas in all subjects'),
       async (options) => config(await registryOf(options), options),
     )
     .command(
@@ -53,7 +53,7 @@ export function schemaSettingsCommands(cli: Argv<Common>, registryOf: RegistryOf
           .option('force', {
             type: 'boolean',
             default: false,
-            describe: 'Enter IMPORT although there are schemas',
+            describe: 'Switch to IMPORT mode even if schemas exist',
           })
           .example('$0 schemas mode orders-value --set READONLY', 'Reject new versions'),
       async (options) => mode(await registryOf(options), options),
@@ -64,7 +64,7 @@ const scoped = (command: Argv<Common>): Argv<Scoped> =>
   command.positional('subject', {
     type: 'string',
     coerce: oneText('the subject'),
-    describe: 'A subject, or a context such as :.team:; the whole registry if left out',
+    describe: 'Subject, or a context such as :.team: (default: the whole registry)',
   });
 
 async function config(
@@ -86,7 +86,10 @@ async function config(
   else say(table(['field', 'value'], rows));
 }
 
-/** The registry stores a field that it does not know, so a misspelt one would go unnoticed. */
+/**
+ * Parses the value of a config field. Unknown fields are rejected here, because the registry would accept
+ * them.
+ */
 function fieldValue(field: string, text: string): unknown {
   const known = [...TEXT_FIELDS, ...JSON_FIELDS];
   if (!known.includes(field))

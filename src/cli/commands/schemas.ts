@@ -35,34 +35,34 @@ const TYPES: Readonly<Record<string, SchemaType>> = { avsc: 'AVRO', proto: 'PROT
 
 /** `odradek schemas register|list|show|check|diff|delete|compatibility|config|mode`. */
 export function schemasCommand(cli: Argv<Common>): Argv<Common> {
-  return cli.command('schemas', 'Schemas of the registry that every node is', (schemas) =>
+  return cli.command('schemas', 'Manage schemas in the built-in schema registry', (schemas) =>
     schemaSettingsCommands(schemas, registryOf)
-      .command('list [subject]', 'List the subjects, or the versions of one', ofSubject(false), list)
+      .command('list [subject]', 'List all subjects, or the versions of a subject', ofSubject(false), list)
       .command(
         'show <subject> [number]',
-        'Print a schema, the latest unless a version is named',
+        'Print a schema (default: the latest version)',
         (command: Argv<Common>) => ofSubject(true)(command).positional('number', aVersion),
         show,
       )
       .command(
         'register <subject> <file>',
-        'Register a schema, if the subject takes it',
+        'Register a schema if it is compatible',
         (command: Argv<Common>) =>
           withFile(command).example(
             '$0 schemas register orders-value order.avsc',
-            'For the values of orders',
+            'Register the value schema of the topic orders',
           ),
         register,
       )
       .command(
         'check <subject> <file>',
-        'Tell if the subject would take a schema, and why not',
+        'Check whether a schema is compatible, and list any conflicts',
         withFile,
         check,
       )
       .command(
         'diff <subject> <from> [to]',
-        'Print the lines that two versions differ in',
+        'Show the differences between two versions',
         (command: Argv<Common>) =>
           ofSubject(true)(command)
             .positional('from', { ...aVersion, demandOption: true })
@@ -71,27 +71,30 @@ export function schemasCommand(cli: Argv<Common>): Argv<Common> {
       )
       .command(
         'compatibility [subject] [level]',
-        'Print or set who must be able to read what',
+        'Print or set the compatibility level',
         (command: Argv<Common>) =>
           ofSubject(false)(command)
-            .positional('level', { type: 'string', describe: 'Such as BACKWARD, FULL_TRANSITIVE or NONE' })
-            .example('$0 schemas compatibility orders-value FULL', 'For one subject'),
+            .positional('level', {
+              type: 'string',
+              describe: 'Compatibility level, such as BACKWARD, FULL_TRANSITIVE or NONE',
+            })
+            .example('$0 schemas compatibility orders-value FULL', 'Set the level of one subject'),
         compatibility,
       )
       .command(
         'delete <subject> [number]',
-        'Hide a subject or a version; its id goes on working until it is deleted for good',
+        'Soft-delete a subject or version; schema ids stay valid until a permanent delete',
         (command: Argv<Common>) =>
           ofSubject(true)(command).positional('number', aVersion).option('permanent', {
             type: 'boolean',
             default: false,
-            describe: 'Delete for good what is hidden',
+            describe: 'Permanently delete a soft-deleted subject or version',
           }),
         remove,
       )
       .demandCommand(
         1,
-        'Name what to do: list, show, register, check, diff, compatibility, config, mode or delete',
+        'Specify a subcommand: list, show, register, check, diff, compatibility, config, mode or delete',
       ),
   );
 }
@@ -99,7 +102,7 @@ export function schemasCommand(cli: Argv<Common>): Argv<Common> {
 const aVersion = {
   type: 'string',
   coerce: integer('the version', 1, 2 ** 31 - 1),
-  describe: 'The number of the version',
+  describe: 'Version number',
 } as const;
 
 const ofSubject = (isNeeded: boolean) => (command: Argv<Common>) =>
@@ -107,7 +110,7 @@ const ofSubject = (isNeeded: boolean) => (command: Argv<Common>) =>
     type: 'string',
     demandOption: isNeeded,
     coerce: oneText('the subject'),
-    describe: 'Such as orders-value for the values of the topic orders',
+    describe: 'Subject name, such as orders-value for the values of the topic orders',
   }) as Argv<OfSubject>;
 
 const withFile = (command: Argv<Common>) =>
@@ -121,24 +124,24 @@ const withFile = (command: Argv<Common>) =>
     .option('type', {
       type: 'string',
       choices: Object.values(TYPES),
-      describe: 'The language; by the end of the file name unless set',
+      describe: 'Schema type (default: inferred from the file extension)',
     })
     .option('reference', {
       type: 'string',
       array: true,
       nargs: 1,
       default: [] as string[],
-      describe: 'A schema that this one uses: name=subject:version',
+      describe: 'Reference to another schema: name=subject:version',
     })
     .option('metadata', {
       type: 'string',
       array: true,
       nargs: 1,
       default: [] as string[],
-      describe: 'A metadata property, key=value; those of the latest version if none is given',
+      describe: 'Metadata property, as key=value (default: the properties of the latest version)',
     }) as unknown as Argv<WithFile>;
 
-/** The registry of the nodes to ask first. */
+/** Returns a client for the schema registry on the bootstrap nodes. */
 async function registryOf({ bootstrap }: Common): Promise<SchemaRegistry> {
   const { SchemaRegistry: Client } = await import('../../schema/registry-client.ts');
   return new Client({ url: registryUrl(bootstrap) });
@@ -181,7 +184,7 @@ async function register(options: WithFile): Promise<void> {
   const { subject, json } = options;
   const id = await (await registryOf(options)).register(subject, schemaIn(options));
   if (json) sayJson({ subject, id });
-  else say(`${printable(subject)} has it under the id ${id}.`);
+  else say(`Registered ${printable(subject)} with the id ${id}.`);
 }
 
 async function check(options: WithFile): Promise<void> {
@@ -190,7 +193,9 @@ async function check(options: WithFile): Promise<void> {
   if (json) sayJson({ subject, compatible: obstacles.length === 0, obstacles });
   else
     say(
-      obstacles.length === 0 ? `${printable(subject)} would take it.` : obstacles.map(printable).join('\n'),
+      obstacles.length === 0
+        ? `The schema is compatible with ${printable(subject)}.`
+        : obstacles.map(printable).join('\n'),
     );
   if (obstacles.length > 0) process.exitCode = 1;
 }
@@ -228,16 +233,17 @@ async function remove(
   if (json) sayJson({ subject, versions, permanent });
   else
     say(
-      `${permanent ? 'Deleted' : 'Hid'} version${versions.length === 1 ? '' : 's'} ${versions.join(', ')} of ${printable(subject)}.`,
+      `${permanent ? 'Deleted' : 'Soft-deleted'} version${versions.length === 1 ? '' : 's'} ${versions.join(', ')} of ${printable(subject)}.`,
     );
 }
 
 function schemaIn({ file, type, reference, metadata }: WithFile): SchemaText {
   const schemaType = type ?? TYPES[file.toLowerCase().split('.').at(-1) ?? ''];
-  if (!schemaType) throw new UsageError(`${file}: name its language with --type AVRO, JSON or PROTOBUF`);
+  if (!schemaType)
+    throw new UsageError(`${file}: specify the schema type with --type AVRO, JSON or PROTOBUF`);
   const references = reference.map((written) => {
     const [, name, subject, version] = /^(.+?)=(.+):(\d+)$/.exec(written) ?? [];
-    if (!name || !subject) throw new UsageError(`--reference takes name=subject:version, not "${written}"`);
+    if (!name || !subject) throw new UsageError(`--reference must be name=subject:version, not "${written}"`);
     return { name, subject, version: Number(version) };
   });
   const schema = readSchemaFile(file, schemaType);
@@ -249,7 +255,7 @@ function schemaIn({ file, type, reference, metadata }: WithFile): SchemaText {
   };
 }
 
-/** Two versions can differ in their metadata or rules alone. */
+/** Formats a schema with its metadata and rules, because two versions may differ only in those. */
 function withContract(version: SchemaText): string {
   const { metadata, ruleSet } = version;
   return (
@@ -257,6 +263,6 @@ function withContract(version: SchemaText): string {
   );
 }
 
-/** A schema with a line for each of its parts. */
+/** Pretty-prints a schema. */
 const pretty = ({ schema, schemaType }: SchemaText): string =>
   schemaType === 'PROTOBUF' ? schema.trimEnd() : indentedJson(schema);

@@ -26,29 +26,29 @@ interface SinkOptions extends Common {
 export function sinkCommand(cli: Argv<Common>): Argv<Common> {
   return cli.command(
     'sink <kind>',
-    'Write what is in topics to another store, each record once, until Ctrl-C',
+    'Write the records of topics to an external store exactly once, until Ctrl-C',
     (command: Argv<Common>) =>
       command
         .positional('kind', {
           type: 'string',
           demandOption: true,
           choices: Object.keys(kinds),
-          describe: 'The store',
+          describe: 'Type of the target store',
         })
         .option('config', {
           type: 'string',
           nargs: 1,
           demandOption: true,
           coerce: (value: unknown) => oneText('--config')(value) ?? '',
-          describe: 'A YAML file: the topics, the group, and where the store is',
+          describe: 'YAML file with the topics, consumer group and target store',
         })
         .option('dry-run', {
           type: 'boolean',
           default: false,
           describe:
-            'Print what would be written, up to the present end of the topics; store and commit nothing',
+            'Print what would be written up to the current end offsets, without writing or committing',
         })
-        .example('$0 sink postgres --config orders.yaml', 'Rows in a table'),
+        .example('$0 sink postgres --config orders.yaml', 'Write records to a PostgreSQL table'),
     run,
   );
 }

@@ -36,7 +36,7 @@ const PARTITIONS_MAX = 10_000;
 const REPLICAS_MAX = 100;
 const OFFSETS_TIMEOUT_MS = 2000;
 
-/** `odradek topics`, with the commands about whole topics. */
+/** `odradek topics` and its subcommands. */
 export function topicsCommand(cli: Argv<Common>): Argv<Common> {
   return cli.command('topics', 'Create, list, describe, alter, move and delete topics', (topics) =>
     electLeadersCommand(deleteRecordsCommand(moveCommand(topics)))
@@ -44,20 +44,20 @@ export function topicsCommand(cli: Argv<Common>): Argv<Common> {
         'create <name>',
         'Create a topic',
         (command: Argv<Common>) =>
-          withConfig(withPartitions(named(command), 'How many partitions'))
+          withConfig(withPartitions(named(command), 'Number of partitions'))
             .option('replication-factor', {
               type: 'string',
               nargs: 1,
               coerce: integer('--replication-factor', 1, REPLICAS_MAX),
-              describe: "Replicas of each partition; the cluster's default if left out",
+              describe: "Number of replicas per partition (default: the cluster's default)",
             })
             .example(
               '$0 topics create flights --partitions 6 --replication-factor 3',
-              'Six partitions, three copies',
+              'Create six partitions with three replicas each',
             )
             .example(
               '$0 topics create audit --config retention.ms=-1 --config min.insync.replicas=2',
-              'With configs',
+              'Create a topic with custom configs',
             ),
         create,
       )
@@ -65,46 +65,53 @@ export function topicsCommand(cli: Argv<Common>): Argv<Common> {
         'list',
         'List the topics with their size and health',
         (command) =>
-          command.example('$0 topics list --json | jq \'.[] | select(.health != "ok")\'', 'What is not well'),
+          command.example(
+            '$0 topics list --json | jq \'.[] | select(.health != "ok")\'',
+            'List unhealthy topics',
+          ),
         list,
       )
       .command(
         'describe <name>',
-        "A topic's partitions, the worst first: leaders, replicas and their lag, offsets; and its configs",
+        "Show a topic's configs, leaders, replicas, lag and offsets, unhealthy partitions first",
         (command: Argv<Common>) =>
           withWatch(named(command))
             .option('configs', {
               type: 'boolean',
               default: false,
-              describe: 'Show the configs that are at their defaults too',
+              describe: 'Include configs that have their default value',
             })
-            .example('$0 topics describe flights --watch', 'Look on while a replica catches up'),
+            .example('$0 topics describe flights --watch', 'Watch a replica catch up'),
         describe,
       )
       .command(
         'alter <name>',
-        'Add partitions, set configs (an empty value goes back to the default)',
+        'Add partitions or set configs (an empty value resets a config)',
         (command: Argv<Common>) =>
-          withConfig(withPartitions(named(command), 'How many partitions in all'))
-            .example('$0 topics alter flights --partitions 12', 'More partitions')
-            .example('$0 topics alter flights --config retention.ms=', 'Back to the default'),
+          withConfig(withPartitions(named(command), 'New total number of partitions'))
+            .example('$0 topics alter flights --partitions 12', 'Increase the number of partitions to 12')
+            .example('$0 topics alter flights --config retention.ms=', 'Reset a config to its default'),
         alter,
       )
       .command(
         'delete <name>',
         'Delete a topic and all of its records',
-        (command: Argv<Common>) => named(command).example('$0 topics delete flights', 'Without asking back'),
+        (command: Argv<Common>) =>
+          named(command).example(
+            '$0 topics delete flights',
+            'Delete a topic (there is no confirmation prompt)',
+          ),
         remove,
       )
       .demandCommand(
         1,
-        'Name what to do: create, list, describe, alter, move, elect-leaders, delete or delete-records',
+        'Specify a subcommand: create, list, describe, alter, move, elect-leaders, delete or delete-records',
       ),
   );
 }
 
 const named = (command: Argv<Common>) =>
-  command.positional('name', { type: 'string', demandOption: true, describe: 'The topic' });
+  command.positional('name', { type: 'string', demandOption: true, describe: 'Topic name' });
 
 const withPartitions = <T>(command: Argv<T>, describe: string) =>
   command.option('partitions', {
@@ -120,7 +127,7 @@ const withConfig = <T>(command: Argv<T>) =>
     array: true,
     nargs: 1,
     default: [] as string[],
-    describe: 'A config of the topic, such as retention.ms=3600000; may be repeated',
+    describe: 'Topic config, such as retention.ms=3600000; may be repeated',
   });
 
 function create({ name, partitions, replicationFactor, config, ...common }: TopicOptions): Promise<void> {
@@ -170,8 +177,8 @@ function list({ bootstrap, json }: Common): Promise<void> {
 }
 
 /**
- * Sums up a topic for `topics list`. Its size is that of the leaders' logs, and so of one copy; null when one
- * of them does not answer.
+ * Summarizes a topic for `topics list`. The size counts only the leaders' logs, and is null if a leader does
+ * not respond.
  */
 function summary(topic: TopicDescription | undefined, logs: ReplicaLogs, moving: Moving) {
   const partitions = topic ? topicHealth(topic, logs, 1, moving) : [];
@@ -198,8 +205,8 @@ function describe(options: DescribeOptions): Promise<void> {
   const { name } = options;
   return withConnection(options.bootstrap, (connection) =>
     explainingTopic(name, async () => {
-      // A topic that is missing at the start is an error, even with --watch. One that is deleted later is
-      // news to show.
+      // Fail if the topic does not exist at the start, even with --watch. If it is deleted later, --watch
+      // shows the error and keeps running.
       await connection.admin.describeTopics([name]);
       await show(options, () => look(connection, options));
     }),
@@ -237,7 +244,7 @@ interface Offsets {
   readonly end: number | null;
 }
 
-/** The start and end offsets that consumers see, by partition; null where no leader answers. */
+/** Returns the start and end offsets visible to consumers, by partition. They are null if no leader responds. */
 async function offsetsOf(admin: Admin, topic: TopicDescription): Promise<ReadonlyMap<number, Offsets>> {
   const found = await Promise.all(
     topic.partitions.map(async ({ partition, leader }): Promise<[number, Offsets]> => {
@@ -300,13 +307,13 @@ function asText(
 function alter({ bootstrap, json, name, partitions, config }: TopicOptions): Promise<void> {
   const pairs = Object.entries(keyValues(config, '--config'));
   if (partitions === undefined && pairs.length === 0) {
-    throw new UsageError('say what to alter: --partitions N, --config key=value');
+    throw new UsageError('specify what to alter: --partitions N, --config key=value');
   }
   const configs = Object.fromEntries(pairs.map(([key, value]) => [key, value === '' ? null : value]));
   return withConnection(bootstrap, ({ admin }) =>
     explainingTopic(name, async () => {
-      // Fails at once if the topic is unknown. The changes below would be retried for long, since the topic
-      // could have been created a moment ago.
+      // Fail fast on an unknown topic. The requests below would keep retrying, in case the topic was only
+      // just created.
       await admin.describeTopics([name]);
       if (pairs.length > 0) {
         await checkResets(admin, name, configs);
@@ -319,7 +326,7 @@ function alter({ bootstrap, json, name, partitions, config }: TopicOptions): Pro
   );
 }
 
-/** A cluster takes the reset of any config, as Apache Kafka does: it would let a misspelt name pass. */
+/** Catches misspelt config names. Like Kafka, the cluster accepts a reset of an unknown config. */
 async function checkResets(
   admin: Admin,
   topic: string,

@@ -15,40 +15,46 @@ interface TransactionOptions extends Common {
 
 /** `odradek transactions list|describe|abort`. */
 export function transactionsCommand(cli: Argv<Common>): Argv<Common> {
-  return cli.command(
-    'transactions',
-    'Transactions of producers: which are open, since when',
-    (transactions) =>
-      transactions
-        .command(
-          'list',
-          'List the transactional ids, with the state of their last transaction',
-          (command: Argv<Common>) =>
-            command
-              .option('open', { type: 'boolean', default: false, describe: 'Only those that have not ended' })
-              .example('$0 transactions list --open', 'What read_committed consumers may be waiting for'),
-          list,
-        )
-        .command(
-          'describe <id>',
-          'The producer of a transactional id, and the partitions of its open transaction',
-          (command: Argv<Common>) =>
-            named(command).example('$0 transactions describe payments', 'One of them'),
-          describe,
-        )
-        .command(
-          'abort <id>',
-          'Abort an open transaction, and fence its producer',
-          (command: Argv<Common>) =>
-            named(command).example('$0 transactions abort payments', 'Without waiting for its timeout'),
-          abort,
-        )
-        .demandCommand(1, 'Name what to do: list, describe or abort'),
+  return cli.command('transactions', 'List, describe and abort transactions', (transactions) =>
+    transactions
+      .command(
+        'list',
+        'List the transactional ids, with the state of their last transaction',
+        (command: Argv<Common>) =>
+          command
+            .option('open', { type: 'boolean', default: false, describe: 'List only open transactions' })
+            .example(
+              '$0 transactions list --open',
+              'Find transactions that may block read_committed consumers',
+            ),
+        list,
+      )
+      .command(
+        'describe <id>',
+        'Show the producer of a transactional id and the partitions of its open transaction',
+        (command: Argv<Common>) =>
+          named(command).example(
+            '$0 transactions describe payments',
+            'Describe the transactional id payments',
+          ),
+        describe,
+      )
+      .command(
+        'abort <id>',
+        'Abort an open transaction, and fence its producer',
+        (command: Argv<Common>) =>
+          named(command).example(
+            '$0 transactions abort payments',
+            'Abort a transaction without waiting for its timeout',
+          ),
+        abort,
+      )
+      .demandCommand(1, 'Specify a subcommand: list, describe or abort'),
   );
 }
 
 const named = (command: Argv<Common>) =>
-  command.positional('id', { type: 'string', demandOption: true, describe: 'The transactional id' });
+  command.positional('id', { type: 'string', demandOption: true, describe: 'Transactional id' });
 
 function list({ bootstrap, json, open }: Common & { readonly open: boolean }): Promise<void> {
   return withConnection(bootstrap, async ({ admin }) => {
@@ -89,9 +95,7 @@ async function find(admin: Admin, id: string): Promise<TransactionDescription> {
   } catch (error) {
     if (!(error instanceof Error && 'code' in error && error.code === 'TRANSACTIONAL_ID_NOT_FOUND'))
       throw error;
-    throw new Error(
-      `there is no transactional id "${id}"; "odradek transactions list" shows those there are`,
-    );
+    throw new Error(`there is no transactional id "${id}"; "odradek transactions list" shows all ids`);
   }
 }
 

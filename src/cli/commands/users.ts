@@ -19,34 +19,34 @@ const PASSWORD_BYTES = 18;
 
 /** `odradek users list|set|remove`. */
 export function usersCommand(cli: Argv<Common>): Argv<Common> {
-  return cli.command('users', 'Who can log in', (users) =>
+  return cli.command('users', 'Manage users and passwords for SASL authentication', (users) =>
     users
       .command('list', 'List the users', (command: Argv<Common>) => command, list)
       .command(
         'set <name>',
-        'Add a user, or change a password; it is made up and printed unless given',
+        'Create a user or change a password; by default, generates and prints a password',
         (command: Argv<Common>) =>
           named(command)
             .option('password-stdin', {
               type: 'boolean',
               default: false,
-              describe: 'Read the password from the standard input, a line',
+              describe: 'Read the password from the first line of standard input',
             })
-            .example('$0 users set alice', 'Prints her new password'),
+            .example('$0 users set alice', 'Generate and print a new password for alice'),
         set,
       )
       .command(
         'remove <name>',
-        'Remove a user; connections that are logged in stay',
+        'Remove a user; authenticated connections stay open',
         (command: Argv<Common>) => named(command),
         remove,
       )
-      .demandCommand(1, 'Name what to do: list, set or remove'),
+      .demandCommand(1, 'Specify a subcommand: list, set or remove'),
   );
 }
 
 const named = (command: Argv<Common>) =>
-  command.positional('name', { type: 'string', demandOption: true, describe: 'Such as alice' });
+  command.positional('name', { type: 'string', demandOption: true, describe: 'User name, such as alice' });
 
 function list({ bootstrap, json }: Common): Promise<void> {
   return withConnection(bootstrap, async ({ admin }) => {
@@ -88,5 +88,5 @@ function remove({ bootstrap, json, name }: UserOptions): Promise<void> {
 
 async function firstLine(): Promise<string> {
   for await (const line of createInterface({ input: process.stdin })) if (line !== '') return line;
-  throw new UsageError('--password-stdin found no line on the standard input');
+  throw new UsageError('--password-stdin found no password on standard input');
 }

@@ -44,7 +44,7 @@ async function completionsOf(args: string[]): Promise<string[]> {
     }
     const bootstrap = String(typed.bootstrap ?? DEFAULT_BOOTSTRAP);
     found = namesOf(kind, bootstrap).then((all) =>
-      // A shell would show a name with control characters as it is, and an escaped one names nothing.
+      // Skip names with control characters: a shell would print them raw, and an escaped name would be wrong.
       all.filter((name) => name.startsWith(current) && printable(name) === name).map(escaped),
     );
     done([]);
@@ -52,7 +52,7 @@ async function completionsOf(args: string[]): Promise<string[]> {
   try {
     await odradekCommandLine(yargs(args)).completion('yargs-completion', false, complete).parseAsync();
   } catch {
-    // After completing, yargs goes on to complain that the command line is incomplete.
+    // After completion, yargs throws because the command line is incomplete.
   }
   return found;
 }

@@ -1,6 +1,6 @@
 import type { Admin } from '../../client/node.ts';
 
-/** This is short, because a user who has pressed the tab key waits for the answer. */
+/** The timeout is short because the user is waiting after pressing Tab. */
 const TIMEOUT_MS = 1200;
 const TOPIC_COMMANDS: ReadonlySet<string> = new Set(['produce', 'consume']);
 const TOPIC_ACTIONS: ReadonlySet<string> = new Set(['describe', 'alter', 'move', 'delete', 'delete-records']);
@@ -9,9 +9,9 @@ const GROUP_ACTIONS: ReadonlySet<string> = new Set(['describe', 'delete', 'reset
 export type NameKind = 'topics' | 'groups';
 
 /**
- * Tells which kind of name is being typed; undefined when it is not one that the cluster knows. `positionals`
- * are the words without options and their values, and the last of them is being typed. `option` is the word
- * before that one; `--topic` and `--group` take names too.
+ * Returns whether a topic or a group name is being completed, or undefined for any other word.
+ * @param positionals the words without options and their values; the last one is being completed
+ * @param option the preceding word, which may be `--topic` or `--group`
  */
 export function nameKindAt(positionals: readonly string[], option: string | undefined): NameKind | undefined {
   if (option === '--topic') return 'topics';
@@ -23,7 +23,9 @@ export function nameKindAt(positionals: readonly string[], option: string | unde
   return command === 'groups' && GROUP_ACTIONS.has(action) ? 'groups' : undefined;
 }
 
-/** Lists the names that exist; none when no node answers in time: a completion never reports an error. */
+/**
+ * Lists topic or group names. Returns an empty list on failure or timeout, because completion must be silent.
+ */
 export async function namesOf(kind: NameKind, bootstrap: string): Promise<string[]> {
   const { Odradek } = await import('../../client/node.ts');
   let client: InstanceType<typeof Odradek> | undefined;

@@ -1,14 +1,14 @@
-/** Scripts with which shells complete `odradek`. They ask the command itself, with the words typed so far. */
+/** Shell completion scripts. Each one calls `odradek` with the words typed so far. */
 
 export const SHELLS = ['bash', 'zsh', 'fish'] as const;
 export type Shell = (typeof SHELLS)[number];
 
-// SHELL tells yargs how to write descriptions. The scripts set it, because it otherwise names the login
-// shell, which may be another one.
+// yargs formats descriptions according to SHELL. The scripts set that variable, because the login shell may
+// differ from the running shell.
 
 const BASH = `# Completion of odradek for bash. Load it with: source <(odradek completion bash)
 _odradek_completion() {
-  # bash cuts words at : and = too, and replaces what stands behind the last of these; odradek gets them whole.
+  # bash also splits words at : and =, and replaces only the last part. odradek needs the whole words.
   local line="\${COMP_LINE:0:COMP_POINT}" words current reply breaks="\${COMP_WORDBREAKS//[!:=]/}" kept=
   read -ra words <<<"$line"
   [[ $line == *[[:blank:]] ]] && words+=('')

@@ -2,7 +2,7 @@ import { type EndGoal, EndWatch } from '../../client/consumer/end-watch.ts';
 import type { ConsumerRecord, PartitionOffset, TopicPartition } from '../../client/node.ts';
 import type { Decoded } from '../../schema/typed.ts';
 
-/** The bytes to print for a key or value: its own or, if it was decoded with a schema, those of its JSON. */
+/** The printable bytes of a key or value: the raw bytes, or JSON if it was decoded with a schema. */
 export interface Content extends Uint8Array {
   readonly decoded?: Decoded;
 }
@@ -21,7 +21,7 @@ export interface RecordSource {
 export interface ConsumeGoal {
   /** Reading stops after this many records. */
   readonly recordsMax: number;
-  /** Without an end, reading goes on for ever. */
+  /** The offsets at which to stop. If undefined, consumption continues indefinitely. */
   readonly end: EndGoal | undefined;
   /** Selects the records that are written and counted; all of them by default. */
   readonly matches?: (record: BytesRecord) => boolean;
@@ -30,9 +30,9 @@ export interface ConsumeGoal {
 const POLL_MS = 500;
 
 /**
- * Polls and writes until the goal is reached, the signal fires, or `write` returns false because nobody reads
- * any more. Records that were polled but not written are put back, because a consumer in a group commits its
- * position.
+ * Polls and writes records until the goal is reached, the signal aborts, or `write` returns false because the
+ * output is closed. The consumer seeks back to any unwritten records, so that their offsets are not
+ * committed.
  */
 export async function consumeRecords(
   source: RecordSource,
@@ -60,7 +60,7 @@ export async function consumeRecords(
   }
 }
 
-/** In each partition, moves back to the first record that is not done, and reads no further. */
+/** Seeks each partition back to its first unprocessed record, and pauses that partition. */
 function putBack(source: RecordSource, polled: readonly BytesRecord[], done: readonly BytesRecord[]): void {
   if (done.length === polled.length) return;
   const isDone = new Set(done);
@@ -78,8 +78,8 @@ function putBack(source: RecordSource, polled: readonly BytesRecord[], done: rea
 }
 
 /**
- * Returns the first `recordsMax` records that match, and as `done` all records up to the last of them. If
- * fewer match, all records are done.
+ * Returns the first `recordsMax` matching records. `done` holds all records that were examined, including
+ * non-matching ones.
  */
 function select(
   wanted: readonly BytesRecord[],

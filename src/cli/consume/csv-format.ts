@@ -33,12 +33,12 @@ const TOKENS = new Map<string, { readonly title: string; of(record: BytesRecord)
   ['%v', { title: 'value', of: ({ value }) => contentValue(value) }],
   ['%h', { title: 'headers', of: ({ headers }) => headersAsJson(headers) }],
 ]);
-/** For values that are not objects. */
+/** The default columns if the values are not objects. */
 const RECORD_COLUMNS = ['%p', '%o', '%T', '%k', '%v', '%h'];
-/** Excel assumes a legacy code page without it. */
+/** Without a byte order mark, Excel assumes a legacy code page. */
 const BYTE_ORDER_MARK = '\ufeff';
 
-/** The formatter throws for a record that has no place in the columns. */
+/** Returns a CSV formatter, which throws if a record does not fit the columns. */
 export function csvFormat(
   options: CsvOutputOptions,
   warn: (text: string) => void,
@@ -120,7 +120,7 @@ function cellText(given: Value, times: CsvOutputOptions['times']): string | null
   return scalarText(value instanceof TimeValue && times === 'epoch' ? compactInteger(value.count) : value);
 }
 
-/** Numbers stay numbers unless digits would be lost. A spreadsheet holds a double as it is. */
+/** Returns whether a cell may need escaping for spreadsheets. A number needs it only if digits would be lost. */
 function canChange(value: Value, text: string): boolean {
   if (!isNumeric(value) || text === '-Infinity') return true;
   return hasTooManyDigits(text) && (typeof value !== 'number' || Number.isSafeInteger(value));

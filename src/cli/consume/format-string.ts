@@ -1,4 +1,4 @@
-/** Format strings in the manner of kcat: `%t %p %o %k %v\n`. */
+/** kcat-style format strings, such as `%t %p %o %k %v\n`. */
 
 import { unescaped } from '../escapes.ts';
 import { UsageError } from '../run.ts';
@@ -9,8 +9,8 @@ type Piece = Uint8Array | ((record: BytesRecord) => Uint8Array | string);
 const NOTHING = new Uint8Array(0);
 
 /**
- * The output of each token. A null key or value prints nothing and has the length -1. Of a header whose value
- * is null, only the name is printed.
+ * The output of each token. A null key or value prints nothing and has length -1. A header with a null value
+ * prints only its name.
  */
 const TOKENS: ReadonlyMap<string, Piece> = new Map<string, Piece>([
   ['t', ({ topic }) => topic],
@@ -31,8 +31,9 @@ const KNOWN =
   'and value, %% a percent sign';
 
 /**
- * Prints records by a format string; nothing is added between them. What comes from a record passes through `shown`.
- * @throws UsageError naming what is unknown
+ * Compiles a format string into a formatter, which adds no separator between records. `shown` escapes record
+ * content for display.
+ * @throws UsageError for an unknown token
  */
 export function formatString(
   format: string,
@@ -41,7 +42,8 @@ export function formatString(
   const pieces = Array.from(format.matchAll(/%(.?)|[^%]+/gsu), ([piece, token]): Piece => {
     if (token === undefined) return unescaped(piece, '--format');
     const known = TOKENS.get(token);
-    if (known === undefined) throw new UsageError(`--format: there is no ${piece}; there are ${KNOWN}`);
+    if (known === undefined)
+      throw new UsageError(`--format: unknown token ${piece}; the tokens are ${KNOWN}`);
     return known;
   });
   return (records) =>

@@ -1,15 +1,15 @@
 import type { Admin } from '../../client/node.ts';
 
 /**
- * Checks that a group has no members: only then can a consumer that chose its partition commit for it.
- * @throws Error when the group has members
+ * Checks that a group is empty. A consumer with a manual assignment can commit only for an empty group.
+ * @throws Error if the group has members
  */
 export async function checkUnused(admin: Admin, group: string): Promise<void> {
   const isThere = (await admin.listGroups()).some(({ groupId }) => groupId === group);
   const [described] = isThere ? await admin.describeGroups([group]) : [];
   if (described === undefined || described.members.length === 0) return;
   throw new Error(
-    `group "${group}" has members, which share the partitions: stop them first, or leave out --partition or --group`,
+    `group "${group}" has members, which share the partitions: stop them first, or omit --partition or --group`,
   );
 }
 
@@ -18,10 +18,10 @@ interface Member {
   groupMetadata(): { readonly memberId: string } | undefined;
 }
 
-/** After asking for the others' progress this many times, the command tells the user what it waits for. */
+/** After this many polls of the committed offsets, the command prints why it is still waiting. */
 const PATIENCE = 10;
 
-/** Tells how far the other members of a group have read a topic. */
+/** Tracks the progress of the other members of a group through their committed offsets. */
 export class GroupProgress {
   readonly #admin: Admin;
   readonly #group: string;
@@ -51,8 +51,8 @@ export class GroupProgress {
   }
 
   /**
-   * Returns the committed offsets by partition, but none while partitions may be on their way to this member.
-   * With `--from` it has to read its partitions anew, whatever was committed.
+   * Returns the committed offsets by partition, or an empty map until this member is in a stable group. With
+   * `--from`, the member must read any partition that it is assigned, regardless of committed offsets.
    */
   async committedBeside(member: Member): Promise<Map<number, number>> {
     const [group] = await this.#admin.describeGroups([this.#group]);

@@ -6,7 +6,7 @@ export const GREP_PLACES = ['key', 'value', 'headers'] as const;
 export type GrepPlace = (typeof GREP_PLACES)[number];
 
 /**
- * Returns a filter for records with `pattern`, a text or a `/regular expression/i`, in one of the places.
+ * Returns a filter that searches the given parts of a record for a text or a `/regular expression/i`.
  * @throws UsageError
  */
 export function recordFilter(
@@ -33,7 +33,9 @@ function finder(pattern: string): (text: string) => boolean {
   };
 }
 
-/** Headers as `name=value,name=value`. Bytes that are no UTF-8 are searched as far as they can be read. */
+/**
+ * Returns the text to search. Headers become `name=value,name=value`, and invalid UTF-8 is decoded leniently.
+ */
 function textAt(record: BytesRecord, place: GrepPlace): string {
   if (place === 'headers') return headersText(record);
   const bytes = record[place];

@@ -7,14 +7,15 @@ import { UsageError } from '../run.ts';
 import type { BytesRecord } from './consume-records.ts';
 import { formatString } from './format-string.ts';
 
-/** The rows of some records as one chunk of output. */
+/** Formats a list of records as one chunk of output. */
 export type RecordFormatter = (records: readonly BytesRecord[]) => Buffer;
 
 const NEWLINE = Buffer.from('\n');
 
 /**
- * `value`, `json`, or a format string. For a terminal, control characters in records are escaped; a pipe or a file gets
- * the exact bytes. @throws UsageError
+ * Parses `value`, `json` or a format string. Control characters in records are escaped on a terminal, but not
+ * in a pipe or file.
+ * @throws UsageError
  */
 export function parseFormat(format: string, isTerminal = process.stdout.isTTY === true): RecordFormatter {
   const shown = isTerminal ? printableBytes : (bytes: Uint8Array) => bytes;
@@ -22,21 +23,21 @@ export function parseFormat(format: string, isTerminal = process.stdout.isTTY ==
   if (format === 'json') return jsonRows;
   if (format.includes('%')) return formatString(format, shown);
   throw new UsageError(
-    `--format is value, json, csv or a format string with tokens, such as '%k %v\\n', not "${format}"`,
+    `--format must be value, json, csv or a format string with tokens, such as '%k %v\\n', not "${format}"`,
   );
 }
 
 const printableBytes = (bytes: Uint8Array): Uint8Array =>
   Buffer.from(printableLines(Buffer.from(bytes).toString()));
 
-/** The values, each with a line end; a tombstone is an empty line. */
+/** Prints one value per line. A tombstone is an empty line. */
 function valueRows(records: readonly BytesRecord[], shown: (bytes: Uint8Array) => Uint8Array): Buffer {
   return Buffer.concat(
     records.flatMap(({ value }) => (value === null ? [NEWLINE] : [shown(value), NEWLINE])),
   );
 }
 
-/** One JSON object per line with all that a record has, in the form that `produce --input json` reads. */
+/** Prints each record as a line of JSON with all its fields, in the format that `produce --input json` reads. */
 function jsonRows(records: readonly BytesRecord[]): Buffer {
   return Buffer.from(printableJson(records.map((record) => `${jsonRow(record)}\n`).join('')));
 }
@@ -50,7 +51,7 @@ function jsonRow(record: BytesRecord): string {
   );
 }
 
-/** What `produce --schemas` needs to encode the same bytes. */
+/** Identifies the schema, so that `produce --schemas` can encode the same bytes again. */
 function schemaName({ schemaId, schemaType, type }: Decoded): Value {
   const name = new Map<string, Value>([['id', schemaId]]);
   return schemaType === 'PROTOBUF' && type.kind === 'record' ? name.set('message', type.name) : name;

@@ -14,13 +14,14 @@ export type RecordPart = (typeof RECORD_PARTS)[number];
 const SCHEMA_NOT_FOUND = 40403;
 const UNKNOWN_IDS_MAX = 10_000;
 
-/** Protobuf's JSON mapping has no counts for times, so `produce` could not read them. */
+/** Protobuf times always use ISO 8601. Its JSON mapping has no numeric form that `produce` could read back. */
 const timesOf = (decoded: Decoded, times: 'iso' | 'epoch'): 'iso' | 'epoch' =>
   decoded.schemaType === 'PROTOBUF' ? 'iso' : times;
 
 /**
- * Binary data can begin like a schema id, as 64-bit integer keys do. So bytes that name an unknown schema, and keys
- * that do not decode, stay as they are and cause one warning. A value that does not fit its schema is an error.
+ * Decodes keys or values with their schemas. Binary data such as a 64-bit integer key can look like a schema
+ * id, so unknown ids and undecodable keys are printed raw, with one warning. A value that does not match its
+ * schema is an error.
  */
 export function schemaDeserializer(
   schemas: Pick<TypedSchemas, 'prepareFor' | 'decode'>,

@@ -3,8 +3,8 @@ import { UsageError } from '../run.ts';
 import { parseTimestamp } from '../timestamp.ts';
 
 /**
- * A place in every partition: the start or end of the log, an offset, a number of records before the end, or
- * the first record at or after a time.
+ * A position to resolve in each partition: the start or end of the log, an offset, the last N records, or the
+ * first record at or after a timestamp.
  */
 export type Place =
   | 'earliest'
@@ -13,35 +13,35 @@ export type Place =
   | { readonly last: number }
   | { readonly timestamp: number };
 
-/** The place where reading begins; `committed` is the group's committed offset. */
+/** The position at which consumption starts. `committed` is the group's committed offset. */
 export type Start = Place | 'committed';
 
-/** @throws UsageError for anything else, since a mistake must not become a default */
+/** Parses the value of `--from`. @throws UsageError */
 export function parseStart(text: string): Start {
   if (text === 'earliest' || text === 'latest' || text === 'committed') return text;
   const place = lastRecords(text) ?? offsetOrTime(text);
   if (place) return place;
   throw new UsageError(
-    '--from is earliest, latest, committed, an offset (0, 1, ...), -N for the last N of each partition, or @TIME ' +
+    '--from must be earliest, latest, committed, an offset (0, 1, ...), -N for the last N of each partition, or @TIME ' +
       `(milliseconds or ISO 8601), not "${text}"`,
   );
 }
 
-/** Parses the place before which reading ends. @throws UsageError */
+/** Parses the value of `--to`. @throws UsageError */
 export function parseEnd(text: string): Place {
   const place = text === 'latest' ? text : offsetOrTime(text);
   if (place) return place;
   throw new UsageError(
-    `--to is latest, an offset (0, 1, ...) or @TIME (milliseconds or ISO 8601), not "${text}"`,
+    `--to must be latest, an offset (0, 1, ...) or @TIME (milliseconds or ISO 8601), not "${text}"`,
   );
 }
 
-/** Parses the place before which records are deleted. @throws UsageError */
+/** Parses the value of `--before`. @throws UsageError */
 export function parseBefore(text: string): Place {
   const place = text === 'latest' ? text : (lastRecords(text) ?? offsetOrTime(text));
   if (place) return place;
   throw new UsageError(
-    '--before is latest, an offset (1, 2, ...), -N to keep the last N of each partition, or @TIME (milliseconds ' +
+    '--before must be latest, an offset (1, 2, ...), -N to keep the last N of each partition, or @TIME (milliseconds ' +
       `or ISO 8601), not "${text}"`,
   );
 }
@@ -65,8 +65,8 @@ export interface LogEnds {
 }
 
 /**
- * Resolves a place to an offset for each partition number. A partition that ends before the place gets its
- * end offset.
+ * Resolves a position to an offset for each partition number, clamped to the partition's start and end
+ * offsets.
  */
 export async function offsetsOf(
   admin: Pick<Admin, 'listOffsets'>,
@@ -88,7 +88,7 @@ export async function offsetsOf(
   );
 }
 
-/** When a single partition is read, an offset that it does not hold is an error. @throws Error */
+/** Rejects a start offset that is out of range, if only one partition is read. @throws Error */
 export function checkOffset(start: Start, { starts, ends }: LogEnds): void {
   const [only, another] = starts;
   if (typeof start !== 'object' || !('offset' in start) || only === undefined || another !== undefined)
@@ -106,8 +106,8 @@ export interface Placeable {
 }
 
 /**
- * Moves a consumer to its start in a partition the first time that it gets the partition. One that comes back
- * after a rebalance continues from its committed offset.
+ * Seeks to the start offset the first time each partition is assigned. If a rebalance assigns the partition
+ * again, it resumes at the committed offset.
  */
 export class StartOnce {
   readonly #consumer: Placeable;
@@ -125,7 +125,7 @@ export class StartOnce {
     for (const { topic, partition } of partitions) {
       if (this.#placed.has(partition)) continue;
       this.#placed.add(partition);
-      // A partition that was added since holds only new records, so it is read from offset 0.
+      // A partition added after the command started holds only new records, so it is read from offset 0.
       this.#consumer.seek({ topic, partition, offset: this.#offsets.get(partition) ?? 0 });
     }
   }

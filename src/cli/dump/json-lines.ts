@@ -3,7 +3,7 @@ import { printableJson } from '../../platform/text/printable.ts';
 
 const CHUNK_CHARS = 64 * 1024;
 
-/** Writes JSON lines to the standard output, in large chunks, and waits while the reader is behind. */
+/** Writes JSON lines to standard output in large chunks, respecting backpressure. */
 export class JsonLines {
   #chunk = '';
 

@@ -1,7 +1,7 @@
 /**
- * `odradek log dump` prints the segments of partitions as JSON lines. Each line has a `type`: `partition`,
- * `segment`, `batch`, `record`, `skipped`, `damage`, `removed`, and with `verify` also `index`, `epochs`, `producers`.
- * Damage is reported in its place, and the dump continues behind it.
+ * `odradek log dump` prints partition segments as JSON lines. Each line has a `type`: `partition`, `segment`,
+ * `batch`, `record`, `skipped`, `damage` or `removed`, and with `verify` also `index`, `epochs` or
+ * `producers`. The dump reports each corrupt range and continues after it.
  */
 
 import { classifyCorruption } from '../../log/batch-scan.ts';
@@ -32,10 +32,7 @@ export class LogDump {
   readonly #out: JsonLines;
   readonly #options: LogDumpOptions;
   readonly #pageCacheLost: boolean;
-  /**
-   * The number of places where data that the log promised to keep cannot be read, or where files contradict
-   * each other.
-   */
+  /** The number of corruptions found: durable data that is unreadable, or files that contradict each other. */
   corruptions = 0;
 
   constructor(disk: Disk, out: JsonLines, pageCacheLost: boolean, options: LogDumpOptions) {
@@ -45,7 +42,10 @@ export class LogDump {
     this.#options = options;
   }
 
-  /** Dumps one partition. If the node removes it meanwhile, a `removed` line says so, which is no error. */
+  /**
+   * Dumps one partition. If the node deletes it during the dump, this prints a `removed` line instead of
+   * failing.
+   */
   async dump(folder: PartitionFolder, topic: string | null): Promise<void> {
     const { topicId, partition, path, checkpoint } = folder;
     const { recoveryPoint, highWatermark, logStartOffset, flush } = checkpoint ?? {};
@@ -112,7 +112,7 @@ export class LogDump {
       if (verdict.problem === undefined) await this.#out.write(row);
       else await this.#corruption(row);
     }
-    // Damage may hide the last batches, so the next segment's name tells where this one ends.
+    // Corruption may hide the last batches, so use the next segment's base offset as the end offset.
     return isDamaged ? (nextBase ?? endOffset) : endOffset;
   }
 
@@ -143,7 +143,7 @@ export class LogDump {
     }
   }
 
-  /** Returns false if it is mere padding. */
+  /** Classifies and reports an invalid byte range. Returns false if the range is only padding. */
   async #damage(
     file: string,
     damage: WalkedDamage,
@@ -169,7 +169,7 @@ export class LogDump {
   }
 
   async #gap(path: string, endOffset: number, base: number): Promise<void> {
-    const reason = `the next segment begins at offset ${base}, and ${endOffset} is due`;
+    const reason = `the next segment begins at offset ${base}, but ${endOffset} was expected`;
     await this.#corruption({ type: 'damage', path, offset: endOffset, verdict: 'corrupt', reason });
   }
 
@@ -187,7 +187,7 @@ export class LogDump {
     for (const offset of snapshots) {
       const content = await files.readSnapshot(offset);
       const row = { type: 'producers', file: `${path}/${fileName(offset, '.snapshot')}`, offset };
-      // A torn snapshot is no corruption: the next start notices it and scans more of the log instead.
+      // A torn snapshot does not count as corruption: recovery detects it and scans more of the log instead.
       if (content === undefined) await this.#out.write({ ...row, status: 'damaged' });
       else await this.#out.write({ ...row, status: 'matches', ...countsOf(content) });
     }

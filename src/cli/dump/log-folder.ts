@@ -1,4 +1,4 @@
-/** Reads the partitions and the checkpoint of a node's `log/` folder without changing anything. */
+/** Reads the partitions and the checkpoint in a node's `log/` directory without modifying them. */
 
 import { decodeOffsets, type OffsetsCheckpoint } from '../../log/checkpoint-format.ts';
 import { readIfExists } from '../../log/file-helpers.ts';
@@ -6,7 +6,6 @@ import { FilePool } from '../../log/file-pool.ts';
 import { LogFiles } from '../../log/log-files.ts';
 import type { Disk } from '../../platform/ports.ts';
 
-/** One partition's folder. */
 export interface PartitionFolder {
   readonly topicId: string;
   readonly partition: number;
@@ -15,11 +14,11 @@ export interface PartitionFolder {
 }
 
 export interface LogFolder {
-  /** In the order of topic ids and partitions. */
+  /** Sorted by topic id and partition. */
   readonly partitions: readonly PartitionFolder[];
   /** The offsets checkpoint cannot be read: the next start will scan every log. */
   readonly isCheckpointDamaged: boolean;
-  /** The machine has restarted since the log was open, so unsynced writes may be there only in part. */
+  /** The machine has rebooted since the log was opened, so unsynced writes may be incomplete. */
   readonly pageCacheLost: boolean;
 }
 
@@ -48,7 +47,7 @@ export async function readLogFolder(disk: Disk, dir: string): Promise<LogFolder>
   };
 }
 
-/** Base offsets of the segments, and the offsets of the producer snapshots, in a partition's folder. */
+/** Lists the base offsets of the segments and the offsets of the producer snapshots in a partition directory. */
 export async function listPartition(
   disk: Disk,
   path: string,

@@ -1,7 +1,7 @@
 /**
- * `odradek metadata dump` prints the quorum's snapshots and log as JSON lines. Each line has a `type`:
- * `node`, `snapshot`, `file`, `hardState`, `entry`, `reset`, `record`, `damage`. Records that name a topic by
- * its id get its name beside it.
+ * `odradek metadata dump` prints the metadata snapshots and log as JSON lines. Each line has a `type`:
+ * `node`, `snapshot`, `file`, `hardState`, `entry`, `reset`, `record` or `damage`. Topic ids are annotated
+ * with the topic name.
  */
 
 import type { MetadataImage } from '../../metadata/image.ts';
@@ -14,7 +14,7 @@ import type { JsonLines } from './json-lines.ts';
 import { imageOf, type RaftFolder, type ReadSnapshot, type ReadWal } from './raft-folder.ts';
 
 export interface MetadataDumpOptions {
-  /** Entries below this index are left out. */
+  /** Entries below this index are skipped. */
   readonly from: number;
   readonly records: boolean;
 }
@@ -24,7 +24,7 @@ export class MetadataDump {
   readonly #image: MetadataImage;
   readonly #out: JsonLines;
   readonly #options: MetadataDumpOptions;
-  /** The names of all topics that the folder mentions, by id. Removed topics are included. */
+  /** Topic names by id, including deleted topics. */
   readonly #topics = new Map<string, string>();
   #lastIndex = 0;
   corruptions = 0;
@@ -43,7 +43,7 @@ export class MetadataDump {
     for (const [i, file] of wal.entries()) await this.#walFile(file, i === wal.length - 1);
   }
 
-  /** Prints the header of a snapshot. Only the newest one gets its records printed too. */
+  /** Prints the header of a snapshot. Records are printed only for the newest snapshot. */
   async #snapshot({ path, index, content, problem }: ReadSnapshot, isNewest: boolean): Promise<void> {
     if (!content) {
       await this.#corruption({ type: 'damage', file: path, index, verdict: 'corrupt', reason: problem });
@@ -67,20 +67,20 @@ export class MetadataDump {
       const { position, endPosition, records } = stretch;
       for (const record of records ?? []) await this.#walRecord(record, position);
       if (records) continue;
-      // Each round is synced before the next is written, so only the very end can be an incomplete write.
+      // Each frame is synced before the next is written, so only the last frame can be a torn write.
       const isTorn = isLast && endPosition === sizeBytes;
       const row = { type: 'damage', file: path, position, endPosition };
       if (isTorn)
         await this.#out.write({
           ...row,
           verdict: 'torn',
-          reason: 'no whole frame, and nothing valid follows',
+          reason: 'incomplete frame, and nothing valid follows',
         });
       else
         await this.#corruption({
           ...row,
           verdict: 'corrupt',
-          reason: 'no whole frame, and valid data follow',
+          reason: 'incomplete frame, followed by valid data',
         });
     }
   }
@@ -124,12 +124,12 @@ export class MetadataDump {
   }
 
   #record({ type: record, ...fields }: MetadataRecord, of: object): Promise<void> | undefined {
-    // From these, passwords could be guessed.
+    // Hide the SCRAM keys, which would allow offline password guessing.
     const secrets = record === 'ScramCredential' && { storedKey: HIDDEN, serverKey: HIDDEN };
     return this.#out.write({ type: 'record', ...of, record, fields: this.#named({ ...fields, ...secrets }) });
   }
 
-  /** The same value, with `topic` beside each `topicId`, and bytes in base64. */
+  /** Returns a copy with a `topic` name next to each `topicId`, and with bytes encoded as base64. */
   #named(value: unknown): unknown {
     if (Array.isArray(value)) return value.map((each) => this.#named(each));
     if (typeof value !== 'object' || value === null) return value;

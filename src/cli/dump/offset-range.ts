@@ -1,6 +1,6 @@
 import { UsageError } from '../run.ts';
 
-/** Offsets (or indexes) from `from` on, up to but not including `to`. */
+/** A range of offsets or indexes. `from` is inclusive and `to` is exclusive. */
 export interface OffsetRange {
   readonly from: number;
   readonly to: number;
@@ -8,7 +8,7 @@ export interface OffsetRange {
 
 export const EVERY_OFFSET: OffsetRange = { from: 0, to: Number.POSITIVE_INFINITY };
 
-/** `10:20` (10 to 19), `10:`, `:20`, or one offset alone. @throws UsageError */
+/** Parses `10:20` (offsets 10 to 19), `10:`, `:20` or a single offset. @throws UsageError */
 export function parseOffsetRange(text: string): OffsetRange {
   const [, from, colon, to] = /^(\d*)(:?)(\d*)$/.exec(text) ?? [];
   if (from !== undefined && (from || to)) {
@@ -17,7 +17,7 @@ export function parseOffsetRange(text: string): OffsetRange {
     if (range.from < range.to) return range;
   }
   throw new UsageError(
-    `--offset is a range START:END (up to but not including END), START: or :END, or one offset, not "${text}"`,
+    `--offset must be START:END (END is exclusive), START:, :END or a single offset, not "${text}"`,
   );
 }
 

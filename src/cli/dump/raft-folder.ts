@@ -1,4 +1,4 @@
-/** Reads a node's `raft/` folder without changing anything. */
+/** Reads a node's `raft/` directory without modifying it. */
 
 import { readIfExists } from '../../log/file-helpers.ts';
 import { MetadataImage } from '../../metadata/image.ts';
@@ -15,7 +15,7 @@ import { type WalStretch, walkWal } from './wal-walk.ts';
 export interface ReadSnapshot {
   readonly path: string;
   readonly index: number;
-  /** Undefined when the file is damaged; `problem` tells how. */
+  /** Undefined if the file is corrupt, in which case `problem` holds the reason. */
   readonly content: { readonly header: SnapshotHeader; readonly data: Uint8Array } | undefined;
   readonly problem: string;
 }
@@ -32,7 +32,7 @@ export interface RaftFolder {
   readonly wal: readonly ReadWal[];
 }
 
-/** The quorum's log is a few dozen megabytes at most, so it is read whole. */
+/** Reads all snapshots and WAL files into memory. The metadata log is at most a few dozen megabytes. */
 export async function readRaftFolder(disk: Disk, dir: string): Promise<RaftFolder> {
   const snapshots: ReadSnapshot[] = [];
   for (const index of await listSnapshots(disk, dir)) {
@@ -54,10 +54,7 @@ export async function readRaftFolder(disk: Disk, dir: string): Promise<RaftFolde
   return { snapshots, wal };
 }
 
-/**
- * The metadata as of the last entry on this disk, which may not be committed (yet), or as of the last one
- * before a damaged place.
- */
+/** Replays the metadata log up to its last entry, which may be uncommitted, or up to the first corruption. */
 export function imageOf({ snapshots, wal }: RaftFolder): MetadataImage {
   const content = snapshots.at(-1)?.content;
   let image = MetadataImage.EMPTY;
@@ -71,12 +68,12 @@ export function imageOf({ snapshots, wal }: RaftFolder): MetadataImage {
       index = entry.index;
     }
   } catch {
-    // The dump reports what cannot be decoded when it gets there.
+    // The dump reports undecodable entries when it prints them.
   }
   return image;
 }
 
-/** The entries by index. An entry that is written again replaces the old one and all behind it (Raft 5.3). */
+/** Returns the entries by index. A rewritten entry replaces the old entry and all later ones (Raft 5.3). */
 function entriesOf(wal: readonly ReadWal[]): Map<number, Entry> {
   const entries = new Map<number, Entry>();
   let last = 0;

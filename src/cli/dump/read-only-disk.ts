@@ -3,8 +3,8 @@ import { nodeDisk } from '../../platform/disk/node-disk.ts';
 import { type Disk, DiskError, type DiskFile } from '../../platform/ports.ts';
 
 /**
- * A disk that can only be read: every file is opened read-only, so a dump changes nothing under a running
- * node, and works on a folder that it may not write to. Operations that would write throw.
+ * A read-only disk, on which write operations throw. It makes dumps safe on a running node, and lets them
+ * work without write permission.
  */
 export const readOnlyDisk: Disk = {
   open: async (path) => new ReadOnlyFile(path, await attempt(path, open(path, 'r'))),
@@ -26,7 +26,7 @@ export const readOnlyDisk: Disk = {
   bootId: () => nodeDisk.bootId(),
 };
 
-/** True if a file or folder does not exist, perhaps because a running node has removed it. */
+/** True if a file or directory does not exist, for example because a running node deleted it. */
 export function isMissing(error: unknown): boolean {
   return error instanceof DiskError && (error.code === 'ENOENT' || error.code === 'ENOTDIR');
 }
@@ -67,7 +67,7 @@ class ReadOnlyFile implements DiskFile {
 }
 
 async function refuse(path: string): Promise<never> {
-  throw new Error(`a dump only reads, and would have written ${path}`);
+  throw new Error(`cannot write ${path}: dumps are read-only`);
 }
 
 async function attempt<T>(path: string, operation: Promise<T>): Promise<T> {

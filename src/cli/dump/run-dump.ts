@@ -52,7 +52,7 @@ function selected(
   const here = [...new Set(partitions.map((each) => names.get(each.topicId) ?? each.topicId))];
   const what = [topic && `topic "${topic}"`, partition !== undefined && `partition ${partition}`];
   throw new Error(
-    `this node has no replica of ${what.filter(Boolean).join(', ')}; it has logs of ${here.join(', ') || 'nothing'}`,
+    `this node has no replica of ${what.filter(Boolean).join(', ')}; its topics are: ${here.join(', ') || 'none'}`,
   );
 }
 
@@ -86,6 +86,6 @@ export async function dumpMetadata(options: MetadataDumpArguments): Promise<void
 function complain(corruptions: number): void {
   if (corruptions === 0) return;
   throw new Error(
-    corruptions === 1 ? 'one thing is corrupt: see above' : `${corruptions} things are corrupt: see above`,
+    corruptions === 1 ? 'found 1 corruption: see above' : `found ${corruptions} corruptions: see above`,
   );
 }

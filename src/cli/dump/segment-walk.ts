@@ -1,4 +1,4 @@
-/** Walks the file of a segment from end to end, and continues behind damaged places. */
+/** Scans a whole segment file, continuing after corrupt ranges. */
 
 import { scanBatches } from '../../log/batch-scan.ts';
 import type { LogFiles } from '../../log/log-files.ts';
@@ -18,12 +18,12 @@ export interface WalkedBatch {
   readonly bytes: Uint8Array;
 }
 
-/** A stretch of the file that holds no valid batch. */
+/** A byte range of the file that holds no valid batch. */
 export interface WalkedDamage {
   readonly position: number;
   /** The position at which the next valid batch begins, or the end of the file. */
   readonly endPosition: number;
-  /** The offset that the batch here should have. */
+  /** The base offset expected at this position. */
   readonly offset: number;
   readonly problem: string;
   readonly validBehind: boolean;
@@ -32,7 +32,7 @@ export interface WalkedDamage {
   readonly isPadding: boolean;
 }
 
-/** The contents of one chunk of the file. Damage, if there is any, stands behind the batches. */
+/** The valid batches in one chunk of the file, and the corrupt range that follows them, if any. */
 export interface WalkedChunk {
   readonly batches: readonly WalkedBatch[];
   readonly damage?: WalkedDamage;
@@ -47,7 +47,7 @@ export async function* walkSegment(
   while (position < sizeBytes) {
     const wantedBytes = Math.min(chunkBytes, sizeBytes - position);
     const bytes = await files.read(baseOffset, position, wantedBytes);
-    // A follower truncated its log meanwhile.
+    // A short read means that the running node truncated the log during the dump.
     if (bytes.length < wantedBytes) return;
     const [start, batches]: [number, WalkedBatch[]] = [position, []];
     const scan = scanBatches(bytes, offset, (header, at) => {

@@ -8,7 +8,9 @@ import type { Disk } from '../../platform/ports.ts';
 import { lastOffsetOf, type RecordBatchHeader } from '../../protocol/record-batch.ts';
 import { fileName } from './log-folder.ts';
 
-/** `absent` and `outdated` are no damage: an index is a hint, written when a segment is closed. */
+/**
+ * `absent` and `outdated` are not errors: an index is only a hint, and is written when its segment is closed.
+ */
 export interface IndexVerdict {
   readonly status: 'matches' | 'absent' | 'outdated' | 'damaged' | 'wrong';
   readonly problem?: string;
@@ -52,7 +54,7 @@ export class SegmentVerifier {
       sizeBytes: this.#sizeBytes,
       intervalBytes: 1,
     });
-    const problem = index ? this.#problemOf(index) : 'its two files do not belong together';
+    const problem = index ? this.#problemOf(index) : 'the offset index and the time index do not match';
     return problem === undefined ? { status: 'matches' } : { status: 'wrong', problem };
   }
 
@@ -61,7 +63,7 @@ export class SegmentVerifier {
       const entry = index.floor(offset);
       const actual = this.#positionOf.get(entry.offset);
       if (entry.offset > offset || actual !== entry.position)
-        return `it places offset ${entry.offset} at byte ${entry.position}, and the segment at ${actual ?? 'none'}`;
+        return `the index has offset ${entry.offset} at byte ${entry.position}, but its position in the segment is ${actual ?? 'none'}`;
     }
     for (const { timestamp, position } of this.#peaks) {
       if (index.floorByTimestamp(timestamp).position > position)
@@ -84,8 +86,8 @@ export class EpochVerifier {
   }
 
   /**
-   * Describes what is wrong with the checkpoint file's entries; undefined when nothing is. The file counts only
-   * below the segment that holds the recovery point: a start finds the epochs from there on in the batches.
+   * Describes a mismatch between the checkpoint and the log, or returns undefined. Only offsets below the
+   * segment of the recovery point are compared, because recovery rebuilds later epochs from the batches.
    */
   problemOf(
     entries: readonly EpochStart[] | undefined,
@@ -109,8 +111,8 @@ export class EpochVerifier {
 }
 
 /**
- * The epochs of the records between two offsets. Others are cut off, because the batches tell neither where
- * the first epoch began nor whether another one begins behind the last record.
+ * Clips the epochs to an offset range. The batches do not show where the first epoch began, or whether
+ * another epoch begins after the last record.
  */
 function cut(epochs: LeaderEpochs, start: number, end: number): readonly EpochStart[] {
   epochs.truncateFromStart(start + 1);

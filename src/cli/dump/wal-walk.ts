@@ -1,8 +1,8 @@
-/** Walks one file of the quorum's write-ahead log, and continues behind damaged places. */
+/** Scans one file of the Raft write-ahead log, continuing after corrupt ranges. */
 
 import { decodeFrame, type WalRecord } from '../../raft/wal-format.ts';
 
-/** A frame, as one round of group commit wrote it, or a stretch of bytes that holds no valid frame. */
+/** A frame written by one group commit, or a byte range that holds no valid frame. */
 export type WalStretch =
   | { readonly position: number; readonly endPosition: number; readonly records: readonly WalRecord[] }
   | { readonly position: number; readonly endPosition: number; readonly records?: never };

@@ -1,6 +1,6 @@
 /**
- * Reads offsets from a file of rows `topic,partition,offset`, with the group before them if the file is for
- * several. `kafka-consumer-groups --export` writes such files, and spreadsheets save them in their own ways.
+ * Reads offsets from a CSV file of `topic,partition,offset` rows, with an optional leading group column. It
+ * accepts the output of `kafka-consumer-groups --export` and the variants that spreadsheets save.
  */
 
 import { readFileSync } from 'node:fs';
@@ -18,7 +18,7 @@ interface Row {
   readonly cells: readonly string[];
 }
 
-/** The names under which a header may announce a column. */
+/** The column names accepted in a header row. */
 const COLUMNS: Readonly<Record<string, 'group' | 'topic' | 'partition' | 'offset'>> = {
   group: 'group',
   topic: 'topic',
@@ -29,7 +29,7 @@ const COLUMNS: Readonly<Record<string, 'group' | 'topic' | 'partition' | 'offset
 const WITHOUT_GROUP = ['topic', 'partition', 'offset'];
 const SEPARATORS = ['\t', ';', ','];
 
-/** @throws UsageError naming the file, and the line where something is wrong */
+/** @throws UsageError with the file name and the invalid line */
 export function offsetsFile(path: string, group: string): FileOffset[] {
   try {
     return parseOffsets(textOf(readFileSync(expandHome(path))), group);
@@ -48,7 +48,7 @@ export function parseOffsets(text: string, group: string): FileOffset[] {
   const columns = headerAt < 0 ? undefined : columnsOf(rows[headerAt]?.cells ?? []);
   const found = new Map<string, FileOffset>();
   let others = 0;
-  // Lines above the header or the first row are a title, or tell Excel the separator (`sep=;`).
+  // Skip leading lines that hold a title or Excel's separator hint (`sep=;`).
   const firstAt = headerAt < 0 ? rows.findIndex(({ cells }) => !isTitle(cells)) : headerAt + 1;
   for (const { line, cells } of rows.slice(Math.max(firstAt, 0))) {
     const names =
@@ -65,7 +65,7 @@ export function parseOffsets(text: string, group: string): FileOffset[] {
     const offset = wholeNumber(cell('offset'), 'offset', line);
     const key = `${topic}-${partition}`;
     if ((found.get(key)?.offset ?? offset) !== offset)
-      throw new Error(`line ${line} has another offset for ${key} than a line before it`);
+      throw new Error(`line ${line} has a different offset for ${key} than an earlier line`);
     found.set(key, { topic, partition, offset });
   }
   if (found.size > 0) return [...found.values()];
@@ -79,7 +79,7 @@ const isTitle = ([first = '', ...others]: readonly string[]): boolean =>
 const columnsOf = (cells: readonly string[]): string[] =>
   cells.map((cell) => COLUMNS[cell.toLowerCase().replaceAll(/[ _]/g, '-')] ?? '');
 
-/** The rows with any content, cut at the separator that gives most of them enough cells. */
+/** Returns the non-empty rows, split at the separator that yields the most complete rows. */
 function rowsOf(text: string): Row[] {
   const lines = text.split(/\r\n|\n|\r/);
   const cut = SEPARATORS.map((separator) => lines.map((line) => cellsOf(line, separator)));
@@ -97,8 +97,8 @@ function cellsOf(line: string, separator: string): string[] {
 }
 
 /**
- * Parses a number that a spreadsheet may have grouped (`1.234`) or given decimals (`5.00`). `5.000` may mean
- * either, and `1.2E+06` has lost digits.
+ * Parses an integer that a spreadsheet may have formatted with grouping (`1.234`) or decimals (`5.00`).
+ * Rejects `5.000`, which is ambiguous, and `1.2E+06`, which has lost digits.
  */
 function wholeNumber(text: string, what: string, line: number): number {
   const isGrouped =
@@ -107,5 +107,5 @@ function wholeNumber(text: string, what: string, line: number): number {
   const digits = isGrouped ? text.replaceAll(/\D/g, '') : text.replace(/[.,]0{1,2}$/, '');
   const number = /^\d+$/.test(digits) ? Number(digits) : Number.NaN;
   if (Number.isSafeInteger(number)) return number;
-  throw new Error(`line ${line}: "${text}" is no ${what}; write it in plain digits, such as 1234`);
+  throw new Error(`line ${line}: "${text}" is not a valid ${what}; write it in plain digits, such as 1234`);
 }

@@ -1,4 +1,4 @@
-/** Reads from the options of `groups reset-offsets` where a group is to go. */
+/** Parses the target options of `groups reset-offsets`. */
 
 import type { ResetTarget } from '../../client/admin/offset-reset.ts';
 import { parseDuration } from '../../platform/time/duration.ts';
@@ -16,7 +16,7 @@ export interface ResetOptions {
   readonly fromFile: string | undefined;
 }
 
-/** The one target that the options name. @throws UsageError */
+/** Returns the reset target. Exactly one target option is required. @throws UsageError */
 export function resetTarget(options: ResetOptions & { readonly group: string }): ResetTarget {
   const { toEarliest, toLatest, toOffset, toTimestamp, shiftBy, byDuration, fromFile } = options;
   const targets: ResetTarget[] = [];
@@ -30,7 +30,7 @@ export function resetTarget(options: ResetOptions & { readonly group: string }):
   const [target, another] = targets;
   if (target && !another) return target;
   throw new UsageError(
-    'say once where to: --to-earliest, --to-latest, --to-offset N, --to-timestamp TIME, --by-duration 1h, ' +
+    'specify exactly one of: --to-earliest, --to-latest, --to-offset N, --to-timestamp TIME, --by-duration 1h, ' +
       '--shift-by N or --from-file FILE',
   );
 }
@@ -38,16 +38,16 @@ export function resetTarget(options: ResetOptions & { readonly group: string }):
 function timestampOf(text: string): number {
   const timestamp = parseTimestamp(text.replace(/^@/, ''));
   if (timestamp !== undefined) return timestamp;
-  throw new UsageError(`--to-timestamp is milliseconds since 1970 or ISO 8601, not "${text}"`);
+  throw new UsageError(`--to-timestamp must be milliseconds since 1970 or ISO 8601, not "${text}"`);
 }
 
 function timeBefore(duration: string): number {
   const ms = parseDuration(duration);
   if (ms !== undefined) return Math.max(0, Date.now() - ms);
-  throw new UsageError(`--by-duration is a time, such as 90m, 1h30m, 2d or PT1H, not "${duration}"`);
+  throw new UsageError(`--by-duration must be a duration, such as 90m, 1h30m, 2d or PT1H, not "${duration}"`);
 }
 
 function shiftOf(text: string): number {
   if (/^[+-]?\d{1,15}$/.test(text) && Number(text) !== 0) return Number(text);
-  throw new UsageError(`--shift-by is a number of records, such as 100 or -100, not "${text}"`);
+  throw new UsageError(`--shift-by must be a non-zero integer, such as 100 or -100, not "${text}"`);
 }

@@ -1,4 +1,4 @@
-/** What the readers of Avro and Parquet files share. */
+/** Limits and helpers shared by the Avro and Parquet readers. */
 
 import { zstdCodec } from '../../protocol/codecs/zstd.ts';
 

@@ -56,7 +56,7 @@ export async function* csvRecords(
       return null;
     },
   });
-  // The callbacks of `write` and `end` get the error too.
+  // Errors are handled in the callbacks of `write` and `end`.
   parser.on('error', () => {});
   const feed = async (chunk?: Uint8Array): Promise<CsvRecord[]> => {
     const error = await new Promise((done) => (chunk ? parser.write(chunk, done) : parser.end(done)));
@@ -73,7 +73,7 @@ export async function* csvRecords(
   yield await feed();
 }
 
-/** What stands above the header row, and the first rows without their quoted parts. */
+/** Measures the lines before the header row, and samples the first rows with quoted text removed. */
 function preambleOf(head: Buffer, skipLines: number) {
   const text = head.toString('latin1');
   const ends = Array.from(text.matchAll(LINE_END), (match) => match.index + match[0].length);
@@ -89,8 +89,8 @@ function preambleOf(head: Buffer, skipLines: number) {
 }
 
 /**
- * Cells often contain commas and names rarely do, so the header row decides. If it has one column, every separator
- * counts: the rows under a title then have too many cells, and are rejected.
+ * Detects the separator from the header row, because column names rarely contain commas. A single-column
+ * header may really be a title, so all separators then apply and rows with several cells are rejected.
  */
 function separatorsOf([header = '', row = '']: readonly string[]): string[] {
   const used = SEPARATORS.filter((separator) => header.includes(separator));

@@ -1,4 +1,7 @@
-/** `--input csv`: rows of text cells under the names of the header row. Only a schema gives them other types. */
+/**
+ * `--input csv` reads each row as an object keyed by the header row. Cells are strings unless a schema
+ * converts them.
+ */
 
 import { isUtf8 } from 'node:buffer';
 import { fieldsByName } from '../../values/conform.ts';
@@ -25,7 +28,7 @@ interface Context {
 interface Column {
   /** Undefined for a column that must stay empty. */
   readonly name: string | undefined;
-  /** What an unquoted empty cell stands for. */
+  /** The value of an unquoted empty cell. */
   readonly empty: '' | null;
 }
 
@@ -88,7 +91,10 @@ function columnsOf({ line, cells }: CsvRecord, { valueType, warn }: Context): Co
 
 const loosely = (name: string): string => name.toLowerCase().replace(/[ _-]/g, '');
 
-/** People write `Order ID` for the field `order_id`. A schema that allows other fields takes a name as it is. */
+/**
+ * Matches a column title such as `Order ID` to the field `order_id`. If the schema allows additional fields,
+ * titles are used unchanged.
+ */
 function fieldName(title: string, type: Type | undefined): string {
   if (type?.kind !== 'record' || type.isOpen || fieldsByName(type).has(title)) return title;
   const [field, another] = type.fields.filter(({ name }) => loosely(name) === loosely(title));
@@ -112,13 +118,13 @@ function rowOf({ line, cells }: CsvRecord, columns: readonly Column[]): Value {
     if (column?.name === undefined ? cell : cell === undefined) throw misfit();
     if (column?.name !== undefined) row.set(column.name, cell ?? column.empty);
   }
-  // A file that was appended may begin with a byte order mark, which `trim` removes.
+  // Detect concatenated files. The repeated header may start with a byte order mark, which `trim` removes.
   if (row.size > 1 && columns.every(({ name }, index) => (name ?? '') === (cells[index]?.trim() ?? '')))
     throw new Error(`line ${line} repeats the header row; send each file separately`);
   return row;
 }
 
-/** The CSV parser would replace invalid bytes with U+FFFD. */
+/** Rejects invalid UTF-8, which the CSV parser would silently replace with U+FFFD. */
 async function* checkedUtf8(text: Chunks): Chunks {
   let line = 1;
   let rest: Uint8Array = new Uint8Array(0);

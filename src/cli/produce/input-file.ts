@@ -2,7 +2,7 @@ import { createReadStream, fstatSync, readSync } from 'node:fs';
 
 const SCRATCH_BYTES = 64 * 1024;
 
-/** An open file that is read twice: to check all of it, and to send it. */
+/** An open file that is read twice: first to validate it, then to send it. */
 export class InputFile {
   readonly #fd: number;
   readonly #signal: AbortSignal;
@@ -14,7 +14,7 @@ export class InputFile {
     this.#signal = signal;
   }
 
-  /** Reads from the current position to the end. A shell may have read a title line before. */
+  /** Reads from the current file position, which may be past a line that the shell has already consumed. */
   async *read(): AsyncGenerator<Uint8Array> {
     const options = { fd: this.#fd, autoClose: false, signal: this.#signal };
     for await (const chunk of createReadStream('', options)) {
@@ -24,7 +24,7 @@ export class InputFile {
     this.#start = startOf(this.#fd, this.#bytes);
   }
 
-  /** Reads the same bytes once more, and no others if the file has grown since. */
+  /** Reads the same byte range again, ignoring data appended since the first read. */
   async *readAgain(): AsyncGenerator<Uint8Array> {
     if (this.#bytes === 0) return;
     const range = { start: this.#start, end: this.#start + this.#bytes - 1 };
@@ -33,8 +33,8 @@ export class InputFile {
 }
 
 /**
- * Finds where the last `bytesRead` bytes began, after they were read to the end of the file. Node.js cannot
- * tell the current position in a file, but at the end of one that does not grow meanwhile it is the size.
+ * Computes the position at which reading started. Node.js does not expose the file position, so this reads to
+ * the end of the file and subtracts the bytes read from the file size.
  */
 function startOf(fd: number, bytesRead: number): number {
   const scratch = Buffer.alloc(SCRATCH_BYTES);

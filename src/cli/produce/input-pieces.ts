@@ -1,4 +1,4 @@
-/** Cuts the input into the pieces that become records: lines, parts between delimiters, or all as one. */
+/** Splits the input into records: by line, by a custom delimiter, or not at all. */
 
 import { isUtf8 } from 'node:buffer';
 import { unescaped } from '../escapes.ts';
@@ -18,16 +18,15 @@ type Stream = AsyncIterable<Uint8Array>;
 type Pieces = AsyncGenerator<Uint8Array[]>;
 
 /**
- * Returns the function that cuts the input. Lines are text: UTF-8, or another encoding that a byte order mark
- * or the options name. With another delimiter, or as a whole, bytes pass as they are, so that file names,
- * images and other binary values can be sent. A text encoding that the options name applies in all of these
- * cases.
+ * Returns a function that splits the input. Lines are decoded as UTF-8, unless a byte order mark indicates
+ * another encoding. With a custom delimiter or `--input whole`, the bytes are left unchanged, which allows
+ * binary values. An explicit `--encoding` applies in all cases.
  * @throws UsageError
  */
 export function piecesOf(options: PiecesOptions, bytesMax: number): (stream: Stream) => Pieces {
   const { input, delimiter, encoding = 'text' } = options;
   if (input === 'csv' && delimiter !== undefined)
-    throw new UsageError('--delimiter ends a record; use --csv-separator for what separates cells');
+    throw new UsageError('--delimiter separates records; use --csv-separator to separate cells');
   if ((input === 'whole' || hasRows(input)) && delimiter !== undefined)
     throw new UsageError(`--delimiter is for lines, and --input ${input} has none`);
   const end = delimiter === undefined ? undefined : unescaped(delimiter, '--delimiter');
@@ -39,7 +38,7 @@ export function piecesOf(options: PiecesOptions, bytesMax: number): (stream: Str
   return (stream) => checked(cut(utf8Of(stream, textEncodingOf(encoding))));
 }
 
-/** Whether the bytes of the input are sent as they are, whatever they look like. */
+/** Returns whether the input is sent as raw bytes, without decoding or decompression. */
 export function isVerbatim({ input, delimiter = '\n', encoding = 'text' }: PiecesOptions): boolean {
   const areLines =
     input !== 'whole' && /^\r?\n$/.test(asBuffer(unescaped(delimiter, '--delimiter')).toString());

@@ -1,4 +1,4 @@
-/** Reads the input of `produce` in the format that the options name. The readers of rows are loaded on demand. */
+/** Reads the input of `produce` in the selected format. The readers of row formats are loaded on demand. */
 
 import { nearest } from '../../platform/text/nearest.ts';
 import type { Type } from '../../values/type.ts';
@@ -43,7 +43,7 @@ export class InputReader {
     this.#pieces = piecesOf(options, RECORD_BYTES_MAX);
   }
 
-  /** @param valueType what the schema of the values declares, if there is one */
+  /** @param valueType the type declared by the value schema, if any */
   async *read(source: InputSource, valueType?: Type): Batches<InputRecord> {
     if (!hasRows(this.#options.input)) return yield* this.#lines(source);
     for await (const rows of await this.#rows(source, valueType))

@@ -13,7 +13,7 @@ import { InputFile } from './input-file.ts';
 export type Chunks = AsyncIterable<Uint8Array>;
 
 export interface InputSource {
-  /** Set for a regular file, which `read` reads again with each call. */
+  /** Set only for a regular file, for which `read` can be called repeatedly. */
   readonly fd?: number;
   readonly signal: AbortSignal;
   read(): Chunks;
@@ -31,7 +31,7 @@ export async function openInput(
   needsFile: boolean,
   signal: AbortSignal,
 ): Promise<InputSource> {
-  // yargs passes "-" as an empty text.
+  // yargs passes "-" as an empty string.
   const fd = path === undefined || path === '' || path === '-' ? STDIN : openFile(path);
   if (fstatSync(fd).isFile()) return fileSource(fd, signal);
   const read = () => addAbortSignal(signal, streamOf(fd));
@@ -46,7 +46,7 @@ function openFile(path: string): number {
     const { code, message } = error as NodeJS.ErrnoException;
     throw new UsageError(`${path}: ${code === 'ENOENT' ? 'there is no such file' : message}`);
   }
-  if (fstatSync(fd).isDirectory()) throw new UsageError(`${path} is a directory; name one file`);
+  if (fstatSync(fd).isDirectory()) throw new UsageError(`${path} is a directory; specify a file`);
   return fd;
 }
 
@@ -62,7 +62,10 @@ function fileSource(fd: number, signal: AbortSignal): InputSource {
   return { fd, signal, read: () => (reads++ === 0 ? file.read() : file.readAgain()) };
 }
 
-/** The file is unlinked at once, so it disappears with the process. */
+/**
+ * Copies a stream to a temporary file. The file is unlinked immediately, so it disappears when the process
+ * exits.
+ */
 async function temporaryCopy(chunks: Chunks): Promise<number> {
   const directory = mkdtempSync(join(tmpdir(), 'odradek-'));
   const fd = openSync(join(directory, 'input'), 'w+');
@@ -88,7 +91,7 @@ export async function peek(
       if (head.length > 0) yield head;
       yield* { [Symbol.asyncIterator]: () => iterator };
     } finally {
-      // Closes the input also if the reader stops at the head.
+      // Close the input even if the caller stops after the first chunk.
       await iterator.return?.();
     }
   }
@@ -99,7 +102,7 @@ export const isGzip = (head: Uint8Array): boolean => GZIP_MAGIC.equals(head.suba
 
 /** Decompresses a stream if it is gzip. */
 export async function* decompressed(input: Chunks): Chunks {
-  // A typed line must not wait for the next one.
+  // Wait for more bytes only if the input could be gzip, so that interactive input is not delayed.
   const { head, chunks } = await peek(input, (bytes) => bytes.length >= 3 || bytes[0] !== GZIP_MAGIC[0]);
   if (!isGzip(head)) return yield* chunks;
   try {

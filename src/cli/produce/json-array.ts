@@ -24,7 +24,7 @@ export async function* jsonArrayRows(text: Chunks, itemBytesMax: number): Batche
 /** Only finds where each item ends. `parseJson` validates the items. */
 class Splitter {
   readonly #itemBytesMax: number;
-  /** What precedes the next byte that is outside an item. */
+  /** The most recent token outside an item. */
   #after: 'document' | 'open' | 'item' | 'comma' = 'document';
   #line = 1;
   #rows = 0;
@@ -35,7 +35,7 @@ class Splitter {
   #depth = 0;
   #isInString = false;
   #isEscaped = false;
-  /** A number, true, false or null: only the next byte shows where it ends. */
+  /** True inside a number, true, false or null, which have no closing delimiter. */
   #isWord = false;
 
   constructor(itemBytesMax: number) {

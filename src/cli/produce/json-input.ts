@@ -8,7 +8,7 @@ import { jsonRow } from './json-row.ts';
 import type { InputHeader, InputRecord, RecordParser } from './line-record.ts';
 
 const VALUE_ADVICE =
-  'null is a tombstone; lines that are values themselves go in without --input json, with --key-field for their key';
+  'use null for a tombstone; to send each line as a value, omit --input json and select the key with --key-field';
 
 interface JsonInputOptions {
   readonly keepPartitions?: boolean | undefined;
@@ -17,8 +17,8 @@ interface JsonInputOptions {
 }
 
 /**
- * Ignores the topic and the offset of a row, which belong to the place where it was read. The partition is
- * ignored too, unless `keepPartitions` is set.
+ * Returns a parser for JSON rows. It ignores the source topic and offset, and also the partition unless
+ * `keepPartitions` is set.
  */
 export function jsonRecord({ keepPartitions, schema, keySchema }: JsonInputOptions): RecordParser {
   return (line, number) => {
@@ -41,7 +41,7 @@ export function jsonRecord({ keepPartitions, schema, keySchema }: JsonInputOptio
   };
 }
 
-/** `consume` prints the JSON of a decoded value inside a string. With a schema, the JSON may also stand in the row itself. */
+/** `consume` prints a decoded value as a string of JSON. With a schema, inline JSON is accepted too. */
 const content = (value: Value, hasSchema: boolean, what: string): InputRecord['value'] =>
   hasSchema && !isBytesJson(value) ? { value, isText: false } : bytesFromJson(value, what);
 
@@ -69,5 +69,5 @@ function count(value: Value | undefined, what: string): number | undefined {
   if (value === undefined || value === null) return undefined;
   const integer = isNumeric(value) ? integerOf(value) : undefined;
   if (typeof integer === 'number' && integer >= 0) return integer;
-  throw new Error(`${what} is no whole number from 0 on`);
+  throw new Error(`${what} must be a non-negative integer`);
 }

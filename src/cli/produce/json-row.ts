@@ -5,7 +5,7 @@ import { asBuffer } from '../record-json.ts';
 
 const JSON_ARRAY_ADVICE = 'use --input json-array for an array or for indented JSON';
 
-/** The object in a line of JSON. @throws Error naming the line */
+/** Parses a line as a JSON object. @throws Error naming the line */
 export function jsonRow(line: Uint8Array, number: number): Fields {
   let row: Value;
   try {
@@ -15,5 +15,5 @@ export function jsonRow(line: Uint8Array, number: number): Fields {
     throw new Error(`line ${number} is not JSON: ${reason} (${JSON_ARRAY_ADVICE})`);
   }
   if (isFields(row)) return row;
-  throw new Error(`line ${number} is no JSON object (${JSON_ARRAY_ADVICE})`);
+  throw new Error(`line ${number} is not a JSON object (${JSON_ARRAY_ADVICE})`);
 }

@@ -5,8 +5,8 @@ import { jsonRow } from './json-row.ts';
 import type { InputRecord } from './line-record.ts';
 
 /**
- * Takes the key from a field of a JSON line. Without a key schema, a list or an object stays as it is written,
- * because the bytes of a key choose its partition. Null means that there is no key.
+ * Extracts the key from a field of a JSON line, or returns null for a null key. Without a key schema, an
+ * array or object keeps its source text, because the key's bytes determine the partition.
  */
 export function keyInField(
   line: Uint8Array,
@@ -24,8 +24,8 @@ export function keyInField(
 }
 
 /**
- * Finds how the value of a field is written in a JSON object, which must be valid. If the field occurs
- * several times, the last one counts.
+ * Returns the source text of a field's value in a valid JSON object. If the field is repeated, the last one
+ * wins.
  */
 export function sourceOf(object: string, field: string): string {
   let source = '';
@@ -40,14 +40,14 @@ export function sourceOf(object: string, field: string): string {
   return source;
 }
 
-/** The end of the string that begins at `start`, behind its quote. */
+/** Returns the index after the closing quote of the string that begins at `start`. */
 function stringEnd(text: string, start: number): number {
   let at = start + 1;
   while (at < text.length && text[at] !== '"') at += text[at] === '\\' ? 2 : 1;
   return at + 1;
 }
 
-/** The comma or brace behind the value that begins at `start`. */
+/** Returns the index of the comma or brace after the value that begins at `start`. */
 function valueEnd(text: string, start: number): number {
   let depth = 0;
   let at = start;

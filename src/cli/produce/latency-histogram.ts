@@ -4,7 +4,7 @@ const CEILING_MS = 3_600_000;
 const STEP_LOG = Math.log(STEP);
 const BUCKETS = bucketOf(CEILING_MS) + 1;
 
-/** Counts latencies in buckets that grow by 2 percent each, so the memory stays small for any number. */
+/** A fixed-size latency histogram in which each bucket is 2% wider than the previous one. */
 export class LatencyHistogram {
   readonly #buckets = new Float64Array(BUCKETS);
   #count = 0;
@@ -21,7 +21,7 @@ export class LatencyHistogram {
     this.#maxMs = Math.max(this.#maxMs, latencyMs);
   }
 
-  /** The latency that `percent` of all stay at or below, to within 2 percent; null when there is none. */
+  /** Returns a latency percentile, accurate to 2%, or null if the histogram is empty. */
   percentile(percent: number): number | null {
     if (this.#count === 0) return null;
     const rank = Math.ceil((this.#count * percent) / 100);

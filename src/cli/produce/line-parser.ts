@@ -9,13 +9,13 @@ import { keyInField } from './key-field.ts';
 import type { InputHeader, LineParser, RecordParser } from './line-record.ts';
 
 /**
- * The forms in which the input can be written: text (see `input-pieces.ts`), digits that stand for the bytes
- * of keys and values, bytes that pass unchecked, or text in another encoding than UTF-8.
+ * The input encodings: text (see `input-pieces.ts`), base64 or hex keys and values, raw bytes, or a named
+ * character set.
  */
 export const ENCODINGS = ['text', 'base64', 'hex', 'bytes', ...TEXT_ENCODINGS] as const;
 export type Encoding = (typeof ENCODINGS)[number];
 
-/** Formats whose rows are values. */
+/** Formats in which each row becomes the value of one record. */
 const ROW_FORMATS = ['json-array', 'csv', 'parquet', 'avro'] as const;
 /** `json` is what `consume --format json` prints. With `whole`, all of the input is one value. */
 export const INPUT_FORMATS = ['lines', 'json', 'whole', ...ROW_FORMATS] as const;
@@ -35,7 +35,7 @@ export interface ParserOptions {
   readonly keySchema?: string | undefined;
 }
 
-/** The parser that the options ask for. @throws UsageError when they contradict each other */
+/** Returns the parser selected by the options. @throws UsageError if they conflict */
 export function lineParser(options: ParserOptions): LineParser {
   checkOptions(options);
   const parse = options.input === 'json' ? jsonRecord(options) : lineRecord(options);
@@ -44,8 +44,8 @@ export function lineParser(options: ParserOptions): LineParser {
 }
 
 /**
- * Recognizes blank lines between records, which are skipped. A blank line is a record of its own only where
- * any text is one: not among JSON lines, and not where it lacks an expected separator.
+ * Returns a predicate for blank lines to skip. They are skipped in JSON input, and when they lack a required
+ * separator. In plain text, a blank line is a record.
  */
 function gapsOf({ input, keyField, keySeparator, headerSeparator, schema }: ParserOptions) {
   const separators = Object.entries({ key: keySeparator, header: headerSeparator }).flatMap(([name, text]) =>
@@ -63,7 +63,7 @@ const isSpace = (byte: number): boolean => byte === 0x20 || (byte >= 0x09 && byt
 function checkOptions(options: ParserOptions): void {
   const { input = 'lines', keySeparator, keyField, headerSeparator, encoding = 'text' } = options;
   if (keySeparator !== undefined && keyField !== undefined)
-    throw new UsageError('--key-separator and --key-field exclude each other');
+    throw new UsageError('--key-separator and --key-field are mutually exclusive');
   for (const [name, value] of Object.entries({ keySeparator, keyField, headerSeparator })) {
     const option = `--${name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`;
     if (value === '') throw new UsageError(`${option} is empty`);
@@ -80,7 +80,7 @@ function checkOptions(options: ParserOptions): void {
   if (options.keySchema !== undefined && input !== 'json' && (keySeparator ?? keyField) === undefined)
     throw new UsageError('--key-schema requires keys: add --key-field, --key-separator or --input json');
   if (options.keepPartitions && input !== 'json')
-    throw new UsageError('--keep-partitions needs --input json, which names them');
+    throw new UsageError('--keep-partitions requires --input json');
 }
 
 const isDigits = (encoding: Encoding): encoding is 'base64' | 'hex' =>
@@ -108,7 +108,7 @@ function lineRecord({
   };
 }
 
-/** Cuts a line at the first separator. */
+/** Returns a function that splits a line at the first separator. */
 function separator(text: string, what: string) {
   const bytes = unescaped(text, `--${what}-separator`);
   return (line: Uint8Array, number: number): [Uint8Array, Uint8Array] => {
@@ -118,7 +118,7 @@ function separator(text: string, what: string) {
   };
 }
 
-/** `name=value,name=value`, as `%h` prints them; a name alone has no value. */
+/** Parses `name=value,name=value`, as `%h` prints it. A name without `=` has a null value. */
 function headersOf(text: string): InputHeader[] {
   return text === '' ? [] : text.split(',').map((each) => headerOf(each));
 }
@@ -129,7 +129,7 @@ export function headerOf(text: string): InputHeader {
   return { key: text.slice(0, at), value: Buffer.from(text.slice(at + 1)) };
 }
 
-/** Decodes the bytes that digits stand for. In a whole file of digits, line ends are ignored. */
+/** Decodes base64 or hex. If `isFile` is set, whitespace is ignored. */
 function bytesOf(
   digits: Uint8Array,
   encoding: 'base64' | 'hex',

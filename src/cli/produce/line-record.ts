@@ -19,13 +19,13 @@ export interface LineRecord {
 /** A key or value that the input format has already parsed. */
 export interface Parsed {
   readonly value: Value;
-  /** Its scalars are the cells of a CSV file. */
+  /** True if the scalars are untyped text from CSV cells. */
   readonly isText: boolean;
   /** The field that a key was taken from. */
   readonly field?: string;
 }
 
-/** A record as the input has it, before a schema is applied. */
+/** A record as read from the input, before schema encoding. */
 export interface InputRecord extends Omit<LineRecord, 'key' | 'value'> {
   readonly key: Uint8Array | Parsed | null;
   readonly value: Uint8Array | Parsed | null;
@@ -47,7 +47,7 @@ export interface Positioned<T> extends Position {
   readonly record: T;
 }
 
-/** Records that were read together are yielded together, because a promise costs more than a record. */
+/** Records are yielded in batches, because awaiting each record would cost more than processing it. */
 export type Batches<T> = AsyncIterable<readonly Positioned<T>[]>;
 
 export const describePosition = ({ unit, number, line }: Position): string =>
@@ -55,5 +55,5 @@ export const describePosition = ({ unit, number, line }: Position): string =>
 
 export type RecordParser = (line: Uint8Array, number: number) => InputRecord;
 
-/** Undefined for a blank line between records. */
+/** Returns undefined for a blank line that should be skipped. */
 export type LineParser = (...line: Parameters<RecordParser>) => InputRecord | undefined;

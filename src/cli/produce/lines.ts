@@ -47,11 +47,11 @@ export async function* linesOf(
     }
     if (lines.length > 0) yield lines;
   }
-  // A last line may go without a line end.
+  // The last line may lack a delimiter.
   if (rest.length > 0 || tail.length > 0) yield [finish(tail)];
 }
 
-/** All of the input as one piece. */
+/** Yields the entire input as one value. */
 export async function* wholeOf(
   input: AsyncIterable<Uint8Array>,
   bytesMax: number,

@@ -1,4 +1,4 @@
-/** Recognizes input that is about to be sent as lines although it has another format. */
+/** Detects input that is being read as lines but appears to be in another format, such as CSV. */
 
 import { isGzip } from './input-source.ts';
 
@@ -36,7 +36,7 @@ function formatOf(head: Buffer, path: string): [format: string, advice: string] 
   return undefined;
 }
 
-/** A row of names, and a row with as many cells. */
+/** Returns true if the first line looks like column names and the second has the same number of cells. */
 function isTable([header = '', row = '']: readonly string[]): boolean {
   return [',', ';', '\t'].some((separator) => {
     const names = header.split(separator);

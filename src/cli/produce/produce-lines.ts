@@ -29,7 +29,7 @@ export interface ProduceSummary {
   readonly p99Ms: number | null;
 }
 
-/** Reads all of an input that can be read again, so that a mistake in it is found before anything is sent. */
+/** Reads the whole input without sending it, so that an invalid file fails before any record is sent. */
 export async function checkAll(input: Batches<LineRecord>): Promise<void> {
   try {
     for await (const _ of input);
@@ -39,7 +39,7 @@ export async function checkAll(input: Batches<LineRecord>): Promise<void> {
   }
 }
 
-/** Sends lines and counts what is acknowledged: all figures are of acknowledged records alone. */
+/** Sends records and collects statistics, which count only acknowledged records. */
 export class LineSender {
   readonly #producer: LineProducer;
   readonly #topic: string;
@@ -52,7 +52,7 @@ export class LineSender {
   /** The first record that was rejected, or got no response. */
   #failure: { readonly position: Position; readonly error: Error } | undefined;
 
-  /** `partition` is for records that name none. */
+  /** `partition` is the default for records that do not specify one. */
   constructor(producer: LineProducer, topic: string, partition?: number) {
     this.#producer = producer;
     this.#topic = topic;
@@ -60,9 +60,9 @@ export class LineSender {
   }
 
   /**
-   * Sends all lines and resolves when they are acknowledged. An input that is aborted counts as ended. Lines
-   * that arrive together are sent only if all of them are right.
-   * @throws Error that tells from which line to go on
+   * Sends all records and waits for their acknowledgements. An abort is treated as the end of the input. A
+   * batch of lines is sent only if all of its lines are valid.
+   * @throws Error that gives the line from which to resume
    */
   async sendAll(input: Batches<LineRecord>): Promise<void> {
     let mistake: unknown;
@@ -77,7 +77,7 @@ export class LineSender {
     }
     if (this.#failure) {
       const { position, error } = this.#failure;
-      const message = `from ${describePosition(position)} on, not all was acknowledged: ${error.message}`;
+      const message = `records from ${describePosition(position)} onward were not all acknowledged: ${error.message}`;
       throw new Error(message, { cause: error });
     }
     if (mistake)
@@ -98,13 +98,13 @@ export class LineSender {
   }
 
   async #sendBatch(batch: readonly Positioned<LineRecord>[]): Promise<void> {
-    // Node.js reads a pipe up to 32 times in a row, and a piece of it may have tens of thousands of lines.
-    // Without pauses, the brokers' answers would wait for seconds.
+    // Yield to the event loop. Node.js reads a pipe up to 32 times in a row, and each chunk may hold tens of
+    // thousands of lines, which would delay the brokers' responses by seconds.
     await setImmediate();
     let count = 0;
     for (const each of batch) {
       if (++count % LINES_PER_TURN === 0) await setImmediate();
-      // This resolves at once while the producer's buffer has room; otherwise the input waits.
+      // Apply backpressure while the producer's buffer is full.
       await this.#producer.ready();
       if (this.#failure) throw this.#failure.error;
       this.#send(each.record, each);
@@ -136,11 +136,11 @@ export class LineSender {
 
 export const isAbort = (error: unknown): boolean => error instanceof Error && error.name === 'AbortError';
 
-/** Tells the user who corrects the input which lines not to send again. */
+/** Describes which lines were already sent, so that the user can resume without duplicates. */
 function sentUpTo(last: Position | undefined): string {
   if (!last) return 'nothing was sent';
   const { unit, number } = last;
-  return `${unit}s 1 to ${number} were sent: go on from ${unit} ${number + 1}, or they are there twice`;
+  return `${unit}s 1 to ${number} were sent: resume from ${unit} ${number + 1} to avoid duplicates`;
 }
 
 function rounded<T extends number | null>(value: T): T {

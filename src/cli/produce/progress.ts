@@ -5,10 +5,7 @@ import type { ProduceSummary } from './produce-lines.ts';
 const INTERVAL_MS = 200;
 const CLEAR_LINE = '\r\x1b[K';
 
-/**
- * Updates a line on standard error if that is a terminal, and prints nothing otherwise. Returns a function
- * that ends it.
- */
+/** Shows a progress line on standard error if it is a terminal. Returns a function that removes the line. */
 export function showProgress(summary: () => ProduceSummary): () => void {
   if (!process.stderr.isTTY) return () => {};
   const timer = setInterval(() => {
@@ -37,7 +34,7 @@ export function showWaits(producer: Pick<Producer, 'on'>): void {
     const seconds = Math.round(Math.max(...waits.map(({ waitedMs }) => waitedMs)) / 1000);
     const reason = waits[0]?.error.message;
     waits = [];
-    const line = `${records} records have waited for ${seconds} s and are still tried: ${reason}`;
+    const line = `${records} records have waited for ${seconds} s and are still being retried: ${reason}`;
     if (process.stderr.isTTY) process.stderr.write(CLEAR_LINE);
     note(line);
   };

@@ -25,14 +25,14 @@ import type { RecordCheck } from './topic-check.ts';
 
 export interface EncodingOptions {
   readonly topic: string;
-  /** Headers, `name=value`, that every record gets. */
+  /** Headers to add to every record, as `name=value`. */
   readonly header?: readonly string[] | undefined;
   /** The subjects of values and of keys. */
   readonly schema?: string | undefined;
   readonly keySchema?: string | undefined;
   readonly message?: string | undefined;
   readonly keyMessage?: string | undefined;
-  /** Encode with the schemas that the records name. */
+  /** Encode each record with the schema ids in its input row. */
   readonly schemas?: boolean | undefined;
   readonly ignoreUnknownFields?: boolean | undefined;
 }
@@ -149,7 +149,7 @@ export class RecordEncoder {
     };
   }
 
-  /** Updates `headers` to what the encoded bytes require. */
+  /** Encodes the key or value, and updates the schema headers in `headers` to match. */
   #bytes(record: InputRecord, part: Part, headers: InputHeader[]): Uint8Array | null {
     const content = record[part];
     if (content === null) return null;
@@ -162,13 +162,13 @@ export class RecordEncoder {
         );
       return content instanceof Uint8Array ? content : plainBytes(content, part);
     }
-    // `%k` prints nothing for a record without a key.
+    // An empty key means null, because `consume` prints nothing for `%k` if the key is null.
     if (part === 'key' && content instanceof Uint8Array && content.length === 0) return null;
     const bytes = this.#withSchema(content, part, encoder);
     const tagHeader = headerName(part === 'key');
     const isTagInHeader = headers.some(({ key }) => key === tagHeader);
     const isSameSchema = encoder !== this.#bySubject[part];
-    // Readers prefer the header to the prefix, so the header must not name another schema.
+    // Consumers prefer a schema id in the header to the one in the prefix, so remove a stale header.
     if (!isSameSchema && isTagInHeader)
       headers.splice(0, headers.length, ...headers.filter(({ key }) => key !== tagHeader));
     headers.push(...encoder.headers.filter(({ key }) => !headers.some((header) => header.key === key)));
@@ -209,7 +209,7 @@ function keyRecord({ value, field }: Parsed, type: Type): Value | undefined {
   return fieldsByName(type).has(field) ? new Map([[field, value]]) : undefined;
 }
 
-/** A value is its JSON. A scalar key is its text, as in a line with a key separator. */
+/** Encodes without a schema: scalar keys as plain text, and everything else as JSON. */
 function plainBytes({ value }: Parsed, part: Part): Uint8Array {
   const inner = bare(value);
   if (part === 'value' || isFields(inner) || isList(inner))

@@ -3,7 +3,7 @@ import type { Batches, LineRecord } from './line-record.ts';
 
 const DAY_MS = 24 * 3_600_000;
 
-/** Counts records whose timestamps are so old that the topic is about to delete them. */
+/** Counts records whose timestamps are already past the topic's retention period. */
 export class RetentionWatch {
   readonly #topic: string;
   readonly #retentionMs: number;
@@ -37,13 +37,13 @@ export class RetentionWatch {
     this.#oldestMs = Math.min(this.#oldestMs, timestamp);
   }
 
-  /** Undefined when the topic keeps everything for now. */
+  /** The warning to print, or undefined if no record is past the retention period. */
   get warning(): string | undefined {
     if (this.#expired === 0) return undefined;
     const days = Math.round((this.#retentionMs / DAY_MS) * 10) / 10;
     return (
-      `${this.#expired} of ${this.#records} records are older than topic ${this.#topic} keeps them ` +
-      `(retention.ms=${this.#retentionMs}, ${days} days; the oldest is of ${new Date(this.#oldestMs).toISOString()}) ` +
+      `${this.#expired} of ${this.#records} records are older than the retention of topic ${this.#topic} ` +
+      `(retention.ms=${this.#retentionMs}, ${days} days; the oldest is from ${new Date(this.#oldestMs).toISOString()}) ` +
       `and will soon be deleted; to keep them: odradek topics alter ${this.#topic} --config retention.ms=-1`
     );
   }

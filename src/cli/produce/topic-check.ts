@@ -7,7 +7,7 @@ import type { LineRecord } from './line-record.ts';
 /** @throws Error with the cause */
 export type RecordCheck = (record: LineRecord) => void;
 
-/** @param isCompressed the limit applies to the compressed size, which is not known here */
+/** @param isCompressed disables the size check, because the limit applies to the unknown compressed size */
 export function topicCheck(
   partitions: number,
   configs: readonly Pick<ConfigDescription, 'name' | 'value'>[],

@@ -1,4 +1,4 @@
-/** Entries of the access control list, in an administrator's terms. */
+/** Lists, creates and deletes ACL entries, converting between names and protocol codes. */
 
 import { OPERATION, PATTERN, PERMISSION, RESOURCE } from '../../protocol/access.ts';
 import { CreateAcls } from '../../protocol/messages/create-acls.ts';
@@ -11,12 +11,15 @@ import type { AclEntry, NewAclEntry } from './types.ts';
 
 type Numbers = Readonly<Record<string, number>>;
 
-/** The number of a word. A word that is not typed right has none. */
+/** Returns the protocol code for a name. @throws ClientError if the name is unknown */
 function numberOf(numbers: Numbers, word: string): number {
   const number = Object.hasOwn(numbers, word) ? numbers[word] : undefined;
   if (number !== undefined) return number;
   const known = Object.keys(numbers).join(', ');
-  throw new ClientError('INVALID_CONFIG', `admin: in an entry, ${JSON.stringify(word)} is none of ${known}`);
+  throw new ClientError(
+    'INVALID_CONFIG',
+    `admin: invalid ACL entry: ${JSON.stringify(word)} is not one of ${known}`,
+  );
 }
 
 const wordOf = (numbers: Numbers, number: number): string =>

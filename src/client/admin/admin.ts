@@ -1,4 +1,4 @@
-/** The administrator's client: `calls.ts` repeats its requests, and the other files here know what they say. */
+/** The admin client. `calls.ts` handles retries, and the other files build requests and convert responses. */
 
 import { DescribeCluster } from '../../protocol/messages/describe-cluster.ts';
 import { DescribeQuorum, type DescribeQuorumResponse } from '../../protocol/messages/describe-quorum.ts';
@@ -59,13 +59,14 @@ import { addVoter, removeVoter } from './voters.ts';
 const TIMESTAMP_OF = { earliest: EARLIEST_TIMESTAMP, latest: LATEST_TIMESTAMP, maxTimestamp: MAX_TIMESTAMP };
 const security = () => import('../security.ts');
 
-/** The rest of the response says the same to Kafka's clients. */
 type QuorumDescription = Omit<DescribeQuorumResponse, 'errorCode' | 'errorMessage' | 'topics' | 'nodes'>;
 
 /**
- * Manages topics, configs, groups and elections. `client.admin()` makes one; it holds no resources, so it
- * need not be closed. An operation that fails throws the broker's refusal (a `KafkaError`), or the last
- * failure when `timeoutMs` is over.
+ * Manages topics, configs, groups, partition placement, transactions, quotas, ACLs and users. Create one with
+ * `client.admin()`. It holds no resources and does not need to be closed.
+ *
+ * Transient failures are retried for `timeoutMs`, after which the last error is thrown. A request that the
+ * broker rejects fails with a `KafkaError`.
  */
 export class Admin {
   readonly #cluster: Cluster;
@@ -77,44 +78,48 @@ export class Admin {
   }
 
   /**
-   * Returns this administrator with other options, for one call or a few:
-   * `admin.with({ signal }).createTopic(...)`. A signal that fires ends calls with `ABORTED`; the change that
-   * was asked for may happen nevertheless.
+   * Returns a copy of this admin client with different options, as in `admin.with({ signal
+   * }).createTopic(...)`. Aborting the signal fails pending calls with `ABORTED`, but a change that was
+   * already sent may still take effect.
    */
   with(options: AdminOptions): Admin {
     const { timeoutMs, signal } = this.#calls;
     return new Admin(this.#cluster, { timeoutMs, signal, ...options });
   }
 
-  /** Does nothing, since nothing is held. It allows `await using`, as the other clients do. */
+  /** Supports `await using`. It does nothing, because an admin client holds no resources. */
   async [Symbol.asyncDispose](): Promise<void> {}
 
-  /** Creates a topic and returns its id. Without `ifNotExists`, an existing topic is TOPIC_ALREADY_EXISTS. */
+  /**
+   * Creates a topic and returns its id.
+   * @throws KafkaError `TOPIC_ALREADY_EXISTS`, unless `ifNotExists` is set
+   */
   createTopic(topic: NewTopic): Promise<string> {
     return createTopic(this.#calls, topic);
   }
 
-  /** Creates several topics, one after the other. */
+  /** Creates topics in order, stopping at the first failure. */
   async createTopics(topics: readonly NewTopic[]): Promise<void> {
     for (const topic of listOf(topics, '{ name }')) await this.createTopic(topic);
   }
 
   /**
-   * Deletes topics and their records, one after the other. A topic that does not exist fails with
-   * UNKNOWN_TOPIC_OR_PARTITION.
+   * Deletes topics and their records in order, stopping at the first failure.
+   * @throws KafkaError `UNKNOWN_TOPIC_OR_PARTITION` if a topic does not exist
    */
   async deleteTopics(names: readonly string[]): Promise<void> {
     for (const name of listOf(names, 'name')) await deleteTopic(this.#calls, name);
   }
 
-  /** Lists all topics but internal ones, sorted by name. */
+  /** Lists all non-internal topics, sorted by name. */
   listTopics(): Promise<TopicListing[]> {
     return this.#calls.ask(() => listTopics(this.#cluster));
   }
 
   /**
-   * Describes topics with their leaders, replicas and in-sync replicas: these, or by default all, internal ones included. An
-   * unknown topic fails with UNKNOWN_TOPIC_OR_PARTITION. With `includeAuthorizedOperations`, it tells what the caller may do.
+   * Returns the leader, replicas and in-sync replicas of each partition of the given topics.
+   * @param names The topics to describe. Defaults to all topics, including internal ones.
+   * @throws KafkaError `UNKNOWN_TOPIC_OR_PARTITION` if a topic does not exist
    */
   async describeTopics(
     names: readonly string[] | null = null,
@@ -123,14 +128,15 @@ export class Admin {
     return describeTopics(this.#calls, names && listOf(names, 'name'), options);
   }
 
-  /** Raises the number of partitions to `total`. */
+  /** Increases a topic's partition count to `total`. Existing records stay in their partitions. */
   createPartitions(topic: string, total: number): Promise<void> {
     return createPartitions(this.#calls, topic, total);
   }
 
   /**
-   * Sets configs of a topic (by its name), of a broker (`{ broker: 1 }`) or of all (`{ broker: 'all' }`); `null` resets one
-   * to its default.
+   * Changes the given configs and leaves all others as they are.
+   * @param of A topic name, one broker (`{ broker: 1 }`), or the cluster-wide defaults (`{ broker: 'all' }`).
+   * @param configs The new values by Kafka config name. `null` resets a config to its default.
    */
   async alterConfigs(
     of: string | { readonly broker: number | 'all' },
@@ -139,14 +145,15 @@ export class Admin {
     await this.#calls.change(undefined, (attempt) => alterConfigs(this.#cluster, of, configs, attempt));
   }
 
-  /** Describes all configs of a topic (by name) or of a broker (by id), or those that are set for all brokers. */
+  /** Returns all configs of a topic or a broker. `{ broker: 'all' }` returns the configs set cluster-wide. */
   describeConfigs(of: { topic: string } | { broker: number | 'all' }): Promise<ConfigDescription[]> {
     return this.#calls.ask(() => describeConfigs(this.#cluster, of));
   }
 
   /**
-   * Sets quotas of clients: `alterQuotas({ clientId: 'reports' }, { consumer_byte_rate: 1_000_000 })`; `null` removes one.
-   * Of several quotas that a client may have, that of the most specific entity counts, and a user before a client id.
+   * Sets client quotas, as in `alterQuotas({ clientId: 'reports' }, { consumer_byte_rate: 1_000_000 })`.
+   * `null` removes a quota. The most specific quota applies, and a user quota takes precedence over a client
+   * id quota.
    */
   async alterQuotas(
     of: QuotaEntity,
@@ -155,15 +162,12 @@ export class Admin {
     await this.#calls.change(undefined, (attempt) => alterQuotas(this.#cluster, of, quotas, attempt));
   }
 
-  /** Describes the quotas of all clients that have any. */
+  /** Lists all configured client quotas. */
   describeQuotas(): Promise<QuotaDescription[]> {
     return this.#calls.ask(() => describeQuotas(this.#cluster));
   }
 
-  /**
-   * Describes the brokers and the active controller. With `includeFenced` (the default), it includes brokers
-   * that are down or starting; with `includeAuthorizedOperations`, what the caller may do with the cluster.
-   */
+  /** Returns the cluster id, the brokers and the active controller. */
   async describeCluster({
     includeFenced = true,
     includeAuthorizedOperations = false,
@@ -179,7 +183,7 @@ export class Admin {
     });
   }
 
-  /** Describes the metadata quorum as its leader sees it. */
+  /** Returns the leader, voters and observers of the metadata quorum, and the cluster's feature level. */
   async describeQuorum(): Promise<QuorumDescription> {
     return this.#calls.ask(async (attempt) => {
       const response = await this.#cluster.sendAny(DescribeQuorum, {}, attempt);
@@ -190,17 +194,19 @@ export class Admin {
   }
 
   /**
-   * Gives a node a vote in the metadata quorum, and waits until the node holds the metadata log. The node
-   * must already follow the quorum as an observer, otherwise this fails with VOTER_NOT_FOUND. A node that
-   * already votes fails with DUPLICATE_VOTER.
+   * Promotes an observer to a voter of the metadata quorum, and waits until it has replicated the metadata
+   * log.
+   * @throws KafkaError `VOTER_NOT_FOUND` if the node is not an observer, `DUPLICATE_VOTER` if it is already a
+   * voter
    */
   addVoter(voter: VoterKey): Promise<void> {
     return addVoter(this.#cluster, voter, this.#calls.limits());
   }
 
   /**
-   * Takes the vote from a node. Fails with VOTER_NOT_FOUND when the node has none, and with INVALID_REQUEST
-   * when it is the only voter.
+   * Removes a voter from the metadata quorum.
+   * @throws KafkaError `VOTER_NOT_FOUND` if the node is not a voter, `INVALID_REQUEST` if it is the only
+   * voter
    */
   removeVoter(voter: VoterKey): Promise<void> {
     return removeVoter(this.#cluster, voter, this.#calls.limits());
@@ -212,8 +218,8 @@ export class Admin {
   }
 
   /**
-   * Describes groups with their members and assignments. An unknown group fails with GROUP_ID_NOT_FOUND. With
-   * `includeAuthorizedOperations`, it tells what the caller may do.
+   * Returns the state, members and partition assignments of each group.
+   * @throws KafkaError `GROUP_ID_NOT_FOUND` if a group does not exist
    */
   async describeGroups(
     groupIds: readonly string[],
@@ -225,16 +231,13 @@ export class Admin {
     );
   }
 
-  /** Deletes groups that have no members, together with their offsets. */
+  /** Deletes groups and their committed offsets. A group with members fails with `NON_EMPTY_GROUP`. */
   async deleteGroups(groupIds: readonly string[]): Promise<void> {
     for (const groupId of listOf(groupIds, 'groupId'))
       await this.#calls.change('GROUP_ID_NOT_FOUND', () => deleteGroup(this.#cluster, groupId));
   }
 
-  /**
-   * Finds the first record at or after a time, the record with the greatest timestamp, or an end of the log.
-   * With `read_committed`, the log ends before its first open transaction (the last stable offset).
-   */
+  /** Looks up the offset that `spec` selects in each partition. The results are in the order of `partitions`. */
   async listOffsets(
     partitions: readonly TopicPartition[],
     spec: OffsetSpec,
@@ -248,16 +251,17 @@ export class Admin {
   }
 
   /**
-   * Deletes the records before an offset in each of these partitions, for good. Returns the offsets at which the
-   * partitions begin now. An offset beyond the end fails with OFFSET_OUT_OF_RANGE, a compacted topic with
-   * POLICY_VIOLATION.
+   * Permanently deletes the records before the given offset in each partition, and returns the new log start
+   * offsets.
+   * @throws KafkaError `OFFSET_OUT_OF_RANGE` for an offset beyond the end, `POLICY_VIOLATION` for a compacted
+   * topic
    */
   async deleteRecords(before: readonly PartitionOffset[]): Promise<PartitionOffset[]> {
     const wanted = listOf(before, '{ topic, partition, offset }');
-    // The protocol takes -1 for the end of the log, but `listOffsets` returns it where it finds no record.
+    // Reject -1: `listOffsets` returns it for "not found", but in this request it would delete the whole log.
     const wrong = wanted.find(({ offset }) => !Number.isSafeInteger(offset) || offset < 0);
     if (wrong) {
-      const message = `deleteRecords: the offset must be an integer from 0, not ${wrong.offset}`;
+      const message = `deleteRecords: the offset must be a non-negative integer, not ${wrong.offset}`;
       throw new ClientError('INVALID_CONFIG', message);
     }
     return this.#calls.askLeaders(wanted, async (asked, metadata) => {
@@ -266,12 +270,12 @@ export class Admin {
     });
   }
 
-  /** Returns the offsets that a group has committed. */
+  /** Returns a group's committed offsets, sorted by topic and partition. */
   fetchOffsets(groupId: string): Promise<CommittedOffset[]> {
     return this.#calls.ask(() => committedOffsets(this.#cluster, groupId));
   }
 
-  /** Commits offsets for a group without members. A group that has any fails with NON_EMPTY_GROUP. */
+  /** Sets a group's committed offsets. A group with members fails with `NON_EMPTY_GROUP`. */
   alterOffsets(groupId: string, offsets: readonly PartitionOffset[]): Promise<void> {
     return abortable(
       alterGroupOffsets(this.#cluster, groupId, offsets, this.#calls.limits().deadlineMs),
@@ -279,12 +283,15 @@ export class Admin {
     );
   }
 
-  /** Lists transactional ids by name: all, or those whose transaction has not ended. */
+  /** Lists transactional ids with the state of their latest transaction. */
   listTransactions({ open = false } = {}): Promise<TransactionListing[]> {
     return this.#calls.ask(() => listTransactions(this.#cluster, open));
   }
 
-  /** Describes a transactional id. An unknown one fails with TRANSACTIONAL_ID_NOT_FOUND. */
+  /**
+   * Returns the producer and latest transaction of an id. An unknown id fails with
+   * `TRANSACTIONAL_ID_NOT_FOUND`.
+   */
   describeTransaction(transactionalId: string): Promise<TransactionDescription> {
     return this.#calls.ask(() => describeTransaction(this.#cluster, transactionalId));
   }
@@ -295,17 +302,17 @@ export class Admin {
   }
 
   /**
-   * Describes the log directories of one broker, with the size and the ends of each replica's log: for these
-   * partitions, or by default for all.
+   * Returns a broker's disk usage, and the size and offset range of each replica on it.
+   * @param of The partitions to include. Defaults to all.
    */
   describeLogDirs(broker: number, of: readonly TopicPartition[] | null = null): Promise<LogDirDescription[]> {
     return this.#calls.ask(() => describeLogDirs(this.#cluster, broker, of));
   }
 
   /**
-   * Elects the preferred leaders of these partitions, by default of all. With `unclean`, any replica may be
-   * elected, even if acknowledged records are lost. An unclean election that may have been carried out is not
-   * repeated: check who leads before you ask again.
+   * Runs a preferred or unclean leader election, and returns the result for each partition. An unclean
+   * election with an unknown outcome is not retried, so check the current leader before you call this again.
+   * @param partitions The partitions to elect leaders for. Defaults to all.
    */
   electLeaders(
     partitions: readonly TopicPartition[] | null = null,
@@ -313,14 +320,15 @@ export class Admin {
   ): Promise<ElectionResult[]> {
     const attempt = (number: number) =>
       electLeaders(this.#cluster, partitions, { unclean, timeoutMs: this.#calls.timeoutMs }, number);
-    // A second unclean election, while the first one's leader is down for a moment, would lose what was
-    // written since.
+    // Never retry an unclean election blindly. If the newly elected leader is briefly down, a second election
+    // would lose the records written to it.
     return unclean ? this.#calls.changeOnce(attempt) : this.#calls.ask(attempt);
   }
 
   /**
-   * Moves partitions to other brokers, each as soon as all new replicas are in sync, while they are written and
-   * read. A reassignment replaces the one that is under way.
+   * Starts or cancels partition reassignments, replacing any in progress for the same partitions. It does not
+   * wait for completion: a partition stays available and switches over once its new replicas are in sync.
+   * Check the `error` of each result.
    */
   alterPartitionReassignments(reassignments: readonly NewReassignment[]): Promise<ReassignmentResult[]> {
     const wanted = listOf(reassignments, '{ topic, partition, replicas }');
@@ -329,40 +337,40 @@ export class Admin {
     );
   }
 
-  /** Lists the partitions that are on their way to other brokers. */
+  /** Lists the partition reassignments in progress. */
   listPartitionReassignments(): Promise<OngoingReassignment[]> {
     return this.#calls.ask((attempt) => listReassignments(this.#cluster, this.#calls.timeoutMs, attempt));
   }
 
-  /** Lists the entries of the access control list that have these properties; all entries by default. */
+  /** Lists the ACL entries that match all given fields. By default, lists all entries. */
   listAcls(wanted: Partial<AclEntry> = {}): Promise<AclEntry[]> {
     return this.#calls.ask(async () => (await security()).listAcls(this.#cluster, wanted));
   }
 
-  /** Adds entries to the access control list. Those that are there already stay as they are. */
+  /** Creates ACL entries. Creating an entry that already exists has no effect. */
   createAcls(entries: readonly NewAclEntry[]): Promise<void> {
     const wanted = listOf(entries, '{ permission, principal, operation, resource, name }');
     return this.#calls.ask(async (attempt) => (await security()).createAcls(this.#cluster, wanted, attempt));
   }
 
-  /** Removes the entries of the access control list that have these properties, and returns them. */
+  /** Deletes the ACL entries that match all given fields, and returns them. `{}` matches every entry. */
   deleteAcls(wanted: Partial<AclEntry>): Promise<AclEntry[]> {
     return this.#calls.ask(async (attempt) => (await security()).deleteAcls(this.#cluster, wanted, attempt));
   }
 
-  /** Lists the users who can log in. */
+  /** Lists the users that have SCRAM credentials. */
   listUsers(): Promise<UserListing[]> {
     return this.#calls.ask(async () => (await security()).listUsers(this.#cluster));
   }
 
-  /** Adds a user who can log in, or changes the password. It is salted here, and never sent. */
+  /** Creates a SCRAM-SHA-256 user or changes its password. Only a salted hash of the password is sent. */
   setPassword(user: string, password: string): Promise<void> {
     return this.#calls.ask(async (attempt) =>
       (await security()).setPassword(this.#cluster, user, password, attempt),
     );
   }
 
-  /** Removes a user. Connections that are logged in stay. */
+  /** Deletes a user's credentials. Connections that are already authenticated stay open. */
   deleteUser(user: string): Promise<void> {
     return this.#calls.change('RESOURCE_NOT_FOUND', async (attempt) =>
       (await security()).deleteUser(this.#cluster, user, attempt),
@@ -370,8 +378,8 @@ export class Admin {
   }
 }
 
-/** Refuses anything but a list. A loop over a string would take each letter for a name. */
+/** Rejects anything but an array. Iterating over a string would treat each character as a name. */
 function listOf<T>(given: readonly T[], one: string): readonly T[] {
   if (Array.isArray(given)) return given;
-  throw new ClientError('INVALID_CONFIG', `admin: give a list, [${one}], not ${typeof given}`);
+  throw new ClientError('INVALID_CONFIG', `admin: expected an array, [${one}], not ${typeof given}`);
 }

@@ -1,4 +1,4 @@
-/** The brokers' answers in an administrator's terms: names instead of numbers, undefined instead of -1. */
+/** Converts protocol responses to the public result types: names replace codes, and undefined replaces -1. */
 
 import { OPERATION, type Operation } from '../../protocol/access.ts';
 import type { ConsumerGroupDescribeResponse } from '../../protocol/messages/consumer-group-describe.ts';
@@ -53,7 +53,7 @@ export function topicDescription(
   return { name, topicId, isInternal, partitions: described, ...authorized(operations) };
 }
 
-/** What the bits stand for (KIP-430). They are negative unless they were asked for. */
+/** Decodes the bit field of authorized operations (KIP-430), which is negative if it was not requested. */
 function authorized(bits = -1): { readonly authorizedOperations?: readonly Operation[] } {
   if (bits < 0) return {};
   const names = Object.keys(OPERATION) as (keyof typeof OPERATION)[];

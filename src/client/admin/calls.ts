@@ -1,6 +1,7 @@
 /**
- * Repeats an administrator's requests, on another node when one is dead, until the deadline, so a change of the
- * controller only causes a delay. Any broker can take a request: it forwards what only the active controller can do.
+ * Retries admin requests until their deadline, switching nodes if one is down, so that a controller failover
+ * only causes a delay. Any broker accepts these requests and forwards them to the active controller if
+ * needed.
  */
 
 import { KafkaError } from '../../protocol/errors.ts';
@@ -26,20 +27,18 @@ export class AdminCalls {
     this.signal = signal;
   }
 
-  /** The limits of a call that begins now. The deadline is a time on the monotonic clock. */
+  /** Returns the monotonic deadline and the abort signal for a call that starts now. */
   limits(): { readonly deadlineMs: number; readonly signal: AbortSignal | undefined } {
     const deadlineMs = this.cluster.runtime.clock.monotonicMs() + this.timeoutMs;
     return { deadlineMs, signal: this.signal };
   }
 
-  /** Repeats a request that may safely be carried out twice. */
+  /** Retries an idempotent request. */
   ask<T>(attempt: (number: number) => Promise<T>): Promise<T> {
     return this.cluster.retry(this.limits().deadlineMs, attempt, this.signal);
   }
 
-  /**
-   * Repeats a change. The error `doneCode` after a lost answer shows that it was made, so it is a success.
-   */
+  /** Retries a change. After a lost response, the error `doneCode` means that the change succeeded. */
   change<T>(
     doneCode: KafkaError['code'] | undefined,
     attempt: (number: number, maybeDone: boolean) => Promise<T>,
@@ -47,12 +46,12 @@ export class AdminCalls {
     return retryChange(this.cluster, this.limits().deadlineMs, doneCode, attempt, this.signal);
   }
 
-  /** Repeats a change, but never after an attempt that may have been carried out. */
+  /** Retries a change only while it is certain that no earlier attempt took effect. */
   changeOnce<T>(attempt: (number: number) => Promise<T>): Promise<T> {
     return retryUndone(this.cluster, this.limits().deadlineMs, attempt, this.signal);
   }
 
-  /** Asks the leader of each partition, and again with fresh metadata when that fails. */
+  /** Sends a request to the leader of each partition, retrying with fresh metadata after a failure. */
   askLeaders<P extends TopicPartition, T>(
     partitions: readonly P[],
     ask: (of: P, metadata: PartitionMetadata) => Promise<T>,

@@ -1,4 +1,4 @@
-/** Configs of topics and brokers, in an administrator's terms. */
+/** Describes and alters topic and broker configs. */
 
 import { DescribeConfigs } from '../../protocol/messages/describe-configs.ts';
 import { IncrementalAlterConfigs } from '../../protocol/messages/incremental-alter-configs.ts';
@@ -12,16 +12,16 @@ const BROKER_RESOURCE = 4;
 const SET_CONFIG = 0;
 const DELETE_CONFIG = 1;
 
-/** Configs travel as text. Values that are neither numbers nor booleans are left to the schema to judge. */
+/** Converts numbers and booleans to strings. Other values are left for the request schema to validate. */
 export function configText<T>(value: T): Exclude<T, number | boolean> | string {
   const isPlain = typeof value === 'number' || typeof value === 'boolean';
   return isPlain ? String(value) : (value as Exclude<T, number | boolean>);
 }
 
-/** Names a broker, or all of them, as requests do. */
+/** Returns a broker's resource name. The empty name selects the cluster-wide defaults. */
 const brokerName = (broker: number | 'all'): string => (broker === 'all' ? '' : String(broker));
 
-/** Sets configs of a topic, a broker or all brokers; `null` resets one to its default. One attempt. */
+/** Sets configs of a topic, a broker or all brokers, without retrying. `null` resets a config. */
 export async function alterConfigs(
   cluster: Cluster,
   of: string | { readonly broker: number | 'all' },
@@ -43,8 +43,8 @@ export async function alterConfigs(
 }
 
 /**
- * Describes all configs of a topic, or those set for all brokers, which any broker knows, or those of one broker,
- * which alone knows them. One attempt.
+ * Describes configs, without retrying. A request for one broker's configs must go to that broker. Any broker
+ * can describe topics and cluster-wide defaults.
  */
 export async function describeConfigs(
   cluster: Cluster,

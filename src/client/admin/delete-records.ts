@@ -1,5 +1,3 @@
-/** Deletes the oldest records of a partition, for an administrator. */
-
 import { DeleteRecords } from '../../protocol/messages/delete-records.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import type { PartitionMetadata } from '../cluster/metadata-cache.ts';
@@ -7,8 +5,7 @@ import type { PartitionOffset } from '../consumer/options.ts';
 import { check, only } from './retry.ts';
 
 /**
- * Asks the leader to delete the records before an offset, and returns the offset at which every in-sync replica
- * begins then. One attempt.
+ * Sends DeleteRecords to the leader, without retrying. Returns the new low watermark of the in-sync replicas.
  */
 export async function deleteRecords(
   cluster: Cluster,

@@ -1,4 +1,4 @@
-/** Elections of partition leaders that an administrator asks for. */
+/** Preferred and unclean leader elections. */
 
 import { ERROR_CODE, errorFor } from '../../protocol/errors.ts';
 import { ElectLeaders } from '../../protocol/messages/elect-leaders.ts';
@@ -11,7 +11,7 @@ import type { ElectionResult } from './types.ts';
 const PREFERRED = 0;
 const UNCLEAN = 1;
 
-/** Elects leaders of these partitions, or of all when `partitions` is `null`. One attempt. */
+/** Sends ElectLeaders, without retrying. `null` selects all partitions. */
 export async function electLeaders(
   cluster: Cluster,
   partitions: readonly TopicPartition[] | null,

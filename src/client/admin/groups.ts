@@ -1,4 +1,4 @@
-/** Consumer groups, as an administrator sees and deletes them. Each function makes one attempt. */
+/** Lists, describes and deletes consumer groups, and reads and changes their offsets. */
 
 import { ERROR_CODE } from '../../protocol/errors.ts';
 import { ConsumerGroupDescribe } from '../../protocol/messages/consumer-group-describe.ts';
@@ -11,7 +11,7 @@ import { check, only } from './retry.ts';
 import { topicName } from './topics.ts';
 import type { CommittedOffset, GroupDescription, GroupListing } from './types.ts';
 
-/** One node, the active controller, coordinates every group, so any group's name finds it. */
+/** The active controller coordinates all groups, so any group id locates the coordinator. */
 const ANY_GROUP = '*';
 
 export async function listGroups(cluster: Cluster): Promise<GroupListing[]> {

@@ -1,4 +1,4 @@
-/** Describes the logs on one broker's disk, in an administrator's terms. */
+/** Describes a broker's log directories, and deletes records from partition logs. */
 
 import { DescribeLogDirs } from '../../protocol/messages/describe-log-dirs.ts';
 import type { Cluster } from '../cluster/cluster.ts';
@@ -7,10 +7,7 @@ import { byTopic } from '../grouping.ts';
 import { check } from './retry.ts';
 import type { LogDirDescription } from './types.ts';
 
-/**
- * Asks one broker for its log directories, with the replicas of these partitions, or of all when `of` is
- * `null`. One attempt.
- */
+/** Sends DescribeLogDirs to a broker, without retrying. If `of` is null, all partitions are included. */
 export async function describeLogDirs(
   cluster: Cluster,
   broker: number,

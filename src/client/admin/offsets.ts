@@ -1,12 +1,10 @@
-/** Changes the committed offsets of a group that has no members. */
-
 import { KafkaError } from '../../protocol/errors.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { commitsOf, NO_MEMBER, OffsetCommitter } from '../consumer/offset-committer.ts';
 import type { PartitionOffset } from '../consumer/options.ts';
 import { ClientError, mustRejoin } from '../errors.ts';
 
-/** Commits these offsets for `group` by the deadline (monotonic). A group with members is NON_EMPTY_GROUP. */
+/** Commits offsets for an empty group, retrying until the monotonic deadline. */
 export async function alterGroupOffsets(
   cluster: Cluster,
   group: string,
@@ -18,7 +16,7 @@ export async function alterGroupOffsets(
     await new OffsetCommitter(cluster, group, () => NO_MEMBER).commit(commits, deadlineMs, true);
   } catch (error) {
     if (!(error instanceof ClientError && mustRejoin(error.cause))) throw error;
-    const message = `group ${group} has members, whose own commits would undo this; stop them first`;
+    const message = `group ${group} has members, whose commits would overwrite these offsets; stop them first`;
     throw new KafkaError('NON_EMPTY_GROUP', message, { cause: error });
   }
 }

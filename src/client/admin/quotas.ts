@@ -1,4 +1,4 @@
-/** The quotas of clients, in an administrator's terms. */
+/** Describes and alters client quotas. */
 
 import { AlterClientQuotas } from '../../protocol/messages/alter-client-quotas.ts';
 import { DescribeClientQuotas } from '../../protocol/messages/describe-client-quotas.ts';
@@ -10,7 +10,7 @@ const USER = 'user';
 const CLIENT_ID = 'client-id';
 const IP = 'ip';
 
-/** Sets quotas, and removes those that are null. One attempt. */
+/** Sets quotas, without retrying. A null value removes the quota. */
 export async function alterQuotas(
   cluster: Cluster,
   { user, clientId, ip }: QuotaEntity,
@@ -31,7 +31,7 @@ export async function alterQuotas(
   check(only((await cluster.sendAny(AlterClientQuotas, request, attempt)).entries));
 }
 
-/** Describes all quotas. One attempt. */
+/** Describes all quotas, without retrying. */
 export async function describeQuotas(cluster: Cluster): Promise<QuotaDescription[]> {
   const response = await cluster.askAny(DescribeClientQuotas, { components: [], strict: false });
   check(response);

@@ -1,4 +1,4 @@
-/** Moves partitions to other replicas, at an administrator's request. */
+/** Starts, cancels and lists partition reassignments. */
 
 import { ERROR_CODE, errorFor } from '../../protocol/errors.ts';
 import {
@@ -13,7 +13,7 @@ import type { NewReassignment, OngoingReassignment, ReassignmentResult } from '.
 
 type WantedPartition = AlterPartitionReassignmentsRequest['topics'][number]['partitions'][number];
 
-/** Begins or cancels reassignments. One attempt. */
+/** Starts or cancels reassignments, without retrying. */
 export async function alterReassignments(
   cluster: Cluster,
   reassignments: readonly NewReassignment[],
@@ -36,7 +36,7 @@ export async function alterReassignments(
   );
 }
 
-/** Lists the reassignments under way. One attempt. */
+/** Lists the reassignments in progress, without retrying. */
 export async function listReassignments(
   cluster: Cluster,
   timeoutMs: number,

@@ -1,21 +1,21 @@
 /**
- * Retries changes. An earlier attempt may have succeeded although its answer was lost, so an error such as
- * "exists already" then counts as done.
+ * Retries changes. An attempt may have succeeded although its response was lost, so a later error such as
+ * "already exists" counts as success.
  */
 
 import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 
-/** After these errors the request may have been carried out, with only its answer lost. */
+/** After these errors, it is unknown whether the request took effect. */
 const AMBIGUOUS = new Set(['NETWORK_EXCEPTION', 'REQUEST_TIMED_OUT']);
 
-/** These errors end the retries, because they come from the controller, which knows every topic. */
+/** These errors are not retried, because they come from the controller, whose metadata is authoritative. */
 const FINAL = new Set(['UNKNOWN_TOPIC_OR_PARTITION', 'UNKNOWN_TOPIC_ID']);
 
 /**
- * Repeats `attempt` until the deadline (monotonic). When the answer to an earlier attempt was lost
- * (`maybeDone`), the error `doneCode` shows that the change was made. `attempt` may then return a result
- * itself, otherwise the result is undefined.
+ * Retries `attempt` until the monotonic deadline. If an earlier response was lost (`maybeDone`), the error
+ * `doneCode` means that the change succeeded. The result is then undefined, unless `attempt` handles the
+ * error.
  */
 export function retryChange<T>(
   cluster: Cluster,
@@ -32,7 +32,7 @@ export function retryChange<T>(
       if (error instanceof KafkaError) {
         if (maybeDone && error.code === doneCode) return undefined as T;
         maybeDone ||= AMBIGUOUS.has(error.code);
-        // This kind of error is retriable elsewhere, but here a later attempt would be refused as well.
+        // These errors can be retriable for other requests, but here a retry would fail in the same way.
         if (error.code === doneCode || FINAL.has(error.code)) throw new FinalError(error);
       }
       throw error;
@@ -46,8 +46,8 @@ export const isUnknownTopic = (error: unknown): boolean =>
   error instanceof KafkaError && FINAL.has(error.code);
 
 /**
- * Repeats `attempt` until the deadline (monotonic), but never after one that may have been carried out,
- * because doing it twice does harm.
+ * Retries a non-idempotent change until the monotonic deadline, but stops after any attempt that may have
+ * taken effect.
  */
 export function retryUndone<T>(
   cluster: Cluster,
@@ -88,15 +88,15 @@ class FinalError extends Error {
   }
 }
 
-/** Throws the error that an answer carries, if it carries one. */
+/** Throws if a response has an error code. */
 export function check(answer: { readonly errorCode: number; readonly errorMessage?: string | null }): void {
   if (answer.errorCode !== ERROR_CODE.NONE) throw errorFor(answer.errorCode, answer.errorMessage);
 }
 
-/** Returns the only answer to a request about one thing. */
+/** Returns the single result of a request for a single resource. */
 export function only<T>(answers: readonly T[]): T {
   const [answer] = answers;
   if (answer === undefined)
-    throw new KafkaError('UNKNOWN_SERVER_ERROR', 'the answer lacks what was asked for');
+    throw new KafkaError('UNKNOWN_SERVER_ERROR', 'the response has no result for the requested resource');
   return answer;
 }

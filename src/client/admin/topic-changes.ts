@@ -1,4 +1,4 @@
-/** Topics, as an administrator makes and deletes them. */
+/** Creates and deletes topics, and adds partitions. */
 
 import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
 import { CreatePartitions } from '../../protocol/messages/create-partitions.ts';
@@ -13,20 +13,20 @@ import { check, isUnknownTopic, only } from './retry.ts';
 import { describeTopics } from './topics.ts';
 import type { NewTopic } from './types.ts';
 
-/** Returns the id of the new topic, or with `ifNotExists` that of the one that there is. */
+/** Returns the id of the new topic or, with `ifNotExists`, of the existing topic. */
 export async function createTopic(
   calls: AdminCalls,
   { ifNotExists = false, ...topic }: NewTopic,
 ): Promise<string> {
   const problems = unknownOptions('topic', topic);
   if (typeof topic.name !== 'string')
-    throw new ClientError('INVALID_CONFIG', ['topic: give its name, { name }', ...problems].join('. '));
+    throw new ClientError('INVALID_CONFIG', ['topic: a name is required, { name }', ...problems].join('. '));
   for (const problem of problems) calls.cluster.warnOnce(problem);
   try {
     return await create(calls, topic);
   } catch (error) {
     if (!ifNotExists || !(error instanceof KafkaError) || error.code !== 'TOPIC_ALREADY_EXISTS') throw error;
-    // Tried again, since a node may not know yet what another client has just created.
+    // Retry the lookup, because a node may not yet know a topic that another client has just created.
     return calls.ask(() => topicIdOf(calls, topic.name));
   }
 }
@@ -45,16 +45,16 @@ function create(
   const request = { topics: [topic], timeoutMs: calls.timeoutMs, validateOnly: false };
   return calls.change('TOPIC_ALREADY_EXISTS', async (attempt, maybeDone) => {
     const answer = only((await calls.cluster.sendAny(CreateTopics, request, attempt)).topics);
-    // An earlier attempt may have made it.
+    // An earlier attempt may have created the topic.
     if (!maybeDone || answer.errorCode !== ERROR_CODE.TOPIC_ALREADY_EXISTS) check(answer);
     return answer.topicId;
   });
 }
 
 /**
- * Deletes by id, because a request that was given up may still arrive after another topic has taken the
- * name. It uses the name only for a topic that the nodes do not know yet, though the controller may, and
- * then never repeats a request that may have been carried out.
+ * Deletes a topic by id, so that a delayed request cannot delete a new topic with the same name. If the
+ * brokers do not know the topic yet, the controller still may, so this falls back to deleting by name, at
+ * most once.
  */
 export async function deleteTopic(calls: AdminCalls, name: string): Promise<void> {
   const attempted = async (topic: { readonly name?: string; readonly topicId?: string }, attempt: number) => {
@@ -75,8 +75,8 @@ export async function deleteTopic(calls: AdminCalls, name: string): Promise<void
 export async function createPartitions(calls: AdminCalls, topic: string, total: number): Promise<void> {
   const topics = [{ name: topic, count: total, assignments: null }];
   const request = { topics, timeoutMs: calls.timeoutMs, validateOnly: false };
-  // If the topic has this many partitions already, the broker refuses with INVALID_PARTITIONS. After a lost
-  // answer that means that the first request succeeded.
+  // The broker returns INVALID_PARTITIONS if the topic already has this many partitions. After a lost
+  // response, that means that the first attempt succeeded.
   await calls.change('INVALID_PARTITIONS', async (attempt) => {
     check(only((await calls.cluster.sendAny(CreatePartitions, request, attempt)).results));
   });

@@ -1,4 +1,4 @@
-/** Topics, as an administrator sees them. */
+/** Lists and describes topics. */
 
 import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
 import { Metadata, type MetadataResponse } from '../../protocol/messages/metadata.ts';
@@ -18,7 +18,7 @@ export async function listTopics(cluster: Cluster): Promise<TopicListing[]> {
 
 type AskedTopics = MetadataResponse['topics'];
 
-/** Asks for these topics, or for all that there are. The answer tells of each whether it exists. */
+/** Requests metadata for the named topics, or for all. An unknown topic has an error code in the response. */
 async function askForTopics(
   cluster: Cluster,
   names: readonly string[] | null,
@@ -32,7 +32,7 @@ async function askForTopics(
   return (await cluster.askAny(Metadata, request)).topics;
 }
 
-/** Describes these topics, or all. @throws KafkaError for a topic that does not exist */
+/** Describes the named topics, or all topics. @throws KafkaError if a topic does not exist */
 export async function describeTopics(
   calls: AdminCalls,
   names: readonly string[] | null,
@@ -44,7 +44,7 @@ export async function describeTopics(
     return known.map((topic) => topicDescription(topic.name ?? '', topic));
   }
   const byName = new Map(topics.map((topic) => [topic.name, topic]));
-  // Not within the attempt: an unknown topic would be asked for again and again.
+  // Check for errors outside the retry loop, so that an unknown topic fails immediately.
   return names.map((name) => {
     const topic = byName.get(name);
     if (topic === undefined) throw new KafkaError('UNKNOWN_TOPIC_OR_PARTITION', `there is no topic ${name}`);

@@ -1,4 +1,4 @@
-/** Looks after transactions, whoever their producers are. */
+/** Lists, describes and aborts the transactions of any producer. */
 
 import { ERROR_CODE } from '../../protocol/errors.ts';
 import { DescribeTransactions } from '../../protocol/messages/describe-transactions.ts';
@@ -10,7 +10,7 @@ import type { TransactionDescription, TransactionListing } from './types.ts';
 
 const UNFINISHED = ['Ongoing', 'PrepareCommit', 'PrepareAbort'];
 
-/** One node, the active controller, coordinates all groups and transactions, so any name finds it. */
+/** The active controller coordinates all groups and transactions, so any key locates the coordinator. */
 const ANY = '*';
 
 export async function listTransactions(cluster: Cluster, onlyOpen: boolean): Promise<TransactionListing[]> {
@@ -57,8 +57,8 @@ export async function describeTransaction(
 }
 
 /**
- * Takes the place of the producer, which aborts its transaction and fences it. Repeated until the transaction has
- * ended.
+ * Sends InitProducerId for the transactional id, which aborts the open transaction and fences its producer.
+ * The caller retries until the transaction has completed.
  */
 export async function abortTransaction(cluster: Cluster, transactionalId: string): Promise<void> {
   const { state, timeoutMs: transactionTimeoutMs } = await describeTransaction(cluster, transactionalId);

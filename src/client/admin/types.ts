@@ -1,4 +1,4 @@
-/** The options and the results of the administrator's client. */
+/** The option and result types of the admin client. */
 
 import type { Operation, Resource } from '../../protocol/access.ts';
 import type { KafkaError } from '../../protocol/errors.ts';
@@ -6,9 +6,9 @@ import type { TopicPartition } from '../consumer/options.ts';
 
 /** The options of `client.admin()` and `admin.with()`. */
 export interface AdminOptions {
-  /** The time for which an operation is tried before it fails, in milliseconds. Default 30,000. */
+  /** The time to keep retrying a request before it fails, in milliseconds. Default 30,000. */
   readonly timeoutMs?: number;
-  /** Ends operations with `ABORTED` when it fires. */
+  /** Aborting this signal fails pending operations with `ABORTED`. */
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -19,15 +19,13 @@ export interface NewTopic {
   readonly partitions?: number;
   /** The number of replicas of each partition. Defaults to the cluster's `default.replication.factor`. */
   readonly replicationFactor?: number;
-  /** The configs that differ from their defaults, under Kafka's names: `{ 'retention.ms': 3_600_000 }`. */
+  /** Topic configs by their Kafka names, such as `{ 'retention.ms': 3_600_000 }`. */
   readonly configs?: Readonly<Record<string, string | number | boolean>>;
-  /**
-   * Leaves an existing topic as it is, partitions and configs included, instead of failing. Default false.
-   */
+  /** Succeeds if the topic already exists, without changing its partitions or configs. Default false. */
   readonly ifNotExists?: boolean;
 }
 
-/** A topic as `listTopics` describes it. */
+/** A topic returned by `listTopics`. */
 export interface TopicListing {
   readonly name: string;
   readonly topicId: string;
@@ -39,32 +37,32 @@ export interface TopicListing {
 /** A partition and its replicas, which are given as broker ids. */
 export interface PartitionDescription {
   readonly partition: number;
-  /** Undefined while there is no leader. The partition then takes no writes and serves no reads. */
+  /** The leader's broker id, or undefined while the partition is offline and cannot be read or written. */
   readonly leader: number | undefined;
   readonly leaderEpoch: number;
   readonly replicas: readonly number[];
-  /** The replicas that are in sync. */
+  /** The in-sync replicas. */
   readonly isr: readonly number[];
-  /** The replicas whose broker is down, or whose copy is damaged. */
+  /** The replicas whose broker is down or whose log is corrupt. */
   readonly offlineReplicas: readonly number[];
-  /** Replicas out of sync that still hold everything acknowledged: electing one loses nothing (KIP-966). */
+  /** Replicas outside the ISR that hold all acknowledged records and can be elected safely (KIP-966). */
   readonly eligibleLeaderReplicas: readonly number[];
 }
 
-/** A topic with its partitions, in the order of their numbers. */
+/** A topic returned by `describeTopics`. */
 export interface TopicDescription {
   readonly name: string;
   readonly topicId: string;
   readonly isInternal: boolean;
   readonly partitions: readonly PartitionDescription[];
-  /** What the caller may do with it; undefined unless that was asked for. */
+  /** The operations that the caller may perform on the topic. Requires `includeAuthorizedOperations`. */
   readonly authorizedOperations?: readonly Operation[] | undefined;
 }
 
 /** A config with its value and the source of that value. */
 export interface ConfigDescription {
   readonly name: string;
-  /** Null when the config is sensitive. */
+  /** The effective value, or null if the config is sensitive. */
   readonly value: string | null;
   readonly source: 'topic' | 'dynamic-broker' | 'dynamic-default' | 'static-broker' | 'default' | 'unknown';
   readonly readOnly: boolean;
@@ -72,32 +70,32 @@ export interface ConfigDescription {
   readonly documentation: string | null;
 }
 
-/** The cluster as one of its brokers knows it. */
+/** The result of `describeCluster`, as seen by the broker that responded. */
 export interface ClusterDescription {
   readonly clusterId: string;
-  /** The active controller; undefined while one is being elected. */
+  /** The id of the active controller, or undefined during an election. */
   readonly controllerId: number | undefined;
   readonly brokers: readonly {
     readonly id: number;
     readonly host: string;
     readonly port: number;
     readonly rack: string | null;
-    /** The machine that the broker shares with others of its rack. Null when it has one of its own. */
+    /** The machine that the broker shares with other brokers in its rack, or null if it has its own. */
     readonly machine: string | null;
     readonly isFenced: boolean;
   }[];
-  /** What the caller may do with it; undefined unless that was asked for. */
+  /** The operations that the caller may perform on the cluster. Requires `includeAuthorizedOperations`. */
   readonly authorizedOperations?: readonly Operation[] | undefined;
 }
 
-/** A group as `listGroups` describes it. */
+/** A group returned by `listGroups`. */
 export interface GroupListing {
   readonly groupId: string;
   readonly state: string;
   readonly type: string;
 }
 
-/** A member of a group, with its present and its target assignment. */
+/** A group member with its current and target assignments. */
 export interface GroupMemberDescription {
   readonly memberId: string;
   /** The member's `groupInstanceId`, or null when it has none. */
@@ -107,11 +105,12 @@ export interface GroupMemberDescription {
   readonly memberEpoch: number;
   /** The topics that the member subscribes to by name. */
   readonly topics: readonly string[];
-  /** Topics that match it are subscribed to as well. It is in the syntax of RE2; null when there is none. */
+  /** The member's subscription pattern in RE2 syntax, or null. It applies in addition to `topics`. */
   readonly topicPattern: string | null;
   readonly assignment: readonly TopicPartition[];
   /**
-   * The partitions that the coordinator wants it to have. A difference means that a rebalance is under way.
+   * The partitions that the coordinator intends for the member. They differ from `assignment` during a
+   * rebalance.
    */
   readonly targetAssignment: readonly TopicPartition[];
 }
@@ -120,29 +119,29 @@ export interface GroupMemberDescription {
 export interface GroupDescription {
   readonly groupId: string;
   readonly state: string;
-  /** Rises with each change of the members, of their subscriptions or of the topics' partitions. */
+  /** Increases whenever the members, their subscriptions or the partitions of their topics change. */
   readonly groupEpoch: number;
   /** The group epoch for which partitions were last assigned. */
   readonly assignmentEpoch: number;
   readonly assignor: string;
   readonly members: readonly GroupMemberDescription[];
-  /** What the caller may do with it; undefined unless that was asked for. */
+  /** The operations that the caller may perform on the group. Requires `includeAuthorizedOperations`. */
   readonly authorizedOperations?: readonly Operation[] | undefined;
 }
 
 /**
- * An end of the log, the record with the greatest timestamp, or the first record at or after a time
- * (milliseconds since the epoch).
+ * The offset for `listOffsets` to find: the log start offset, the end offset, the record with the largest
+ * timestamp, or the first record at or after a timestamp.
  */
 export type OffsetSpec = 'earliest' | 'latest' | 'maxTimestamp' | { readonly timestamp: number };
 
-/** An offset that `listOffsets` found. */
+/** An offset returned by `listOffsets`. */
 export interface ListedOffset extends TopicPartition {
-  /** -1 when no record was found. */
+  /** The offset, or -1 if no record matches. */
   readonly offset: number;
   /**
-   * The timestamp of the record that was found, in milliseconds since the epoch. -1 when there is none, or
-   * when an end of the log was asked for.
+   * The record's timestamp in milliseconds since the epoch. It is -1 if no record matches, and for `earliest`
+   * and `latest`.
    */
   readonly timestamp: number;
   readonly leaderEpoch: number;
@@ -151,44 +150,41 @@ export interface ListedOffset extends TopicPartition {
 /** A log directory of one broker. */
 export interface LogDirDescription {
   readonly path: string;
-  /** The size of the volume. Undefined when the broker does not report it. */
+  /** The size of the volume in bytes, or undefined if the broker does not report it. */
   readonly totalBytes: number | undefined;
   readonly usableBytes: number | undefined;
-  /** The broker refuses writes, because its disk has no room for more records. */
+  /** True if the broker rejects writes because its disk is full. */
   readonly isFull: boolean;
-  /** The broker gets no new replicas, since it is or was drained. */
+  /** True if new replicas are not placed on the broker, as during and after a drain. */
   readonly isCordoned: boolean;
   readonly replicas: readonly ReplicaLogSize[];
 }
 
-/** A replica's own log: its size, the offset of its first record, and the offset after its last one. */
+/** The size and offset range of one replica's log. */
 interface ReplicaLogSize extends TopicPartition {
   readonly sizeBytes: number;
   readonly startOffset: number;
   readonly endOffset: number;
 }
 
-/**
- * The clients that share quotas: those of a user, those with a client id, or both; or those at an IP address. `null` stands
- * for every user, client id or address without quotas of its own.
- */
+/** The clients that a quota applies to: a user, a client id, a combination of both, or an IP address. */
 export interface QuotaEntity {
   readonly user?: string | null;
   readonly clientId?: string | null;
   readonly ip?: string | null;
 }
 
-/** Quotas by Kafka's names. */
+/** Client quotas, under their Kafka names. */
 export interface ClientQuotas {
-  /** Bytes a second that these clients may write through one node. */
+  /** The maximum produce rate per node, in bytes per second. */
   readonly producer_byte_rate?: number;
-  /** Bytes a second that they may read from one node. */
+  /** The maximum fetch rate per node, in bytes per second. */
   readonly consumer_byte_rate?: number;
-  /** The share of one node's time that their requests may take, in percent. */
+  /** The maximum percentage of a node's time spent on these clients' requests. */
   readonly request_percentage?: number;
-  /** Partitions a second that they may create and delete through one node. */
+  /** The maximum number of partitions created or deleted per second through one node. */
   readonly controller_mutation_rate?: number;
-  /** Connections a second that one node takes from an IP address, which has no other quota. */
+  /** The maximum number of new connections per second and node. This is the only quota for an IP address. */
   readonly connection_creation_rate?: number;
 }
 
@@ -197,91 +193,91 @@ export interface QuotaDescription extends QuotaEntity {
   readonly quotas: ClientQuotas;
 }
 
-/** A transactional id as `listTransactions` describes it. */
+/** A transactional id returned by `listTransactions`. */
 export interface TransactionListing {
   readonly transactionalId: string;
   readonly producerId: number;
-  /** The state of its last transaction: `Empty` before the first, `Ongoing` while one is open. */
+  /** The state of the latest transaction, such as `Ongoing`. It is `Empty` before the first transaction. */
   readonly state: string;
 }
 
 /** A transactional id with its producer and its open transaction. */
 export interface TransactionDescription extends TransactionListing {
   readonly producerEpoch: number;
-  /** A transaction that is open for longer is aborted. */
+  /** The transaction timeout in milliseconds, after which an open transaction is aborted. */
   readonly timeoutMs: number;
-  /** When the last transaction began, in milliseconds since the epoch. */
+  /** The start time of the latest transaction in milliseconds since the epoch, or undefined if there is none. */
   readonly startedMs: number | undefined;
-  /** The partitions that have records of the open transaction. Groups show as `__consumer_offsets`. */
+  /** The partitions in the open transaction. Offset commits appear as `__consumer_offsets`. */
   readonly partitions: readonly TopicPartition[];
 }
 
-/** An offset that a group has committed. It is the offset of the next record to read. */
+/** An offset that a group has committed. */
 export interface CommittedOffset extends TopicPartition {
   readonly offset: number;
   readonly leaderEpoch: number;
   readonly metadata: string | null;
 }
 
-/** The result of the election in one partition. `error` is undefined when a leader was elected. */
+/** The result of `electLeaders` for one partition. */
 export interface ElectionResult extends TopicPartition {
   readonly error: KafkaError | undefined;
 }
 
-/** A partition and the brokers that it is to move to. */
+/** A partition and its target replicas. */
 export interface NewReassignment extends TopicPartition {
-  /** The first one becomes the preferred leader. Null cancels the reassignment under way. */
+  /** The target broker ids, preferred leader first. Null cancels the reassignment in progress. */
   readonly replicas: readonly number[] | null;
 }
 
-/** The answer for one partition. `error` is undefined when it is on its way, or there already. */
+/** The result of `alterPartitionReassignments` for one partition. */
 export interface ReassignmentResult extends TopicPartition {
   readonly error: KafkaError | undefined;
 }
 
-/** A partition on its way to other brokers. */
+/** A partition reassignment in progress. */
 export interface OngoingReassignment extends TopicPartition {
-  /** The replicas before and after. */
+  /** The union of the original and the target replicas. */
   readonly replicas: readonly number[];
   readonly addingReplicas: readonly number[];
-  /** They stay until all others are in sync. */
+  /** The replicas to remove once all target replicas are in sync. */
   readonly removingReplicas: readonly number[];
 }
 
-/** A voter: a node on one particular disk. */
+/** Identifies a voter of the metadata quorum by node and data directory. */
 export interface VoterKey {
   readonly id: number;
   /**
-   * The id of the node's data directory, by default the present one. Give it when the quorum knows the node
-   * with both an old and a new disk.
+   * The id of the node's data directory. Defaults to the current one. Set it if the quorum knows the node
+   * under both an old and a new disk.
    */
   readonly directoryId?: string | undefined;
 }
 
-/** A user who can log in. */
+/** A user returned by `listUsers`. */
 export interface UserListing {
   readonly user: string;
-  /** Such as `SCRAM-SHA-256`. */
+  /** The mechanisms for which the user has credentials, such as `SCRAM-SHA-256`. */
   readonly mechanisms: readonly string[];
 }
 
-/** The operations that an entry of the access control list names. `all` stands for every one. */
+/** The operation of an ACL entry. `all` covers every operation. */
 export type AclOperation = Operation | 'all';
 
-/** An entry of the access control list: it allows or denies an operation on a resource. */
+/** An ACL entry, which allows or denies a principal an operation on a resource. */
 export interface AclEntry {
   readonly permission: 'allow' | 'deny';
-  /** Such as `User:alice`. `User:*` is everybody. */
+  /** The principal, such as `User:alice`. `User:*` matches all users. */
   readonly principal: string;
   readonly operation: AclOperation;
   readonly resource: Resource;
-  /** The name of the resource; `*` stands for all of them. That of the cluster is `kafka-cluster`. */
+  /** The resource name, or `*` for all resources of the type. The cluster's name is `kafka-cluster`. */
   readonly name: string;
-  /** `prefixed` covers every name that begins with `name`. */
+  /** `literal` matches `name` exactly, and `prefixed` matches every name that begins with it. */
   readonly pattern: 'literal' | 'prefixed';
-  /** The IP address that the entry is for; `*` for any. */
+  /** The client IP address that the entry applies to, or `*` for any address. */
   readonly host: string;
 }
 
-/** An entry to add, for one resource and any host unless it says otherwise. */
+/** An ACL entry to create. `pattern` defaults to `literal`, and `host` to `*`. */
 export type NewAclEntry = Omit<AclEntry, 'pattern' | 'host'> & Partial<Pick<AclEntry, 'pattern' | 'host'>>;

@@ -1,4 +1,4 @@
-/** Users who can log in, in an administrator's terms. */
+/** Manages the SCRAM credentials of users. */
 
 import { javascriptDigests } from '../../platform/crypto/sha256.ts';
 import { ERROR_CODE } from '../../protocol/errors.ts';
@@ -10,7 +10,7 @@ import { check, only } from './retry.ts';
 import type { UserListing } from './types.ts';
 
 const SALT_BYTES = 16;
-/** Clients of Odradek log in by this one. Kafka's can do so, too. */
+/** New credentials use SCRAM-SHA-256, which both Odradek and Kafka clients support. */
 const { number: MECHANISM, hash: HASH } = SCRAM_MECHANISMS['SCRAM-SHA-256'];
 
 export async function listUsers(cluster: Cluster): Promise<UserListing[]> {
@@ -24,7 +24,7 @@ export async function listUsers(cluster: Cluster): Promise<UserListing[]> {
   }));
 }
 
-/** Salts the password here, so that no node ever has it. */
+/** Salts and hashes the password in the client, so that the plain text is never sent. */
 export async function setPassword(
   cluster: Cluster,
   user: string,
@@ -46,6 +46,6 @@ export async function deleteUser(cluster: Cluster, user: string, attempt: number
   const deletions = found.credentialInfos.map(({ mechanism }) => ({ name: user, mechanism }));
   const request = { deletions, upsertions: [] };
   const answer = only((await cluster.sendAny(AlterUserScramCredentials, request, attempt)).results);
-  // Somebody else was faster.
+  // RESOURCE_NOT_FOUND means that another client has just deleted the user.
   if (answer.errorCode !== ERROR_CODE.RESOURCE_NOT_FOUND) check(answer);
 }

@@ -32,7 +32,7 @@ export async function addVoter(cluster: Cluster, voter: VoterKey, options: Voter
   });
 }
 
-/** Takes the vote from a node. A leader that is removed hands over its leadership. */
+/** Removes a voter. If it is the leader, it transfers leadership. */
 export async function removeVoter(
   cluster: Cluster,
   voter: VoterKey,
@@ -48,22 +48,22 @@ export async function removeVoter(
 }
 
 /**
- * Finds the directory id of the node to add. It waits a moment for a node that just started, or whose leader
- * just changed, because the quorum does not know such a node as an observer at once.
+ * Finds the directory id of the node to add. It polls briefly, because the leader may not list the node as an
+ * observer right after the node starts or after an election.
  */
 async function directoryToAdd(cluster: Cluster, voter: VoterKey, options: VoterCallOptions): Promise<string> {
   const { clock, timers } = cluster.runtime;
   const giveUpMs = Math.min(options.deadlineMs, clock.monotonicMs() + OBSERVER_WAIT_MS);
   for (;;) {
     const { observers, currentVoters } = await describe(cluster, options);
-    // The newest answer comes first, because the quorum may still know the disk that the node had before.
+    // Prefer the most recent responder, because the quorum may still list the node's previous disk.
     const newestFirst = observers.toSorted((a, b) => a.lastResponseMsAgo - b.lastResponseMsAgo);
     const directoryId = directoryOf(voter, newestFirst) ?? directoryOf(voter, currentVoters);
     if (directoryId !== undefined) return directoryId;
     if (clock.monotonicMs() + OBSERVER_POLL_MS >= giveUpMs) {
       throw new KafkaError(
         'VOTER_NOT_FOUND',
-        `node ${voter.id} does not follow the metadata quorum; start it first, with the voters of this cluster`,
+        `node ${voter.id} is not an observer of the metadata quorum; start it first, with the voters of this cluster`,
       );
     }
     await new Promise<void>((resolve) => timers.set(OBSERVER_POLL_MS, resolve));

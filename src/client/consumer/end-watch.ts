@@ -4,9 +4,9 @@ import type { TopicPartition } from '../node.ts';
 export interface EndGoal {
   /** The offset to stop at, by partition; 0 for partitions without anything to read. */
   readonly offsets: readonly number[];
-  /** Called in idle moments. Throws when the end can't be reached any more. */
+  /** Called after an empty poll. Throws if the end offsets can no longer be reached. */
   check(): Promise<void>;
-  /** The group's committed offsets by partition, for those that other members read. */
+  /** Returns the group's committed offsets, which show the progress of partitions assigned to other members. */
   readonly committed?: () => Promise<ReadonlyMap<number, number>>;
 }
 
@@ -15,7 +15,7 @@ interface Positions {
   position(partition: TopicPartition): Promise<number>;
 }
 
-/** Tells when every partition is read up to its end, by this consumer or by other members of its group. */
+/** Detects when every partition has been read to its end offset, by this consumer or by other group members. */
 export class EndWatch {
   readonly #source: Positions;
   readonly #goal: EndGoal;
@@ -29,7 +29,10 @@ export class EndWatch {
     return offset < this.#endOf(partition);
   }
 
-  /** Asks the group only in an idle moment, because this consumer may not have its partitions before that. */
+  /**
+   * Returns true once all partitions are done. Committed offsets are checked only after an empty poll
+   * (`isIdle`), because the consumer may not have its assignment before then.
+   */
   async reached(isIdle: boolean): Promise<boolean> {
     if (isIdle) await this.#goal.check();
     const owned = this.#source.assignment();

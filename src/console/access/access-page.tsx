@@ -13,7 +13,7 @@ import { NewUser } from './new-user.tsx';
 const users = new Feed(() => admin().listUsers(), 5_000);
 const entries = new Feed(() => admin().listAcls(), 5_000);
 
-/** Who can log in, and who may do what. */
+/** Lists and edits users and ACLs. */
 export function AccessPage() {
   useFeeds(users, entries);
   const [dialog, show] = useState<'user' | 'entry' | undefined>(undefined);
@@ -46,7 +46,7 @@ export function AccessPage() {
             rows={users.value.value}
             keyOf={({ user }) => user}
           >
-            <p>Nobody has a password. Until nodes demand a login, everybody may connect.</p>
+            <p>There are no users. Any client can connect unless the nodes require authentication.</p>
           </Table>
         )}
       </section>
@@ -63,8 +63,8 @@ export function AccessPage() {
         {entries.error.value && !isOff && <Failure error={entries.error.value} />}
         {isOff && (
           <div class="empty">
-            <p>Everybody may do everything.</p>
-            <p>Permissions count once security.acls is set in the config of each node.</p>
+            <p>Authorization is disabled, so all operations are allowed.</p>
+            <p>To enforce ACLs, set security.acls in the config of each node.</p>
           </div>
         )}
         {entries.value.value && (
@@ -75,7 +75,7 @@ export function AccessPage() {
             keyOf={(entry) => JSON.stringify(entry)}
           >
             <p>The access control list is empty.</p>
-            <p>Nobody but super users may do anything, until an entry allows it.</p>
+            <p>Only super users have access until you add an entry.</p>
           </Table>
         )}
       </section>
@@ -88,7 +88,7 @@ export function AccessPage() {
 async function removeUser(user: string): Promise<void> {
   await admin().deleteUser(user);
   await users.refresh();
-  tell(`${user} cannot log in any more`);
+  tell(`Removed user ${user}`);
 }
 
 async function removeEntry(entry: AclEntry): Promise<void> {
@@ -97,25 +97,25 @@ async function removeEntry(entry: AclEntry): Promise<void> {
   tell('Removed the entry');
 }
 
-/** Asks a second time before it acts: the first press only changes its text. */
+/** A remove button that requires a second click to confirm. */
 function Remove({ what, remove }: { readonly what: string; readonly remove: () => Promise<void> }) {
   const [isSure, setSure] = useState(false);
   return (
     <button
       type="button"
       class={isSure ? 'danger small' : 'quiet small'}
-      aria-label={isSure ? `Really remove ${what}` : `Remove ${what}`}
+      aria-label={isSure ? `Confirm removal of ${what}` : `Remove ${what}`}
       onBlur={() => setSure(false)}
       onClick={() => (isSure ? void remove().catch((error: Error) => tell(error.message)) : setSure(true))}
     >
-      {isSure ? 'Really?' : <Icon name="close" />}
+      {isSure ? 'Confirm' : <Icon name="close" />}
     </button>
   );
 }
 
 const USERS: readonly Column<UserListing>[] = [
   { title: 'User', width: 2, by: ({ user }) => user, cell: ({ user }) => user },
-  { title: 'Logs in by', width: 2, cell: ({ mechanisms }) => mechanisms.join(', ') },
+  { title: 'SASL mechanisms', width: 2, cell: ({ mechanisms }) => mechanisms.join(', ') },
 ];
 
 const REMOVE_USER: Column<UserListing> = {
@@ -126,32 +126,32 @@ const REMOVE_USER: Column<UserListing> = {
 
 const ENTRIES: readonly Column<AclEntry>[] = [
   {
-    title: 'Who',
+    title: 'Principal',
     width: 2,
     narrowWidth: 1.5,
     by: ({ principal }) => principal,
-    cell: ({ principal }) => (principal === 'User:*' ? 'everybody' : principal.replace(/^User:/, '')),
+    cell: ({ principal }) => (principal === 'User:*' ? 'all users' : principal.replace(/^User:/, '')),
   },
   {
-    title: 'May',
+    title: 'Type',
     by: ({ permission }) => permission,
     cell: ({ permission }) => <span class={permission === 'allow' ? 'good' : 'bad'}>{permission}</span>,
   },
   {
-    title: 'Do',
+    title: 'Operation',
     narrowWidth: 1.3,
     by: ({ operation }) => operation,
     cell: ({ operation }) => operation,
   },
   {
-    title: 'With',
+    title: 'Resource',
     width: 2.4,
     narrowWidth: 2,
     by: ({ resource, name }) => `${resource} ${name}`,
     cell: ({ resource, name, pattern }) =>
       resource === 'cluster' ? 'cluster' : `${resource} ${name}${pattern === 'prefixed' ? '…' : ''}`,
   },
-  { title: 'From', isExtra: true, cell: ({ host }) => (host === '*' ? 'anywhere' : host) },
+  { title: 'Host', isExtra: true, cell: ({ host }) => (host === '*' ? 'any' : host) },
 ];
 
 const REMOVE_ENTRY: Column<AclEntry> = {

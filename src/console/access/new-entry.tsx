@@ -34,13 +34,13 @@ export function NewEntry({ close }: { readonly close: () => void }) {
     </select>
   );
   return (
-    <Dialog title="New permission" close={close}>
+    <Dialog title="New ACL entry" close={close}>
       <Form
         submit={add}
         action="Add"
         isReady={/^User:./.test(entry.principal) && (isCluster || entry.name !== '')}
       >
-        <Field label="Who" hint="User:alice, or User:* for everybody">
+        <Field label="Principal" hint="User:alice, or User:* for all users">
           <input
             autofocus
             value={entry.principal}
@@ -57,10 +57,10 @@ export function NewEntry({ close }: { readonly close: () => void }) {
             <Field label="Name" hint="* for all">
               <input value={entry.name} onInput={({ currentTarget }) => set({ name: currentTarget.value })} />
             </Field>
-            <Field label="Name is">{choice('pattern', ['literal', 'prefixed'])}</Field>
+            <Field label="Pattern type">{choice('pattern', ['literal', 'prefixed'])}</Field>
           </div>
         )}
-        <Field label="From" hint="The IP address of the client; * for any">
+        <Field label="Host" hint="The IP address of the client; * for any">
           <input value={entry.host} onInput={({ currentTarget }) => set({ host: currentTarget.value })} />
         </Field>
       </Form>

@@ -3,19 +3,19 @@ import { admin } from '../session.ts';
 import { Dialog, Field, Form } from '../ui/dialog.tsx';
 import { tell } from '../ui/notice.tsx';
 
-/** Adds a user, or gives one that is there another password. */
+/** Creates a user, or changes the password of an existing user. */
 export function NewUser({ close }: { readonly close: () => void }) {
   const [user, setUser] = useState('');
   const [password, setPassword] = useState('');
   const save = async () => {
     await admin().setPassword(user, password);
-    tell(`${user} can log in`);
+    tell(`Saved user ${user}`);
     close();
   };
   return (
     <Dialog title="New user" close={close}>
       <Form submit={save} action="Save" isReady={user !== '' && password !== ''}>
-        <Field label="Name" hint="A user who is there gets this password instead">
+        <Field label="Name" hint="If the user exists, the password is replaced">
           <input
             autofocus
             autocomplete="off"
@@ -23,7 +23,7 @@ export function NewUser({ close }: { readonly close: () => void }) {
             onInput={({ currentTarget }) => setUser(currentTarget.value)}
           />
         </Field>
-        <Field label="Password" hint="It is salted here, and never sent">
+        <Field label="Password" hint="Only a salted hash is sent to the cluster">
           <input
             type={'password'}
             autocomplete={'new-password'}

@@ -12,11 +12,11 @@ import { type NodeRow, nodeRows } from './node-rows.ts';
 import { type Problem, problemsOf } from './problems.ts';
 import { totalOf } from './throughput.ts';
 
-/** The first page: what is wrong, what is written, and the nodes. */
+/** The home page, which shows current problems, write throughput and the nodes. */
 export function ClusterPage() {
   useFeeds(quorum);
   const cluster = nodes.value.value;
-  if (!cluster) return <p class="waiting">Asking the cluster…</p>;
+  if (!cluster) return <p class="waiting">Loading…</p>;
   const known = {
     cluster,
     quorum: quorum.value.value,
@@ -54,20 +54,20 @@ function Verdict({ problems, topics, nodes }: VerdictProps) {
     if (!may('describe'))
       return (
         <p class="verdict" role="status">
-          <b class="good">All nodes are up.</b> Users with the right to describe the cluster see more.
+          <b class="good">All nodes are up.</b> More details require the describe permission on the cluster.
         </p>
       );
     const partitions = topics.reduce((sum, topic) => sum + topic.partitions.length, 0);
     const parts = [counted(nodes, 'node'), counted(topics.length, 'topic'), counted(partitions, 'partition')];
     return (
       <p class="verdict" role="status">
-        <b class="good">All is well.</b> {parts.join(', ')}, every replica in sync.
+        <b class="good">The cluster is healthy.</b> {parts.join(', ')}, every replica in sync.
       </p>
     );
   }
   return (
     <div role="status">
-      <ul class="problems" aria-label="What is wrong">
+      <ul class="problems" aria-label="Problems">
         {problems.map(({ level, what, next, at }) => (
           <li key={what} class={level}>
             <b>{at ? <a href={linkTo(at, { show: 'problems' })}>{what}</a> : what}</b>
@@ -87,7 +87,7 @@ function Throughput() {
   ]);
   const total = totalOf(rates.value.byNode.values());
   return (
-    <section class="panel throughput" aria-label="Written">
+    <section class="panel throughput" aria-label="Write throughput">
       <dl class="figures">
         <div>
           <dt>Records written</dt>
@@ -105,7 +105,7 @@ function Throughput() {
         </div>
       </dl>
       <Chart
-        label="Records written per second in the last minutes, by the node that leads"
+        label="Records written per second in recent minutes, by leader"
         lines={ids.value.map((node) => ({ node, label: `node ${node}` }))}
         data={data.value}
         format={shortCount}
@@ -126,7 +126,7 @@ const COLUMNS: readonly Column<NodeRow>[] = [
   { title: 'Role', by: ({ role = '' }) => role, cell: ({ role = '–' }) => role, width: 1.3 },
   { title: 'Address', cell: ({ address }) => address, isExtra: true, width: 2.1 },
   { title: 'Rack', by: ({ rack }) => rack ?? '', cell: ({ rack }) => rack ?? '–', isExtra: true },
-  { title: 'Leads', by: ({ leads }) => leads, cell: ({ leads }) => shortCount(leads), isNumber: true },
+  { title: 'Leaders', by: ({ leads }) => leads, cell: ({ leads }) => shortCount(leads), isNumber: true },
   {
     title: 'Replicas',
     by: ({ replicas }) => replicas,
@@ -136,7 +136,7 @@ const COLUMNS: readonly Column<NodeRow>[] = [
   },
 ];
 
-/** The logs of the nodes tell these, to users who may describe the cluster. */
+/** These columns come from DescribeLogDirs, which requires the describe permission on the cluster. */
 const MEASURED: readonly Column<NodeRow>[] = [
   {
     title: 'Records/s',
@@ -145,7 +145,7 @@ const MEASURED: readonly Column<NodeRow>[] = [
     isNumber: true,
   },
   {
-    title: 'Logs',
+    title: 'Log size',
     width: 1.1,
     by: ({ logBytes }) => logBytes ?? -1,
     cell: ({ logBytes }) => (logBytes === undefined ? '–' : bytes(logBytes)),
@@ -164,15 +164,7 @@ const MEASURED: readonly Column<NodeRow>[] = [
 function Disk({ usedShare, freeBytes }: NonNullable<NodeRow['disk']>) {
   return (
     <span class="disk">
-      <meter
-        min={0}
-        max={1}
-        low={0.8}
-        high={0.9}
-        optimum={0}
-        value={usedShare}
-        aria-label="Share of the disk in use"
-      />
+      <meter min={0} max={1} low={0.8} high={0.9} optimum={0} value={usedShare} aria-label="Disk usage" />
       {bytes(freeBytes)}
     </span>
   );

@@ -1,4 +1,4 @@
-/** What was written since the page was opened. */
+/** Records the write throughput since the page was opened. */
 import { effect, signal, untracked } from '@preact/signals';
 import { logs, topics } from '../feeds.ts';
 import { type LogEnds, logEnds, type Rate, type Rates, ratesBetween } from './throughput.ts';
@@ -10,7 +10,7 @@ interface Moment {
 
 const MOMENTS_MAX = 300;
 
-/** The ends of all partitions when they were last looked at. */
+/** The offset ranges and sizes of all partitions at the last poll. */
 export const ends = signal<LogEnds | undefined>(undefined);
 export const rates = signal<Rates>({ byTopic: new Map(), byNode: new Map() });
 export const moments = signal<readonly Moment[]>([]);

@@ -8,12 +8,12 @@ export interface NodeRow {
   readonly address: string;
   readonly rack: string | null;
   readonly isDown: boolean;
-  /** Undefined where the quorum is not known. */
+  /** Undefined if the quorum has not been described. */
   readonly role: 'controller' | 'voter' | 'observer' | undefined;
-  /** The number of partitions that it leads. */
+  /** The number of partitions that the node leads. */
   readonly leads: number;
   readonly replicas: number;
-  /** The bytes of its replicas; undefined where it did not answer. */
+  /** The total size of the node's replicas, or undefined if the node did not respond. */
   readonly logBytes: number | undefined;
   readonly disk: { readonly usedShare: number; readonly freeBytes: number } | undefined;
 }
@@ -25,7 +25,7 @@ interface Known {
   readonly disks: ReadonlyMap<number, readonly LogDirDescription[]> | undefined;
 }
 
-/** A row for each node, by id. */
+/** Returns one row per node, sorted by id. */
 export function nodeRows({ cluster, topics, quorum, disks }: Known): NodeRow[] {
   const leads = new Map<number, number>();
   const replicas = new Map<number, number>();
@@ -54,7 +54,7 @@ export function nodeRows({ cluster, topics, quorum, disks }: Known): NodeRow[] {
   return rows.sort((a, b) => a.id - b.id);
 }
 
-/** The volume with the least room, since that one fills up first. */
+/** Returns the usage of the fullest volume. */
 function fullest(dirs: readonly LogDirDescription[]): NodeRow['disk'] {
   const volumes = dirs.flatMap(({ totalBytes, usableBytes }) =>
     totalBytes && usableBytes !== undefined

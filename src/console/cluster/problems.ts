@@ -1,4 +1,4 @@
-/** Finds what is wrong with a cluster, and says it in words, with the next step. */
+/** Detects cluster problems, and describes each one with a suggested fix. */
 
 import { votersLost } from '../../client/admin/health/cluster-state.ts';
 import { acceptLossCommand, isLost } from '../../client/admin/health/partition-health.ts';
@@ -9,15 +9,15 @@ import { bytes, count, counted, duration } from '../text/format.ts';
 type Quorum = Awaited<ReturnType<Admin['describeQuorum']>>;
 
 export interface Problem {
-  /** `bad` hurts clients now, `warning` may soon. */
+  /** A `bad` problem affects clients now, and a `warning` may affect them soon. */
   readonly level: 'bad' | 'warning';
   readonly what: string;
   readonly next: string;
-  /** Where the console shows more: the segments of its address. */
+  /** The route of the page with more details, as path segments. */
   readonly at?: readonly string[];
 }
 
-/** What is known of a cluster; parts that have not been answered yet are undefined. */
+/** The known cluster state. Parts that have not loaded yet are undefined. */
 export interface Findings {
   readonly cluster: ClusterDescription;
   readonly topics: readonly TopicDescription[] | undefined;
@@ -25,13 +25,13 @@ export interface Findings {
   readonly disks: ReadonlyMap<number, readonly LogDirDescription[]> | undefined;
 }
 
-/** A voter that is silent for longer, or that lacks more entries, would not help if the leader died. */
+/** A voter beyond either of these limits could not help to elect a new leader. */
 const SILENT_MS_MAX = 5_000;
 const BEHIND_ENTRIES_MAX = 10_000;
 const FREE_SHARE_MIN = 0.1;
 const NAMES_MAX = 3;
 
-/** The worst first. */
+/** Returns the current problems, most severe first. */
 export function problemsOf(findings: Findings): Problem[] {
   const all = [...ofNodes(findings), ...ofPartitions(findings), ...ofDisks(findings), ...ofQuorum(findings)];
   return [...all.filter(({ level }) => level === 'bad'), ...all.filter(({ level }) => level !== 'bad')];
@@ -42,13 +42,13 @@ function* ofNodes({ cluster }: Findings): Iterable<Problem> {
     yield {
       level: 'bad',
       what: 'No controller is elected',
-      next: 'Until most voters run, no topic, group or leader can change. Start the nodes that are down.',
+      next: 'Topics, groups and leaders cannot change until a majority of voters is running. Start the nodes that are down.',
     };
   for (const { id, host, port } of cluster.brokers.filter(({ isFenced }) => isFenced))
     yield {
       level: 'bad',
       what: `Node ${id} is down`,
-      next: `Others lead its partitions meanwhile. Start it again at ${addressText(host, port)}; its log says why it ended.`,
+      next: `Leadership moves to other in-sync replicas. Check the node's log for the cause, and restart it at ${addressText(host, port)}.`,
     };
 }
 
@@ -73,7 +73,7 @@ function* ofPartitions({ cluster, topics = [] }: Findings): Iterable<Problem> {
     yield {
       level: 'bad',
       what: `${counted(offline.length, 'partition')} without a leader: ${some(offline)}`,
-      next: `They take no records and give none. Start the nodes that hold them: ${holders.join(', ')}.`,
+      next: `These partitions cannot be read or written. Start the nodes that hold them: ${holders.join(', ')}.`,
       at: ['topics'],
     };
   }
@@ -88,8 +88,8 @@ function* ofPartitions({ cluster, topics = [] }: Findings): Iterable<Problem> {
     level: 'warning',
     what: `${counted(behind.length, 'partition')} under-replicated: ${some(behind)}`,
     next: [
-      down && `They lack node ${down}, and catch up by themselves once it runs.`,
-      slow && `Node ${slow} is catching up. If that does not end, look at its disk and its log.`,
+      down && `The replicas on node ${down} will catch up automatically after a restart.`,
+      slow && `Node ${slow} is catching up. If this persists, check its disk and its log.`,
     ]
       .filter(Boolean)
       .join(' '),
@@ -106,7 +106,7 @@ function* ofDisks({ disks }: Findings): Iterable<Problem> {
         yield {
           level: 'bad',
           what: `The disk of node ${id} is full${free}`,
-          next: `It refuses records. ${next}`,
+          next: `The node rejects writes. ${next}`,
         };
       else if (totalBytes && usableBytes !== undefined && usableBytes / totalBytes < FREE_SHARE_MIN)
         yield { level: 'warning', what: `The disk of node ${id} is almost full${free} at ${path}`, next };
@@ -123,19 +123,19 @@ function* ofQuorum({ cluster, quorum }: Findings): Iterable<Problem> {
     if (lastResponseMsAgo <= SILENT_MS_MAX && entries <= BEHIND_ENTRIES_MAX) continue;
     const how =
       lastResponseMsAgo > SILENT_MS_MAX
-        ? `has not answered for ${duration(lastResponseMsAgo)}`
-        : `lacks ${count(entries)} entries`;
+        ? `has not responded for ${duration(lastResponseMsAgo)}`
+        : `lags by ${count(entries)} entries`;
     yield {
       level: 'warning',
       what: `Voter ${id} of the metadata quorum ${how}`,
-      next: 'If the controller dies now, this node cannot help to replace it. Look at its log, its load and its network.',
+      next: 'If the controller fails, this node cannot help to elect a new one. Check its log, load and network.',
     };
   }
   for (const id of votersLost(quorum))
     yield {
       level: 'warning',
-      what: `Node ${id} came back with another disk and does not vote`,
-      next: `Give it its vote again: odradek quorum remove-voter --id ${id}, then odradek quorum add-voter --id ${id}`,
+      what: `Node ${id} restarted with a different disk and is not voting`,
+      next: `To make it a voter again, run: odradek quorum remove-voter --id ${id}, then odradek quorum add-voter --id ${id}`,
     };
 }
 

@@ -1,4 +1,4 @@
-/** How much is written, told from two looks at the logs on the nodes' disks. */
+/** Computes write throughput from two successive samples of the nodes' log sizes and end offsets. */
 import type { BrokerLogs } from '../../client/admin/health/partition-health.ts';
 
 /** The longest replica of each partition, by topic and partition number. */
@@ -13,7 +13,7 @@ interface LogEnd {
   readonly sizeBytes: number;
 }
 
-/** Of a second. */
+/** Records and bytes per second. */
 export interface Rate {
   readonly records: number;
   readonly bytes: number;
@@ -21,7 +21,7 @@ export interface Rate {
 
 export interface Rates {
   readonly byTopic: ReadonlyMap<string, Rate>;
-  /** By the node that leads the partitions. */
+  /** Rates by the node id of the partition leader. */
   readonly byNode: ReadonlyMap<number, Rate>;
 }
 
@@ -39,7 +39,7 @@ export function logEnds({ atMs, brokers }: { readonly atMs: number; readonly bro
   return { atMs, topics };
 }
 
-/** The rates between two looks. A partition that is new in the second one counts from then on. */
+/** Returns the rates between two samples. Partitions missing from the first sample are skipped. */
 export function ratesBetween(
   before: LogEnds,
   after: LogEnds,

@@ -21,8 +21,10 @@ export function DeleteGroup({ group: { groupId }, close }: Props) {
   };
   return (
     <Dialog title={`Delete ${groupId}`} close={close}>
-      <Form submit={remove} action="Delete for good" isDanger isReady={typed === groupId}>
-        <p>Its offsets go with it: consumers that join later begin where their own settings say.</p>
+      <Form submit={remove} action="Delete permanently" isDanger isReady={typed === groupId}>
+        <p>
+          This also deletes the committed offsets. Consumers that join later use their offset reset policy.
+        </p>
         <TypedName name={groupId} value={typed} change={setTyped} />
       </Form>
     </Dialog>

@@ -15,7 +15,7 @@ export interface GroupRow {
 }
 
 const SAMPLES_MAX = 150;
-/** So many groups are asked for their offsets at a time. */
+/** The maximum number of groups whose offsets are fetched concurrently. */
 const AT_ONCE = 20;
 
 const history = new Map<string, readonly LagSample[]>();
@@ -29,14 +29,14 @@ export const groups = new Feed(
       rows.push(...(await Promise.all(listed.slice(at, at + AT_ONCE).map(withLag))));
     return rows;
   },
-  // Each group is a question of its own.
+  // Each group needs its own request, so it counts as 20 items.
   (known = []) => restFor(20 * known.length),
 );
 
 async function withLag(group: Pick<GroupRow, 'groupId' | 'state' | 'type'>): Promise<GroupRow> {
   const committed = await admin().fetchOffsets(group.groupId);
   const known = ends.peek();
-  // The ends are not known yet, or only to users with more rights.
+  // Fall back to ListOffsets if the log directories have not loaded yet or the user may not describe them.
   const lag = known
     ? lagOf(committed, known)
     : totalLag(await progressOf(admin(), { ...group, members: [] }));

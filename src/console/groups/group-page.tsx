@@ -57,7 +57,7 @@ export function GroupPage() {
         </span>
       </header>
       {feed.error.value && <Failure error={feed.error.value} />}
-      {!known && !feed.error.value && <p class="waiting">Asking the cluster…</p>}
+      {!known && !feed.error.value && <p class="waiting">Loading…</p>}
       {known && (
         <>
           <section class="panel">
@@ -70,7 +70,7 @@ export function GroupPage() {
                 linkTo(['topics', topic, 'records'], { from: 'offset', n: committedOffset ?? 0, partition })
               }
             >
-              <p>This group has committed nothing and reads nothing.</p>
+              <p>This group has no committed offsets and no assigned partitions.</p>
             </Table>
           </section>
           {known.group.members.length > 0 && (
@@ -127,10 +127,10 @@ function progressColumns(members: readonly Member[]): readonly Column<PartitionP
     { title: 'End', isNumber: true, isExtra: true, cell: ({ endOffset }) => offset(endOffset) },
     { title: 'Lag', isNumber: true, by: ({ lag }) => lag ?? -1, cell: ({ lag }) => offset(lag) },
     {
-      title: 'Read by',
+      title: 'Consumer',
       width: 2,
       by: (row) => memberOf(row)?.clientId ?? '',
-      cell: (row) => memberOf(row)?.clientId ?? <small>nobody</small>,
+      cell: (row) => memberOf(row)?.clientId ?? <small>unassigned</small>,
     },
   ];
 }
@@ -138,7 +138,7 @@ function progressColumns(members: readonly Member[]): readonly Column<PartitionP
 const MEMBERS: readonly Column<Member>[] = [
   { title: 'Member', width: 2, by: ({ clientId }) => clientId, cell: ({ clientId }) => clientId },
   { title: 'Host', width: 1.5, by: ({ clientHost }) => clientHost, cell: ({ clientHost }) => clientHost },
-  { title: 'Name', isExtra: true, cell: ({ instanceId }) => instanceId ?? '–' },
+  { title: 'Instance id', isExtra: true, cell: ({ instanceId }) => instanceId ?? '–' },
   { title: 'Member id', width: 3, isExtra: true, cell: ({ memberId }) => <small>{memberId}</small> },
   {
     title: 'Partitions',

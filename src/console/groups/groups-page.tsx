@@ -40,19 +40,19 @@ export function GroupsPage() {
             order={{ column: 3, isDown: true }}
           >
             {known.length > 0 ? (
-              <p>No group has this in its name or its topics.</p>
+              <p>No groups match the search.</p>
             ) : !may('describe') ? (
-              <p>There are no groups that you may see.</p>
+              <p>There are no groups that you are authorized to view.</p>
             ) : (
               <>
                 <p>There are no consumer groups yet.</p>
-                <p>One appears when its first consumer joins, or commits an offset.</p>
+                <p>A group appears when its first consumer joins or commits an offset.</p>
               </>
             )}
           </Table>
         </section>
       ) : (
-        <p class="waiting">Asking the cluster…</p>
+        <p class="waiting">Loading…</p>
       )}
     </>
   );
@@ -73,22 +73,22 @@ const COLUMNS: readonly Column<GroupRow>[] = [
   { title: 'Topics', width: 2.4, isExtra: true, cell: ({ topics }) => topics.join(', ') || '–' },
   { title: 'Lag', isNumber: true, by: ({ lag }) => lag, cell: ({ lag }) => shortCount(lag) },
   {
-    title: 'Since you look',
+    title: 'Lag history',
     width: 1.4,
     isExtra: true,
     cell: ({ samples }) => (
       <Spark label="Lag since the page was opened" values={samples.map(({ lag }) => lag)} />
     ),
   },
-  { title: 'Outlook', width: 1.9, cell: ({ samples }) => <Outlook samples={samples} /> },
+  { title: 'Trend', width: 1.9, cell: ({ samples }) => <Outlook samples={samples} /> },
 ];
 
-/** When a group will have read everything, at its present pace. */
+/** Shows the lag trend, with the estimated time to catch up at the current rate. */
 export function Outlook({ samples }: { readonly samples: readonly LagSample[] }) {
   if (samples.at(-1)?.lag === 0) return <span class="good">caught up</span>;
   const trend = trendOf(samples);
   if (!trend) return <small>…</small>;
   if (trend.leftMs !== undefined) return <>caught up in {duration(trend.leftMs)}</>;
-  if (trend.perSecond < 0.5) return <span class="warning">stands still</span>;
-  return <span class="bad">falls behind by {count(trend.perSecond)}/s</span>;
+  if (trend.perSecond < 0.5) return <span class="warning">not catching up</span>;
+  return <span class="bad">growing by {count(trend.perSecond)}/s</span>;
 }

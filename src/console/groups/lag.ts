@@ -1,4 +1,4 @@
-/** How far a group is behind, and where that is going. */
+/** Computes consumer lag and its trend. */
 import type { CommittedOffset } from '../../client/index.ts';
 import type { LogEnds } from '../cluster/throughput.ts';
 
@@ -8,15 +8,15 @@ export interface LagSample {
 }
 
 export interface Trend {
-  /** Records a second; negative while the group catches up. */
+  /** The change in lag, in records per second. It is negative while the group catches up. */
   readonly perSecond: number;
-  /** The time until it has caught up at this pace; undefined unless it gets there. */
+  /** The estimated time to catch up, or undefined if the lag is not shrinking. */
   readonly leftMs: number | undefined;
 }
 
-/** The trend is that of the last minute. */
+/** The trend is computed over the last minute. */
 const WINDOW_MS = 60_000;
-/** Samples of a shorter time tell chance rather than a trend. */
+/** A shorter window would be too noisy to show a trend. */
 const WINDOW_MS_MIN = 3_000;
 
 export function trendOf(samples: readonly LagSample[]): Trend | undefined {
@@ -28,7 +28,7 @@ export function trendOf(samples: readonly LagSample[]): Trend | undefined {
   return { perSecond, leftMs };
 }
 
-/** Records that a group has not committed yet. Partitions whose end is not known count as read. */
+/** Returns a group's total lag. A partition with an unknown end offset counts as zero. */
 export function lagOf(committed: readonly CommittedOffset[], ends: LogEnds): number {
   return committed.reduce((sum, { topic, partition, offset }) => {
     const end = ends.topics.get(topic)?.[partition]?.endOffset ?? offset;

@@ -16,15 +16,15 @@ interface Props {
 }
 
 const TARGETS = {
-  earliest: 'The beginning: read everything again',
-  latest: 'The end: skip what is there',
-  timestamp: 'A time',
+  earliest: 'Earliest: read all records again',
+  latest: 'Latest: skip existing records',
+  timestamp: 'A timestamp',
   offset: 'An offset',
-  shift: 'Some records back or on',
+  shift: 'Shift by a number of records',
 } as const;
 type Target = keyof typeof TARGETS;
 
-/** Shows where each partition would go, before anything is committed. */
+/** A dialog that previews the new offsets before committing them. */
 export function ResetOffsets({ group, partitions, close }: Props) {
   const [to, setTo] = useState<Target>('earliest');
   const [number, setNumber] = useState(0);
@@ -42,7 +42,7 @@ export function ResetOffsets({ group, partitions, close }: Props) {
       group.groupId,
       (moves ?? []).map(({ newOffset, ...place }) => ({ ...place, offset: newOffset })),
     );
-    tell(`${group.groupId} goes on from there`);
+    tell(`Reset the offsets of ${group.groupId}`);
     close();
   };
   const title = `Reset the offsets of ${group.groupId}`;
@@ -50,16 +50,16 @@ export function ResetOffsets({ group, partitions, close }: Props) {
     return (
       <Dialog title={title} close={close}>
         <p>
-          The group has {counted(group.members.length, 'member')}, whose own commits would undo this. Stop
-          them first; this page sees it when they are gone.
+          The group has {counted(group.members.length, 'member')}, whose commits would overwrite the new
+          offsets. Stop all members first. This dialog updates when the group is empty.
         </p>
       </Dialog>
     );
   if (moves)
     return (
       <Dialog title={title} close={close}>
-        <Form submit={move} action={`Move ${counted(moves.length, 'partition')}`} isReady={moves.length > 0}>
-          {/* biome-ignore lint/a11y/noNoninteractiveTabindex: whatever scrolls has to be reached by the keyboard */}
+        <Form submit={move} action={`Reset ${counted(moves.length, 'partition')}`} isReady={moves.length > 0}>
+          {/* biome-ignore lint/a11y/noNoninteractiveTabindex: scrollable content must be keyboard accessible */}
           <ul class="moves" tabIndex={0}>
             {moves.map(({ topic, partition, oldOffset, newOffset }) => (
               <li key={`${topic}-${partition}`}>
@@ -78,7 +78,7 @@ export function ResetOffsets({ group, partitions, close }: Props) {
   return (
     <Dialog title={title} close={close}>
       <Form submit={preview} action="Preview">
-        <Field label="Go to">
+        <Field label="Reset to">
           <select value={to} onChange={({ currentTarget }) => setTo(currentTarget.value as Target)}>
             {Object.entries(TARGETS).map(([name, text]) => (
               <option key={name} value={name}>
@@ -90,7 +90,7 @@ export function ResetOffsets({ group, partitions, close }: Props) {
         {(to === 'offset' || to === 'shift') && (
           <Field
             label={to === 'offset' ? 'Offset' : 'Records'}
-            hint={to === 'shift' ? 'Back with a minus' : undefined}
+            hint={to === 'shift' ? 'Use a negative number to move back' : undefined}
           >
             <input
               type="number"
@@ -101,7 +101,7 @@ export function ResetOffsets({ group, partitions, close }: Props) {
           </Field>
         )}
         {to === 'timestamp' && (
-          <Field label="Time" hint="The first record at or after it">
+          <Field label="Time" hint="Resets to the first record at or after this time">
             <SettledInput
               type="datetime-local"
               step={1}
@@ -111,7 +111,7 @@ export function ResetOffsets({ group, partitions, close }: Props) {
           </Field>
         )}
         {topics.length > 1 && (
-          <Field label="Of">
+          <Field label="Topic">
             <select value={topic} onChange={({ currentTarget }) => setTopic(currentTarget.value)}>
               <option value="">all topics</option>
               {topics.map((each) => (

@@ -2,11 +2,11 @@ import type { BrokerLogs } from '../../client/admin/health/partition-health.ts';
 import type { OngoingReassignment } from '../../client/index.ts';
 
 export interface MoveRow extends OngoingReassignment {
-  /** The part of the records that the new replicas have, from 0 to 1. */
+  /** The fraction of the data that has been copied to the new replicas, from 0 to 1. */
   readonly share: number;
 }
 
-/** Compares the logs of the new replicas with the longest there is. */
+/** Estimates progress by comparing the size of the new replicas with the largest replica. */
 export function moveRows(ongoing: readonly OngoingReassignment[], logs: BrokerLogs | undefined): MoveRow[] {
   return ongoing.map((move) => {
     const sizeOn = (broker: number) =>

@@ -26,7 +26,7 @@ export function MovesPage() {
     const all = (ongoing ?? []).map(({ topic, partition }) => ({ topic, partition, replicas: null }));
     await admin().alterPartitionReassignments(all);
     await moves.refresh();
-    tell(`${counted(all.length, 'partition')} stay where they were`);
+    tell(`Cancelled the reassignment of ${counted(all.length, 'partition')}`);
   };
   return (
     <>
@@ -53,14 +53,14 @@ export function MovesPage() {
       {ongoing && (
         <section class="panel">
           <Table
-            label="Partitions that move"
+            label="Reassignments in progress"
             columns={COLUMNS}
             rows={moveRows(ongoing, logs.value.value?.brokers)}
             keyOf={({ topic, partition }) => `${topic}-${partition}`}
             linkOf={({ topic }) => linkTo(['topics', topic, 'partitions'])}
           >
-            <p>Nothing moves between nodes.</p>
-            <p>After adding a node, or before taking one away, plan a move with the button above.</p>
+            <p>No reassignments are in progress.</p>
+            <p>Plan a move after adding a node or before removing one.</p>
           </Table>
         </section>
       )}

@@ -8,10 +8,10 @@ import { bytes, counted } from '../text/format.ts';
 import { Dialog, Field, Form } from '../ui/dialog.tsx';
 import { tell } from '../ui/notice.tsx';
 
-/** Keeps a node from getting new replicas while it is being emptied. */
+/** The broker config that prevents new replicas from being placed on a node during a drain. */
 const CORDONED = 'cordoned.log.dirs';
 
-/** Plans as `odradek cluster rebalance` and `drain` do, and shows the plan before anything moves. */
+/** A dialog that previews and starts a rebalance or a drain. */
 export function PlanDialog({ close }: { readonly close: () => void }) {
   const [leaving, setLeaving] = useState('');
   const [moves, setMoves] = useState<readonly Move[] | undefined>(undefined);
@@ -29,19 +29,19 @@ export function PlanDialog({ close }: { readonly close: () => void }) {
     const results = await admin().alterPartitionReassignments(wanted);
     const refused = results.find(({ error }) => error !== undefined);
     if (refused?.error) throw refused.error;
-    tell(`${counted(wanted.length, 'partition')} on the way`);
+    tell(`Reassigning ${counted(wanted.length, 'partition')}`);
     close();
   };
   if (moves)
     return (
-      <Dialog title="The plan" close={close}>
+      <Dialog title="Reassignment plan" close={close}>
         <Form submit={begin} action="Move" isReady={moves.length > 0}>
           <p>
             {moves.length === 0
-              ? 'Everything is where it belongs: nothing has to move.'
-              : `${counted(moves.length, 'partition')} move, ${bytes(copiedBytes(moves))} to copy. Clients go on meanwhile.`}
+              ? 'No partitions need to move.'
+              : `${counted(moves.length, 'partition')} to move, ${bytes(copiedBytes(moves))} to copy. The partitions stay available.`}
           </p>
-          {/* biome-ignore lint/a11y/noNoninteractiveTabindex: whatever scrolls has to be reached by the keyboard */}
+          {/* biome-ignore lint/a11y/noNoninteractiveTabindex: scrollable content must be keyboard accessible */}
           <ul class="moves" tabIndex={0}>
             {moves.map(({ from, replicas }) => (
               <li key={`${from.topic}-${from.partition}`}>
@@ -60,13 +60,13 @@ export function PlanDialog({ close }: { readonly close: () => void }) {
   return (
     <Dialog title="Plan a move" close={close}>
       <Form submit={preview} action="Preview">
-        <Field label="What for">
+        <Field label="Operation">
           <select value={leaving} onChange={({ currentTarget }) => setLeaving(currentTarget.value)}>
-            <option value="">Spread partitions evenly over all nodes</option>
+            <option value="">Rebalance partitions over all nodes</option>
             {may('alterConfigs') &&
               nodes.value.peek()?.brokers.map(({ id }) => (
                 <option key={id} value={id}>
-                  Empty node {id}, which is to leave
+                  Drain node {id}
                 </option>
               ))}
           </select>

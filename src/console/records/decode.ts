@@ -1,4 +1,4 @@
-/** Shows the bytes of keys, values and headers as what they most likely are. */
+/** Detects the format of keys, values and headers, and decodes them for display. */
 import {
   decodeTimestampToTimeSpec,
   EXT_TIMESTAMP,
@@ -10,25 +10,25 @@ import { parseJson, printJson } from '../../values/json.ts';
 import { NANOS_PER, TimeValue } from '../../values/times.ts';
 import type { Value } from '../../values/value.ts';
 
-/** `auto` finds the format by itself. */
+/** `auto` detects the format. */
 export const FORMATS = ['auto', 'json', 'text', 'msgpack', 'hex'] as const;
 export type Format = (typeof FORMATS)[number];
 
 export interface Decoded {
-  /** The format that fits the bytes; `null` and `empty` where there are none. */
+  /** The detected format, or `null` or `empty` if there are no bytes. */
   readonly format: Exclude<Format, 'auto'> | 'schema' | 'null' | 'empty';
   readonly text: string;
   /** Set for JSON, MessagePack and schemas. */
   readonly value?: Value;
   readonly schema?: BySchema;
-  /** Why the bytes are not shown by their schema, although they should have one. */
+  /** The reason why decoding with a schema failed, if a schema was expected. */
   readonly problem?: string;
 }
 
 const strict = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 const lenient = new TextDecoder('utf-8', { ignoreBOM: true });
-/** Text has none of the control characters, but for tabs and line breaks. */
-// biome-ignore lint/suspicious/noControlCharactersInRegex: they are what is looked for
+/** Control characters other than tabs and line breaks indicate binary data. */
+// biome-ignore lint/suspicious/noControlCharactersInRegex: the pattern is meant to match them
 const CONTROL = /[\0-\x08\x0b\x0c\x0e-\x1f]/;
 const HEX_ROW_BYTES = 16;
 
@@ -49,7 +49,7 @@ export function decode(bytes: Uint8Array | null, as: Format = 'auto'): Decoded {
   return messagePackOf(bytes, as) ?? { format: 'hex', text: hexOf(bytes) };
 }
 
-/** Text, or undefined for bytes that are none. */
+/** Decodes UTF-8 text, or returns undefined for binary data. */
 export function textOf(bytes: Uint8Array): string | undefined {
   try {
     const text = strict.decode(bytes);
@@ -59,7 +59,7 @@ export function textOf(bytes: Uint8Array): string | undefined {
   }
 }
 
-/** Only objects and lists count: `12` and `true` are as well text. */
+/** Detects only JSON objects and arrays. Scalars such as `12` and `true` are shown as text. */
 function jsonOf(text: string): Decoded | undefined {
   if (!/^\s*[[{]/.test(text)) return undefined;
   try {
@@ -69,7 +69,10 @@ function jsonOf(text: string): Decoded | undefined {
   }
 }
 
-/** Any byte begins some value of MessagePack, so unless asked for it, only maps and lists that end where the bytes do count. */
+/**
+ * Decodes MessagePack. Almost any byte starts a valid value, so auto-detection accepts only a map or array
+ * that spans all the bytes.
+ */
 function messagePackOf(bytes: Uint8Array, as: Format): Decoded | undefined {
   const [first = 0] = bytes;
   const isMapOrList = (first >= 0x80 && first < 0xa0) || (first >= 0xdc && first <= 0xdf);
@@ -82,7 +85,7 @@ function messagePackOf(bytes: Uint8Array, as: Format): Decoded | undefined {
   }
 }
 
-/** The library's own timestamps are `Date`s, which drop nanoseconds. */
+/** Decodes timestamps at full precision. The library's default is a `Date`, which drops nanoseconds. */
 const extensionCodec = new ExtensionCodec();
 extensionCodec.register({
   type: EXT_TIMESTAMP,

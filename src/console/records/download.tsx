@@ -11,7 +11,7 @@ interface Props {
   readonly topic: string;
 }
 
-/** Saves what the list shows, with whole values. */
+/** Downloads the listed records, fetching any truncated values in full. */
 export function Download({ rows, topic }: Props) {
   const [isBusy, setBusy] = useState(false);
   const download = async (kind: string) => {
@@ -28,18 +28,18 @@ export function Download({ rows, topic }: Props) {
   return (
     <select
       class="end"
-      aria-label="Download what is shown"
+      aria-label="Download the listed records"
       value=""
       disabled={isBusy || rows.value.length === 0}
       onChange={({ currentTarget }) => {
         void download(currentTarget.value).catch((error: Error) => {
           setBusy(false);
-          tell(`Not saved: ${error.message}`);
+          tell(`Download failed: ${error.message}`);
         });
         currentTarget.value = '';
       }}
     >
-      <option value="">{isBusy ? 'One moment…' : 'Download…'}</option>
+      <option value="">{isBusy ? 'Preparing…' : 'Download…'}</option>
       <option value="jsonl">JSON lines</option>
       <option value="csv">CSV</option>
     </select>

@@ -1,4 +1,4 @@
-/** A record while it is being edited, and its bytes. */
+/** Converts keys and values between bytes and their editable form. */
 import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
 import type { SubjectEncoder } from '../../schema/typed.ts';
 import { headerName, type SchemaId, tagIn } from '../../schema/wire-format.ts';
@@ -22,7 +22,7 @@ export interface PartDraft {
   readonly message: string;
 }
 
-/** How the key or value of a record is offered for editing. */
+/** Returns the editable form of a record's key or value. */
 export function draftOf(record: RecordBytes, part: Part): PartDraft {
   const bytes = record[part];
   if (bytes === null) return { kind: part === 'key' ? 'text' : 'null', text: '', message: '' };
@@ -36,7 +36,7 @@ export function draftOf(record: RecordBytes, part: Part): PartDraft {
     };
   }
   const text = textOf(bytes);
-  // The input of the key would drop line breaks.
+  // A key with line breaks is edited as hex, because its single-line input would drop them.
   const isText = text !== undefined && !(part === 'key' && /[\r\n]/.test(text));
   return { kind: isText ? 'text' : 'hex', text: isText ? text : hexOf(bytes), message: '' };
 }
@@ -50,8 +50,8 @@ interface Encoded {
 }
 
 /**
- * Returns the bytes, and the headers of the record as they have to be with them.
- * @param like the record that is sent again
+ * Encodes a key or value, and returns it with the record's updated schema headers.
+ * @param like the original record, when resending
  */
 export async function encodePart(
   { kind, text, message }: PartDraft,

@@ -1,4 +1,4 @@
-/** Records as files: JSON lines for programs, CSV for spreadsheets. */
+/** Exports records as JSON lines or CSV. */
 
 import type { ConsumerRecord } from '../../client/index.ts';
 import { escapeCell } from '../../values/csv-cells.ts';
@@ -14,7 +14,10 @@ export interface ExportedRecord {
   readonly value: Text;
   /** A name that occurs several times has a list of values. */
   readonly headers: Readonly<Record<string, Text | readonly Text[]>>;
-  /** Which texts stand for binary data, such as `value` and `headers.trace`. Absent if none does. */
+  /**
+   * The fields that hold hex-encoded binary data, such as `value` or `headers.trace`. Omitted if there are
+   * none.
+   */
   readonly hex?: readonly string[];
 }
 
@@ -49,7 +52,7 @@ export const jsonLines = (records: readonly ExportedRecord[]): string =>
 
 const TITLES = ['partition', 'offset', 'timestamp', 'key', 'value', 'headers'] as const;
 
-/** RFC 4180, with a mark by which Excel knows UTF-8. */
+/** Formats RFC 4180 CSV, with a byte order mark so that Excel detects UTF-8. */
 export function csv(records: readonly ExportedRecord[]): string {
   const rows = records.map((record) => [
     String(record.partition),

@@ -1,11 +1,11 @@
-/** A text to look for. Capital letters count only where it has some. */
+/** A search string, which is case-sensitive only if it contains an uppercase letter. */
 export class Needle {
   readonly #text: string;
   readonly #isExact: boolean;
   readonly #bytes: Uint8Array;
-  /** What each byte counts as: itself, or its small letter. */
+  /** The case-folding table, which maps each byte to itself or to its lowercase form. */
   readonly #fold: Uint8Array;
-  /** How far to go on after a byte that stands where the text would end. */
+  /** Horspool's shift table, indexed by the last byte of the current window. */
   readonly #skip: Uint32Array;
 
   constructor(text: string) {
@@ -25,12 +25,12 @@ export class Needle {
   }
 
   /**
-   * Looks through the bytes of a text without making a string of them, by Horspool's algorithm: most records do not have
-   * it, and strings would take most of the time of a search.
+   * Searches UTF-8 bytes with Horspool's algorithm. Most records do not match, and decoding them to strings
+   * would dominate the search time.
    */
   isInBytes(bytes: Uint8Array): boolean {
     const [wanted, fold, skip] = [this.#bytes, this.#fold, this.#skip];
-    // Small letters beyond ASCII have capitals of other lengths.
+    // Non-ASCII letters cannot be case-folded byte by byte, so search the decoded string.
     if (!this.#isExact && wanted.length !== this.#text.length) return this.isIn(decoder.decode(bytes));
     const last = wanted.length - 1;
     if (last < 0) return true;

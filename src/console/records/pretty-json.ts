@@ -1,7 +1,7 @@
-/** A text of JSON, a string, or anything between them. */
+/** Matches a JSON token: a string, a punctuation character or a literal. */
 const TOKEN = /"(?:[^"\\]|\\.)*"|[[\]{},:]|[^\s"[\]{},:]+/g;
 
-/** Breaks JSON into lines without reading its values, so that numbers of any length stay as they are. */
+/** Indents JSON without parsing its values, so that long numbers keep their precision. */
 export function prettyJson(text: string): string {
   const parts: string[] = [];
   let depth = 0;

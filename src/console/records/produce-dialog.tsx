@@ -14,7 +14,7 @@ import { hasSubject, PARTS, type Part, type RecordBytes, subjectOf } from './sch
 interface Props {
   readonly topic: string;
   readonly close: () => void;
-  /** The record that is sent again, perhaps changed. */
+  /** The original record, when resending. */
   readonly like?: RecordBytes;
 }
 
@@ -37,7 +37,7 @@ export function ProduceDialog({ topic: from, close, like }: Props) {
   const [isReady, setReady] = useState(false);
   useEffect(() => void subjectNames.refresh().then(() => setReady(true)), []);
   const send = async () => {
-    // A producer might create a topic whose name is misspelt.
+    // Check that the topic exists, so that a typo does not auto-create a new one.
     if (topic !== from) await admin().describeTopics([topic]);
     const record: { -readonly [Name in keyof RecordBytes]: RecordBytes[Name] } = {
       topic,
@@ -68,21 +68,21 @@ export function ProduceDialog({ topic: from, close, like }: Props) {
   return (
     <Dialog title={like ? 'Send again' : `Produce to ${topic}`} close={close} isWide>
       <Form submit={send} action="Send" isReady={isReady}>
-        {like && <p>Whatever you do not edit is sent with exactly the same bytes.</p>}
+        {like && <p>Fields that you do not edit are sent with their original bytes.</p>}
         {failure && !like && (
-          <p class="warning">Whether the topic has a schema is unknown: {failure.message}</p>
+          <p class="warning">Could not check whether the topic has a schema: {failure.message}</p>
         )}
         <div class="fields">
           {like && <TopicField value={topic} change={setTopic} />}
           <KindFields editor={key} />
-          <Field label="Key" hint="Empty for none">
+          <Field label="Key" hint="Leave empty for a null key">
             <input
               spellcheck={false}
               value={key.draft.text}
               onInput={({ currentTarget }) => key.change({ text: currentTarget.value })}
             />
           </Field>
-          <Field label="Partition" hint="Empty: as the key says">
+          <Field label="Partition" hint="Leave empty to partition by key">
             <input
               type="number"
               min={0}
@@ -139,7 +139,7 @@ interface Editor {
   change(edit: Partial<PartDraft>): void;
 }
 
-/** Until the user chooses a kind, a new record follows the schema of the topic. */
+/** Holds the editor state of a key or value. A new record defaults to the topic's schema, if there is one. */
 function useEditor(part: Part, topic: string, like: RecordBytes | undefined): Editor {
   const original = useMemo(() => like && draftOf(like, part), [like]);
   const [edits, setEdits] = useState<Partial<PartDraft>>({});
@@ -152,7 +152,7 @@ function useEditor(part: Part, topic: string, like: RecordBytes | undefined): Ed
 function KindFields({ editor: { part, draft, original, subject, change } }: { readonly editor: Editor }) {
   const [latest, setLatest] = useState<SchemaVersion>();
   useEffect(() => {
-    // Sending reports what is wrong with the subject.
+    // Ignore errors here. They are reported when the record is sent.
     if (subject)
       void schemas()
         .then((registry) => registry.version(subject))
@@ -165,7 +165,7 @@ function KindFields({ editor: { part, draft, original, subject, change } }: { re
   return (
     <>
       <Field
-        label={`${LABELS[part]} is`}
+        label={`${LABELS[part]} format`}
         hint={used && `${LANGUAGES[used.schemaType ?? 'AVRO']}, ${used.subject} version ${used.version}`}
       >
         <select
@@ -180,7 +180,10 @@ function KindFields({ editor: { part, draft, original, subject, change } }: { re
         </select>
       </Field>
       {used?.schemaType === 'PROTOBUF' && (
-        <Field label={`Message type of the ${part}`} hint="Its full name; empty for the first in the file">
+        <Field
+          label={`Message type of the ${part}`}
+          hint="Full name; defaults to the first message in the schema"
+        >
           <input
             spellcheck={false}
             value={draft.message}

@@ -1,9 +1,12 @@
-/** The parts of a record as text that can be edited, and back. What is not edited keeps its bytes. */
+/** Converts keys, values and headers to editable text and back, without losing bytes. */
 import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
 import { parseJson, printJson } from '../../values/json.ts';
 import { hexOf, textOf } from './decode.ts';
 
-/** How a key or value is written down. `schema` is the latest one of the topic, and `same` that of the original record. */
+/**
+ * The input format of a key or value. `schema` uses the topic's latest schema, and `same` the original
+ * record's.
+ */
 export type Kind = 'same' | 'schema' | 'text' | 'hex' | 'null';
 
 /** @throws Error for invalid hex */
@@ -12,7 +15,7 @@ export function bytesOf(text: string, kind: 'text' | 'hex' | 'null'): Uint8Array
   if (kind === 'text') return new TextEncoder().encode(text);
   const digits = text.replaceAll(/\s/g, '');
   if (!/^[\da-f]*$/i.test(digits) || digits.length % 2 !== 0)
-    throw new Error('Hex is pairs of the digits 0 to 9 and a to f');
+    throw new Error('Hex input must be pairs of the digits 0 to 9 and a to f');
   return Uint8Array.from(digits.match(/../g) ?? [], (pair) => Number.parseInt(pair, 16));
 }
 
@@ -42,11 +45,11 @@ export function headersIn(text: string): RecordHeader[] {
 
 function stringIn(json: string): string {
   const value = parseJson(json);
-  if (typeof value !== 'string') throw new Error('a JSON string is in double quotes');
+  if (typeof value !== 'string') throw new Error('a JSON string must be in double quotes');
   return value;
 }
 
-/** `headersIn` reads the same headers from it. */
+/** Formats headers in the syntax that `headersIn` parses. */
 export const headersText = (headers: readonly RecordHeader[]): string => headers.map(headerLine).join('\n');
 
 function headerLine({ key, value }: RecordHeader): string {

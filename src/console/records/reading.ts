@@ -10,37 +10,46 @@ import type { Matches } from './search-expression.ts';
 export interface Wanted {
   readonly partitions: readonly TopicPartition[];
   readonly start: Place;
-  /** Goes on with new records at the end. */
+  /** Keeps following new records after reaching the end. */
   readonly isLive: boolean;
   readonly matches: Matches | undefined;
-  /** Shows the newest records, so many at most, and the last one first. Without it, pages in the order of the log. */
+  /**
+   * If set, shows at most this many of the newest records, newest first. Otherwise, pages through the log in
+   * order.
+   */
   readonly newestMax: number | undefined;
 }
 
 export interface Progress {
   readonly state: 'reading' | 'paused' | 'following' | 'done' | 'stopped';
-  /** Records that were looked at, and their bytes. */
+  /** The number of records scanned. */
   readonly read: number;
   readonly bytes: number;
-  /** The part of the way that is behind it, from 0 to 1. */
+  /** The fraction of the offset range that has been scanned, from 0 to 1. */
   readonly share: number;
   readonly perSecond: number;
 }
 
-/** So many rows are shown at first, and with each press of the button for more. */
+/** The number of rows loaded initially and by each click on "Load more". */
 const PAGE = 500;
-/** The page draws ten times a second at most, however many records arrive. */
+/** Limits rendering to ten times per second, regardless of the record rate. */
 const SHOW_EVERY_MS = 100;
 const POLL_RECORDS_MAX = 1_000;
 const POLL_MS = 250;
 const RETRY_MS = 1_000;
-/** The browser takes each answer apart in one go. */
+/** Keeps fetch responses small, because decoding one blocks the main thread. */
 const FETCH_BYTES_MAX = 2 * 1024 * 1024;
-/** After so long, a search lets the browser draw and take input. It looks at the clock every so many records. */
+/**
+ * A search yields to the browser after this time. It checks the clock every `RECORDS_PER_CLOCK_CHECK`
+ * records.
+ */
 const WORK_MS_MAX = 10;
 const RECORDS_PER_LOOK = 100;
 
-/** Reads a topic for somebody who looks at it: without a group, and with flat memory however much there is. */
+/**
+ * Reads a topic for the records tab, without a consumer group. Memory use does not depend on the topic's
+ * size.
+ */
 export class Reading {
   readonly rows = signal<readonly Row[]>([]);
   readonly progress = signal<Progress>({ state: 'reading', read: 0, bytes: 0, share: 0, perSecond: 0 });
@@ -68,13 +77,13 @@ export class Reading {
     this.#show(this.progress.peek().state === 'done' ? 'done' : 'stopped');
   }
 
-  /** Goes on after a full page. */
+  /** Resumes reading for one more page. */
   more(): void {
     this.#rowsMax += PAGE;
     this.#goOn?.();
   }
 
-  /** Begins again while the cluster says that this may help, as after an election. */
+  /** Starts reading, and retries after retriable errors such as a leader election. */
   async #start(): Promise<void> {
     const { signal } = this.#stopping;
     while (!signal.aborted) {
@@ -150,13 +159,13 @@ export class Reading {
     const { matches, newestMax = Number.POSITIVE_INFINITY } = this.#wanted;
     if (matches && !matches(new SearchedRecord(record))) return;
     this.#found.push(rowOf(record));
-    // Twice the rows, so that they are sorted and cut only now and then.
+    // Let the list grow to twice its limit, to amortize sorting and trimming.
     if (this.#found.length >= 2 * newestMax) this.#found = this.#newest(newestMax);
   }
 
   #newest(count: number): Row[] {
     const found = this.#found.toSorted((a, b) => b.timestamp - a.timestamp || b.offset - a.offset);
-    // Back into the order of arrival.
+    // Restore oldest-first order.
     return found.slice(0, count).reverse();
   }
 
@@ -179,7 +188,7 @@ export class Reading {
   }
 }
 
-/** Resolves after whatever the browser has to do. Its timers would wait longer. */
+/** Yields to the browser's event loop. A MessageChannel avoids the minimum delay of `setTimeout`. */
 const otherWork = (): Promise<void> =>
   new Promise((resolve) => {
     const { port1, port2 } = new MessageChannel();
@@ -192,7 +201,7 @@ const otherWork = (): Promise<void> =>
 
 const ONE_TIMEOUT_MS = 8_000;
 
-/** Reads the record at an offset; undefined where there is none, because it was deleted or compacted away. */
+/** Reads the record at an offset. Returns undefined if it was deleted or compacted away. */
 export async function readOne(
   place: TopicPartition & { readonly offset: number },
 ): Promise<ConsumerRecord<Uint8Array, Uint8Array> | undefined> {

@@ -6,19 +6,19 @@ import { decodePart, type Part, schemaIdOf } from './schema-values.ts';
 
 const SHOWN_MAX = 300;
 
-/** The columns of a list of records, whose bytes are decoded when their row comes into sight. */
+/** Returns the columns of the records table. A record is decoded only when its row is rendered. */
 export function recordColumns(format: Format): readonly Column<Row>[] {
   const cell = (row: Row, part: Part) => {
     const { format: found, text, problem } = decodePart(row, part, format);
     return (
       <>
-        {/* The beginning of a long record cannot be decoded, which says nothing about the record. */}
+        {/* A truncated preview cannot be decoded, so do not flag it as a problem. */}
         {problem && (row.isWhole || schemaIdOf(row, part) === undefined) && (
           <span class="tag warning" title={problem}>
             not decoded
           </span>
         )}
-        {/* Each text keeps its own direction, whatever stands beside it. */}
+        {/* Isolate the text direction from neighbouring content. */}
         {found === 'null' || found === 'empty' ? (
           <small>{found}</small>
         ) : (

@@ -25,7 +25,7 @@ interface Props {
   readonly close: () => void;
 }
 
-/** One record with all that is in it. It is read anew, so its address can be passed on. */
+/** Shows one complete record. The dialog fetches the record itself, so its URL can be shared. */
 export function RecordDialog({ place, mayWrite, close }: Props) {
   const { topic, partition, offset } = place;
   const [found, setFound] = useState<{ readonly record: Fetched | undefined }>();
@@ -47,7 +47,7 @@ export function RecordDialog({ place, mayWrite, close }: Props) {
         {error !== undefined && <Failure error={error} />}
         {!found && error === undefined && <p class="waiting">Reading…</p>}
         {found && !found.record && (
-          <p class="empty">There is no record here any more: it was deleted or compacted away.</p>
+          <p class="empty">This record no longer exists: it was deleted or compacted away.</p>
         )}
         {found?.record && (
           <>
@@ -71,13 +71,13 @@ export function RecordDialog({ place, mayWrite, close }: Props) {
   );
 }
 
-/** A record can be sent to another topic than its own. */
+/** Renders its children if the user may write to any topic, since a record can be resent to another topic. */
 function IfWriter({ children }: { readonly children: VNode }) {
   useFeeds(onSomeTopic);
   return mayWriteToSomeTopic() ? children : null;
 }
 
-/** Longer texts take the browser too long to lay out; they can be saved. */
+/** Longer values are truncated for display, because layout would be too slow. They can still be downloaded. */
 const SHOWN_MAX = 200_000;
 
 function Content({ record, part }: { readonly record: Fetched; readonly part: Part }) {
@@ -136,11 +136,13 @@ function Content({ record, part }: { readonly record: Fetched; readonly part: Pa
         </button>
       </h3>
       {problem}
-      {/* biome-ignore lint/a11y/noNoninteractiveTabindex: whatever scrolls has to be reached by the keyboard */}
+      {/* biome-ignore lint/a11y/noNoninteractiveTabindex: scrollable content must be keyboard accessible */}
       <pre tabIndex={0} dir="auto">
         {text.slice(0, SHOWN_MAX)}
       </pre>
-      {text.length > SHOWN_MAX && <p class="facts">This is the beginning. Download it to see all.</p>}
+      {text.length > SHOWN_MAX && (
+        <p class="facts">The content is truncated. Download it to see all of it.</p>
+      )}
     </section>
   );
 }
@@ -151,7 +153,7 @@ function Headers({ headers }: { readonly headers: Fetched['headers'] }) {
       <h3>Headers</h3>
       <dl class="headers">
         {headers.map(({ key, value }, at) => (
-          // Keys may repeat.
+          // Header keys may repeat, so use the index as the element key.
           <div key={at}>
             <dt>
               <bdi>{key}</bdi>

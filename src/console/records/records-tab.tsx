@@ -21,19 +21,19 @@ import { inputTime, numberIn, readingFrom, STARTS, type Start } from './start.ts
 
 const TITLES: Readonly<Record<Start, string>> = {
   live: 'Live',
-  last: 'The last',
+  last: 'Last records',
   earliest: 'From the beginning',
   offset: 'From offset',
   time: 'From time',
 };
 const FORMAT_TITLES = {
-  auto: 'Any format',
+  auto: 'Detect format',
   json: 'JSON',
   text: 'Text',
   msgpack: 'MessagePack',
   hex: 'Hex',
 } as const;
-/** Somebody who types should not start a search with every letter. */
+/** The debounce delay of the search box. */
 const TYPING_MS = 350;
 
 export function RecordsTab({ topic, may }: TabProps) {
@@ -65,7 +65,7 @@ export function RecordsTab({ topic, may }: TabProps) {
     <section class="panel records">
       <div class="panel-head">
         <select
-          aria-label="Where to begin"
+          aria-label="Start position"
           value={start}
           onChange={({ currentTarget: { value } }) =>
             change({ from: value, n: value === 'time' ? Date.now() - 3_600_000 : '' })
@@ -82,7 +82,7 @@ export function RecordsTab({ topic, may }: TabProps) {
             min={0}
             class={'short'}
             type="number"
-            label={start === 'last' ? 'How many records' : 'Offset'}
+            label={start === 'last' ? 'Number of records' : 'Offset'}
             value={String(number ?? (start === 'last' ? 100 : 0))}
             change={(value) => change({ n: value })}
           />
@@ -143,7 +143,7 @@ export function RecordsTab({ topic, may }: TabProps) {
       {reading.progress.value.state === 'paused' && (
         <p class="more">
           <button type="button" onClick={() => reading.more()}>
-            Read on
+            Load more
           </button>
         </p>
       )}
@@ -164,11 +164,11 @@ const STATES = {
   reading: 'Reading',
   paused: 'Paused',
   following: 'Waiting for new records',
-  done: 'Read to the end',
+  done: 'Reached the end',
   stopped: 'Stopped',
 } as const;
 
-/** How far the reading is, and the button to stop it. */
+/** Shows the read progress, with the stop and download controls. */
 function Status({ reading, topic }: { readonly reading: Reading; readonly topic: string }) {
   const { state, read, bytes: size, share, perSecond } = reading.progress.value;
   const isActive = state === 'reading' || state === 'following';
@@ -215,7 +215,7 @@ function Nothing({ reading, isSearch, all }: NothingProps) {
   return (
     <>
       <p>There are no records here yet.</p>
-      <p>New ones show by themselves. Write one with Produce, or from a program.</p>
+      <p>New records appear automatically. Write one with the Produce button or from a client.</p>
     </>
   );
 }

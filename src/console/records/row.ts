@@ -7,19 +7,19 @@ import { type Searchable, searchedText } from './search-expression.ts';
 
 type Fetched = ConsumerRecord<Uint8Array, Uint8Array>;
 
-/** A record in a list, with the beginning of its value alone where that is long. */
+/** A record in the table. A long key or value is truncated. */
 export interface Row
   extends Pick<Fetched, 'topic' | 'partition' | 'offset' | 'timestamp' | 'key' | 'value' | 'headers'> {
   readonly isWhole: boolean;
   readonly valueBytes: number;
 }
 
-/** Lists show no more, and hundreds of values of a megabyte would fill the memory. */
+/** The table shows only a preview, and keeping hundreds of 1 MB values would use too much memory. */
 const KEPT_BYTES_MAX = 4_096;
-/** A value with a schema can only be read as a whole. */
+/** Values with a schema have a higher limit, because a truncated value cannot be decoded. */
 const KEPT_WITH_SCHEMA_BYTES_MAX = 65_536;
 
-/** Copies what a list shows, because the record's own bytes hold on to all that was fetched with them. */
+/** Copies the displayed bytes, because the originals would keep the whole fetch response in memory. */
 export function rowOf(record: Fetched): Row {
   const { topic, partition, offset, timestamp, key, value, headers } = record;
   const bytesMax = schemaIdOf(record, 'value') === undefined ? KEPT_BYTES_MAX : KEPT_WITH_SCHEMA_BYTES_MAX;
@@ -39,7 +39,7 @@ export function rowOf(record: Fetched): Row {
 const lenient = new TextDecoder();
 const NOTHING = new Uint8Array(0);
 
-/** A record for the search, which makes each text once, and only if some word asks for it. */
+/** Wraps a record for searching. The key and value are decoded lazily, at most once. */
 export class SearchedRecord implements Searchable {
   readonly #record: Fetched;
   readonly #decoded: { key?: Decoded; value?: Decoded } = {};
@@ -84,12 +84,14 @@ export class SearchedRecord implements Searchable {
     return this.#record.headers.map(({ key, value }) => [key, lenient.decode(value ?? NOTHING)] as const);
   }
 
-  /** Maps and lists of MessagePack begin with a byte beyond ASCII. */
+  /**
+   * True unless the bytes have a schema id or begin with a non-ASCII byte, as MessagePack maps and arrays do.
+   */
   #isText(part: Part): boolean {
     return (this.#record[part]?.[0] ?? 0) < 0x80 && schemaIdOf(this.#record, part) === undefined;
   }
 
-  /** Text is searched as it is, and binary values as they are shown. */
+  /** Returns the text to search. Binary formats are searched in their decoded form. */
   #text(part: Part): string {
     const known = this.#texts[part];
     if (known !== undefined) return known;

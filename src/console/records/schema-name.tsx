@@ -7,15 +7,15 @@ import { LANGUAGES, schemas } from '../schemas/schemas.ts';
 
 interface Props {
   readonly schema: Decoded;
-  /** The subject of the topic, which is preferred if several have the schema. */
+  /** The topic's subject, which is preferred if the schema is registered under several subjects. */
   readonly hint: string;
 }
 
-/** The language, type and id of a record's schema, and a link to its subject. */
+/** Shows the type, name and id of a record's schema, with a link to its subject. */
 export function SchemaName({ schema: { schemaId, schemaType, type }, hint }: Props) {
   const [found, setFound] = useState<Partial<SchemaVersion>>({});
   useEffect(() => {
-    // The id names the schema even if the registry does not say more.
+    // If the lookup fails, the schema id is shown without a link.
     versionOf(schemaId, hint).then(setFound, () => {});
   }, [schemaId]);
   const { subject, version } = found;
@@ -35,7 +35,10 @@ export function SchemaName({ schema: { schemaId, schemaType, type }, hint }: Pro
   );
 }
 
-/** Only a lookup by number names a subject, so a guid is first looked up in the subject of the topic. */
+/**
+ * Finds a schema's subject and version. That requires a numeric id, so a GUID is first resolved in the
+ * topic's subject.
+ */
 async function versionOf(id: SchemaId, hint: string): Promise<Partial<SchemaVersion>> {
   const registry = await schemas();
   const number = typeof id === 'number' ? id : await registry.idOf(hint, await registry.schema(id));

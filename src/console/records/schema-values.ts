@@ -1,4 +1,4 @@
-/** Decodes and encodes keys and values by the schemas that the registry of the node knows. */
+/** Decodes and encodes keys and values with schemas from the cluster's registry. */
 import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
 import type { TypedSchemas } from '../../schema/typed.ts';
 import { idIn, type Origin, type SchemaId, tagIn } from '../../schema/wire-format.ts';
@@ -21,11 +21,11 @@ export interface RecordBytes {
 interface Schemas {
   loading: Promise<TypedSchemas> | undefined;
   typed: TypedSchemas | undefined;
-  /** Why a schema could not be loaded, by `lookupKey`. */
+  /** The errors of failed schema lookups, by `lookupKey`. */
   readonly failures: Map<string, Error & { readonly errorCode?: number }>;
 }
 
-/** Each login looks them up as itself. */
+/** Schemas are cached per client, so that each user loads them with their own credentials. */
 const byClient = new WeakMap<object, Schemas>();
 
 function schemas(): Schemas {
@@ -35,7 +35,7 @@ function schemas(): Schemas {
   return found;
 }
 
-/** The parsers of three languages are loaded once a record needs them. */
+/** Loads the Avro, Protobuf and JSON Schema parsers on first use. */
 export function typedSchemas(): Promise<TypedSchemas> {
   const own = schemas();
   own.loading ??= Promise.all([import('../../schema/typed.ts'), registry()]).then(
@@ -63,7 +63,7 @@ export const originOf = ({ topic, headers }: RecordBytes, part: Part): Origin =>
   isKey: part === 'key',
 });
 
-/** The id that a key or value appears to name: any binary value may begin like one with a schema. */
+/** Returns the apparent schema id of a key or value. Arbitrary binary data can also look like a schema id. */
 export function schemaIdOf(record: RecordBytes, part: Part): SchemaId | undefined {
   const bytes = record[part];
   const tag = bytes && tagIn(bytes, record.headers, part === 'key');
@@ -72,7 +72,7 @@ export function schemaIdOf(record: RecordBytes, part: Part): SchemaId | undefine
 
 const lookupKey = (topic: string, part: Part, id: SchemaId): string => `${subjectOf(topic, part)} ${id}`;
 
-/** Loads the schemas of records of one topic, so that `decodePart` knows them. */
+/** Loads the schemas that `decodePart` needs for these records, which must belong to one topic. */
 export async function loadSchemas(records: Iterable<RecordBytes>): Promise<void> {
   const { failures } = schemas();
   const seen = { key: new Set<SchemaId>(), value: new Set<SchemaId>() };
@@ -93,7 +93,10 @@ export async function loadSchemas(records: Iterable<RecordBytes>): Promise<void>
   }
 }
 
-/** Decodes by the schema if there is one. Otherwise it detects the format, and says why a schema was expected. */
+/**
+ * Decodes with the record's schema, or falls back to format detection. Sets `problem` if a schema was
+ * expected.
+ */
 export function decodePart(record: RecordBytes, part: Part, as: Format = 'auto'): Decoded {
   const bytes = record[part];
   const result = as === 'auto' && bytes !== null ? bySchema(record, part, bytes) : undefined;

@@ -1,8 +1,8 @@
 /**
- * The little language in which records are searched. Words are looked for in key, value and headers, and all of them have
- * to be there. A word can name where it belongs, and compare:
+ * Parses search expressions. A record matches if every term occurs in its key, value or headers. A term can
+ * also select a field and compare it:
  *
- *     late "New York" -cancelled key=ATL value.delay>30 headers.trace:7f partition=3
+ * `late "New York" -cancelled key=ATL value.delay>30 headers.trace:7f partition=3`
  */
 
 import { printJson, scalarText } from '../../values/json.ts';
@@ -11,14 +11,14 @@ import { TimeValue } from '../../values/times.ts';
 import { Branch, bare, isFields, isList, type Value } from '../../values/value.ts';
 import { Needle } from './needle.ts';
 
-/** A record as the search sees it; its texts are made only when they are asked for. */
+/** A searchable record, whose text is decoded on demand. */
 export interface Searchable {
   readonly partition: number;
   readonly offset: number;
   readonly timestamp: number;
   readonly key: () => string;
   readonly value: () => string;
-  /** The key or value as JSON, MessagePack or by its schema. */
+  /** Returns the key or value parsed as JSON, as MessagePack or with its schema. */
   readonly parsed: (part: 'key' | 'value') => Value | undefined;
   readonly headers: () => readonly (readonly [name: string, value: string])[];
   /** Returns whether a text is in the key or the value. */
@@ -30,7 +30,10 @@ export type Matches = (record: Searchable) => boolean;
 const TERM =
   /(-?)(?:(key|value|headers|partition|offset|timestamp)((?:\.[^\s:=!<>"]+)*)(:|!=|<=|>=|=|<|>))?(?:"((?:[^"\\]|\\.)*)"|(\S+))/gy;
 
-/** Undefined for an expression without words, which all records match. */
+/**
+ * Compiles an expression to a predicate. Returns undefined for an empty expression, which matches all
+ * records.
+ */
 export function searchFor(expression: string): Matches | undefined {
   const terms: Matches[] = [];
   TERM.lastIndex = 0;
@@ -78,20 +81,23 @@ function compared(field: string, path: string, operator: string, wanted: string)
   return (record) => compare(String(record[field as 'partition' | 'offset' | 'timestamp']));
 }
 
-/** A path may name the branch of a union as it is shown, or leave it out. */
+/** Follows one step of a field path. The name of a union branch is optional in the path. */
 function valueIn(within: Value | undefined, name: string): Value | undefined {
   if (within instanceof Branch) return within.name === name ? within.value : valueIn(within.value, name);
   if (isFields(within)) return within.get(name);
   return isList(within) && /^\d+$/.test(name) ? within[Number(name)] : undefined;
 }
 
-/** JSON, but without quotes around a scalar. */
+/** Formats a value as JSON, but without quotes around a scalar. */
 export function searchedText(given: Value): string {
   const value = bare(given);
   return isFields(value) || isList(value) ? printJson(given) : scalarText(value);
 }
 
-/** Numbers and times are compared as such and with every digit, everything else as text. */
+/**
+ * Returns a predicate for an operator. Numbers and times are ordered at full precision, and other values as
+ * text.
+ */
 function comparison(operator: string, wanted: string): (found: string) => boolean {
   if (operator === ':') {
     const needle = new Needle(wanted);
@@ -117,7 +123,7 @@ function orderAgainst(wanted: string): (found: string) => number {
   };
 }
 
-/** For numbers that are the same as doubles. */
+/** Compares two numbers exactly, for cases where they round to the same double. */
 function exactOrder(found: string, wanted: string): number {
   const [a, b] = [Decimal.parse(found), Decimal.parse(wanted)];
   if (!a || !b) return 0;

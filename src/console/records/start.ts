@@ -1,10 +1,10 @@
 import type { Place } from '../../cli/consume/start-position.ts';
 
-/** Where reading may begin, as the address of the page names it. */
+/** The start positions, as they appear in the URL. */
 export const STARTS = ['live', 'last', 'earliest', 'offset', 'time'] as const;
 export type Start = (typeof STARTS)[number];
 
-/** Records that were there before, so that a live view does not begin empty. */
+/** The number of existing records per partition that a live view starts with. */
 const LIVE_BEFORE = 50;
 const LAST_DEFAULT = 100;
 const LAST_MAX = 10_000;
@@ -16,7 +16,7 @@ interface Reading {
   readonly newestMax: number | undefined;
 }
 
-/** `number` belongs to `last` and `offset`, and is milliseconds since the epoch for `time`. */
+/** `number` is the record count for `last`, the offset for `offset`, and epoch milliseconds for `time`. */
 export function readingFrom(start: Start, number: number | undefined): Reading {
   if (start === 'live') return { start: { last: LIVE_BEFORE }, isLive: true, newestMax: LIVE_ROWS_MAX };
   if (start === 'last') {
@@ -32,11 +32,11 @@ export function readingFrom(start: Start, number: number | undefined): Reading {
   return { start: place, isLive: false, newestMax: undefined };
 }
 
-/** The number in an address; undefined unless it is a whole one. */
+/** Parses a URL parameter as a non-negative integer, or returns undefined. */
 export const numberIn = (text: string | undefined): number | undefined =>
   text !== undefined && /^\d{1,15}$/.test(text) ? Number(text) : undefined;
 
-/** A time as inputs of the browser write it, in its own time zone: `2026-12-24T05:06`. */
+/** Formats a time for a `datetime-local` input, in the browser's time zone. */
 export function inputTime(ms: number): string {
   return new Date(ms - new Date(ms).getTimezoneOffset() * 60_000).toISOString().slice(0, 19);
 }

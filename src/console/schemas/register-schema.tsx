@@ -8,13 +8,13 @@ import { schemaLines } from './side-by-side.ts';
 interface Props {
   readonly close: () => void;
   readonly subject?: string;
-  /** The schema to begin with. */
+  /** The initial content of the editor. */
   readonly like?: SchemaText;
 }
 
 const TYPES = ['AVRO', 'JSON', 'PROTOBUF'] as const;
 
-/** Checks a schema against the versions before it, and registers it only once it fits. */
+/** A dialog that checks a schema's compatibility and then registers it. */
 export function RegisterSchema({ close, subject: given, like }: Props) {
   const [subject, setSubject] = useState(given ?? '');
   const [type, setType] = useState<NonNullable<SchemaText['schemaType']>>(like?.schemaType ?? 'AVRO');
@@ -27,12 +27,12 @@ export function RegisterSchema({ close, subject: given, like }: Props) {
   };
   const isChecked = checked === text;
   const check = async () => {
-    // A new subject has nothing that a schema could break.
+    // A new subject has no earlier versions to check against.
     const registry = await schemas();
     const isKnown = (await registry.subjects()).includes(subject);
     const problems = isKnown ? await registry.check(subject, schema) : [];
     if (problems.length > 0)
-      throw new Error(`Readers or writers of other versions would fail: ${problems.join(' ')}`);
+      throw new Error(`The schema is incompatible with an earlier version: ${problems.join(' ')}`);
     setChecked(text);
   };
   const register = async () => {
@@ -61,7 +61,7 @@ export function RegisterSchema({ close, subject: given, like }: Props) {
               onInput={({ currentTarget }) => setSubject(currentTarget.value)}
             />
           </Field>
-          <Field label="Language">
+          <Field label="Type">
             <select
               value={type}
               onChange={({ currentTarget }) => setType(currentTarget.value as typeof type)}
@@ -80,7 +80,7 @@ export function RegisterSchema({ close, subject: given, like }: Props) {
             onInput={({ currentTarget }) => setText(currentTarget.value)}
           />
         </Field>
-        {isChecked && <p class="good">It is compatible.</p>}
+        {isChecked && <p class="good">The schema is compatible.</p>}
       </Form>
     </Dialog>
   );

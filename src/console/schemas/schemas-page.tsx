@@ -44,11 +44,11 @@ export function SchemasPage() {
             order={{ column: 0, isDown: false }}
           >
             {known.length > 0 ? (
-              <p>No subject has this in its name.</p>
+              <p>No subjects match the search.</p>
             ) : (
               <>
                 <p>No schema is registered.</p>
-                <p>Producers with a serializer register theirs, or use the button above.</p>
+                <p>Use the Register button, or let a producer's serializer register its schema.</p>
               </>
             )}
           </Table>
@@ -62,7 +62,7 @@ export function SchemasPage() {
 const COLUMNS: readonly Column<SubjectRow>[] = [
   { title: 'Subject', width: 3, by: ({ subject }) => subject, cell: ({ subject }) => subject },
   {
-    title: 'Language',
+    title: 'Type',
     by: ({ latest }) => latest?.schemaType ?? '',
     cell: ({ latest }) => (latest ? (latest.schemaType ?? 'AVRO') : '–'),
   },

@@ -7,7 +7,10 @@ export const schemas = async () => new SchemaRegistry(await registry());
 
 export const LANGUAGES = { AVRO: 'Avro', JSON: 'JSON Schema', PROTOBUF: 'Protobuf' } as const;
 
-/** Says which topics have a schema. Asking for one subject would log a failed request for every topic without one. */
+/**
+ * All subject names, used to find which topics have a schema. Looking up a single subject would log a failed
+ * request for each topic without one.
+ */
 export const subjectNames = new Feed(
   async (): Promise<ReadonlySet<string>> => new Set(await (await schemas()).subjects()),
   30_000,
@@ -15,24 +18,25 @@ export const subjectNames = new Feed(
 
 const TOPIC = '_schemas';
 
-/** The topic of the schemas. Whoever may write to it may register them. */
+/** The topic that stores the schemas. Registering a schema requires write permission on it. */
 export const schemasTopic = new Feed(async () => {
   try {
     const [topic] = await admin().describeTopics([TOPIC], { includeAuthorizedOperations: true });
     return topic;
   } catch (error) {
-    // The first schema creates it. Users without a right to it get another error.
+    // The topic does not exist until the first schema is registered. Unauthorized users get a different
+    // error.
     if ((error as KafkaError).code === 'UNKNOWN_TOPIC_OR_PARTITION') return {};
     throw error;
   }
 }, 10_000);
 
-/** So many subjects are looked at more closely. */
+/** The maximum number of subjects whose latest version is loaded. */
 const DETAILED_MAX = 200;
 
 export interface SubjectRow {
   readonly subject: string;
-  /** Undefined for subjects beyond those that are looked at. */
+  /** Undefined for subjects beyond the first `DETAILED_MAX`. */
   readonly latest: SchemaVersion | undefined;
 }
 
@@ -40,7 +44,7 @@ export const subjects = new Feed(async (): Promise<SubjectRow[]> => {
   const registry = await schemas();
   const names = await registry.subjects();
   const detailed = names.slice(0, DETAILED_MAX);
-  // Somebody may have deleted one a moment ago.
+  // Ignore failures, because a subject may have just been deleted.
   const latest = await Promise.all(detailed.map((name) => registry.version(name).catch(() => undefined)));
   return names.map((subject, at) => ({ subject, latest: latest[at] }));
 }, 10_000);

@@ -1,19 +1,19 @@
 import { diffLines } from '../../platform/text/line-diff.ts';
 import { prettyJson } from '../records/pretty-json.ts';
 
-/** A schema in lines, so that it can be read and compared. Protobuf stays as it was written, the others are JSON. */
+/** Formats a schema for display and diffing. Protobuf is left as written, and JSON is indented. */
 export function schemaLines(schema: { readonly schema: string; readonly schemaType?: string }): string {
   return schema.schemaType === 'PROTOBUF' ? schema.schema.trim() : prettyJson(schema.schema);
 }
 
-/** A row of two texts that stand side by side. A side without a line is undefined. */
+/** One row of a side-by-side diff. A side without a line is undefined. */
 export interface Pair {
   readonly before: string | undefined;
   readonly after: string | undefined;
   readonly isSame: boolean;
 }
 
-/** Puts the lines that both texts have beside each other, and between them what was removed beside what was added. */
+/** Builds a side-by-side diff, aligning common lines and pairing removed lines with added lines. */
 export function sideBySide(before: string, after: string): Pair[] {
   const pairs: Pair[] = [];
   let removed: string[] = [];

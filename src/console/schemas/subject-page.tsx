@@ -14,7 +14,7 @@ const LEVELS = [
   ...['NONE', 'BACKWARD', 'BACKWARD_TRANSITIVE', 'FORWARD', 'FORWARD_TRANSITIVE', 'FULL', 'FULL_TRANSITIVE'],
 ];
 
-/** The versions of a subject, two of them side by side. */
+/** Shows a subject, with a side-by-side comparison of two versions. */
 export function SubjectPage() {
   const { path, query } = place.value;
   const [, subject = ''] = path;
@@ -33,7 +33,7 @@ export function SubjectPage() {
   const setLevel = async (level: string) => {
     await (await schemas()).setCompatibility(level, subject);
     await feed.refresh();
-    tell(`New versions have to be ${level.toLowerCase().replace('_', ' ')} now`);
+    tell(`Set the compatibility level to ${level}`);
   };
   const pairs = chosen ? sideBySide(other ? schemaLines(other) : '', schemaLines(chosen)) : [];
   return (

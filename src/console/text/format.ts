@@ -1,4 +1,4 @@
-/** Numbers and times as people read them. The language is that of the page, English, wherever the browser is. */
+/** Formats numbers and times for display. The locale is always English, like the rest of the console. */
 
 const whole = new Intl.NumberFormat('en', { maximumFractionDigits: 0 });
 const short = new Intl.NumberFormat('en', { notation: 'compact', maximumSignificantDigits: 3 });
@@ -40,7 +40,7 @@ export function duration(ms: number): string {
 /** `2026-12-24 05:06:07.089`, in the time zone of the browser. */
 export function time(ms: number): string {
   const date = new Date(ms);
-  // Producers may write any number as the time of a record.
+  // A record's timestamp can be outside the range of `Date`.
   if (Number.isNaN(date.getTime())) return String(ms);
   return new Date(ms - date.getTimezoneOffset() * MINUTE_MS).toISOString().replace('T', ' ').replace('Z', '');
 }

@@ -28,10 +28,10 @@ export function AddPartitions({ topic, close }: Props) {
     <Dialog title={`Add partitions to ${topic}`} close={close}>
       <Form submit={add} action="Add" isReady={total > present}>
         <p>
-          Records with a key go to the partition that the key and the number of partitions give. So after
-          this, new records of a key may be in another partition than the old ones.
+          Adding partitions changes how keys map to partitions. New records may go to a different partition
+          than earlier records with the same key.
         </p>
-        <Field label="Partitions in all" hint={`${count(present)} now`}>
+        <Field label="Total partitions" hint={`Currently ${count(present)}`}>
           <NumberInput value={total} change={setTotal} min={present + 1} />
         </Field>
       </Form>
@@ -39,7 +39,7 @@ export function AddPartitions({ topic, close }: Props) {
   );
 }
 
-/** What is deleted ends at the present end of each partition, so records that arrive meanwhile stay. */
+/** Deletes records up to the current end offsets. Records that arrive later are kept. */
 export function DeleteRecords({ topic, close }: Props) {
   const [typed, setTyped] = useState('');
   const known = ends.value?.topics.get(topic) ?? [];
@@ -53,9 +53,9 @@ export function DeleteRecords({ topic, close }: Props) {
   };
   return (
     <Dialog title={`Delete the records of ${topic}`} close={close}>
-      <Form submit={remove} action="Delete for good" isDanger isReady={typed === topic}>
+      <Form submit={remove} action="Delete permanently" isDanger isReady={typed === topic}>
         <p>
-          All {count(records)} records that are there now go, on every node. The topic and its configs stay.
+          This deletes all {count(records)} records from every replica. The topic and its configs are kept.
         </p>
         <TypedName name={topic} value={typed} change={setTyped} />
       </Form>
@@ -73,8 +73,10 @@ export function DeleteTopic({ topic, close }: Props) {
   };
   return (
     <Dialog title={`Delete ${topic}`} close={close}>
-      <Form submit={remove} action="Delete for good" isDanger isReady={typed === topic}>
-        <p>The topic goes with all its records, on every node. Producers that still write to it fail.</p>
+      <Form submit={remove} action="Delete permanently" isDanger isReady={typed === topic}>
+        <p>
+          This deletes the topic and its records from every node. Producers that still write to it will fail.
+        </p>
         <TypedName name={topic} value={typed} change={setTyped} />
       </Form>
     </Dialog>

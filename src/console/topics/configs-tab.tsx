@@ -10,7 +10,7 @@ import type { TabProps } from './tab-props.ts';
 import { meaningOf } from './topic-rows.ts';
 
 const SOURCES: Readonly<Record<ConfigDescription['source'], string>> = {
-  topic: 'set here',
+  topic: 'set on the topic',
   'dynamic-broker': 'set on the node',
   'dynamic-default': 'set for all nodes',
   'static-broker': "in the node's config",
@@ -33,7 +33,7 @@ export function ConfigsTab({ topic: { name: topic }, may }: TabProps) {
     await admin().alterConfigs(topic, { [name]: value });
     await configs.refresh();
     edit(undefined);
-    tell(value === null ? `${name} is at its default again` : `${name} is ${value} now`);
+    tell(value === null ? `Reset ${name} to its default` : `Set ${name} to ${value}`);
   };
   return (
     <section class="panel">
@@ -83,7 +83,7 @@ interface EditorProps {
   readonly cancel: () => void;
 }
 
-/** The cluster judges the value; its refusal says what would be right. */
+/** Edits one config. The cluster validates the value, and its error message is shown. */
 function Editor({ config, save, cancel }: EditorProps) {
   const [value, setValue] = useState(config.value ?? '');
   const [error, setError] = useState<unknown>(undefined);

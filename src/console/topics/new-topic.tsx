@@ -8,7 +8,7 @@ import { configsOf, nameProblem } from './topic-rows.ts';
 
 interface Props {
   readonly close: () => void;
-  /** The topic whose partitions and configs the new one gets. */
+  /** An existing topic whose partition count and configs are copied. */
   readonly like?: string;
 }
 
@@ -20,7 +20,7 @@ export function NewTopic({ close, like }: Props) {
   const [replicas, setReplicas] = useState(model?.partitions[0]?.replicas.length ?? Math.min(3, brokers));
   const [configs, setConfigs] = useState('');
   useEffect(() => {
-    // Whoever may not see them begins without.
+    // If the user may not describe the configs, leave the field empty.
     if (like !== undefined) void ownConfigs(like).then(setConfigs, () => {});
   }, [like]);
   const problem = nameProblem(name);
@@ -44,17 +44,14 @@ export function NewTopic({ close, like }: Props) {
           />
         </Field>
         <div class="fields">
-          <Field label="Partitions" hint="Can grow later, not shrink">
+          <Field label="Partitions" hint="Can be increased later, but not decreased">
             <NumberInput value={partitions} change={setPartitions} max={10_000} />
           </Field>
-          <Field label="Replicas" hint="Copies on as many nodes">
+          <Field label="Replicas" hint="Each replica is on a different node">
             <NumberInput value={replicas} change={setReplicas} max={brokers} />
           </Field>
         </div>
-        <Field
-          label="Configs"
-          hint="What differs from the defaults, such as retention.ms=3600000, one a line"
-        >
+        <Field label="Configs" hint="One per line, such as retention.ms=3600000">
           <textarea
             rows={4}
             spellcheck={false}

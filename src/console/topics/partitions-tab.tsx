@@ -45,11 +45,11 @@ const COLUMNS: readonly Column<PartitionHealth>[] = [
     cell: ({ replicas }) => (
       <span class="replicas">
         {replicas.map(({ broker, inSync, lag }) => {
-          const behind = lag === null ? 'does not answer' : `lacks ${count(lag)} records`;
+          const behind = lag === null ? 'not responding' : `lags by ${count(lag)} records`;
           return (
             <span key={broker} class={inSync ? '' : 'behind'} title={inSync ? 'in sync' : behind}>
               <NodeMark id={broker} />
-              {!inSync && <small class="warning"> {lag === null ? 'away' : `−${shortCount(lag)}`}</small>}
+              {!inSync && <small class="warning"> {lag === null ? 'offline' : `−${shortCount(lag)}`}</small>}
             </span>
           );
         })}
@@ -64,14 +64,14 @@ const COLUMNS: readonly Column<PartitionHealth>[] = [
     cell: ({ state }) => <span class={`tag state ${CLASSES[state]}`}>{state}</span>,
   },
   {
-    title: 'First offset',
+    title: 'Start offset',
     isNumber: true,
     isExtra: true,
     by: ({ startOffset }) => startOffset ?? -1,
     cell: ({ startOffset }) => (startOffset === null ? '–' : count(startOffset)),
   },
   {
-    title: 'Next offset',
+    title: 'End offset',
     isNumber: true,
     isExtra: true,
     by: ({ endOffset }) => endOffset ?? -1,

@@ -1,9 +1,9 @@
 import type { TopicDescription } from '../../client/index.ts';
 import type { Operation } from '../../protocol/access.ts';
 
-/** What each tab of a topic's page gets. */
+/** The props of each tab on a topic's page. */
 export interface TabProps {
   readonly topic: TopicDescription;
-  /** Returns whether the user may do that with the topic. */
+  /** Returns whether the user may perform an operation on the topic. */
   readonly may: (operation: Operation) => boolean;
 }

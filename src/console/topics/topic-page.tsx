@@ -54,7 +54,7 @@ export function TopicPage() {
   const may = (operation: Operation) => allows(rights.value.value, operation);
   const known = topics.value.value;
   const described = known?.find((each) => each.name === name);
-  if (!known || (described && !rights.value.value)) return <p class="waiting">Asking the cluster…</p>;
+  if (!known || (described && !rights.value.value)) return <p class="waiting">Loading…</p>;
   if (!described)
     return (
       <div class="empty">
@@ -78,7 +78,7 @@ export function TopicPage() {
         <Changes topic={name} may={may} />
       </header>
       <Tabs
-        label="Parts of the topic"
+        label="Topic tabs"
         tabs={tabs}
         chosen={chosen}
         linkOf={(each) => linkTo(['topics', name, each])}

@@ -11,7 +11,7 @@ export interface TopicRow {
   readonly leaders: readonly (number | undefined)[];
   readonly replicas: number;
   readonly state: TopicState;
-  /** Undefined until the nodes have told what is on their disks. */
+  /** Undefined until the nodes' log directories have been described. */
   readonly records: number | undefined;
   readonly bytes: number | undefined;
   readonly recordsPerSecond: number;
@@ -46,7 +46,7 @@ function stateOf(partitions: TopicDescription['partitions']): TopicState {
 export const SHOWN = ['all', 'problems', 'internal'] as const;
 export type Shown = (typeof SHOWN)[number];
 
-/** The topics whose names have all of these words. Internal ones show when they are asked for. */
+/** Returns the topics whose names contain all the words. The `all` filter excludes internal topics. */
 export function filterTopics(rows: readonly TopicRow[], words: string, shown: Shown): TopicRow[] {
   const wanted = words.toLowerCase().split(/\s+/).filter(Boolean);
   return rows.filter(({ name, isInternal, state }) => {
@@ -56,7 +56,7 @@ export function filterTopics(rows: readonly TopicRow[], words: string, shown: Sh
   });
 }
 
-/** Kafka's rule for the names of topics; the reason why one is refused. */
+/** Validates a topic name by Kafka's rules, and returns the error message if it is invalid. */
 export function nameProblem(name: string): string | undefined {
   if (name === '') return undefined;
   if (name === '.' || name === '..') return 'A topic cannot be called . or ..';
@@ -64,7 +64,7 @@ export function nameProblem(name: string): string | undefined {
   return /^[\w.-]+$/.test(name) ? undefined : 'Only letters, digits, dots, underscores and hyphens';
 }
 
-/** Reads `key=value` lines. @throws Error naming the line that is none */
+/** Parses `key=value` lines. @throws Error that quotes the invalid line */
 export function configsOf(text: string): Record<string, string> {
   const lines = text
     .split('\n')
@@ -79,7 +79,7 @@ export function configsOf(text: string): Record<string, string> {
   );
 }
 
-/** A long number of milliseconds or bytes, as people say it; undefined where that tells nothing. */
+/** Formats a large `.ms` or `.bytes` config in readable units. Returns undefined for other values. */
 export function meaningOf({
   name,
   value,

@@ -65,7 +65,7 @@ export function TopicsPage() {
           </Table>
         </section>
       ) : (
-        <p class="waiting">Asking the cluster…</p>
+        <p class="waiting">Loading…</p>
       )}
       {isCreating && <NewTopic close={() => setCreating(false)} />}
     </>
@@ -74,12 +74,12 @@ export function TopicsPage() {
 
 function Nothing({ hasTopics, shown }: { readonly hasTopics: boolean; readonly shown: Shown }) {
   if (shown === 'problems') return <p>No topic has a problem.</p>;
-  if (hasTopics) return <p>No topic has these words in its name.</p>;
-  if (!mayCreateTopics()) return <p>There are no topics that you may see.</p>;
+  if (hasTopics) return <p>No topics match the search.</p>;
+  if (!mayCreateTopics()) return <p>There are no topics that you are authorized to view.</p>;
   return (
     <>
       <p>There are no topics yet.</p>
-      <p>Make one with the button above, or let a producer do it: the first record creates its topic.</p>
+      <p>Use the New topic button, or produce a record to create its topic automatically.</p>
     </>
   );
 }
@@ -102,7 +102,7 @@ const COLUMNS: readonly Column<TopicRow>[] = [
       state === 'ok' ? <small>ok</small> : <span class={`tag state ${STATE_CLASS[state]}`}>{state}</span>,
   },
   {
-    title: 'Led by',
+    title: 'Leaders',
     width: 1.5,
     isExtra: true,
     cell: ({ leaders }) => <Threads leaders={leaders} />,

@@ -47,10 +47,10 @@ export function TransactionsPage() {
           >
             <p>
               {known.length > 0
-                ? 'No transactional id has this in its name.'
+                ? 'No transactional ids match the search.'
                 : may('describe')
                   ? 'No producer has used transactions yet.'
-                  : 'There are no transactions that you may see.'}
+                  : 'There are no transactions that you are authorized to view.'}
             </p>
           </Table>
         </section>
@@ -109,12 +109,12 @@ function Transaction({ id, close }: { readonly id: string; readonly close: () =>
           </div>
           {found.startedMs !== undefined && (
             <div>
-              <dt>Last begun</dt>
+              <dt>Last started</dt>
               <dd>{time(found.startedMs)}</dd>
             </div>
           )}
           <div>
-            <dt>Aborted after</dt>
+            <dt>Timeout</dt>
             <dd>{duration(found.timeoutMs)}</dd>
           </div>
           <div>
@@ -133,7 +133,10 @@ function Transaction({ id, close }: { readonly id: string; readonly close: () =>
       )}
       {found && isOpen(found.state) && mayWriteToSomeTopic() && (
         <Form submit={abort} action="Abort" isDanger>
-          <p>Aborting it drops its records, and shuts out the producer that began it.</p>
+          <p>
+            Aborting hides the records of the transaction from read_committed consumers and fences its
+            producer.
+          </p>
         </Form>
       )}
     </Dialog>

@@ -3,7 +3,7 @@ import uPlot from 'uplot';
 import { colourOf } from './node-mark.tsx';
 
 const DAY_SECONDS = 86_400;
-/** The axis has room for so much, however little is known. */
+/** The minimum span of the time axis. */
 const SECONDS_MIN = 60;
 
 interface Line {
@@ -20,7 +20,7 @@ interface Props {
   readonly height: number;
 }
 
-/** Lines over the last minutes, in the colours of the nodes. */
+/** A time series chart with one line per node, in the node's colour. */
 export function Chart({ label, lines, data, format, height }: Props) {
   const holder = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot>(undefined);
@@ -43,7 +43,7 @@ export function Chart({ label, lines, data, format, height }: Props) {
         legend: { show: false },
         cursor: { points: { size: 6 }, drag: { x: false, y: false } },
         scales: {
-          // The first value has no least one before it.
+          // `min` is not set while there is only one sample.
           x: { range: (_, min, max) => [Math.min(min || max, max - SECONDS_MIN), max] },
           y: { range: (_, __, max) => [0, Math.max(max * 1.1, 10)] },
         },
@@ -76,7 +76,7 @@ export function Chart({ label, lines, data, format, height }: Props) {
   return <div class="chart" ref={holder} role="img" aria-label={label} />;
 }
 
-/** Without any data, the axis has times of 1970. */
+/** Formats an axis label. An empty chart has ticks in 1970, which are left blank. */
 const clock = (seconds: number) =>
   seconds < DAY_SECONDS
     ? ''
@@ -86,7 +86,7 @@ const clock = (seconds: number) =>
         second: '2-digit',
       });
 
-/** A canvas knows no classes, so an element tells the colour that one has in the present theme. */
+/** Reads the colour of a CSS class in the current theme from a temporary element, for use on the canvas. */
 function probe(element: HTMLElement, name: string): string {
   const sample = document.createElement('i');
   sample.className = name;

@@ -7,11 +7,11 @@ interface DialogProps {
   readonly title: string;
   readonly close: () => void;
   readonly children: ComponentChildren;
-  /** For contents that want to be seen whole. */
+  /** Uses a wider layout, for large content. */
   readonly isWide?: boolean;
 }
 
-/** A window above the page. Escape closes it. */
+/** A modal dialog that closes on Escape. */
 export function Dialog({ title, close, children, isWide = false }: DialogProps) {
   const element = useRef<HTMLDialogElement>(null);
   useLayoutEffect(() => element.current?.showModal(), []);
@@ -29,7 +29,7 @@ export function Dialog({ title, close, children, isWide = false }: DialogProps) 
 }
 
 interface FormProps {
-  /** Throws to refuse. */
+  /** Runs the action. If it throws, the form shows the error. */
   readonly submit: () => Promise<void>;
   readonly action: string;
   readonly isDanger?: boolean;
@@ -37,7 +37,7 @@ interface FormProps {
   readonly children: ComponentChildren;
 }
 
-/** Fields with one button, and the refusal if there is one. */
+/** A form with a submit button and an error message. */
 export function Form({ submit, action, isDanger = false, isReady = true, children }: FormProps) {
   const [isBusy, setBusy] = useState(false);
   const [error, setError] = useState<unknown>(undefined);
@@ -54,7 +54,7 @@ export function Form({ submit, action, isDanger = false, isReady = true, childre
       {error !== undefined && <Failure error={error} />}
       <footer>
         <button type="submit" class={isDanger ? 'danger' : 'main'} disabled={isBusy || !isReady}>
-          {isBusy ? 'One moment…' : action}
+          {isBusy ? 'Working…' : action}
         </button>
       </footer>
     </form>
@@ -64,7 +64,7 @@ export function Form({ submit, action, isDanger = false, isReady = true, childre
 interface FieldProps {
   readonly label: string;
   readonly hint?: string | undefined;
-  /** The control, which gets an id and its description. */
+  /** The input element. It receives the `id` and `aria-describedby` attributes. */
   readonly children: VNode<{ id?: string; 'aria-describedby'?: string }>;
 }
 
@@ -107,7 +107,7 @@ interface TypedProps {
   readonly change: (value: string) => void;
 }
 
-/** Keeps somebody from deleting the wrong thing by a slip of the hand. */
+/** Requires the user to type a resource's name, to prevent accidental deletion. */
 export function TypedName({ name, value, change }: TypedProps) {
   return (
     <Field label={`Type ${name} to confirm`}>

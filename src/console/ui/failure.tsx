@@ -1,4 +1,4 @@
-/** What went wrong, and what to do about it: the errors of the client know both. */
+/** Shows an error's message and its advice, if any. */
 export function Failure({ error }: { readonly error: unknown }) {
   const { message, advice } = error as { readonly message: string; readonly advice?: string };
   return (

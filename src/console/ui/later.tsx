@@ -3,12 +3,12 @@ import type { ComponentType } from 'preact';
 import { useEffect } from 'preact/hooks';
 import { Failure } from './failure.tsx';
 
-/** The first page has been shown by then. */
+/** Delays preloading until the first page has rendered. */
 const SOON_MS = 3_000;
 
 /**
- * A page whose code is loaded behind that of the first one: when it is shown, or soon, since the node that serves it may
- * be down later.
+ * Wraps a lazily loaded page. Its code loads on first use or shortly after startup, because the node that
+ * serves it may be down later.
  */
 export function later(load: () => Promise<ComponentType>): ComponentType {
   const loaded = signal<{ readonly Page: ComponentType } | undefined>(undefined);
@@ -26,6 +26,6 @@ export function later(load: () => Promise<ComponentType>): ComponentType {
   return () => {
     useEffect(begin, []);
     if (loaded.value) return <loaded.value.Page />;
-    return error.value === undefined ? <p class="waiting">One moment…</p> : <Failure error={error.value} />;
+    return error.value === undefined ? <p class="waiting">Loading…</p> : <Failure error={error.value} />;
   };
 }

@@ -14,13 +14,16 @@ export function NodeMark({ id }: { readonly id: number | undefined }) {
   );
 }
 
-/** Partitions as threads on a spool: a stroke for each, or a share of the width, in the colour of its leader. */
+/**
+ * Shows partition leadership as a bar in the nodes' colours, with one stripe per partition or, for large
+ * topics, per node.
+ */
 export function Threads({ leaders }: { readonly leaders: readonly (number | undefined)[] }) {
   const counts = new Map<number | undefined, number>();
   for (const leader of leaders) counts.set(leader, (counts.get(leader) ?? 0) + 1);
   const shares = [...counts].sort(([a = -1], [b = -1]) => a - b);
   const text = shares
-    .map(([id, led]) => `${id === undefined ? 'nobody' : `node ${id}`} leads ${led}`)
+    .map(([id, led]) => `${id === undefined ? 'no leader for' : `node ${id} leads`} ${led}`)
     .join(', ');
   const isFew = leaders.length <= 12;
   const strokes = isFew ? leaders.map((id) => [id, 1] as const) : shares;

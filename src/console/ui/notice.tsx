@@ -3,7 +3,7 @@ import { signal } from '@preact/signals';
 const SHOWN_MS = 5_000;
 const notice = signal<{ readonly text: string } | undefined>(undefined);
 
-/** Tells for a moment that something was done. */
+/** Shows a notification for a few seconds. */
 export function tell(text: string): void {
   const told = { text };
   notice.value = told;
@@ -20,12 +20,12 @@ export function Notice() {
   );
 }
 
-/** Copies a text, and says so. Browsers give pages without TLS no clipboard, but for those of the same machine. */
+/** Copies text to the clipboard and shows a notification. Browsers allow this only on HTTPS or localhost. */
 export async function copy(text: string, what: string): Promise<void> {
   try {
     await navigator.clipboard.writeText(text);
     tell(`Copied ${what}`);
   } catch {
-    tell('The browser does not let this page copy: it takes https, or localhost');
+    tell('Copying to the clipboard requires HTTPS or localhost');
   }
 }

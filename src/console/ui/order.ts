@@ -4,7 +4,7 @@ export interface Order {
   readonly isDown: boolean;
 }
 
-/** Sorts rows by one value each, which is asked for once. Equal rows stay in their order. */
+/** Sorts rows stably, computing each sort key once. */
 export function sorted<Row>(
   rows: readonly Row[],
   by: (row: Row) => number | string,

@@ -7,7 +7,7 @@ interface Props {
   readonly change: (value: string) => void;
 }
 
-/** The slash key goes to it from anywhere on the page. */
+/** A search input that the `/` key focuses from anywhere on the page. */
 export function SearchBox({ label, value, change }: Props) {
   const input = useRef<HTMLInputElement>(null);
   useEffect(() => {

@@ -12,7 +12,7 @@ interface Props {
   readonly class?: string;
 }
 
-/** What is typed stays until it is whole, however often the page is drawn anew meanwhile. */
+/** An input that keeps partially typed text across re-renders, and reports only complete values. */
 export function SettledInput({ value, change, label, ...attributes }: Props) {
   const [typed, setTyped] = useState<string | undefined>(undefined);
   return (
@@ -23,7 +23,7 @@ export function SettledInput({ value, change, label, ...attributes }: Props) {
       onInput={({ currentTarget }) => setTyped(currentTarget.value)}
       onBlur={() => setTyped(undefined)}
       onChange={({ currentTarget }) => {
-        // Browsers tell of a time that is half typed as of an empty one.
+        // Browsers report an incomplete date or time as an empty value.
         if (currentTarget.value === '') return;
         setTyped(undefined);
         change(currentTarget.value);

@@ -6,7 +6,7 @@ interface Props {
 const WIDTH = 100;
 const HEIGHT = 22;
 
-/** A line as small as a word. */
+/** A sparkline chart. */
 export function Spark({ label, values }: Props) {
   const top = Math.max(1, ...values);
   const step = WIDTH / Math.max(1, values.length - 1);

@@ -7,14 +7,14 @@ import { type Order, sorted } from './order.ts';
 export interface Column<Row> {
   readonly title: string;
   readonly cell: (row: Row) => ComponentChildren;
-  /** The value to sort by. A column without it is not sorted. */
+  /** Returns the sort key. Without it, the column is not sortable. */
   readonly by?: (row: Row) => number | string;
   readonly isNumber?: boolean;
-  /** The share of the width, 1 unless set. */
+  /** The relative column width. Defaults to 1. */
   readonly width?: number;
-  /** The same on a phone, where it differs. */
+  /** The relative column width on narrow screens. */
   readonly narrowWidth?: number;
-  /** Phones have no room for it. */
+  /** Hides the column on narrow screens. */
   readonly isExtra?: boolean;
 }
 
@@ -24,16 +24,16 @@ interface Props<Row> {
   readonly columns: readonly Column<Row>[];
   readonly rows: readonly Row[];
   readonly keyOf: (row: Row) => string | number;
-  /** Where the first cell of a row leads. */
+  /** Returns the link target for the first cell of a row. */
   readonly linkOf?: (row: Row) => string;
   readonly order?: Order;
-  /** Shown instead of no rows: it says what to do. */
+  /** The message shown when there are no rows. */
   readonly children?: ComponentChildren;
 }
 
 const ROW_PX = 38;
 const ROWS_AHEAD = 15;
-/** On a phone a wide column may not push the others together. */
+/** Caps the width on narrow screens, so that one column cannot squeeze the others. */
 const NARROW_WIDTH_MAX = 2.5;
 
 const narrow = matchMedia('(max-width: 760px)');
@@ -42,7 +42,7 @@ narrow.addEventListener('change', () => {
   isNarrow.value = narrow.matches;
 });
 
-/** A table of any length: only the rows near the window are in the document. */
+/** A virtualized table, which renders only the rows near the viewport. */
 export function Table<Row>({ label, columns: all, rows, keyOf, linkOf, order, children }: Props<Row>) {
   const [chosen, choose] = useState<Order>(order ?? { column: -1, isDown: false });
   const columns = isNarrow.value ? all.filter(({ isExtra }) => !isExtra) : all;
@@ -113,7 +113,7 @@ export function Table<Row>({ label, columns: all, rows, keyOf, linkOf, order, ch
   );
 }
 
-/** Stands for rows that are out of sight. */
+/** A spacer that takes the place of rows outside the viewport. */
 function Gap({ rows, columns }: { readonly rows: number; readonly columns: number }) {
   if (rows <= 0) return null;
   return (
@@ -128,7 +128,7 @@ function useVisible(body: { readonly current: HTMLElement | null }, length: numb
   useLayoutEffect(() => {
     const look = () => {
       const top = body.current?.getBoundingClientRect().top ?? 0;
-      // In steps, so that most scroll events change nothing.
+      // Round to ten rows, so that most scroll events do not cause a render.
       setFirst(Math.max(0, Math.floor(-top / ROW_PX / 10) * 10 - ROWS_AHEAD));
     };
     look();
@@ -144,7 +144,7 @@ function useVisible(body: { readonly current: HTMLElement | null }, length: numb
   return { from, to: Math.min(length, from + shown) };
 }
 
-/** A text that is cut off shows whole where the mouse rests on it. */
+/** Shows the full text of a truncated cell as a tooltip. */
 function showWhole({ target }: PointerEvent): void {
   const cell = (target as HTMLElement).closest('td');
   if (!cell) return;

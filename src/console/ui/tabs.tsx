@@ -5,7 +5,7 @@ interface Props {
   readonly linkOf: (name: string) => string;
 }
 
-/** Tabs are links, so each has an address, and the back button works. */
+/** Tabs are links, so each has its own URL and the back button works. */
 export function Tabs({ label, tabs, chosen, linkOf }: Props) {
   return (
     <nav class="tabs" aria-label={label}>

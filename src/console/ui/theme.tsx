@@ -4,7 +4,7 @@ import { Icon } from './icons.tsx';
 const KEY = 'odradek-theme';
 const systemTheme = () => (matchMedia('(prefers-color-scheme: dark)').matches ? 'dark' : 'light');
 
-/** Chosen by hand; undefined follows the system. */
+/** The theme that the user selected, or undefined to follow the system setting. */
 const chosen = signal(localStorage.getItem(KEY) ?? undefined);
 
 effect(() => {

@@ -54,12 +54,12 @@ export class ColumnCursor {
     return this.#page.definitions[this.#entry] ?? 0;
   }
 
-  /** 0 at the end, as at the start of a row. */
+  /** The repetition level of the next entry. It is 0 at the start of a row and at the end of the column. */
   get repetition(): number {
     return this.isDone ? 0 : (this.#page.repetitions[this.#entry] ?? 0);
   }
 
-  /** Moves past an entry that stands for a null or an empty list at `level`. */
+  /** Skips an entry that represents a null or an empty list at `level`. */
   skip(level: number): void {
     if (this.definition >= level) throw this.#error('its levels contradict those of another column');
     this.#entry++;

@@ -41,7 +41,7 @@ export function dataPage(
   const { data_page_header: v1, data_page_header_v2: v2, uncompressed_page_size: size } = header;
   const { num_values: entries, encoding = 'PLAIN' } = v1 ?? v2 ?? {};
   const count = checkedCount(entries);
-  // Version 1 compresses the levels too, and puts a length before each kind.
+  // Version 1 pages also compress the levels, and prefix each list of levels with its length.
   let rest = v1 ? decompressPage(bytes, size, column.codec, COMPRESSORS) : bytes;
   const levels = (levelMax: number, length: number | undefined, levelEncoding: Encoding = 'RLE') => {
     if (levelMax > 0 && levelEncoding !== 'RLE')

@@ -26,7 +26,10 @@ function logicalTypeOf(element: SchemaElement): LogicalType | undefined {
   return name === 'UTF8' || name === 'ENUM' || name === 'JSON' ? { type: 'STRING' } : undefined;
 }
 
-/** BSON, geometries, the parts of a variant and unknown logical types stay bytes. The result throws for invalid values. */
+/**
+ * Returns a converter that throws on invalid values. BSON, geometries, variant parts and unknown logical
+ * types remain bytes.
+ */
 export function scalarConverter(element: SchemaElement): (value: Physical) => Scalar {
   const logical = logicalTypeOf(element);
   switch (logical?.type) {
@@ -69,7 +72,10 @@ export function scalarConverter(element: SchemaElement): (value: Physical) => Sc
   }
 }
 
-/** The legacy timestamp of Spark, Hive and Impala: a Julian day above the nanoseconds of the day. */
+/**
+ * Decodes the legacy timestamp of Spark, Hive and Impala: a Julian day in the high 32 bits, and the
+ * nanoseconds of that day in the low 64.
+ */
 function int96Timestamp(value: bigint): TimeValue {
   const time = withinDay(new TimeValue('time', BigInt.asUintN(64, value), 'nanos'));
   return new TimeValue(

@@ -1,7 +1,4 @@
-/**
- * Judges the health of partitions for an operator. The functions are pure: they use the metadata and what
- * each broker has on disk.
- */
+/** Pure functions that derive partition health from the metadata and from each broker's log directories. */
 
 import type {
   LogDirDescription,
@@ -11,10 +8,7 @@ import type {
 } from '../../node.ts';
 import { partitionName } from '../../topic-partition.ts';
 
-/**
- * The worst comes first. A partition that is `under-min-isr` refuses writes with `acks=all`. One that is `moving`
- * lacks nothing but the replicas that it gets.
- */
+/** The partition states, from worst to best. */
 export const PARTITION_STATES = ['offline', 'under-min-isr', 'under-replicated', 'moving', 'ok'] as const;
 export type PartitionState = (typeof PARTITION_STATES)[number];
 
@@ -43,7 +37,7 @@ export interface PartitionHealth {
   readonly endOffset: number | null;
 }
 
-/** The logs on the disk of each broker that answered, by broker id. */
+/** The log directories of each broker that responded, by broker id. */
 export type BrokerLogs = ReadonlyMap<number, readonly LogDirDescription[]>;
 type ReplicaLog = LogDirDescription['replicas'][number];
 
@@ -63,12 +57,12 @@ export class ReplicaLogs {
   }
 }
 
-/** The reassignments under way, by the name of the partition. */
+/** The reassignments in progress, by partition name. */
 export type Moving = ReadonlyMap<string, OngoingReassignment>;
 
 const NOTHING_MOVES: Moving = new Map();
 
-/** Every partition of a topic, the worst first. */
+/** Returns the health of each partition of a topic, worst first. */
 export function topicHealth(
   topic: TopicDescription,
   logs: ReplicaLogs,
@@ -110,7 +104,7 @@ function partitionHealth(
         inSync: isr.includes(broker),
         sizeBytes: log?.sizeBytes ?? null,
         endOffset: log?.endOffset ?? null,
-        // The brokers do not answer at the same moment, so a follower may seem to be ahead.
+        // Brokers respond at different times, so a follower may appear to be ahead of its leader.
         lag: led && log ? Math.max(0, led.endOffset - log.endOffset) : null,
       };
     }),
@@ -138,9 +132,7 @@ export function countStates(partitions: readonly PartitionHealth[]): Record<Part
   return counts;
 }
 
-/** Finds lost partitions for the command line and the console. */
-
-/** A view of the metadata log: its ISR lists live nodes, and it has no data of its own to lose. */
+/** This topic is a view of the metadata log. It has no data of its own, so it cannot be lost. */
 const OFFSETS_TOPIC = '__consumer_offsets';
 
 interface Described {
@@ -149,7 +141,7 @@ interface Described {
   readonly isr: readonly number[];
 }
 
-/** True when the last in-sync replica lost its data, so that no node that comes back can lead the partition. */
+/** True if the last in-sync replica lost its data, so that only an unclean election can provide a leader. */
 export const isLost = ({ topic, isr }: Described): boolean => isr.length === 0 && topic !== OFFSETS_TOPIC;
 
 /** The command that brings a lost partition back online with whatever its replicas still hold. */

@@ -1,14 +1,14 @@
-/** A node that holds replicas, or is to. */
+/** A node as seen by the planner. */
 export interface Host {
   readonly id: number;
   readonly rack: string | null;
-  /** Its name within the rack; null when no other node runs on it. */
+  /** The machine's name within the rack, or null if the node has a machine to itself. */
   readonly machine: string | null;
-  /** False for a node that is down or is to leave: it gets no further replicas. */
+  /** False if the node is down or drained. */
   readonly takes: boolean;
 }
 
-/** A partition with its replicas, the preferred leader first, and the size of one copy. */
+/** A partition with its replicas, preferred leader first, and the size of one replica. */
 export interface PlacedPartition {
   readonly topic: string;
   readonly partition: number;
@@ -25,23 +25,23 @@ export interface Planned {
 /** The failure domains of a node. */
 interface Place {
   readonly rack: string | null;
-  /** Unique in the cluster. */
+  /** A machine identifier that is unique across racks. */
   readonly machine: string;
 }
 
-/** More than a partition has replicas. */
+/** The penalty for sharing a machine. It outweighs any number of replicas that share a rack. */
 const SAME_MACHINE = 1000;
 
 function placeOf({ id, rack, machine }: Pick<Host, 'id' | 'rack' | 'machine'>): Place {
   return { rack, machine: JSON.stringify(machine === null ? id : [rack, machine]) };
 }
 
-/** All partitions as they would be, and what each node would hold. Plans are made by changing it step by step. */
+/** A mutable model of replica placement, which the planner changes one replica at a time. */
 export class Layout {
   readonly planned: readonly Planned[];
   readonly #hosts: readonly Host[];
   readonly #places: ReadonlyMap<number, Place>;
-  /** By node, then by topic: a cluster may have tens of thousands of partitions. */
+  /** Partitions indexed by node and then by topic, because a cluster may have tens of thousands of them. */
   readonly #held = new Map<number, Map<string, Set<Planned>>>();
   readonly #loads = new Map<number, number>();
 
@@ -52,7 +52,7 @@ export class Layout {
     for (const each of this.planned) for (const id of each.replicas) this.#count(each, id, 1);
   }
 
-  /** The nodes that get replicas, those with the fewest first. */
+  /** Returns the nodes that accept new replicas, least loaded first. */
   takers(): Host[] {
     return this.#hosts
       .filter(({ takes }) => takes)
@@ -64,7 +64,7 @@ export class Layout {
     return this.#loads.get(id) ?? 0;
   }
 
-  /** The partitions of which a node would have a replica, by topic. */
+  /** Returns the partitions that have a planned replica on a node, by topic. */
   heldBy(id: number): ReadonlyMap<string, ReadonlySet<Planned>> {
     return this.#held.get(id) ?? new Map();
   }
@@ -73,13 +73,16 @@ export class Layout {
     return this.#held.get(id)?.get(topic)?.size ?? 0;
   }
 
-  /** The number of racks and of machines that the replicas are on: the more, the less can fail together. */
+  /** Counts the distinct racks and machines of the replicas. A higher count means better fault isolation. */
   spread(replicas: readonly number[]): number {
     const places = replicas.map((id) => this.#placeOf(id));
     return new Set(places.map(({ rack }) => rack)).size + new Set(places.map(({ machine }) => machine)).size;
   }
 
-  /** The number of other replicas in the rack of this node. One on the same machine counts for more than any. */
+  /**
+   * Returns the co-location penalty of a node: 1 per other replica in its rack, or `SAME_MACHINE` on its
+   * machine.
+   */
   neighbours({ replicas }: Planned, id: number, except?: number): number {
     const place = this.#placeOf(id);
     let count = 0;
@@ -97,8 +100,9 @@ export class Layout {
   }
 
   /**
-   * Returns the best node for one more replica, which may take the place of `instead`: in another rack than the
-   * others, or at least on another machine, with few replicas in all and of this topic. Undefined when each node has one.
+   * Chooses the node for a new replica, optionally replacing the replica on `instead`. It prefers an unused
+   * rack or at least an unused machine, then the fewest replicas in total, then the fewest of this topic.
+   * Returns undefined if every eligible node already has a replica.
    */
   bestHost(planned: Planned, instead?: number): number | undefined {
     let best: { readonly id: number; readonly costs: readonly number[] } | undefined;
@@ -121,7 +125,10 @@ export class Layout {
     this.#count(planned, id, -1);
   }
 
-  /** The new replica takes the place of the old one also in the order, and so perhaps the lead. */
+  /**
+   * Replaces a replica at the same index, so the replacement of a preferred leader becomes the preferred
+   * leader.
+   */
   replace(planned: Planned, id: number, by: number): void {
     planned.replicas[planned.replicas.indexOf(id)] = by;
     this.#count(planned, id, -1);

@@ -1,17 +1,17 @@
 /**
- * Plans which partitions move where. The functions are pure. They keep the replication factor unless asked to
- * change it, keep replicas in different racks and on different machines, and copy as little as possible.
+ * Pure functions that plan partition reassignments. They preserve the replication factor unless it is being
+ * changed, spread replicas over racks and machines, and copy as little data as possible.
  */
 
 import { compare, type Host, Layout, type PlacedPartition, type Planned } from './layout.ts';
 
-/** A partition and the replicas that it is to have. */
+/** A partition and its target replicas. */
 export interface Move {
   readonly from: PlacedPartition;
   readonly replicas: readonly number[];
 }
 
-/** Spreads replicas and leaders evenly over all nodes that take any, new ones among them. */
+/** Spreads replicas and preferred leaders evenly over all nodes that accept replicas. */
 export function rebalance(partitions: readonly PlacedPartition[], hosts: readonly Host[]): Move[] {
   const layout = new Layout(partitions, hosts);
   for (const planned of layout.planned) spreadOut(layout, planned);
@@ -20,7 +20,7 @@ export function rebalance(partitions: readonly PlacedPartition[], hosts: readonl
   return movesOf(layout);
 }
 
-/** Moves everything that a node holds to others. @throws Error if too few are left for some partition */
+/** Moves all replicas off a node. @throws KafkaError if too few nodes remain for a partition */
 export function drain(
   partitions: readonly PlacedPartition[],
   hosts: readonly Host[],
@@ -30,7 +30,7 @@ export function drain(
     partitions,
     hosts.map((host) => (host.id === leaving ? { ...host, takes: false } : host)),
   );
-  // Whatever is large finds its place first, and the rest makes up for it.
+  // Place the largest partitions first, so that the smaller ones can even out the result.
   const held = [...layout.heldBy(leaving).values()].flatMap((ofTopic) => [...ofTopic]);
   held.sort((a, b) => b.from.sizeBytes - a.from.sizeBytes);
   for (const planned of held) {
@@ -42,7 +42,7 @@ export function drain(
   return movesOf(layout);
 }
 
-/** Gives the chosen partitions more or fewer replicas. @throws Error if there are too few nodes */
+/** Changes the replication factor of the selected partitions. @throws KafkaError if there are too few nodes */
 export function changeFactor(
   partitions: readonly PlacedPartition[],
   hosts: readonly Host[],
@@ -67,7 +67,7 @@ export function changeFactor(
   return movesOf(layout);
 }
 
-/** Puts partitions onto the named nodes. Of several partitions, each node leads some. */
+/** Assigns partitions to the given nodes, rotating the preferred leader from one partition to the next. */
 export function assign(partitions: readonly PlacedPartition[], replicas: readonly number[]): Move[] {
   return partitions
     .map((from, i) => {
@@ -77,7 +77,7 @@ export function assign(partitions: readonly PlacedPartition[], replicas: readonl
     .filter(isChange);
 }
 
-/** Moves replicas that share a rack or a machine to others, where the partition has none. */
+/** Moves replicas that share a rack or machine to one that the partition does not use yet. */
 function spreadOut(layout: Layout, planned: Planned): void {
   for (const id of [...planned.replicas].reverse()) {
     if (layout.neighbours(planned, id) === 0) continue;
@@ -88,10 +88,10 @@ function spreadOut(layout: Layout, planned: Planned): void {
   }
 }
 
-/** Moves replicas from nodes with many to nodes with few. Returns false when there was nothing to gain. */
+/** Moves replicas from the most loaded nodes to the least loaded. Returns false if nothing moved. */
 function evenOut(layout: Layout): boolean {
-  // Pairs of nodes between which nothing can move, mostly because of their racks. Other moves may change that,
-  // but hardly ever do, so they are looked at again only in the next round.
+  // Node pairs between which no replica can move, usually because of rack constraints. Other moves rarely
+  // change that, so these pairs are skipped until the next pass.
   const stuck = new Set<string>();
   let hasMoved = false;
   while (moveOne(layout, stuck)) hasMoved = true;
@@ -117,7 +117,7 @@ function moveOne(layout: Layout, stuck: Set<string>): boolean {
   return false;
 }
 
-/** Prefers the topic that the two nodes share most unevenly, then what is small. */
+/** Chooses the smallest movable partition of the topic that is most unbalanced between the two nodes. */
 function bestToMove(layout: Layout, from: number, to: number): Planned | undefined {
   let best: Planned | undefined;
   let bestUnevenness = Number.NEGATIVE_INFINITY;
@@ -130,7 +130,7 @@ function bestToMove(layout: Layout, from: number, to: number): Planned | undefin
   return best;
 }
 
-/** Leaves out what the other node has, and what would have two replicas in a rack by that. */
+/** Returns the smallest partition that is not yet on `to` and can move there without losing fault isolation. */
 function smallestToMove(
   layout: Layout,
   held: ReadonlySet<Planned>,
@@ -146,7 +146,7 @@ function smallestToMove(
   return smallest;
 }
 
-/** Changes the order of replicas, which copies nothing, until the nodes lead equally many partitions. */
+/** Balances preferred leadership by reordering replicas, which copies no data. */
 function evenLeaders(planned: readonly Planned[], hosts: readonly Host[]): void {
   const leads = new Map(hosts.filter(({ takes }) => takes).map(({ id }) => [id, 0]));
   const count = (id: number | undefined) => (id === undefined ? 0 : (leads.get(id) ?? 0));
