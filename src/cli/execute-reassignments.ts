@@ -1,10 +1,9 @@
 /** Prints a reassignment plan, or executes it and waits for it to complete. */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { gatherLogs } from '../client/admin/health/cluster-state.ts';
+import { gatherLogs } from '../client/admin/health/cluster-health.ts';
 import { ReplicaLogs } from '../client/admin/health/partition-health.ts';
-import type { Move } from '../client/admin/rebalance/plan.ts';
-import type { ReassignmentResult } from '../client/node.ts';
+import type { PlannedReassignment, ReassignmentResult } from '../client/node.ts';
 import { partitionName } from '../client/topic-partition.ts';
 import type { Connection } from './connection.ts';
 import { interruption } from './interrupt.ts';
@@ -26,21 +25,24 @@ const MEBIBYTES_PER_SEC = 100;
 const LOOK_MS = 500;
 const CLEAR_LINE = '\r\x1b[K';
 
-const addedBy = ({ from, replicas }: Move): number[] => replicas.filter((id) => !from.replicas.includes(id));
-const nameOf = ({ from }: Move): string => partitionName(from);
+const addedBy = ({ currentReplicas, replicas }: PlannedReassignment): number[] =>
+  replicas.filter((id) => !currentReplicas.includes(id));
 
 /** Returns the bytes that a plan copies, in total and per target node. */
-function copiesOf(moves: readonly Move[]): { bytes: number; toEach: ReadonlyMap<number, number> } {
+function copiesOf(moves: readonly PlannedReassignment[]): {
+  bytes: number;
+  toEach: ReadonlyMap<number, number>;
+} {
   const toEach = new Map<number, number>();
   for (const move of moves)
-    for (const id of addedBy(move)) toEach.set(id, (toEach.get(id) ?? 0) + move.from.sizeBytes);
+    for (const id of addedBy(move)) toEach.set(id, (toEach.get(id) ?? 0) + move.sizeBytes);
   return { bytes: [...toEach.values()].reduce((sum, bytes) => sum + bytes, 0), toEach };
 }
 
 /** Executes a plan, or only prints it with `--dry-run`. */
 export async function carryOut(
   connection: Connection,
-  moves: readonly Move[],
+  moves: readonly PlannedReassignment[],
   options: MovingOptions,
 ): Promise<void> {
   const { json, throttle } = options;
@@ -50,11 +52,11 @@ export async function carryOut(
   const summary = `${partitions(moves.length)}, ${sizeText(bytes)} to copy, about ${seconds} s at ${rate} MiB/s per node`;
   if (options['dry-run']) {
     const shown = moves.map((move) => ({
-      topic: move.from.topic,
-      partition: move.from.partition,
-      from: move.from.replicas,
+      topic: move.topic,
+      partition: move.partition,
+      from: move.currentReplicas,
       to: move.replicas,
-      copiedBytes: addedBy(move).length * move.from.sizeBytes,
+      copiedBytes: move.bytesToCopy,
     }));
     if (json) sayJson({ moves: shown, copiedBytes: bytes, seconds });
     else if (moves.length === 0) say('Nothing to move.');
@@ -72,8 +74,7 @@ export async function carryOut(
   if (moves.length > 0) {
     if (!json) say(`Moving ${summary}. Ctrl-C stops waiting, but does not cancel the move.`);
     await setCopyRate(connection, [...toEach.keys()], throttle);
-    const wanted = moves.map(({ from: { topic, partition }, replicas }) => ({ topic, partition, replicas }));
-    refuseNone(await connection.admin.alterPartitionReassignments(wanted));
+    refuseNone(await connection.admin.alterPartitionReassignments(moves));
     if (!(await watch(connection, moves, bytes))) return;
   }
   if (json) sayJson({ moved: moves.length, copiedBytes: bytes });
@@ -122,10 +123,14 @@ async function setCopyRate(
 }
 
 /** Shows progress until all reassignments complete. Returns false if the user interrupts the wait. */
-async function watch(connection: Connection, moves: readonly Move[], bytes: number): Promise<boolean> {
+async function watch(
+  connection: Connection,
+  moves: readonly PlannedReassignment[],
+  bytes: number,
+): Promise<boolean> {
   const { admin } = connection;
   const signal = interruption();
-  const names = new Set(moves.map(nameOf));
+  const names = new Set(moves.map(partitionName));
   for (;;) {
     const left = (await admin.listPartitionReassignments()).filter((each) => names.has(partitionName(each)));
     if (left.length === 0) break;
@@ -136,7 +141,7 @@ async function watch(connection: Connection, moves: readonly Move[], bytes: numb
         bytes -
         (await lackingBytes(
           connection,
-          moves.filter((move) => unfinished.has(nameOf(move))),
+          moves.filter((move) => unfinished.has(partitionName(move))),
         ));
       const text = `${names.size - left.length} of ${partitions(names.size)}, ${sizeText(copied)} of ${sizeText(bytes)}`;
       process.stderr.write(`${CLEAR_LINE}${text}`);
@@ -149,10 +154,10 @@ async function watch(connection: Connection, moves: readonly Move[], bytes: numb
 }
 
 /** Returns the number of bytes that remain to be copied to the new replicas. */
-async function lackingBytes({ client, admin }: Connection, moves: readonly Move[]): Promise<number> {
-  const which = moves.map(({ from: { topic, partition } }) => ({ topic, partition }));
-  const logs = new ReplicaLogs(await gatherLogs(client, await admin.describeCluster(), which));
-  const lacking = ({ from: { topic, partition, sizeBytes } }: Move, id: number) =>
+async function lackingBytes({ admin }: Connection, moves: readonly PlannedReassignment[]): Promise<number> {
+  const which = moves.map(({ topic, partition }) => ({ topic, partition }));
+  const logs = new ReplicaLogs(await gatherLogs(admin, await admin.describeCluster(), which));
+  const lacking = ({ topic, partition, sizeBytes }: PlannedReassignment, id: number) =>
     Math.max(0, sizeBytes - (logs.find(topic, partition, id)?.sizeBytes ?? 0));
   return moves.reduce(
     (sum, move) => sum + addedBy(move).reduce((ofMove, id) => ofMove + lacking(move, id), 0),
@@ -161,16 +166,18 @@ async function lackingBytes({ client, admin }: Connection, moves: readonly Move[
 }
 
 /** @throws Error if another client cancelled or changed a reassignment */
-async function checkArrival({ admin }: Connection, moves: readonly Move[]): Promise<void> {
-  const topics = await admin.describeTopics([...new Set(moves.map(({ from }) => from.topic))]);
+async function checkArrival({ admin }: Connection, moves: readonly PlannedReassignment[]): Promise<void> {
+  const topics = await admin.describeTopics([...new Set(moves.map(({ topic }) => topic))]);
   const replicas = new Map(
     topics.flatMap(({ name, partitions }) =>
       partitions.map((each) => [partitionName({ topic: name, partition: each.partition }), each.replicas]),
     ),
   );
-  const elsewhere = moves.filter((move) => replicas.get(nameOf(move))?.join() !== move.replicas.join());
+  const elsewhere = moves.filter(
+    (move) => replicas.get(partitionName(move))?.join() !== move.replicas.join(),
+  );
   if (elsewhere.length > 0)
     throw new Error(
-      `${partitions(elsewhere.length)} did not reach the target replicas (${elsewhere.slice(0, 5).map(nameOf).join(', ')}): the move was cancelled or changed`,
+      `${partitions(elsewhere.length)} did not reach the target replicas (${elsewhere.slice(0, 5).map(partitionName).join(', ')}): the move was cancelled or changed`,
     );
 }

@@ -3,9 +3,8 @@ import {
   countStates,
   isLost,
   PARTITION_STATES,
-  type PartitionHealth,
-  type PartitionState,
 } from '../client/admin/health/partition-health.ts';
+import type { PartitionHealth, PartitionState } from '../client/admin/operation-types.ts';
 import { partitionName } from '../client/topic-partition.ts';
 import { type Cell, table } from './output.ts';
 import { bold, green, red, yellow } from './style.ts';

@@ -1,12 +1,10 @@
-import { votersLost } from '../client/admin/health/cluster-state.ts';
-import type { Admin } from '../client/node.ts';
+import { votersLost } from '../client/admin/health/cluster-health.ts';
+import type { QuorumDescription } from '../client/node.ts';
 import { table } from './output.ts';
 import { bold, red } from './style.ts';
 
-type Quorum = Awaited<ReturnType<Admin['describeQuorum']>>;
-
 /** Formats the metadata quorum, with each node's role and lag as seen by the leader. */
-export function quorumText(quorum: Quorum, { directories = false } = {}): string {
+export function quorumText(quorum: QuorumDescription, { directories = false } = {}): string {
   const { leaderId, leaderEpoch, highWatermark, currentVoters, observers } = quorum;
   const nodes = [
     ...currentVoters.map((node) => ({ ...node, role: node.replicaId === leaderId ? 'leader' : 'voter' })),

@@ -39,6 +39,7 @@ import { atMostUntil } from './waiting.ts';
 export { type ErrorName, KafkaError } from '../protocol/errors.ts';
 export { BatchLimitError } from '../protocol/record-decoder.ts';
 export type { Admin } from './admin/admin.ts';
+export type * from './admin/operation-types.ts';
 export type * from './admin/types.ts';
 export type { ClientEvents } from './client-events.ts';
 export type { Consumer, PollOptions } from './consumer/consumer.ts';
@@ -73,15 +74,20 @@ export { bytes, type Deserializer, json, type Serde, type Serializer, string, te
 
 /** The services that the client needs from its platform, which is Node.js or a browser. */
 export interface ClientPorts {
+  /** Opens WebSocket connections. */
   readonly dialer: Dialer;
+  /** Provides wall-clock and monotonic time. */
   readonly clock: Clock;
+  /** Schedules timeouts and retries. */
   readonly timers: Timers;
   /**
    * True if timers fire late only when the event loop is blocked, so that timeouts can exclude the blocked
    * time. False in browsers, which throttle the timers of hidden pages.
    */
   readonly hasPunctualTimers?: boolean;
+  /** The source of random numbers and bytes. */
   readonly random: Random;
+  /** Receives log messages. Without it, only warnings are printed, to the console. */
   readonly logger?: Logger;
   /** Native hash functions for SCRAM. The default is a much slower JavaScript implementation. */
   readonly digests?: Digests;
@@ -103,6 +109,7 @@ export class OdradekClient {
   readonly #runningTime: RunningTime | undefined;
   readonly #open = new Set<Closable>();
 
+  /** @internal */
   constructor(options: ClientOptions, ports: ClientPorts) {
     const problems = unknownOptions('client', options ?? {});
     const bootstrap = addressesOf(options?.bootstrap, problems);
@@ -157,7 +164,9 @@ export class OdradekClient {
   producer<K = TextOrBytes, V = TextOrBytes>(
     options: ProducerOptions<K, V> & { readonly transactionalId: string },
   ): TransactionalProducer<K, V>;
+  /** Creates a producer whose types are inferred from its serializers: `client.producer({ value: json<Order>() })`. */
   producer<K = TextOrBytes, V = TextOrBytes>(options: ProducerOptions<K, V>): Producer<K, V>;
+  /** Creates a producer whose keys and values are strings or bytes. */
   producer(options?: ProducerOptions): Producer;
   producer(options: ProducerOptions = {}): Producer {
     const cluster = this.#ready('producer', options);
@@ -172,6 +181,7 @@ export class OdradekClient {
    * @throws ClientError `INVALID_CONFIG` for an invalid option, `CLOSED` after `close`
    */
   consumer<K = Uint8Array, V = Uint8Array>(options: ConsumerOptions<K, V>): Consumer<K, V>;
+  /** Creates a consumer that returns keys and values as bytes. */
   consumer(options?: ConsumerOptions): Consumer;
   consumer(options: ConsumerOptions = {}): Consumer {
     return this.#track(new Consumer(this.#ready('consumer', options), options));
@@ -202,7 +212,15 @@ export class OdradekClient {
    * Closes this client's producers and consumers, and then its connections. Producers flush their records,
    * and consumers with auto-commit commit their offsets.
    */
-  async close(options: { readonly timeoutMs?: number } = {}): Promise<void> {
+  async close(
+    options: {
+      /**
+       * The time limit for the whole shutdown in milliseconds, including producers and consumers that are already
+       * closing. By default, a producer waits up to its `deliveryTimeoutMs` and a consumer up to 10,000 ms.
+       */
+      readonly timeoutMs?: number;
+    } = {},
+  ): Promise<void> {
     const { runtime } = this.#cluster;
     const { timeoutMs } = options;
     const closing = Promise.all([...this.#open].map((each) => each.close(options)));
@@ -216,6 +234,7 @@ export class OdradekClient {
     }
   }
 
+  /** Calls `close()` at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

@@ -1,8 +1,8 @@
 /** Feeds of cluster state that several pages share. */
-import { gatherLogs } from '../client/admin/health/cluster-state.ts';
+import { gatherLogs } from '../client/admin/health/cluster-health.ts';
 import type { TopicDescription } from '../client/index.ts';
 import { Feed, restFor } from './feed.ts';
-import { admin, theClient } from './session.ts';
+import { admin } from './session.ts';
 
 /** The nodes, polled often enough to show a failure within a second. */
 export const nodes = new Feed(() => admin().describeCluster({ includeAuthorizedOperations: true }), 400);
@@ -17,7 +17,7 @@ export const logs = new Feed(
   async () => {
     const atMs = performance.now();
     const cluster = nodes.value.peek() ?? (await admin().describeCluster());
-    return { atMs, brokers: await gatherLogs(theClient(), cluster) };
+    return { atMs, brokers: await gatherLogs(admin(), cluster) };
   },
   () => Math.max(2_000, restFor(partitionsOf(topics.value.peek() ?? []))),
 );

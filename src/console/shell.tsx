@@ -57,7 +57,14 @@ const SECTIONS: readonly [Section, ...Section[]] = [
     title: 'Reassignments',
     name: 'moves',
     icon: 'moves',
-    page: later(() => import('./moves/moves-page.tsx').then((all) => all.MovesPage)),
+    page: later(async () => {
+      // Preload the admin operations, so that plans and consumer lag still work if this node goes down.
+      const [{ MovesPage }] = await Promise.all([
+        import('./moves/moves-page.tsx'),
+        import('../client/admin/operations.ts'),
+      ]);
+      return MovesPage;
+    }),
     needs: 'describe',
   },
   {

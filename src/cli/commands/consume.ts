@@ -1,5 +1,6 @@
 import { once } from 'node:events';
 import type { Argv } from 'yargs';
+import { type LogEnds, offsetsOf, type Place } from '../../client/admin/log-position.ts';
 import type { EndGoal } from '../../client/consumer/end-watch.ts';
 import type { Consumer, DeserializationError, TopicDescription } from '../../client/node.ts';
 import { asError } from '../../platform/as-error.ts';
@@ -10,16 +11,7 @@ import { checkUnused, GroupProgress } from '../consume/group-progress.ts';
 import { GREP_PLACES, type GrepPlace, recordFilter } from '../consume/record-filter.ts';
 import { parseFormat, type RecordFormatter } from '../consume/record-format.ts';
 import { RECORD_PARTS, type RecordPart, schemaDeserializer } from '../consume/schema-deserializer.ts';
-import {
-  checkOffset,
-  type LogEnds,
-  offsetsOf,
-  type Place,
-  parseEnd,
-  parseStart,
-  type Start,
-  StartOnce,
-} from '../consume/start-position.ts';
+import { checkOffset, parseEnd, parseStart, type Start, StartOnce } from '../consume/start-position.ts';
 import { interruption } from '../interrupt.ts';
 import { csvSeparatorOption, integer, oneText, optional } from '../options.ts';
 import { note, noteOnce } from '../output.ts';

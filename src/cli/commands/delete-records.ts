@@ -1,6 +1,7 @@
 import type { Argv } from 'yargs';
+import { offsetsOf, type Place } from '../../client/admin/log-position.ts';
 import { explainingTopic, withConnection } from '../connection.ts';
-import { offsetsOf, type Place, parseBefore } from '../consume/start-position.ts';
+import { parseBefore } from '../consume/start-position.ts';
 import { integer, oneText } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
 import { partitionsOf } from '../partitions-of.ts';

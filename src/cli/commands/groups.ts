@@ -1,7 +1,7 @@
 import type { Argv } from 'yargs';
-import { type PartitionProgress, progressOf, totalLag } from '../../client/admin/group-lag.ts';
-import { type OffsetMove, planMoves, type ResetTarget } from '../../client/admin/offset-reset.ts';
-import type { Admin, GroupDescription, TopicPartition } from '../../client/node.ts';
+import { totalLag } from '../../client/admin/group-lag.ts';
+import type { OffsetChange, OffsetResetTarget } from '../../client/admin/operation-types.ts';
+import type { Admin, GroupLag, TopicPartition } from '../../client/node.ts';
 import { printable } from '../../platform/text/printable.ts';
 import { explainingTopic, withConnection } from '../connection.ts';
 import { type ResetOptions, resetTarget } from '../groups/reset-target.ts';
@@ -19,8 +19,6 @@ interface Common {
 interface GroupOptions extends Common {
   readonly group: string;
 }
-
-const END_TIMEOUT_MS = 2000;
 
 /** `odradek groups list|describe|delete|reset-offsets`. */
 export function groupsCommand(cli: Argv<Common>): Argv<Common> {
@@ -135,25 +133,15 @@ function list({ bootstrap, json }: Common): Promise<void> {
 }
 
 function describe(options: GroupOptions & WatchOptions): Promise<void> {
-  return withConnection(options.bootstrap, async ({ client, admin }) => {
-    await find(admin, options.group);
-    // A partition without a leader must not hold up the others.
-    const quick = client.admin({ timeoutMs: END_TIMEOUT_MS });
+  return withConnection(options.bootstrap, async ({ admin }) => {
+    const { group: id } = options;
+    // Fail if the group does not exist at the start, even with --watch.
+    await explainingGroup(id, () => admin.describeGroups([id]));
     await show(options, async (): Promise<View> => {
-      const group = await find(admin, options.group);
-      const partitions = await progressOf(quick, group);
-      return {
-        json: { ...group, partitions, totalLag: totalLag(partitions) },
-        text: asText(group, partitions),
-      };
+      const group = await explainingGroup(id, () => admin.describeGroupLag(id));
+      return { json: group, text: asText(group) };
     });
   });
-}
-
-async function find(admin: Admin, id: string): Promise<GroupDescription> {
-  const [group] = await explainingGroup(id, () => admin.describeGroups([id]));
-  if (group) return group;
-  throw unknownGroup(id);
 }
 
 async function explainingGroup<T>(id: string, work: () => Promise<T>): Promise<T> {
@@ -174,9 +162,9 @@ function unknownGroup(id: string): Error {
   return new Error(`there is no group "${id}"; "odradek groups list" shows all groups`);
 }
 
-function asText(group: GroupDescription, partitions: readonly PartitionProgress[]): string {
+function asText(group: GroupLag): string {
   const count = group.members.length;
-  const lag = totalLag(partitions);
+  const { partitions, totalLag: lag } = group;
   const text = [
     `group ${printable(group.groupId)}  ${group.state}  ${count} member${count === 1 ? '' : 's'}  lag ${lag}`,
   ];
@@ -231,17 +219,11 @@ async function reset(options: ResetArguments): Promise<void> {
   await withConnection(options.bootstrap, async ({ admin }) => {
     const committed = await admin.fetchOffsets(group);
     const partitions = await partitionsToReset(admin, options, committed, target);
-    const moves = await planMoves(admin, partitions, committed, target);
+    const moves = dryRun
+      ? await admin.planOffsetReset(group, target, partitions)
+      : await explainingGroup(group, () => admin.resetOffsets(group, target, partitions));
     if (moves.length === 0)
       throw new Error(`group "${group}" has no offsets to reset in the selected partitions`);
-    if (!dryRun) {
-      const offsets = moves.map(({ topic, partition, newOffset }) => ({
-        topic,
-        partition,
-        offset: newOffset,
-      }));
-      await explainingGroup(group, () => admin.alterOffsets(group, offsets));
-    }
     if (options.json) sayJson({ groupId: group, dryRun, partitions: moves });
     else say(movesText(moves, dryRun));
   });
@@ -255,7 +237,7 @@ async function partitionsToReset(
   admin: Admin,
   { group, topic: topics, partition: only }: ResetArguments,
   committed: readonly TopicPartition[],
-  target: ResetTarget,
+  target: OffsetResetTarget,
 ): Promise<TopicPartition[]> {
   const wanted = (each: TopicPartition) => only === undefined || each.partition === only;
   if (topics !== undefined) {
@@ -264,7 +246,7 @@ async function partitionsToReset(
     );
     return chosen.flat().filter(wanted);
   }
-  if (target.to === 'file') {
+  if (target.to === 'offsets') {
     const { offsets } = target;
     const inFile = [...new Set(offsets.map(({ topic }) => topic))].map((topic) => {
       const some = offsets.filter((each) => each.topic === topic).map(({ partition }) => partition);
@@ -303,7 +285,7 @@ function topicAndPartitions(text: string): [topic: string, partitions?: number[]
   );
 }
 
-function movesText(moves: readonly OffsetMove[], dryRun: boolean): string {
+function movesText(moves: readonly OffsetChange[], dryRun: boolean): string {
   const rows = moves.map(({ topic, partition, oldOffset, newOffset }) => [
     topic,
     partition,

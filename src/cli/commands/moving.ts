@@ -1,8 +1,8 @@
 /** The commands that move partitions between nodes. */
 
 import type { Argv } from 'yargs';
-import { findPlaces } from '../../client/admin/rebalance/placement.ts';
-import { assign, changeFactor, drain, type Move, rebalance } from '../../client/admin/rebalance/plan.ts';
+import { findPlaces, toReassignment } from '../../client/admin/rebalance/placement.ts';
+import { assign, changeFactor } from '../../client/admin/rebalance/plan.ts';
 import { type Connection, withConnection } from '../connection.ts';
 import { cancelMoves, carryOut, type MovingOptions } from '../execute-reassignments.ts';
 import { integer, optional } from '../options.ts';
@@ -168,22 +168,21 @@ function move(options: MoveOptions): Promise<void> {
   if ([to !== undefined, factor !== undefined, options.cancel].filter(Boolean).length !== 1)
     throw new UsageError('specify exactly one of: --to NODES, --replication-factor N, --cancel');
   return withConnection(options.bootstrap, async (connection) => {
-    const { hosts, partitions } = await findPlaces(connection);
+    const { hosts, partitions } = await findPlaces(connection.admin);
     for (const name of names)
       if (!partitions.some(chosenBy([name]))) throw new Error(`no partition matches "${name}"`);
     if (options.cancel) return await cancelMoves(connection, options.json, isChosen);
     const moves = to
       ? assign(partitions.filter(isChosen), to)
       : changeFactor(partitions, hosts, isChosen, factor ?? 0);
-    return await carryOut(connection, moves, options);
+    return await carryOut(connection, moves.map(toReassignment), options);
   });
 }
 
 function spread(options: Options): Promise<void> {
   return withConnection(options.bootstrap, async (connection) => {
     if (options.cancel) return await cancelMoves(connection, options.json, () => true);
-    const { hosts, partitions } = await findPlaces(connection);
-    return await carryOut(connection, rebalance(partitions, hosts), options);
+    return await carryOut(connection, await connection.admin.planRebalance(), options);
   });
 }
 
@@ -195,11 +194,13 @@ function empty(options: DrainOptions): Promise<void> {
       await admin.alterConfigs({ broker: node }, { [CORDONED]: null });
       return await cancelMoves(connection, json, ({ removingReplicas }) => removingReplicas.includes(node));
     }
-    const planned = await away(connection, node);
+    if (!connection.cluster.brokers.some(({ id }) => id === node))
+      throw new UsageError(`there is no node ${node}`);
+    const planned = await admin.planDrain(node);
     if (options['dry-run']) return await carryOut(connection, planned, options);
     // Cordon the node and plan again, so that the plan includes any replica placed there in the meantime.
     await admin.alterConfigs({ broker: node }, { [CORDONED]: '*' });
-    await carryOut(connection, await away(connection, node), options);
+    await carryOut(connection, await admin.planDrain(node), options);
     if (!json) await tellVoter(connection, node);
   });
 }
@@ -215,12 +216,6 @@ function add({ bootstrap, json, node }: Common & { readonly node: number }): Pro
         `Node ${node} accepts new replicas again. Run "odradek cluster rebalance" to move existing replicas to it.`,
       );
   });
-}
-
-async function away(connection: Connection, node: number): Promise<Move[]> {
-  const { hosts, partitions } = await findPlaces(connection);
-  if (!hosts.some(({ id }) => id === node)) throw new UsageError(`there is no node ${node}`);
-  return drain(partitions, hosts, node);
 }
 
 async function tellVoter({ admin }: Connection, node: number): Promise<void> {

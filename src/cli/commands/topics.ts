@@ -1,13 +1,13 @@
 import type { Argv } from 'yargs';
-import { gatherLogs, gatherMoving, within } from '../../client/admin/health/cluster-state.ts';
+import { gatherLogs, gatherMoving } from '../../client/admin/health/cluster-health.ts';
 import {
   countStates,
   type Moving,
   PARTITION_STATES,
-  type PartitionHealth,
   ReplicaLogs,
   topicHealth,
 } from '../../client/admin/health/partition-health.ts';
+import type { PartitionHealth } from '../../client/admin/operation-types.ts';
 import type { Admin, ConfigDescription, NewTopic, TopicDescription } from '../../client/node.ts';
 import { nearest } from '../../platform/text/nearest.ts';
 import { type Connection, explainingTopic, withConnection } from '../connection.ts';
@@ -34,7 +34,6 @@ interface TopicOptions extends Common {
 
 const PARTITIONS_MAX = 10_000;
 const REPLICAS_MAX = 100;
-const OFFSETS_TIMEOUT_MS = 2000;
 
 /** `odradek topics` and its subcommands. */
 export function topicsCommand(cli: Argv<Common>): Argv<Common> {
@@ -152,12 +151,12 @@ function create({ name, partitions, replicationFactor, config, ...common }: Topi
 }
 
 function list({ bootstrap, json }: Common): Promise<void> {
-  return withConnection(bootstrap, async ({ client, admin, cluster }) => {
+  return withConnection(bootstrap, async ({ admin, cluster }) => {
     const listed = await admin.listTopics();
     const [described, logs, moving] = await Promise.all([
       admin.describeTopics(listed.map(({ name }) => name)),
-      gatherLogs(client, cluster),
-      gatherMoving(client),
+      gatherLogs(admin, cluster),
+      gatherMoving(admin),
     ]);
     const found = new ReplicaLogs(logs);
     const topics = listed.map((topic, i) => ({ ...topic, ...summary(described[i], found, moving) }));
@@ -213,18 +212,15 @@ function describe(options: DescribeOptions): Promise<void> {
   );
 }
 
-async function look(
-  { client, admin }: Connection,
-  { name, configs: withConfigs }: DescribeOptions,
-): Promise<View> {
+async function look({ admin }: Connection, { name, configs: withConfigs }: DescribeOptions): Promise<View> {
   const [topic] = await admin.describeTopics([name]);
   if (!topic) throw new Error(`there is no topic "${name}"`);
   const which = topic.partitions.map(({ partition }) => ({ topic: name, partition }));
   const [configs, offsets, logs, moving] = await Promise.all([
     admin.describeConfigs({ topic: name }),
-    offsetsOf(client.admin({ timeoutMs: OFFSETS_TIMEOUT_MS }), topic),
-    admin.describeCluster().then((cluster) => gatherLogs(client, cluster, which)),
-    gatherMoving(client),
+    offsetsOf(admin, topic),
+    admin.describeCluster().then((cluster) => gatherLogs(admin, cluster, which)),
+    gatherMoving(admin),
   ]);
   const minIsr = Number(configs.find((each) => each.name === 'min.insync.replicas')?.value ?? 1);
   const health = topicHealth(topic, new ReplicaLogs(logs), minIsr, moving);
@@ -252,8 +248,8 @@ async function offsetsOf(admin: Admin, topic: TopicDescription): Promise<Readonl
       if (leader === undefined) return [partition, unknown];
       const which = [{ topic: topic.name, partition }];
       const [starts, ends] = await Promise.all([
-        within(admin.listOffsets(which, 'earliest')),
-        within(admin.listOffsets(which, 'latest')),
+        admin.bestEffort((quick) => quick.listOffsets(which, 'earliest')),
+        admin.bestEffort((quick) => quick.listOffsets(which, 'latest')),
       ]);
       return [partition, { start: starts?.[0]?.offset ?? null, end: ends?.[0]?.offset ?? null }];
     }),

@@ -1,17 +1,7 @@
-import type { Admin, ListedOffset, PartitionOffset, TopicPartition } from '../../client/node.ts';
+import type { LogEnds, Place } from '../../client/admin/log-position.ts';
+import type { PartitionOffset, TopicPartition } from '../../client/node.ts';
 import { UsageError } from '../run.ts';
 import { parseTimestamp } from '../timestamp.ts';
-
-/**
- * A position to resolve in each partition: the start or end of the log, an offset, the last N records, or the
- * first record at or after a timestamp.
- */
-export type Place =
-  | 'earliest'
-  | 'latest'
-  | { readonly offset: number }
-  | { readonly last: number }
-  | { readonly timestamp: number };
 
 /** The position at which consumption starts. `committed` is the group's committed offset. */
 export type Start = Place | 'committed';
@@ -56,36 +46,6 @@ function offsetOrTime(text: string): Place | undefined {
   if (Number.isSafeInteger(offset)) return { offset };
   const timestamp = text.startsWith('@') ? parseTimestamp(text.slice(1)) : undefined;
   return timestamp === undefined ? undefined : { timestamp };
-}
-
-/** The start and end offsets of the partitions to read, both in the same order. */
-export interface LogEnds {
-  readonly starts: readonly ListedOffset[];
-  readonly ends: readonly ListedOffset[];
-}
-
-/**
- * Resolves a position to an offset for each partition number, clamped to the partition's start and end
- * offsets.
- */
-export async function offsetsOf(
-  admin: Pick<Admin, 'listOffsets'>,
-  place: Place,
-  { starts, ends }: LogEnds,
-): Promise<Map<number, number>> {
-  const isTime = typeof place === 'object' && 'timestamp' in place;
-  const listed = isTime ? await admin.listOffsets(starts, place) : [];
-  return new Map(
-    starts.map(({ partition, offset: start }, i) => {
-      const end = ends[i]?.offset ?? start;
-      if (place === 'earliest') return [partition, start];
-      if (place === 'latest') return [partition, end];
-      if ('last' in place) return [partition, Math.max(start, end - place.last)];
-      const found = 'offset' in place ? place.offset : (listed[i]?.offset ?? -1);
-      // A negative offset means that the partition has no record at or after the time.
-      return [partition, found < 0 ? end : Math.min(Math.max(found, start), end)];
-    }),
-  );
 }
 
 /** Rejects a start offset that is out of range, if only one partition is read. @throws Error */

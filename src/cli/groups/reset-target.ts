@@ -1,6 +1,6 @@
 /** Parses the target options of `groups reset-offsets`. */
 
-import type { ResetTarget } from '../../client/admin/offset-reset.ts';
+import type { OffsetResetTarget } from '../../client/admin/operation-types.ts';
 import { parseDuration } from '../../platform/time/duration.ts';
 import { UsageError } from '../run.ts';
 import { parseTimestamp } from '../timestamp.ts';
@@ -17,16 +17,16 @@ export interface ResetOptions {
 }
 
 /** Returns the reset target. Exactly one target option is required. @throws UsageError */
-export function resetTarget(options: ResetOptions & { readonly group: string }): ResetTarget {
+export function resetTarget(options: ResetOptions & { readonly group: string }): OffsetResetTarget {
   const { toEarliest, toLatest, toOffset, toTimestamp, shiftBy, byDuration, fromFile } = options;
-  const targets: ResetTarget[] = [];
+  const targets: OffsetResetTarget[] = [];
   if (toEarliest) targets.push({ to: 'earliest' });
   if (toLatest) targets.push({ to: 'latest' });
   if (toOffset !== undefined) targets.push({ to: 'offset', offset: toOffset });
   if (toTimestamp !== undefined) targets.push({ to: 'timestamp', timestamp: timestampOf(toTimestamp) });
   if (shiftBy !== undefined) targets.push({ to: 'shift', by: shiftOf(shiftBy) });
   if (byDuration !== undefined) targets.push({ to: 'timestamp', timestamp: timeBefore(byDuration) });
-  if (fromFile !== undefined) targets.push({ to: 'file', offsets: offsetsFile(fromFile, options.group) });
+  if (fromFile !== undefined) targets.push({ to: 'offsets', offsets: offsetsFile(fromFile, options.group) });
   const [target, another] = targets;
   if (target && !another) return target;
   throw new UsageError(

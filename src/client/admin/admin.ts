@@ -1,7 +1,7 @@
 /** The admin client. `calls.ts` handles retries, and the other files build requests and convert responses. */
 
 import { DescribeCluster } from '../../protocol/messages/describe-cluster.ts';
-import { DescribeQuorum, type DescribeQuorumResponse } from '../../protocol/messages/describe-quorum.ts';
+import { DescribeQuorum } from '../../protocol/messages/describe-quorum.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import {
   EARLIEST_TIMESTAMP,
@@ -13,16 +13,21 @@ import type { PartitionOffset, TopicPartition } from '../consumer/options.ts';
 import { ISOLATION } from '../consumer/options.ts';
 import { ClientError } from '../errors.ts';
 import { abortable } from '../waiting.ts';
-import { clusterDescription } from './answers.ts';
-import { AdminCalls } from './calls.ts';
+import { AdminCalls, BEST_EFFORT_TIMEOUT_MS } from './calls.ts';
 import { alterConfigs, describeConfigs } from './configs.ts';
-import { deleteRecords } from './delete-records.ts';
 import { electLeaders } from './elections.ts';
-import { committedOffsets, deleteGroup, describeGroup, listGroups } from './groups.ts';
-import { describeLogDirs } from './logs.ts';
-import { alterGroupOffsets } from './offsets.ts';
+import { alterGroupOffsets, committedOffsets, deleteGroup, describeGroup, listGroups } from './groups.ts';
+import { deleteRecords, describeLogDirs } from './logs.ts';
+import type {
+  ClusterHealth,
+  GroupLag,
+  OffsetChange,
+  OffsetResetTarget,
+  PlannedReassignment,
+} from './operation-types.ts';
 import { alterQuotas, describeQuotas } from './quotas.ts';
 import { alterReassignments, listReassignments } from './reassignments.ts';
+import { clusterDescription } from './responses.ts';
 import { check } from './retry.ts';
 import { createPartitions, createTopic, deleteTopic } from './topic-changes.ts';
 import { describeTopics, listTopics } from './topics.ts';
@@ -30,23 +35,31 @@ import { abortTransaction, describeTransaction, listTransactions } from './trans
 import type {
   AclEntry,
   AdminOptions,
+  BrokerConfigResource,
   ClientQuotas,
   ClusterDescription,
   CommittedOffset,
   ConfigDescription,
+  DescribeClusterOptions,
+  DescribeOptions,
   ElectionResult,
+  ElectLeadersOptions,
   GroupDescription,
   GroupListing,
   ListedOffset,
+  ListOffsetsOptions,
+  ListTransactionsOptions,
   LogDirDescription,
   NewAclEntry,
   NewReassignment,
   NewTopic,
   OffsetSpec,
   OngoingReassignment,
+  QuorumDescription,
   QuotaDescription,
   QuotaEntity,
   ReassignmentResult,
+  TopicConfigResource,
   TopicDescription,
   TopicListing,
   TransactionDescription,
@@ -57,9 +70,8 @@ import type {
 import { addVoter, removeVoter } from './voters.ts';
 
 const TIMESTAMP_OF = { earliest: EARLIEST_TIMESTAMP, latest: LATEST_TIMESTAMP, maxTimestamp: MAX_TIMESTAMP };
+const operations = () => import('./operations.ts');
 const security = () => import('../security.ts');
-
-type QuorumDescription = Omit<DescribeQuorumResponse, 'errorCode' | 'errorMessage' | 'topics' | 'nodes'>;
 
 /**
  * Manages topics, configs, groups, partition placement, transactions, quotas, ACLs and users. Create one with
@@ -72,6 +84,7 @@ export class Admin {
   readonly #cluster: Cluster;
   readonly #calls: AdminCalls;
 
+  /** @internal */
   constructor(cluster: Cluster, options: AdminOptions = {}) {
     this.#cluster = cluster;
     this.#calls = new AdminCalls(cluster, options);
@@ -85,6 +98,11 @@ export class Admin {
   with(options: AdminOptions): Admin {
     const { timeoutMs, signal } = this.#calls;
     return new Admin(this.#cluster, { timeoutMs, signal, ...options });
+  }
+
+  /** @internal Runs an optional call with a short timeout. Returns undefined if it fails or times out. */
+  bestEffort<T>(call: (admin: Admin) => Promise<T>): Promise<T | undefined> {
+    return this.#calls.bestEffort(call(this.with({ timeoutMs: BEST_EFFORT_TIMEOUT_MS })));
   }
 
   /** Supports `await using`. It does nothing, because an admin client holds no resources. */
@@ -123,7 +141,7 @@ export class Admin {
    */
   async describeTopics(
     names: readonly string[] | null = null,
-    options: { readonly includeAuthorizedOperations?: boolean } = {},
+    options: DescribeOptions = {},
   ): Promise<TopicDescription[]> {
     return describeTopics(this.#calls, names && listOf(names, 'name'), options);
   }
@@ -139,14 +157,14 @@ export class Admin {
    * @param configs The new values by Kafka config name. `null` resets a config to its default.
    */
   async alterConfigs(
-    of: string | { readonly broker: number | 'all' },
+    of: string | BrokerConfigResource,
     configs: Readonly<Record<string, string | number | boolean | null>>,
   ): Promise<void> {
     await this.#calls.change(undefined, (attempt) => alterConfigs(this.#cluster, of, configs, attempt));
   }
 
   /** Returns all configs of a topic or a broker. `{ broker: 'all' }` returns the configs set cluster-wide. */
-  describeConfigs(of: { topic: string } | { broker: number | 'all' }): Promise<ConfigDescription[]> {
+  describeConfigs(of: TopicConfigResource | BrokerConfigResource): Promise<ConfigDescription[]> {
     return this.#calls.ask(() => describeConfigs(this.#cluster, of));
   }
 
@@ -171,7 +189,7 @@ export class Admin {
   async describeCluster({
     includeFenced = true,
     includeAuthorizedOperations = false,
-  } = {}): Promise<ClusterDescription> {
+  }: DescribeClusterOptions = {}): Promise<ClusterDescription> {
     const request = {
       includeFencedBrokers: includeFenced,
       ...(includeAuthorizedOperations && { includeClusterAuthorizedOperations: true }),
@@ -181,6 +199,14 @@ export class Admin {
       check(response);
       return clusterDescription(response);
     });
+  }
+
+  /**
+   * Reports the health of the brokers, the metadata quorum and every partition. Details are null if a broker does
+   * not respond within 2 seconds, or if the caller is not authorized to describe them.
+   */
+  async describeHealth(): Promise<ClusterHealth> {
+    return (await operations()).describeHealth(this);
   }
 
   /** Returns the leader, voters and observers of the metadata quorum, and the cluster's feature level. */
@@ -223,12 +249,22 @@ export class Admin {
    */
   async describeGroups(
     groupIds: readonly string[],
-    options: { readonly includeAuthorizedOperations?: boolean } = {},
+    options: DescribeOptions = {},
   ): Promise<GroupDescription[]> {
     const wanted = listOf(groupIds, 'groupId');
     return Promise.all(
       wanted.map((groupId) => this.#calls.ask(() => describeGroup(this.#cluster, groupId, options))),
     );
+  }
+
+  /**
+   * Describes a group with its consumer lag per partition. The lag of an offline partition is null.
+   * @throws KafkaError `GROUP_ID_NOT_FOUND` if the group does not exist
+   */
+  async describeGroupLag(groupId: string, options: DescribeOptions = {}): Promise<GroupLag> {
+    const { groupLag } = await operations();
+    const group = await this.#calls.ask(() => describeGroup(this.#cluster, groupId, options));
+    return { ...group, ...(await groupLag(this, group)) };
   }
 
   /** Deletes groups and their committed offsets. A group with members fails with `NON_EMPTY_GROUP`. */
@@ -241,7 +277,7 @@ export class Admin {
   async listOffsets(
     partitions: readonly TopicPartition[],
     spec: OffsetSpec,
-    { isolationLevel = 'read_uncommitted' }: { readonly isolationLevel?: keyof typeof ISOLATION } = {},
+    { isolationLevel = 'read_uncommitted' }: ListOffsetsOptions = {},
   ): Promise<ListedOffset[]> {
     const timestamp = typeof spec === 'string' ? TIMESTAMP_OF[spec] : spec.timestamp;
     return this.#calls.askLeaders(partitions, async ({ topic, partition }, metadata) => {
@@ -283,8 +319,41 @@ export class Admin {
     );
   }
 
+  /**
+   * Returns the changes that `resetOffsets` would make, without committing them. The group may have members.
+   * @param partitions Defaults to the partitions in `target.offsets`, or else to all with a committed offset.
+   */
+  async planOffsetReset(
+    groupId: string,
+    target: OffsetResetTarget,
+    partitions?: readonly TopicPartition[],
+  ): Promise<OffsetChange[]> {
+    const selected = partitions && listOf(partitions, '{ topic, partition }');
+    return (await operations()).planOffsetReset(this, groupId, target, selected);
+  }
+
+  /**
+   * Resets a group's committed offsets, and returns the old and new offset of each partition.
+   * @param partitions Defaults to the partitions in `target.offsets`, or else to all with a committed offset.
+   * @throws KafkaError `NON_EMPTY_GROUP` if the group has members
+   */
+  async resetOffsets(
+    groupId: string,
+    target: OffsetResetTarget,
+    partitions?: readonly TopicPartition[],
+  ): Promise<OffsetChange[]> {
+    const changes = await this.planOffsetReset(groupId, target, partitions);
+    const offsets = changes.map(({ topic, partition, newOffset }) => ({
+      topic,
+      partition,
+      offset: newOffset,
+    }));
+    if (offsets.length > 0) await this.alterOffsets(groupId, offsets);
+    return changes;
+  }
+
   /** Lists transactional ids with the state of their latest transaction. */
-  listTransactions({ open = false } = {}): Promise<TransactionListing[]> {
+  listTransactions({ open = false }: ListTransactionsOptions = {}): Promise<TransactionListing[]> {
     return this.#calls.ask(() => listTransactions(this.#cluster, open));
   }
 
@@ -316,7 +385,7 @@ export class Admin {
    */
   electLeaders(
     partitions: readonly TopicPartition[] | null = null,
-    { unclean = false } = {},
+    { unclean = false }: ElectLeadersOptions = {},
   ): Promise<ElectionResult[]> {
     const attempt = (number: number) =>
       electLeaders(this.#cluster, partitions, { unclean, timeoutMs: this.#calls.timeoutMs }, number);
@@ -335,6 +404,24 @@ export class Admin {
     return this.#calls.ask((attempt) =>
       alterReassignments(this.#cluster, wanted, this.#calls.timeoutMs, attempt),
     );
+  }
+
+  /**
+   * Plans reassignments that spread replicas and preferred leaders evenly over racks and brokers. Fenced and cordoned
+   * brokers get no new replicas. Nothing moves until you pass the plan to `alterPartitionReassignments`.
+   */
+  async planRebalance(): Promise<PlannedReassignment[]> {
+    return (await operations()).planRebalance(this);
+  }
+
+  /**
+   * Plans reassignments that move every replica off a broker. Nothing moves until you pass the plan to
+   * `alterPartitionReassignments`. To keep new replicas off the broker, first set its `cordoned.log.dirs` to `*`.
+   * @throws KafkaError `INVALID_REPLICATION_FACTOR` if too few brokers would remain for a partition
+   * @throws ClientError `INVALID_CONFIG` if the broker does not exist
+   */
+  async planDrain(broker: number): Promise<PlannedReassignment[]> {
+    return (await operations()).planDrain(this, broker);
   }
 
   /** Lists the partition reassignments in progress. */

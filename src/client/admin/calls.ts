@@ -1,3 +1,12 @@
+/** The timeout of optional requests, so that one dead broker does not delay a report on the others. */
+export const BEST_EFFORT_TIMEOUT_MS = 2000;
+
+/** Discards the error of an optional request, unless the caller aborted the call or closed the client. */
+export function ignoreFailure(error: unknown): undefined {
+  if (error instanceof ClientError && (error.code === 'ABORTED' || error.code === 'CLOSED')) throw error;
+  return undefined;
+}
+
 /**
  * Retries admin requests until their deadline, switching nodes if one is down, so that a controller failover
  * only causes a delay. Any broker accepts these requests and forwards them to the active controller if
@@ -9,6 +18,7 @@ import type { Cluster } from '../cluster/cluster.ts';
 import type { PartitionMetadata } from '../cluster/metadata-cache.ts';
 import type { TopicPartition } from '../consumer/options.ts';
 import { ClientError } from '../errors.ts';
+import { atMostUntil } from '../waiting.ts';
 import { retryChange, retryUndone } from './retry.ts';
 import type { AdminOptions } from './types.ts';
 
@@ -31,6 +41,17 @@ export class AdminCalls {
   limits(): { readonly deadlineMs: number; readonly signal: AbortSignal | undefined } {
     const deadlineMs = this.cluster.runtime.clock.monotonicMs() + this.timeoutMs;
     return { deadlineMs, signal: this.signal };
+  }
+
+  /** Waits briefly for an optional result. A timer is needed because one attempt can outlast the retry deadline. */
+  async bestEffort<T>(request: Promise<T>): Promise<T | undefined> {
+    const { runtime } = this.cluster;
+    let result: T | undefined;
+    const settled = request.then((value) => {
+      result = value;
+    }, ignoreFailure);
+    await atMostUntil(runtime, runtime.clock.monotonicMs() + BEST_EFFORT_TIMEOUT_MS, settled);
+    return result;
   }
 
   /** Retries an idempotent request. */

@@ -3,7 +3,7 @@
 import { DescribeConfigs } from '../../protocol/messages/describe-configs.ts';
 import { IncrementalAlterConfigs } from '../../protocol/messages/incremental-alter-configs.ts';
 import type { Cluster } from '../cluster/cluster.ts';
-import { configDescription } from './answers.ts';
+import { configDescription } from './responses.ts';
 import { check, only } from './retry.ts';
 import type { ConfigDescription } from './types.ts';
 

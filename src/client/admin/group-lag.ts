@@ -1,22 +1,16 @@
-import type { Admin, GroupDescription } from '../node.ts';
+/** Computes consumer lag from a group's committed offsets and the end offsets of its partitions. */
 
-export interface PartitionProgress {
-  readonly topic: string;
-  readonly partition: number;
-  readonly committedOffset: number | null;
-  readonly endOffset: number | null;
-  /** Records that the group has not committed yet. */
-  readonly lag: number | null;
-  readonly memberId: string | null;
-}
+import { BEST_EFFORT_TIMEOUT_MS, ignoreFailure } from './calls.ts';
+import type { GroupLag, PartitionLag } from './operation-types.ts';
+import type { AdminRequests } from './requests.ts';
+import type { GroupDescription } from './types.ts';
 
-/** Every partition that the group has committed or reads now. */
-export async function progressOf(
-  admin: Pick<Admin, 'fetchOffsets' | 'listOffsets'>,
+export async function groupLag(
+  admin: AdminRequests,
   group: Pick<GroupDescription, 'groupId' | 'members'>,
-): Promise<PartitionProgress[]> {
-  const progress = new Map<string, PartitionProgress>();
-  const put = (row: PartitionProgress) => progress.set(`${row.topic}\n${row.partition}`, row);
+): Promise<Pick<GroupLag, 'partitions' | 'totalLag'>> {
+  const progress = new Map<string, PartitionLag>();
+  const put = (row: PartitionLag) => progress.set(`${row.topic}\n${row.partition}`, row);
   for (const { memberId, assignment } of group.members) {
     for (const which of assignment)
       put({ ...which, committedOffset: null, endOffset: null, lag: null, memberId });
@@ -28,14 +22,14 @@ export async function progressOf(
   const rows = [...progress.values()].sort((a, b) =>
     a.topic < b.topic ? -1 : a.topic > b.topic ? 1 : a.partition - b.partition,
   );
-  return Promise.all(rows.map((row) => withEnd(admin, row)));
+  // Use a short timeout, so that an offline partition does not delay the whole result.
+  const quick = admin.with({ timeoutMs: BEST_EFFORT_TIMEOUT_MS });
+  const partitions = await Promise.all(rows.map((row) => withEnd(quick, row)));
+  return { partitions, totalLag: totalLag(partitions) };
 }
 
-async function withEnd(
-  admin: Pick<Admin, 'listOffsets'>,
-  row: PartitionProgress,
-): Promise<PartitionProgress> {
-  const [listed] = await admin.listOffsets([row], 'latest').catch(() => []);
+async function withEnd(admin: AdminRequests, row: PartitionLag): Promise<PartitionLag> {
+  const [listed] = (await admin.listOffsets([row], 'latest').catch(ignoreFailure)) ?? [];
   const endOffset = listed?.offset ?? null;
   const { committedOffset } = row;
   const lag =
@@ -43,6 +37,6 @@ async function withEnd(
   return { ...row, endOffset, lag };
 }
 
-export function totalLag(partitions: readonly PartitionProgress[]): number {
+export function totalLag(partitions: readonly PartitionLag[]): number {
   return partitions.reduce((sum, { lag }) => sum + (lag ?? 0), 0);
 }

@@ -1,12 +1,15 @@
 /** Lists, describes and deletes consumer groups, and reads and changes their offsets. */
 
-import { ERROR_CODE } from '../../protocol/errors.ts';
+import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
 import { ConsumerGroupDescribe } from '../../protocol/messages/consumer-group-describe.ts';
 import { DeleteGroups } from '../../protocol/messages/delete-groups.ts';
 import { ListGroups } from '../../protocol/messages/list-groups.ts';
 import type { Cluster } from '../cluster/cluster.ts';
+import { commitsOf, NO_MEMBER, OffsetCommitter } from '../consumer/offset-committer.ts';
 import { fetchCommitted } from '../consumer/offset-resolver.ts';
-import { groupDescription } from './answers.ts';
+import type { PartitionOffset } from '../consumer/options.ts';
+import { ClientError, mustRejoin } from '../errors.ts';
+import { groupDescription } from './responses.ts';
 import { check, only } from './retry.ts';
 import { topicName } from './topics.ts';
 import type { CommittedOffset, GroupDescription, GroupListing } from './types.ts';
@@ -66,4 +69,21 @@ export async function committedOffsets(cluster: Cluster, groupId: string): Promi
   return offsets.sort((a, b) =>
     a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1,
   );
+}
+
+/** Commits offsets for an empty group, retrying until the monotonic deadline. */
+export async function alterGroupOffsets(
+  cluster: Cluster,
+  group: string,
+  offsets: readonly PartitionOffset[],
+  deadlineMs: number,
+): Promise<void> {
+  const commits = await commitsOf(cluster, offsets, deadlineMs);
+  try {
+    await new OffsetCommitter(cluster, group, () => NO_MEMBER).commit(commits, deadlineMs, true);
+  } catch (error) {
+    if (!(error instanceof ClientError && mustRejoin(error.cause))) throw error;
+    const message = `group ${group} has members, whose commits would overwrite these offsets; stop them first`;
+    throw new KafkaError('NON_EMPTY_GROUP', message, { cause: error });
+  }
 }

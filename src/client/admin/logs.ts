@@ -1,10 +1,12 @@
 /** Describes a broker's log directories, and deletes records from partition logs. */
 
+import { DeleteRecords } from '../../protocol/messages/delete-records.ts';
 import { DescribeLogDirs } from '../../protocol/messages/describe-log-dirs.ts';
 import type { Cluster } from '../cluster/cluster.ts';
-import type { TopicPartition } from '../consumer/options.ts';
+import type { PartitionMetadata } from '../cluster/metadata-cache.ts';
+import type { PartitionOffset, TopicPartition } from '../consumer/options.ts';
 import { byTopic } from '../grouping.ts';
-import { check } from './retry.ts';
+import { check, only } from './retry.ts';
 import type { LogDirDescription } from './types.ts';
 
 /** Sends DescribeLogDirs to a broker, without retrying. If `of` is null, all partitions are included. */
@@ -34,4 +36,21 @@ export async function describeLogDirs(
       ),
     };
   });
+}
+
+/**
+ * Sends DeleteRecords to the leader, without retrying. Returns the new low watermark of the in-sync replicas.
+ */
+export async function deleteRecords(
+  cluster: Cluster,
+  { topic, partition, offset }: PartitionOffset,
+  { leaderId = -1 }: PartitionMetadata,
+): Promise<number> {
+  const response = await cluster.send(leaderId, DeleteRecords, {
+    topics: [{ name: topic, partitions: [{ partitionIndex: partition, offset }] }],
+    timeoutMs: cluster.limits.requestTimeoutMs,
+  });
+  const answer = only(only(response.topics).partitions);
+  check(answer);
+  return answer.lowWatermark;
 }

@@ -1,30 +1,25 @@
-/** Finds the offsets to which a group moves. */
+/** Computes the new offsets for an offset reset. */
 
-import type { FileOffset } from '../../cli/groups/offsets-file.ts';
-import type { Admin, CommittedOffset, ListedOffset, TopicPartition } from '../node.ts';
+import type { TopicPartition } from '../consumer/options.ts';
+import { ClientError } from '../errors.ts';
+import type { OffsetChange, OffsetResetTarget } from './operation-types.ts';
+import type { AdminRequests } from './requests.ts';
+import type { ListedOffset } from './types.ts';
 
-export type ResetTarget =
-  | { readonly to: 'earliest' | 'latest' }
-  | { readonly to: 'offset'; readonly offset: number }
-  | { readonly to: 'timestamp'; readonly timestamp: number }
-  | { readonly to: 'shift'; readonly by: number }
-  | { readonly to: 'file'; readonly offsets: readonly FileOffset[] };
-
-export interface OffsetMove extends TopicPartition {
-  readonly oldOffset: number | null;
-  readonly newOffset: number;
-}
-
-/**
- * Plans the moves. New offsets stay within what each partition holds. A partition without a committed offset
- * cannot be shifted and is left out.
- */
-export async function planMoves(
-  admin: Pick<Admin, 'listOffsets'>,
-  partitions: readonly TopicPartition[],
-  committed: readonly CommittedOffset[],
-  target: ResetTarget,
-): Promise<OffsetMove[]> {
+export async function planOffsetReset(
+  admin: AdminRequests,
+  groupId: string,
+  target: OffsetResetTarget,
+  selected: readonly TopicPartition[] | undefined,
+): Promise<OffsetChange[]> {
+  if (!isValid(target))
+    throw new ClientError(
+      'INVALID_CONFIG',
+      "admin: the reset target must be { to: 'earliest' }, { to: 'latest' }, { to: 'offset', offset }, " +
+        "{ to: 'timestamp', timestamp }, { to: 'shift', by } or { to: 'offsets', offsets }, with integer values",
+    );
+  const committed = await admin.fetchOffsets(groupId);
+  const partitions = selected ?? (target.to === 'offsets' ? target.offsets : committed);
   const [starts, ends] = await Promise.all([
     admin.listOffsets(partitions, 'earliest'),
     admin.listOffsets(partitions, 'latest'),
@@ -33,27 +28,47 @@ export async function planMoves(
   return partitions.flatMap(({ topic, partition }, i) => {
     const [start, end] = [starts[i]?.offset ?? 0, ends[i]?.offset ?? 0];
     const oldOffset = committed.find(isOf({ topic, partition }))?.offset ?? null;
-    const inFile = target.to === 'file' ? target.offsets.find(isOf({ topic, partition }))?.offset : undefined;
-    const wanted = wantedOffset(target, { start, end, oldOffset, atTime: atTime[i], inFile });
+    const explicit =
+      target.to === 'offsets' ? target.offsets.find(isOf({ topic, partition }))?.offset : undefined;
+    const wanted = wantedOffset(target, { start, end, oldOffset, atTime: atTime[i], explicit });
     if (wanted === undefined) return [];
     return [{ topic, partition, oldOffset, newOffset: Math.min(Math.max(wanted, start), end) }];
   });
+}
+
+/** Validates a target from untyped code, where a typo would otherwise reset the group to the end. */
+function isValid(target: OffsetResetTarget | undefined): boolean {
+  switch (target?.to) {
+    case 'earliest':
+    case 'latest':
+      return true;
+    case 'offset':
+      return Number.isInteger(target.offset);
+    case 'timestamp':
+      return Number.isInteger(target.timestamp) && target.timestamp >= 0;
+    case 'shift':
+      return Number.isInteger(target.by);
+    case 'offsets':
+      return Array.isArray(target.offsets) && target.offsets.every(({ offset }) => Number.isInteger(offset));
+    default:
+      return false;
+  }
 }
 
 const isOf = (place: TopicPartition) => (each: TopicPartition) =>
   each.topic === place.topic && each.partition === place.partition;
 
 function wantedOffset(
-  target: ResetTarget,
+  target: OffsetResetTarget,
   of: {
     readonly start: number;
     readonly end: number;
     readonly oldOffset: number | null;
     readonly atTime: ListedOffset | undefined;
-    readonly inFile: number | undefined;
+    readonly explicit: number | undefined;
   },
 ): number | undefined {
-  if (target.to === 'file') return of.inFile;
+  if (target.to === 'offsets') return of.explicit;
   if (target.to === 'earliest') return of.start;
   if (target.to === 'latest') return of.end;
   if (target.to === 'offset') return target.offset;

@@ -4,9 +4,9 @@ import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
 import { Metadata, type MetadataResponse } from '../../protocol/messages/metadata.ts';
 import { ZERO_UUID } from '../../protocol/uuid.ts';
 import type { Cluster } from '../cluster/cluster.ts';
-import { topicDescription, topicListing } from './answers.ts';
 import type { AdminCalls } from './calls.ts';
-import type { TopicDescription, TopicListing } from './types.ts';
+import { topicDescription, topicListing } from './responses.ts';
+import type { DescribeOptions, TopicDescription, TopicListing } from './types.ts';
 
 export async function listTopics(cluster: Cluster): Promise<TopicListing[]> {
   const { topics } = await cluster.askAny(Metadata, { topics: null, allowAutoTopicCreation: false });
@@ -36,7 +36,7 @@ async function askForTopics(
 export async function describeTopics(
   calls: AdminCalls,
   names: readonly string[] | null,
-  options: { readonly includeAuthorizedOperations?: boolean } = {},
+  options: DescribeOptions = {},
 ): Promise<TopicDescription[]> {
   const topics = await calls.ask(() => askForTopics(calls.cluster, names, options));
   if (names === null) {

@@ -1,7 +1,10 @@
-import type { Admin, ClusterDescription, LogDirDescription, TopicDescription } from '../../client/index.ts';
+import type {
+  ClusterDescription,
+  LogDirDescription,
+  QuorumDescription,
+  TopicDescription,
+} from '../../client/index.ts';
 import { addressText } from '../../platform/text/address.ts';
-
-type Quorum = Awaited<ReturnType<Admin['describeQuorum']>>;
 
 export interface NodeRow {
   readonly id: number;
@@ -21,7 +24,7 @@ export interface NodeRow {
 interface Known {
   readonly cluster: ClusterDescription;
   readonly topics: readonly TopicDescription[];
-  readonly quorum: Pick<Quorum, 'currentVoters'> | undefined;
+  readonly quorum: Pick<QuorumDescription, 'currentVoters'> | undefined;
   readonly disks: ReadonlyMap<number, readonly LogDirDescription[]> | undefined;
 }
 

@@ -1,12 +1,15 @@
 /** Detects cluster problems, and describes each one with a suggested fix. */
 
-import { votersLost } from '../../client/admin/health/cluster-state.ts';
+import { votersLost } from '../../client/admin/health/cluster-health.ts';
 import { acceptLossCommand, isLost } from '../../client/admin/health/partition-health.ts';
-import type { Admin, ClusterDescription, LogDirDescription, TopicDescription } from '../../client/index.ts';
+import type {
+  ClusterDescription,
+  LogDirDescription,
+  QuorumDescription,
+  TopicDescription,
+} from '../../client/index.ts';
 import { addressText } from '../../platform/text/address.ts';
 import { bytes, count, counted, duration } from '../text/format.ts';
-
-type Quorum = Awaited<ReturnType<Admin['describeQuorum']>>;
 
 export interface Problem {
   /** A `bad` problem affects clients now, and a `warning` may affect them soon. */
@@ -21,7 +24,7 @@ export interface Problem {
 export interface Findings {
   readonly cluster: ClusterDescription;
   readonly topics: readonly TopicDescription[] | undefined;
-  readonly quorum: Pick<Quorum, 'leaderId' | 'currentVoters' | 'observers'> | undefined;
+  readonly quorum: Pick<QuorumDescription, 'leaderId' | 'currentVoters' | 'observers'> | undefined;
   readonly disks: ReadonlyMap<number, readonly LogDirDescription[]> | undefined;
 }
 

@@ -1,4 +1,4 @@
-import { progressOf, totalLag } from '../../client/admin/group-lag.ts';
+import { groupLag } from '../../client/admin/group-lag.ts';
 import { ends } from '../cluster/history.ts';
 import { Feed, restFor } from '../feed.ts';
 import { admin } from '../session.ts';
@@ -37,9 +37,7 @@ async function withLag(group: Pick<GroupRow, 'groupId' | 'state' | 'type'>): Pro
   const committed = await admin().fetchOffsets(group.groupId);
   const known = ends.peek();
   // Fall back to ListOffsets if the log directories have not loaded yet or the user may not describe them.
-  const lag = known
-    ? lagOf(committed, known)
-    : totalLag(await progressOf(admin(), { ...group, members: [] }));
+  const lag = known ? lagOf(committed, known) : (await groupLag(admin(), { ...group, members: [] })).totalLag;
   const topics = [...new Set(committed.map(({ topic }) => topic))];
   return { ...group, topics, lag, samples: remember(group.groupId, lag) };
 }

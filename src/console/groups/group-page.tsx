@@ -1,5 +1,5 @@
 import { useMemo, useState } from 'preact/hooks';
-import { type PartitionProgress, progressOf, totalLag } from '../../client/admin/group-lag.ts';
+import type { PartitionLag } from '../../client/admin/operation-types.ts';
 import type { GroupDescription } from '../../client/index.ts';
 import { Feed, restFor, useFeeds } from '../feed.ts';
 import { place } from '../navigation.ts';
@@ -96,10 +96,8 @@ export function GroupPage() {
 const groupFeed = (groupId: string) =>
   new Feed(
     async () => {
-      const [group] = await admin().describeGroups([groupId], { includeAuthorizedOperations: true });
-      if (!group) throw new Error(`There is no group ${groupId}`);
-      const partitions = await progressOf(admin(), group);
-      const lag = totalLag(partitions);
+      const group = await admin().describeGroupLag(groupId, { includeAuthorizedOperations: true });
+      const { partitions, totalLag: lag } = group;
       return { group, partitions, lag, samples: remember(groupId, lag) };
     },
     (known) => restFor(20 * (known?.partitions.length ?? 0)),
@@ -107,9 +105,9 @@ const groupFeed = (groupId: string) =>
 
 const offset = (value: number | null) => (value === null ? '–' : count(value));
 
-function progressColumns(members: readonly Member[]): readonly Column<PartitionProgress>[] {
+function progressColumns(members: readonly Member[]): readonly Column<PartitionLag>[] {
   const byId = new Map(members.map((member) => [member.memberId, member]));
-  const memberOf = ({ memberId }: PartitionProgress) => byId.get(memberId ?? '');
+  const memberOf = ({ memberId }: PartitionLag) => byId.get(memberId ?? '');
   return [
     { title: 'Topic', width: 2.4, by: ({ topic }) => topic, cell: ({ topic }) => topic },
     {

@@ -1,6 +1,5 @@
 import { useState } from 'preact/hooks';
-import type { PartitionProgress } from '../../client/admin/group-lag.ts';
-import { type OffsetMove, planMoves, type ResetTarget } from '../../client/admin/offset-reset.ts';
+import type { OffsetChange, OffsetResetTarget, PartitionLag } from '../../client/admin/operation-types.ts';
 import type { GroupDescription } from '../../client/index.ts';
 import { inputTime } from '../records/start.ts';
 import { admin } from '../session.ts';
@@ -11,7 +10,7 @@ import { SettledInput } from '../ui/settled-input.tsx';
 
 interface Props {
   readonly group: GroupDescription;
-  readonly partitions: readonly PartitionProgress[];
+  readonly partitions: readonly PartitionLag[];
   readonly close: () => void;
 }
 
@@ -30,12 +29,11 @@ export function ResetOffsets({ group, partitions, close }: Props) {
   const [number, setNumber] = useState(0);
   const [timeMs, setTimeMs] = useState(Date.now() - 3_600_000);
   const [topic, setTopic] = useState('');
-  const [moves, setMoves] = useState<readonly OffsetMove[] | undefined>(undefined);
+  const [moves, setMoves] = useState<readonly OffsetChange[] | undefined>(undefined);
   const topics = [...new Set(partitions.map((each) => each.topic))];
   const preview = async () => {
     const chosen = partitions.filter((each) => topic === '' || each.topic === topic);
-    const committed = await admin().fetchOffsets(group.groupId);
-    setMoves(await planMoves(admin(), chosen, committed, targetOf(to, number, timeMs)));
+    setMoves(await admin().planOffsetReset(group.groupId, targetOf(to, number, timeMs), chosen));
   };
   const move = async () => {
     await admin().alterOffsets(
@@ -125,7 +123,7 @@ export function ResetOffsets({ group, partitions, close }: Props) {
   );
 }
 
-function targetOf(to: Target, number: number, timestamp: number): ResetTarget {
+function targetOf(to: Target, number: number, timestamp: number): OffsetResetTarget {
   if (to === 'offset') return { to, offset: number };
   if (to === 'shift') return { to, by: number };
   return to === 'timestamp' ? { to, timestamp } : { to };

@@ -1,9 +1,8 @@
 import { useState } from 'preact/hooks';
-import { findPlaces } from '../../client/admin/rebalance/placement.ts';
-import { drain, type Move, rebalance } from '../../client/admin/rebalance/plan.ts';
+import type { PlannedReassignment } from '../../client/admin/operation-types.ts';
 import { nodes } from '../feeds.ts';
 import { may } from '../rights.ts';
-import { admin, theClient } from '../session.ts';
+import { admin } from '../session.ts';
 import { bytes, counted } from '../text/format.ts';
 import { Dialog, Field, Form } from '../ui/dialog.tsx';
 import { tell } from '../ui/notice.tsx';
@@ -14,18 +13,13 @@ const CORDONED = 'cordoned.log.dirs';
 /** A dialog that previews and starts a rebalance or a drain. */
 export function PlanDialog({ close }: { readonly close: () => void }) {
   const [leaving, setLeaving] = useState('');
-  const [moves, setMoves] = useState<readonly Move[] | undefined>(undefined);
+  const [moves, setMoves] = useState<readonly PlannedReassignment[] | undefined>(undefined);
   const preview = async () => {
-    const { hosts, partitions } = await findPlaces({ client: theClient(), admin: admin() });
-    setMoves(leaving === '' ? rebalance(partitions, hosts) : drain(partitions, hosts, Number(leaving)));
+    setMoves(await (leaving === '' ? admin().planRebalance() : admin().planDrain(Number(leaving))));
   };
   const begin = async () => {
     if (leaving !== '') await admin().alterConfigs({ broker: Number(leaving) }, { [CORDONED]: '*' });
-    const wanted = (moves ?? []).map(({ from, replicas }) => ({
-      topic: from.topic,
-      partition: from.partition,
-      replicas,
-    }));
+    const wanted = moves ?? [];
     const results = await admin().alterPartitionReassignments(wanted);
     const refused = results.find(({ error }) => error !== undefined);
     if (refused?.error) throw refused.error;
@@ -43,13 +37,13 @@ export function PlanDialog({ close }: { readonly close: () => void }) {
           </p>
           {/* biome-ignore lint/a11y/noNoninteractiveTabindex: scrollable content must be keyboard accessible */}
           <ul class="moves" tabIndex={0}>
-            {moves.map(({ from, replicas }) => (
-              <li key={`${from.topic}-${from.partition}`}>
+            {moves.map(({ topic, partition, currentReplicas, replicas }) => (
+              <li key={`${topic}-${partition}`}>
                 <span>
-                  {from.topic} <small>{from.partition}</small>
+                  {topic} <small>{partition}</small>
                 </span>
                 <span>
-                  {from.replicas.join(', ')} → <b>{replicas.join(', ')}</b>
+                  {currentReplicas.join(', ')} → <b>{replicas.join(', ')}</b>
                 </span>
               </li>
             ))}
@@ -76,8 +70,5 @@ export function PlanDialog({ close }: { readonly close: () => void }) {
   );
 }
 
-const copiedBytes = (moves: readonly Move[]): number =>
-  moves.reduce((sum, { from, replicas }) => {
-    const added = replicas.filter((id) => !from.replicas.includes(id)).length;
-    return sum + added * from.sizeBytes;
-  }, 0);
+const copiedBytes = (moves: readonly PlannedReassignment[]): number =>
+  moves.reduce((sum, { bytesToCopy }) => sum + bytesToCopy, 0);

@@ -1,5 +1,5 @@
 import { signal } from '@preact/signals';
-import { offsetsOf, type Place } from '../../cli/consume/start-position.ts';
+import { offsetsOf, type Place } from '../../client/admin/log-position.ts';
 import { EndWatch } from '../../client/consumer/end-watch.ts';
 import type { ConsumerRecord, KafkaError, TopicPartition } from '../../client/index.ts';
 import { admin, theClient } from '../session.ts';

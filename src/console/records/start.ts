@@ -1,4 +1,4 @@
-import type { Place } from '../../cli/consume/start-position.ts';
+import type { Place } from '../../client/admin/log-position.ts';
 
 /** The start positions, as they appear in the URL. */
 export const STARTS = ['live', 'last', 'earliest', 'offset', 'time'] as const;

@@ -1,8 +1,5 @@
-import {
-  type PartitionHealth,
-  ReplicaLogs,
-  topicHealth,
-} from '../../client/admin/health/partition-health.ts';
+import { ReplicaLogs, topicHealth } from '../../client/admin/health/partition-health.ts';
+import type { PartitionHealth } from '../../client/admin/operation-types.ts';
 import { logs } from '../feeds.ts';
 import { bytes, count, shortCount } from '../text/format.ts';
 import { NodeMark } from '../ui/node-mark.tsx';

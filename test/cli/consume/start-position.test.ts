@@ -1,14 +1,13 @@
 import { expect, test } from 'vitest';
 import {
   checkOffset,
-  offsetsOf,
-  type Place,
   parseBefore,
   parseEnd,
   parseStart,
   type Start,
   StartOnce,
 } from '../../../src/cli/consume/start-position.ts';
+import { offsetsOf, type Place } from '../../../src/client/admin/log-position.ts';
 
 const at = (partition: number, offset: number) => ({
   topic: 't',

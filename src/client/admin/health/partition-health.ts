@@ -1,41 +1,16 @@
 /** Pure functions that derive partition health from the metadata and from each broker's log directories. */
 
+import { partitionName } from '../../topic-partition.ts';
+import type { PartitionHealth, PartitionState } from '../operation-types.ts';
 import type {
   LogDirDescription,
   OngoingReassignment,
   PartitionDescription,
   TopicDescription,
-} from '../../node.ts';
-import { partitionName } from '../../topic-partition.ts';
+} from '../types.ts';
 
 /** The partition states, from worst to best. */
 export const PARTITION_STATES = ['offline', 'under-min-isr', 'under-replicated', 'moving', 'ok'] as const;
-export type PartitionState = (typeof PARTITION_STATES)[number];
-
-/** One replica's log, compared with its leader's. */
-interface ReplicaHealth {
-  readonly broker: number;
-  readonly inSync: boolean;
-  readonly sizeBytes: number | null;
-  readonly endOffset: number | null;
-  /** Records that the leader has and this one has not; null where one of them does not answer. */
-  readonly lag: number | null;
-}
-
-export interface PartitionHealth {
-  readonly topic: string;
-  readonly partition: number;
-  readonly state: PartitionState;
-  readonly leader: number | null;
-  readonly leaderEpoch: number;
-  readonly isr: readonly number[];
-  /** In the order of preference. */
-  readonly replicas: readonly ReplicaHealth[];
-  /** The size and the offsets are those of the leader's log. */
-  readonly sizeBytes: number | null;
-  readonly startOffset: number | null;
-  readonly endOffset: number | null;
-}
 
 /** The log directories of each broker that responded, by broker id. */
 export type BrokerLogs = ReadonlyMap<number, readonly LogDirDescription[]>;

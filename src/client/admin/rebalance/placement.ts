@@ -1,19 +1,40 @@
-/** Finds where the partitions of the cluster are, for the plans that move them. */
+/** Reads the current replica placement from the cluster, and runs the planners in `plan.ts` on it. */
 
-import type { Connection } from '../../../cli/connection.ts';
-import type { OngoingReassignment } from '../../node.ts';
+import { ClientError } from '../../errors.ts';
 import { partitionName } from '../../topic-partition.ts';
-import { gatherLogs } from '../health/cluster-state.ts';
+import { gatherLogs } from '../health/cluster-health.ts';
 import { ReplicaLogs } from '../health/partition-health.ts';
+import type { PlannedReassignment } from '../operation-types.ts';
+import type { AdminRequests } from '../requests.ts';
+import type { OngoingReassignment } from '../types.ts';
 import type { Host, PlacedPartition } from './layout.ts';
+import { drain, type Move, rebalance } from './plan.ts';
 
 export interface Places {
   readonly hosts: readonly Host[];
   readonly partitions: readonly PlacedPartition[];
 }
 
-/** A partition that is on its way counts as being there already, so that a plan does not move it twice. */
-export async function findPlaces({ client, admin }: Pick<Connection, 'client' | 'admin'>): Promise<Places> {
+export async function planRebalance(admin: AdminRequests): Promise<PlannedReassignment[]> {
+  const { hosts, partitions } = await findPlaces(admin);
+  return rebalance(partitions, hosts).map(toReassignment);
+}
+
+export async function planDrain(admin: AdminRequests, broker: number): Promise<PlannedReassignment[]> {
+  const { hosts, partitions } = await findPlaces(admin);
+  if (!hosts.some(({ id }) => id === broker))
+    throw new ClientError('INVALID_CONFIG', `planDrain: there is no broker ${JSON.stringify(broker)}`);
+  return drain(partitions, hosts, broker).map(toReassignment);
+}
+
+export function toReassignment({ from, replicas }: Move): PlannedReassignment {
+  const { topic, partition, replicas: currentReplicas, sizeBytes } = from;
+  const added = replicas.filter((id) => !currentReplicas.includes(id));
+  return { topic, partition, currentReplicas, replicas, sizeBytes, bytesToCopy: added.length * sizeBytes };
+}
+
+/** Treats reassignments in progress as complete, so that a plan does not move the same partition twice. */
+export async function findPlaces(admin: AdminRequests): Promise<Places> {
   const [cluster, listed, ongoing] = await Promise.all([
     admin.describeCluster(),
     admin.listTopics(),
@@ -21,7 +42,7 @@ export async function findPlaces({ client, admin }: Pick<Connection, 'client' | 
   ]);
   const [topics, sizes] = await Promise.all([
     admin.describeTopics(listed.map(({ name }) => name)),
-    gatherLogs(client, cluster),
+    gatherLogs(admin, cluster),
   ]);
   const logs = new ReplicaLogs(sizes);
   const isCordoned = (id: number) => sizes.get(id)?.some((dir) => dir.isCordoned) ?? false;

@@ -3,6 +3,7 @@
  * changed, spread replicas over racks and machines, and copy as little data as possible.
  */
 
+import { KafkaError } from '../../../protocol/errors.ts';
 import { compare, type Host, Layout, type PlacedPartition, type Planned } from './layout.ts';
 
 /** A partition and its target replicas. */
@@ -178,7 +179,8 @@ function isChange({ from, replicas }: Move): boolean {
 }
 
 function tooFew({ from: { topic, partition } }: Planned, factor: number): Error {
-  return new Error(
+  return new KafkaError(
+    'INVALID_REPLICATION_FACTOR',
     `too few nodes are up for ${factor} replicas of ${topic}-${partition}: start more, or lower its replication factor`,
   );
 }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { votersLost } from '../../src/client/admin/health/cluster-state.ts';
+import { votersLost } from '../../../src/client/admin/health/cluster-health.ts';
 
 const replica = (replicaId: number, directoryId: string) => ({
   replicaId,

@@ -1,0 +1,101 @@
+/** Collects a health report from the brokers. A broker that does not respond leaves gaps but causes no error. */
+
+import { OPEN_LISTENERS } from '../../../protocol/messages/describe-configs.ts';
+import type { TopicPartition } from '../../consumer/options.ts';
+import { partitionName } from '../../topic-partition.ts';
+import type { ClusterHealth } from '../operation-types.ts';
+import type { AdminRequests } from '../requests.ts';
+import type { ClusterDescription, QuorumDescription } from '../types.ts';
+import {
+  type BrokerLogs,
+  countStates,
+  type Moving,
+  ReplicaLogs,
+  topicHealth,
+  worstFirst,
+} from './partition-health.ts';
+
+export async function describeHealth(admin: AdminRequests): Promise<ClusterHealth> {
+  const cluster = await admin.describeCluster();
+  const [quorum = null, topics, logs, moving, configs] = await Promise.all([
+    admin.bestEffort((quick) => quick.describeQuorum()),
+    admin.listTopics().then((listed) => admin.describeTopics(listed.map(({ name }) => name))),
+    gatherLogs(admin, cluster),
+    gatherMoving(admin),
+    queryBrokers(admin, cluster, (quick, broker) => quick.describeConfigs({ broker })),
+  ]);
+  const replicaLogs = new ReplicaLogs(logs);
+  const byTopic = await Promise.all(
+    topics.map(async (topic) => {
+      const health = topicHealth(topic, replicaLogs, 1, moving);
+      // `min.insync.replicas` costs a request per topic, and matters only if a replica is out of sync.
+      if (health.every(({ state }) => state === 'ok')) return health;
+      return topicHealth(topic, replicaLogs, await minInSyncReplicas(admin, topic.name), moving);
+    }),
+  );
+  const partitions = byTopic.flat().sort(worstFirst);
+  const brokers = cluster.brokers.map((broker) => {
+    const dirs = logs.get(broker.id);
+    const open = configs.get(broker.id)?.find(({ name }) => name === OPEN_LISTENERS)?.value;
+    return {
+      ...broker,
+      leaderCount: partitions.filter(({ leader }) => leader === broker.id).length,
+      replicaCount: partitions.filter(({ replicas }) => replicas.some((each) => each.broker === broker.id))
+        .length,
+      logBytes:
+        dirs?.flatMap(({ replicas }) => replicas).reduce((sum, log) => sum + log.sizeBytes, 0) ?? null,
+      isDiskFull: dirs?.some(({ isFull }) => isFull) ?? false,
+      isCordoned: dirs?.some(({ isCordoned }) => isCordoned) ?? false,
+      openListeners: open ? open.split(',') : [],
+    };
+  });
+  const { clusterId, controllerId = null } = cluster;
+  return { clusterId, controllerId, brokers, quorum, partitions, partitionCounts: countStates(partitions) };
+}
+
+/** Sends a request to every unfenced broker, and returns the results of those that respond, by broker id. */
+async function queryBrokers<T>(
+  admin: AdminRequests,
+  { brokers }: ClusterDescription,
+  request: (admin: AdminRequests, broker: number) => Promise<T>,
+): Promise<Map<number, T>> {
+  const results = await Promise.all(
+    brokers
+      .filter(({ isFenced }) => !isFenced)
+      .map(async ({ id }) => [id, await admin.bestEffort((quick) => request(quick, id))] as const),
+  );
+  return new Map(results.flatMap(([id, result]) => (result === undefined ? [] : [[id, result] as const])));
+}
+
+/** Describes the log directories of every broker that responds, for the given partitions or for all. */
+export function gatherLogs(
+  admin: AdminRequests,
+  cluster: ClusterDescription,
+  of: readonly TopicPartition[] | null = null,
+): Promise<BrokerLogs> {
+  return queryBrokers(admin, cluster, (quick, broker) => quick.describeLogDirs(broker, of));
+}
+
+/** Returns the reassignments in progress, or none if the controller does not respond. */
+export async function gatherMoving(admin: AdminRequests): Promise<Moving> {
+  const listed = await admin.bestEffort((quick) => quick.listPartitionReassignments());
+  return new Map(listed?.map((each) => [partitionName(each), each]));
+}
+
+/** Returns the topic's `min.insync.replicas`, or 1 if its configs cannot be read. */
+async function minInSyncReplicas(admin: AdminRequests, topic: string): Promise<number> {
+  const configs = await admin.bestEffort((quick) => quick.describeConfigs({ topic }));
+  return Number(configs?.find(({ name }) => name === 'min.insync.replicas')?.value ?? 1);
+}
+
+/**
+ * Returns the voters that lost their disk. The only sign of this is that the same node id also appears as an
+ * observer, with a different directory id.
+ */
+export function votersLost({
+  currentVoters,
+  observers,
+}: Pick<QuorumDescription, 'currentVoters' | 'observers'>): number[] {
+  const ids = new Set(observers.map(({ replicaId }) => replicaId));
+  return currentVoters.map(({ replicaId }) => replicaId).filter((id) => ids.has(id));
+}

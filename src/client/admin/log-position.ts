@@ -1,0 +1,45 @@
+/** Resolves the start and end positions that the CLI and the console accept. */
+
+import type { AdminRequests } from './requests.ts';
+import type { ListedOffset } from './types.ts';
+
+/**
+ * A position to resolve in each partition: the start or end of the log, an offset, the last N records, or the
+ * first record at or after a timestamp.
+ */
+export type Place =
+  | 'earliest'
+  | 'latest'
+  | { readonly offset: number }
+  | { readonly last: number }
+  | { readonly timestamp: number };
+
+/** The start and end offsets of the partitions to read, both in the same order. */
+export interface LogEnds {
+  readonly starts: readonly ListedOffset[];
+  readonly ends: readonly ListedOffset[];
+}
+
+/**
+ * Resolves a position to an offset for each partition number, clamped to the partition's start and end
+ * offsets.
+ */
+export async function offsetsOf(
+  admin: Pick<AdminRequests, 'listOffsets'>,
+  place: Place,
+  { starts, ends }: LogEnds,
+): Promise<Map<number, number>> {
+  const isTime = typeof place === 'object' && 'timestamp' in place;
+  const listed = isTime ? await admin.listOffsets(starts, place) : [];
+  return new Map(
+    starts.map(({ partition, offset: start }, i) => {
+      const end = ends[i]?.offset ?? start;
+      if (place === 'earliest') return [partition, start];
+      if (place === 'latest') return [partition, end];
+      if ('last' in place) return [partition, Math.max(start, end - place.last)];
+      const found = 'offset' in place ? place.offset : (listed[i]?.offset ?? -1);
+      // A negative offset means that the partition has no record at or after the time.
+      return [partition, found < 0 ? end : Math.min(Math.max(found, start), end)];
+    }),
+  );
+}

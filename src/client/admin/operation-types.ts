@@ -1,0 +1,152 @@
+/** The option and result types of health reports, consumer lag, offset resets and reassignment plans. */
+
+import type { PartitionOffset, TopicPartition } from '../consumer/options.ts';
+import type { BrokerDescription, GroupDescription, QuorumDescription } from './types.ts';
+
+/**
+ * The health of a partition, from worst to best:
+ *
+ * - `offline`: it has no leader, and cannot be read or written.
+ * - `under-min-isr`: fewer than `min.insync.replicas` replicas are in sync, so writes with `acks=all` fail.
+ * - `under-replicated`: at least one replica is out of sync.
+ * - `moving`: it is being reassigned, and all of its original replicas are in sync.
+ * - `ok`: all replicas are in sync.
+ */
+export type PartitionState = 'offline' | 'under-min-isr' | 'under-replicated' | 'moving' | 'ok';
+
+/** One replica's log, compared with the leader's log. */
+export interface ReplicaHealth {
+  /** The id of the broker that holds the replica. */
+  readonly broker: number;
+  /** True if the replica is in the ISR. */
+  readonly inSync: boolean;
+  /** The size of the log in bytes, or null if the broker did not respond. */
+  readonly sizeBytes: number | null;
+  /** The log end offset, or null if the broker did not respond. */
+  readonly endOffset: number | null;
+  /** The number of offsets by which the replica trails the leader, or null if either did not respond. */
+  readonly lag: number | null;
+}
+
+/** The replication state of one partition. */
+export interface PartitionHealth extends TopicPartition {
+  /** The worst state that applies to the partition. */
+  readonly state: PartitionState;
+  /** The leader's broker id, or null if the partition is offline. */
+  readonly leader: number | null;
+  /** The current leader epoch. */
+  readonly leaderEpoch: number;
+  /** The broker ids of the in-sync replicas. */
+  readonly isr: readonly number[];
+  /** All replicas, preferred leader first. */
+  readonly replicas: readonly ReplicaHealth[];
+  /** The size of the leader's log in bytes, or null if no leader responded. */
+  readonly sizeBytes: number | null;
+  /** The leader's log start offset, or null if no leader responded. */
+  readonly startOffset: number | null;
+  /** The leader's log end offset, or null if no leader responded. */
+  readonly endOffset: number | null;
+}
+
+/** A broker with its load and disk state. */
+export interface BrokerHealth extends BrokerDescription {
+  /** The number of partitions that the broker leads. */
+  readonly leaderCount: number;
+  /** The number of replicas assigned to the broker. */
+  readonly replicaCount: number;
+  /** The total size of the broker's logs in bytes, or null if it did not respond. */
+  readonly logBytes: number | null;
+  /** True if the broker reports that it rejects writes because its disk is full. */
+  readonly isDiskFull: boolean;
+  /** True if the broker reports that it accepts no new replicas, as during and after a drain. */
+  readonly isCordoned: boolean;
+  /** The listeners that accept unauthenticated clients from other machines. */
+  readonly openListeners: readonly string[];
+}
+
+/** The result of `describeHealth`. */
+export interface ClusterHealth {
+  /** The cluster's unique id. */
+  readonly clusterId: string;
+  /** The id of the active controller, or null if there is none. */
+  readonly controllerId: number | null;
+  /** All brokers, including fenced ones. */
+  readonly brokers: readonly BrokerHealth[];
+  /** The metadata quorum, or null if its leader did not respond. */
+  readonly quorum: QuorumDescription | null;
+  /** The partitions of all non-internal topics, worst state first. */
+  readonly partitions: readonly PartitionHealth[];
+  /** The number of partitions in each state. */
+  readonly partitionCounts: Readonly<Record<PartitionState, number>>;
+}
+
+/** A group's consumer lag in one partition. */
+export interface PartitionLag extends TopicPartition {
+  /** The committed offset, or null if the group has not committed one. */
+  readonly committedOffset: number | null;
+  /** The partition's high watermark, or null if it could not be read. */
+  readonly endOffset: number | null;
+  /** The end offset minus the committed offset, or null if either is unknown. */
+  readonly lag: number | null;
+  /** The member that the partition is assigned to, or null if it is unassigned. */
+  readonly memberId: string | null;
+}
+
+/** The result of `describeGroupLag`. */
+export interface GroupLag extends GroupDescription {
+  /** Every partition that is assigned or has a committed offset, sorted by topic and partition. */
+  readonly partitions: readonly PartitionLag[];
+  /** The sum over all partitions whose lag is known. */
+  readonly totalLag: number;
+}
+
+/** The target of an offset reset. New offsets are clamped to each partition's start and end offsets. */
+export type OffsetResetTarget =
+  | {
+      /** Resets to the log start offset or to the end offset. */
+      readonly to: 'earliest' | 'latest';
+    }
+  | {
+      /** Resets every partition to the same offset. */
+      readonly to: 'offset';
+      /** The offset of the next record to read. */
+      readonly offset: number;
+    }
+  | {
+      /** Resets to the first record at or after a time, or to the end offset if there is none. */
+      readonly to: 'timestamp';
+      /** The time in milliseconds since the epoch. */
+      readonly timestamp: number;
+    }
+  | {
+      /** Shifts the committed offsets. Partitions without a committed offset are skipped. */
+      readonly to: 'shift';
+      /** The number of offsets to move forward, or back if negative. */
+      readonly by: number;
+    }
+  | {
+      /** Resets each listed partition to its own offset. Other partitions are skipped. */
+      readonly to: 'offsets';
+      /** The new offset of each partition. */
+      readonly offsets: readonly PartitionOffset[];
+    };
+
+/** The effect of an offset reset on one partition. */
+export interface OffsetChange extends TopicPartition {
+  /** The committed offset before the reset, or null if there was none. */
+  readonly oldOffset: number | null;
+  /** The committed offset after the reset. */
+  readonly newOffset: number;
+}
+
+/** One entry of a reassignment plan. Pass the plan to `alterPartitionReassignments` to start it. */
+export interface PlannedReassignment extends TopicPartition {
+  /** The current replicas or, if the partition is already being reassigned, the target of that reassignment. */
+  readonly currentReplicas: readonly number[];
+  /** The target replicas, preferred leader first. */
+  readonly replicas: readonly number[];
+  /** The size of one replica in bytes, or 0 if the leader did not respond. */
+  readonly sizeBytes: number;
+  /** The bytes to copy to all new replicas. It is 0 if only the preferred leader changes. */
+  readonly bytesToCopy: number;
+}

@@ -1,0 +1,9 @@
+/**
+ * Admin operations that combine several requests. Few web pages use them, so `Admin` loads this module on demand
+ * and the browser bundle keeps it in a separate chunk.
+ */
+
+export { groupLag } from './group-lag.ts';
+export { describeHealth } from './health/cluster-health.ts';
+export { planOffsetReset } from './offset-reset.ts';
+export { planDrain, planRebalance } from './rebalance/placement.ts';

@@ -1,0 +1,29 @@
+import type { TopicPartition } from '../consumer/options.ts';
+import type {
+  AdminOptions,
+  ClusterDescription,
+  CommittedOffset,
+  ConfigDescription,
+  ListedOffset,
+  LogDirDescription,
+  OffsetSpec,
+  OngoingReassignment,
+  QuorumDescription,
+  TopicDescription,
+  TopicListing,
+} from './types.ts';
+
+/** The methods of `Admin` that the modules in `operations.ts` call. Importing the class would create a cycle. */
+export interface AdminRequests {
+  with(options: AdminOptions): AdminRequests;
+  bestEffort<T>(call: (admin: AdminRequests) => Promise<T>): Promise<T | undefined>;
+  describeCluster(): Promise<ClusterDescription>;
+  describeQuorum(): Promise<QuorumDescription>;
+  listTopics(): Promise<TopicListing[]>;
+  describeTopics(names: readonly string[]): Promise<TopicDescription[]>;
+  describeConfigs(of: { topic: string } | { broker: number }): Promise<ConfigDescription[]>;
+  describeLogDirs(broker: number, of: readonly TopicPartition[] | null): Promise<LogDirDescription[]>;
+  listPartitionReassignments(): Promise<OngoingReassignment[]>;
+  listOffsets(partitions: readonly TopicPartition[], spec: OffsetSpec): Promise<ListedOffset[]>;
+  fetchOffsets(groupId: string): Promise<CommittedOffset[]>;
+}
