@@ -33,7 +33,7 @@ async function treeOf(commandLine: CommandLine, name: string, path: readonly str
 }
 
 /** Extracts the command names from the "Commands:" section of a help text. */
-function commandsIn(text: string, prefix: string): string[] {
+export function commandsIn(text: string, prefix: string): string[] {
   const [list = ''] = /^Commands:\n(?:.+\n)*/m.exec(text) ?? [];
   return list.split('\n').flatMap((line) => {
     const rest = line.startsWith(`  ${prefix} `) ? line.slice(prefix.length + 3) : '';
@@ -41,7 +41,7 @@ function commandsIn(text: string, prefix: string): string[] {
   });
 }
 
-function help(commandLine: CommandLine, path: readonly string[]): Promise<string> {
+export function help(commandLine: CommandLine, path: readonly string[]): Promise<string> {
   return new Promise((resolve, reject) => {
     const parsed = commandLine(yargs()).parse([...path, '--help'], {}, (error, _, output) => {
       if (error) reject(error);

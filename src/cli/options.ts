@@ -31,6 +31,22 @@ export function optional<T>(name: string, parse: (text: string) => T): (value: u
   };
 }
 
+/**
+ * The yargs type of an integer option. The help shows `[number]`, but `coerce` receives the original text, because
+ * yargs' own conversion accepts `1e3`, `0x10` and an empty value. `positional()` ignores the `string` key, so a
+ * numeric positional also needs `.string(name)`.
+ */
+export const NUMERIC = { type: 'number', string: true } as const;
+
+/**
+ * Formats a help example as a shell comment above its command. The default two-column layout of yargs would wrap
+ * the command, which then could not be pasted.
+ */
+export const example = (command: string, description: string): [string][] => [
+  [`# ${description}`],
+  [command],
+];
+
 /** Returns a yargs `coerce` function that accepts a decimal integer from `low` to `high`. */
 export function integer(
   name: string,

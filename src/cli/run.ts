@@ -28,6 +28,7 @@ export function usage<T>(command: Argv<T>, name: string): Argv<T> {
       .help()
       .alias('h', 'help')
       .version(false)
+      // The width is fixed, so that a narrow terminal does not put line breaks into the examples.
       .wrap(110)
       .exitProcess(false)
       .fail((message, error, yargs) => {

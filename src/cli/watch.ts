@@ -5,7 +5,7 @@ import type { Argv } from 'yargs';
 import { asError } from '../platform/as-error.ts';
 import { printable } from '../platform/text/printable.ts';
 import { interruption } from './interrupt.ts';
-import { integer } from './options.ts';
+import { integer, NUMERIC } from './options.ts';
 import { forTerminal, say, sayJson } from './output.ts';
 import { red } from './style.ts';
 
@@ -38,7 +38,7 @@ export const withWatch = <T>(command: Argv<T>) =>
       describe: 'Refresh the output until Ctrl-C',
     })
     .option('interval', {
-      type: 'string',
+      ...NUMERIC,
       coerce: integer('--interval', 1, 3600),
       describe: `Seconds between refreshes with --watch (default: ${INTERVAL_SECONDS})`,
     });

@@ -3,7 +3,7 @@ import { pipeline } from 'node:stream/promises';
 import type { Argv } from 'yargs';
 import { CLUSTER_NAME } from '../cluster-command.ts';
 import { interruption } from '../interrupt.ts';
-import { expandHome, integer, oneText } from '../options.ts';
+import { expandHome, integer, NUMERIC, oneText } from '../options.ts';
 import { say, sayJson } from '../output.ts';
 import { usage } from '../run.ts';
 import { LocalCluster, NODES } from './local-cluster.ts';
@@ -31,7 +31,7 @@ export function localClusterCommandLine(args: Argv): Argv<Common> {
   const cli = usage(args, CLUSTER_NAME)
     .usage(`${CLUSTER_NAME} <command>: run a cluster of node processes on this machine`)
     .option('nodes', {
-      type: 'string',
+      ...NUMERIC,
       defaultDescription: `${NODES}`,
       coerce: integer('--nodes', 1, NODES_MAX),
       describe: 'Number of nodes; the first three are voters',
@@ -43,18 +43,18 @@ export function localClusterCommandLine(args: Argv): Argv<Common> {
       describe: 'Directory for data, logs and PID files',
     })
     .option('base-port', {
-      type: 'string',
+      ...NUMERIC,
       defaultDescription: `${BASE_PORT}`,
       coerce: integer('--base-port', 1, BASE_PORT_MAX),
       describe: 'Node N listens on base port + N',
     })
     .option('kafka-base-port', {
-      type: 'string',
+      ...NUMERIC,
       coerce: integer('--kafka-base-port', 1, 65_000),
       describe: `Base port of the Kafka listeners (default: base port + ${KAFKA_PORT_OFFSET})`,
     })
     .option('machines', {
-      type: 'string',
+      ...NUMERIC,
       coerce: integer('--machines', 1, NODES_MAX),
       describe: 'Place replicas as if the nodes shared this number of machines',
     })
@@ -93,8 +93,8 @@ function addCommands(cli: Argv<Common>): Argv<Common> {
 }
 
 function oneNode(command: Argv<Common>) {
-  return command.positional('node', {
-    type: 'string',
+  return command.string('node').positional('node', {
+    ...NUMERIC,
     demandOption: true,
     coerce: (value: unknown) => integer('<node>', 1, NODES_MAX)(value) ?? 0,
     describe: 'Node id',

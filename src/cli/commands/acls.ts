@@ -3,7 +3,7 @@ import type { AclEntry, AclOperation } from '../../client/node.ts';
 import { printable } from '../../platform/text/printable.ts';
 import { CLUSTER_NAME, OPERATION } from '../../protocol/access.ts';
 import { withConnection } from '../connection.ts';
-import { oneText } from '../options.ts';
+import { example, oneText } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
 import { UsageError } from '../run.ts';
 
@@ -43,7 +43,7 @@ export function aclsCommand(cli: Argv<Common>): Argv<Common> {
               coerce: oneText('--principal'),
               describe: 'Filter by principal, such as User:alice',
             })
-            .example('$0 acls list --principal User:alice', 'List the entries of one user'),
+            .example(example('$0 acls list --principal User:alice', 'List the entries of one user')),
         list,
       )
       .command(
@@ -52,12 +52,16 @@ export function aclsCommand(cli: Argv<Common>): Argv<Common> {
         (command: Argv<Common>) =>
           entry(command)
             .example(
-              '$0 acls allow User:alice read write --topic orders',
-              'Allow reading and writing one topic',
+              example(
+                '$0 acls allow User:alice read write --topic orders',
+                'Allow reading and writing one topic',
+              ),
             )
             .example(
-              '$0 acls allow User:alice read --group shop- --prefix',
-              'Allow reading with any group whose name starts with shop-',
+              example(
+                '$0 acls allow User:alice read --group shop- --prefix',
+                'Allow reading with any group whose name starts with shop-',
+              ),
             ),
         (options: EntryOptions) => add('allow', options),
       )
@@ -66,8 +70,7 @@ export function aclsCommand(cli: Argv<Common>): Argv<Common> {
         'Deny operations on a resource, overriding any allow entry',
         (command: Argv<Common>) =>
           entry(command).example(
-            "$0 acls deny 'User:*' delete --topic orders",
-            'Deny all users the deletion of a topic',
+            example("$0 acls deny 'User:*' delete --topic orders", 'Deny all users the deletion of a topic'),
           ),
         (options: EntryOptions) => add('deny', options),
       )
@@ -76,8 +79,7 @@ export function aclsCommand(cli: Argv<Common>): Argv<Common> {
         'Remove matching allow and deny entries',
         (command: Argv<Common>) =>
           entry(command).example(
-            '$0 acls remove User:alice --topic orders',
-            "Remove all of a user's entries for a topic",
+            example('$0 acls remove User:alice --topic orders', "Remove all of a user's entries for a topic"),
           ),
         remove,
       )

@@ -1,6 +1,6 @@
 import type { Argv } from 'yargs';
 import { withConnection } from '../connection.ts';
-import { integer, keyValues } from '../options.ts';
+import { example, integer, keyValues, NUMERIC } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
 
 interface Common {
@@ -27,13 +27,17 @@ export function brokerConfigsCommand(cluster: Argv<Common>): Argv<Common> {
           describe: 'Configs to set, as key=value; omit to show the current values',
         })
         .option('node', {
-          type: 'string',
+          ...NUMERIC,
           nargs: 1,
           coerce: integer('--node', 0),
           describe: 'Node id (default: all nodes)',
         })
-        .example('$0 cluster configs log.retention.ms=3600000', 'Set the default retention to one hour')
-        .example('$0 cluster configs --node 2 max.connections=500', 'Limit the connections of one node'),
+        .example(
+          example('$0 cluster configs log.retention.ms=3600000', 'Set the default retention to one hour'),
+        )
+        .example(
+          example('$0 cluster configs --node 2 max.connections=500', 'Limit the connections of one node'),
+        ),
     configs,
   );
 }

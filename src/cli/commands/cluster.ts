@@ -2,6 +2,7 @@ import type { Argv } from 'yargs';
 import type { BrokerHealth, ClusterHealth, QuorumDescription } from '../../client/node.ts';
 import { addressText } from '../../platform/text/address.ts';
 import { type Connection, withConnection } from '../connection.ts';
+import { example } from '../options.ts';
 import { table } from '../output.ts';
 import { healthLine, partitionTable, sizeText } from '../partition-table.ts';
 import { quorumText } from '../quorum-text.ts';
@@ -30,8 +31,8 @@ export function clusterCommand(cli: Argv<Common>): Argv<Common> {
           'Show brokers, the metadata quorum and unhealthy partitions',
           (command: Argv<Common>) =>
             withWatch(command)
-              .example('$0 cluster describe --watch', 'Monitor a rolling restart')
-              .example('$0 cluster describe --json', 'Print the full report as JSON'),
+              .example(example('$0 cluster describe --watch', 'Monitor a rolling restart'))
+              .example(example('$0 cluster describe --json', 'Print the full report as JSON')),
           describe,
         )
         .demandCommand(1, 'Specify a subcommand: describe, configs, rebalance, drain or add'),

@@ -1,5 +1,6 @@
 import type { Argv } from 'yargs';
 import { SCRIPTS, SHELLS } from '../completion/scripts.ts';
+import { example } from '../options.ts';
 
 /** `odradek completion SHELL`. */
 export function completionCommand<T>(cli: Argv<T>): Argv<T> {
@@ -10,10 +11,12 @@ export function completionCommand<T>(cli: Argv<T>): Argv<T> {
       command
         .positional('shell', { choices: SHELLS, demandOption: true, describe: 'Shell name' })
         .example(
-          'source <($0 completion bash)',
-          'Add this line to ~/.bashrc (for zsh, use "completion zsh" in ~/.zshrc)',
+          example(
+            'source <($0 completion bash)',
+            'Add this line to ~/.bashrc (for zsh, use "completion zsh" in ~/.zshrc)',
+          ),
         )
-        .example('$0 completion fish | source', 'Add this line to ~/.config/fish/config.fish'),
+        .example(example('$0 completion fish | source', 'Add this line to ~/.config/fish/config.fish')),
     ({ shell }) => {
       process.stdout.write(SCRIPTS[shell]);
     },

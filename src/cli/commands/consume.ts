@@ -13,7 +13,7 @@ import { parseFormat, type RecordFormatter } from '../consume/record-format.ts';
 import { RECORD_PARTS, type RecordPart, schemaDeserializer } from '../consume/schema-deserializer.ts';
 import { checkOffset, parseEnd, parseStart, type Start, StartOnce } from '../consume/start-position.ts';
 import { interruption } from '../interrupt.ts';
-import { csvSeparatorOption, integer, oneText, optional } from '../options.ts';
+import { csvSeparatorOption, example, integer, NUMERIC, oneText, optional } from '../options.ts';
 import { note, noteOnce } from '../output.ts';
 import { partitionsOf } from '../partitions-of.ts';
 import { UsageError } from '../run.ts';
@@ -88,14 +88,14 @@ export function consumeCommand(cli: Argv<Common>): Argv<Common> {
           describe: 'Stop before this offset or @TIME, or at the current end offsets if those come first',
         })
         .option('partition', {
-          type: 'string',
+          ...NUMERIC,
           nargs: 1,
           coerce: integer('--partition', 0),
           describe: 'Read only this partition',
         })
         .option('max-records', {
           alias: 'max',
-          type: 'string',
+          ...NUMERIC,
           nargs: 1,
           coerce: integer('--max-records', 1),
           describe:
@@ -176,14 +176,18 @@ export function consumeCommand(cli: Argv<Common>): Argv<Common> {
           describe: 'Part of the record that --grep searches; may be repeated',
         })
         .example(
-          "$0 consume flights --from -10 --format '%p:%o %k %v\\n'",
-          'Print the last ten records of each partition, then follow new records',
+          example(
+            "$0 consume flights --from -10 --format '%p:%o %k %v\\n'",
+            'Print the last ten records of each partition, then follow new records',
+          ),
         )
         .example(
-          '$0 consume flights --from @2026-01-01 --to @2026-01-02 --json',
-          'Print the records of one day',
+          example(
+            '$0 consume flights --from @2026-01-01 --to @2026-01-02 --json',
+            'Print the records of one day',
+          ),
         )
-        .example('$0 consume flights --partition 0 --from 10 --to 20', 'Print offsets 10 to 19'),
+        .example(example('$0 consume flights --partition 0 --from 10 --to 20', 'Print offsets 10 to 19')),
     consume,
   );
 }

@@ -2,7 +2,7 @@ import type { Argv } from 'yargs';
 import { offsetsOf, type Place } from '../../client/admin/log-position.ts';
 import { explainingTopic, withConnection } from '../connection.ts';
 import { parseBefore } from '../consume/start-position.ts';
-import { integer, oneText } from '../options.ts';
+import { example, integer, NUMERIC, oneText } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
 import { partitionsOf } from '../partitions-of.ts';
 
@@ -34,15 +34,22 @@ export function deleteRecordsCommand(topics: Argv<Common>): Argv<Common> {
             'Delete records before this offset or @TIME (ms or ISO 8601). -N keeps the last N records of each partition; latest deletes all records',
         })
         .option('partition', {
-          type: 'string',
+          ...NUMERIC,
           nargs: 1,
           coerce: integer('--partition', 0),
           describe: 'Delete only from this partition',
         })
-        .example('$0 topics delete-records flights --before @2026-01-01', 'Delete records older than a date')
         .example(
-          '$0 topics delete-records flights --before 1200 --partition 0',
-          'Delete offsets up to and including 1199',
+          example(
+            '$0 topics delete-records flights --before @2026-01-01',
+            'Delete records older than a date',
+          ),
+        )
+        .example(
+          example(
+            '$0 topics delete-records flights --before 1200 --partition 0',
+            'Delete offsets up to and including 1199',
+          ),
         ),
     deleteRecords,
   );

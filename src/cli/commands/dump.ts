@@ -6,7 +6,7 @@
 import type { Argv } from 'yargs';
 import type { LogDumpArguments, MetadataDumpArguments } from '../dump/arguments.ts';
 import { parseOffsetRange } from '../dump/offset-range.ts';
-import { integer, oneText, optional } from '../options.ts';
+import { example, integer, NUMERIC, oneText, optional } from '../options.ts';
 import { BYTES_FORMATS, type BytesFormat, bytesFormat } from '../record-json.ts';
 
 /** `odradek log dump`. */
@@ -25,7 +25,7 @@ export function logCommand<T>(cli: Argv<T>): Argv<T> {
               describe: 'Dump only this topic (name or id)',
             })
             .option('partition', {
-              type: 'string',
+              ...NUMERIC,
               nargs: 1,
               coerce: integer('--partition', 0),
               describe: 'Dump only this partition',
@@ -44,12 +44,16 @@ export function logCommand<T>(cli: Argv<T>): Argv<T> {
             .option('keys', withBytesFormat('--keys', 'Output format of keys'))
             .option('values', withBytesFormat('--values', 'Output format of values'))
             .example(
-              '$0 log dump --data-dir data/cluster/node-1 --topic flights --records',
-              'Print all records of a topic',
+              example(
+                '$0 log dump --data-dir data/cluster/node-1 --topic flights --records',
+                'Print all records of a topic',
+              ),
             )
             .example(
-              '$0 log dump --config config/node-1.yaml --verify | grep -v batch',
-              "Check a node's logs for corruption",
+              example(
+                '$0 log dump --config config/node-1.yaml --verify | grep -v batch',
+                "Check a node's logs for corruption",
+              ),
             ),
         dumpLog,
       )
@@ -67,15 +71,22 @@ export function metadataCommand<T>(cli: Argv<T>): Argv<T> {
         (command: Argv<T>) =>
           withFolder(command)
             .option('from', {
-              type: 'string',
+              ...NUMERIC,
               nargs: 1,
               coerce: integer('--from', 0),
               describe: 'Start at this log index',
             })
-            .example('$0 metadata dump --data-dir data/cluster/node-1', 'List the snapshots and log entries')
             .example(
-              `$0 metadata dump --data-dir data/cluster/node-1 --records | grep GroupOffsets`,
-              'Show committed offsets',
+              example(
+                '$0 metadata dump --data-dir data/cluster/node-1',
+                'List the snapshots and log entries',
+              ),
+            )
+            .example(
+              example(
+                `$0 metadata dump --data-dir data/cluster/node-1 --records | grep GroupOffsets`,
+                'Show committed offsets',
+              ),
             ),
         dumpMetadata,
       )

@@ -1,7 +1,7 @@
 import type { Argv } from 'yargs';
 import { partitionName } from '../../client/topic-partition.ts';
 import { explainingTopic, withConnection } from '../connection.ts';
-import { integer } from '../options.ts';
+import { example, integer, NUMERIC } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
 import { partitionsOf } from '../partitions-of.ts';
 
@@ -25,7 +25,7 @@ export function electLeadersCommand(topics: Argv<Common>): Argv<Common> {
       command
         .positional('name', { type: 'string', demandOption: true, describe: 'Topic name' })
         .option('partition', {
-          type: 'string',
+          ...NUMERIC,
           nargs: 1,
           coerce: integer('--partition', 0),
           describe: 'Elect a leader only for this partition',
@@ -36,10 +36,12 @@ export function electLeadersCommand(topics: Argv<Common>): Argv<Common> {
           describe:
             'Let any live replica lead an offline partition; the records that it lacks are lost permanently',
         })
-        .example('$0 topics elect-leaders flights', 'Move leadership back to the preferred replicas')
+        .example(example('$0 topics elect-leaders flights', 'Move leadership back to the preferred replicas'))
         .example(
-          '$0 topics elect-leaders flights --partition 2 --unclean',
-          'Bring an offline partition back online, accepting data loss',
+          example(
+            '$0 topics elect-leaders flights --partition 2 --unclean',
+            'Bring an offline partition back online, accepting data loss',
+          ),
         ),
     electLeaders,
   );

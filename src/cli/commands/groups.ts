@@ -4,8 +4,8 @@ import type { OffsetChange, OffsetResetTarget } from '../../client/admin/operati
 import type { Admin, GroupLag, TopicPartition } from '../../client/node.ts';
 import { printable } from '../../platform/text/printable.ts';
 import { explainingTopic, withConnection } from '../connection.ts';
-import { type ResetOptions, resetTarget } from '../groups/reset-target.ts';
-import { integer, oneText } from '../options.ts';
+import { parseShift, type ResetOptions, resetTarget } from '../groups/reset-target.ts';
+import { example, integer, NUMERIC, oneText, optional } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
 import { UsageError } from '../run.ts';
 import { bold } from '../style.ts';
@@ -27,14 +27,16 @@ export function groupsCommand(cli: Argv<Common>): Argv<Common> {
       .command(
         'list',
         'List consumer groups',
-        (command) => command.example('$0 groups list --json', 'List the groups as JSON'),
+        (command) => command.example(example('$0 groups list --json', 'List the groups as JSON')),
         list,
       )
       .command(
         'describe <group>',
         "Show a group's members, committed offsets and lag",
         (command: Argv<Common>) =>
-          withWatch(named(command)).example('$0 groups describe airports --watch', 'Monitor consumer lag'),
+          withWatch(named(command)).example(
+            example('$0 groups describe airports --watch', 'Monitor consumer lag'),
+          ),
         describe,
       )
       .command(
@@ -42,8 +44,7 @@ export function groupsCommand(cli: Argv<Common>): Argv<Common> {
         'Delete an empty group and its offsets',
         (command: Argv<Common>) =>
           named(command).example(
-            '$0 groups delete airports',
-            'Delete a group (there is no confirmation prompt)',
+            example('$0 groups delete airports', 'Delete a group (there is no confirmation prompt)'),
           ),
         remove,
       )
@@ -65,7 +66,7 @@ const withReset = (command: Argv<Common>) =>
         'Topic, optionally with partitions (orders:0,2); may be repeated. Default: all partitions with committed offsets',
     })
     .option('partition', {
-      type: 'string',
+      ...NUMERIC,
       nargs: 1,
       coerce: integer('--partition', 0),
       describe: 'Reset only this partition',
@@ -77,7 +78,7 @@ const withReset = (command: Argv<Common>) =>
       describe: 'Reset to the end offset, skipping all existing records',
     })
     .option('to-offset', {
-      type: 'string',
+      ...NUMERIC,
       nargs: 1,
       coerce: integer('--to-offset', 0),
       describe: 'Reset to this offset, clamped to the available range',
@@ -89,9 +90,9 @@ const withReset = (command: Argv<Common>) =>
       describe: 'Reset to the first record at or after this time (ms or ISO 8601)',
     })
     .option('shift-by', {
-      type: 'string',
+      ...NUMERIC,
       nargs: 1,
-      coerce: oneText('--shift-by'),
+      coerce: optional('--shift-by', parseShift),
       describe: 'Move forward by this many offsets, or back if negative',
     })
     .option('by-duration', {
@@ -112,10 +113,14 @@ const withReset = (command: Argv<Common>) =>
       default: false,
       describe: 'Show the new offsets without committing them',
     })
-    .example('$0 groups reset-offsets airports --to-earliest --dry-run', 'Preview a reset to the beginning')
     .example(
-      '$0 groups reset-offsets airports --topic flights --to-timestamp 2026-01-01',
-      'Reset one topic to a point in time',
+      example('$0 groups reset-offsets airports --to-earliest --dry-run', 'Preview a reset to the beginning'),
+    )
+    .example(
+      example(
+        '$0 groups reset-offsets airports --topic flights --to-timestamp 2026-01-01',
+        'Reset one topic to a point in time',
+      ),
     );
 
 function list({ bootstrap, json }: Common): Promise<void> {

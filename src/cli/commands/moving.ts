@@ -5,7 +5,7 @@ import { findPlaces, toReassignment } from '../../client/admin/rebalance/placeme
 import { assign, changeFactor } from '../../client/admin/rebalance/plan.ts';
 import { type Connection, withConnection } from '../connection.ts';
 import { cancelMoves, carryOut, type MovingOptions } from '../execute-reassignments.ts';
-import { integer, optional } from '../options.ts';
+import { example, integer, NUMERIC, optional } from '../options.ts';
 import { say, sayJson } from '../output.ts';
 import { UsageError } from '../run.ts';
 
@@ -38,7 +38,7 @@ const withMoving = <T>(command: Argv<T>) =>
       describe: 'Show the plan, the amount of data to copy and the estimated time, without moving anything',
     })
     .option('throttle', {
-      type: 'string',
+      ...NUMERIC,
       nargs: 1,
       coerce: integer('--throttle', 1),
       describe: 'Replication rate limit per node, in MiB/s (default: unlimited)',
@@ -69,20 +69,24 @@ export function moveCommand(topics: Argv<Common>): Argv<Common> {
           describe: 'Target node ids, such as 2,3,4; leadership is assigned round-robin',
         })
         .option('replication-factor', {
-          type: 'string',
+          ...NUMERIC,
           nargs: 1,
           coerce: integer('--replication-factor', 1, REPLICAS_MAX),
           describe: 'New number of replicas per partition; nodes are chosen automatically',
         })
         .example(
-          '$0 topics move flights --replication-factor 3 --dry-run',
-          'Preview a change to three replicas',
+          example(
+            '$0 topics move flights --replication-factor 3 --dry-run',
+            'Preview a change to three replicas',
+          ),
         )
         .example(
-          '$0 topics move flights:0 --to 4,2,3',
-          'Move partition 0, with node 4 as its preferred leader',
+          example(
+            '$0 topics move flights:0 --to 4,2,3',
+            'Move partition 0, with node 4 as its preferred leader',
+          ),
         )
-        .example('$0 topics move flights --cancel', "Cancel the topic's ongoing reassignments"),
+        .example(example('$0 topics move flights --cancel', "Cancel the topic's ongoing reassignments")),
     move,
   );
 }
@@ -98,8 +102,8 @@ export function movingCommands(cluster: Argv<Common>): Argv<Common> {
       'Spread partitions evenly over all nodes and racks, for example after adding a node',
       (command: Argv<Common>) =>
         withMoving(command)
-          .example('$0 cluster rebalance --dry-run', 'Preview the plan')
-          .example('$0 cluster rebalance --throttle 50', 'Rebalance at up to 50 MiB/s per node'),
+          .example(example('$0 cluster rebalance --dry-run', 'Preview the plan'))
+          .example(example('$0 cluster rebalance --throttle 50', 'Rebalance at up to 50 MiB/s per node')),
       spread,
     )
     .command(
@@ -107,29 +111,33 @@ export function movingCommands(cluster: Argv<Common>): Argv<Common> {
       'Move all replicas off a node and stop placing new replicas on it',
       (command: Argv<Common>) =>
         withMoving(command)
+          .string('node')
           .positional('node', {
-            type: 'string',
+            ...NUMERIC,
             demandOption: true,
             coerce: nodeId,
             describe: 'Node id',
           })
-          .example('$0 cluster drain 3', 'Prepare node 3 for decommissioning'),
+          .example(example('$0 cluster drain 3', 'Prepare node 3 for decommissioning')),
       empty,
     )
     .command(
       'add <node>',
-      'Undo "cluster drain": allow new replicas on a drained node. New nodes do not need this',
+      'Undo "cluster drain": allow new replicas on a drained node (not needed for new nodes)',
       (command: Argv<Common>) =>
         command
+          .string('node')
           .positional('node', {
-            type: 'string',
+            ...NUMERIC,
             demandOption: true,
             coerce: nodeId,
             describe: 'Node id',
           })
           .example(
-            '$0 cluster add 3',
-            'Undo the drain of node 3 (run "cluster rebalance" to move replicas back)',
+            example(
+              '$0 cluster add 3',
+              'Undo the drain of node 3 (run "cluster rebalance" to move replicas back)',
+            ),
           ),
       add,
     );

@@ -2,7 +2,7 @@ import type { Argv } from 'yargs';
 import type { Acks } from '../../client/node.ts';
 import { explainingTopic, withConnection } from '../connection.ts';
 import { interruption } from '../interrupt.ts';
-import { csvSeparatorOption, integer, oneText } from '../options.ts';
+import { csvSeparatorOption, example, integer, NUMERIC, oneText } from '../options.ts';
 import { note, noteOnce, sayJson } from '../output.ts';
 import { type InputOptions, InputReader, RECORD_BYTES_MAX } from '../produce/input-reader.ts';
 import { type InputSource, openInput } from '../produce/input-source.ts';
@@ -93,7 +93,7 @@ export function produceCommand(cli: Argv<Common>): Argv<Common> {
             'or a character set. A file is validated before sending, a stream as it is read',
         })
         .option('partition', {
-          type: 'string',
+          ...NUMERIC,
           nargs: 1,
           coerce: integer('--partition', 0),
           describe: 'Send to this partition, regardless of the key',
@@ -116,20 +116,20 @@ export function produceCommand(cli: Argv<Common>): Argv<Common> {
           describe: 'Required acknowledgements: all in-sync replicas (all), the leader (1) or none (0)',
         })
         .option('linger-ms', {
-          type: 'string',
+          ...NUMERIC,
           nargs: 1,
           coerce: integer('--linger-ms', 0, 60_000),
           describe: 'Maximum time to wait for a batch to fill, in milliseconds',
         })
         .option('batch-size', {
-          type: 'string',
+          ...NUMERIC,
           nargs: 1,
           coerce: integer('--batch-size', 1, RECORD_BYTES_MAX),
           describe: 'Batch size in bytes; a full batch is sent immediately',
         })
         .option('csv-separator', { ...csvSeparatorOption, defaultDescription: 'detected' })
         .option('skip-lines', {
-          type: 'string',
+          ...NUMERIC,
           nargs: 1,
           coerce: integer('--skip-lines', 0),
           describe: 'With --input csv: skip this many lines above the header row',
@@ -163,15 +163,21 @@ export function produceCommand(cli: Argv<Common>): Argv<Common> {
           },
         })
         .example(
-          '$0 produce orders orders.csv --input csv --schema orders-value',
-          'Encode CSV rows with a schema',
+          example(
+            '$0 produce orders orders.csv --input csv --schema orders-value',
+            'Encode CSV rows with a schema',
+          ),
         )
-        .example("echo 'ATL:12' | $0 produce flights --key-separator :", 'Send a record with a key')
+        .example(example("echo 'ATL:12' | $0 produce flights --key-separator :", 'Send a record with a key'))
         .example(
-          '$0 consume a --exit-at-end --format json | $0 produce b --input json',
-          'Copy records with their keys, headers and timestamps',
+          example(
+            '$0 consume a --exit-at-end --format json | $0 produce b --input json',
+            'Copy records with their keys, headers and timestamps',
+          ),
         )
-        .example('$0 produce images --input whole -H name=map.png < map.png', 'Send a file as one record'),
+        .example(
+          example('$0 produce images --input whole -H name=map.png < map.png', 'Send a file as one record'),
+        ),
     produce,
   );
 }

@@ -1,6 +1,6 @@
 import type { Argv } from 'yargs';
 import { withConnection } from '../connection.ts';
-import { integer, optional } from '../options.ts';
+import { example, integer, NUMERIC, optional } from '../options.ts';
 import { say, sayJson } from '../output.ts';
 import { quorumText } from '../quorum-text.ts';
 import { UsageError } from '../run.ts';
@@ -30,7 +30,9 @@ export function quorumCommand(cli: Argv<Common>): Argv<Common> {
         'add-voter',
         'Promote an observer to a voter',
         (command: Argv<Common>) =>
-          withVoter(command).example('$0 quorum add-voter --id 4', 'Make the running node 4 a voter'),
+          withVoter(command).example(
+            example('$0 quorum add-voter --id 4', 'Make the running node 4 a voter'),
+          ),
         add,
       )
       .command(
@@ -38,8 +40,10 @@ export function quorumCommand(cli: Argv<Common>): Argv<Common> {
         'Permanently remove a voter from the quorum',
         (command: Argv<Common>) =>
           withVoter(command).example(
-            '$0 quorum remove-voter --id 1',
-            'Remove node 1; if it is the leader, it transfers leadership',
+            example(
+              '$0 quorum remove-voter --id 1',
+              'Remove node 1; if it is the leader, it transfers leadership',
+            ),
           ),
         remove,
       )
@@ -48,13 +52,11 @@ export function quorumCommand(cli: Argv<Common>): Argv<Common> {
 }
 
 const withVoter = (command: Argv<Common>) =>
-  command
-    .option('id', { type: 'string', coerce: integer('--id', 0), describe: 'Node id' })
-    .option('directory', {
-      type: 'string',
-      coerce: optional('--directory', directoryId),
-      describe: 'Directory id, needed if the quorum knows the node under several directory ids',
-    });
+  command.option('id', { ...NUMERIC, coerce: integer('--id', 0), describe: 'Node id' }).option('directory', {
+    type: 'string',
+    coerce: optional('--directory', directoryId),
+    describe: 'Directory id, needed if the quorum knows the node under several directory ids',
+  });
 
 function describe(options: Common & WatchOptions): Promise<void> {
   return withConnection(options.bootstrap, ({ admin }) =>

@@ -1,7 +1,7 @@
 import type { Argv } from 'yargs';
 import type { QuotaDescription, QuotaEntity } from '../../client/node.ts';
 import { withConnection } from '../connection.ts';
-import { keyValues, oneText } from '../options.ts';
+import { example, keyValues, oneText } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
 import { UsageError } from '../run.ts';
 
@@ -72,12 +72,16 @@ export function quotasCommand(cli: Argv<Common>): Argv<Common> {
               describe: 'Set the default for IP addresses without their own quota',
             })
             .example(
-              '$0 quotas set --client-id reports consumer_byte_rate=1048576',
-              'Limit a consumer to 1 MiB/s per node',
+              example(
+                '$0 quotas set --client-id reports consumer_byte_rate=1048576',
+                'Limit a consumer to 1 MiB/s per node',
+              ),
             )
             .example(
-              '$0 quotas set --default-client-id producer_byte_rate=',
-              'Remove the default producer quota',
+              example(
+                '$0 quotas set --default-client-id producer_byte_rate=',
+                'Remove the default producer quota',
+              ),
             ),
         set,
       )

@@ -3,7 +3,7 @@ import { asError } from '../../platform/as-error.ts';
 import { nearest } from '../../platform/text/nearest.ts';
 import { printable } from '../../platform/text/printable.ts';
 import type { SchemaRegistry } from '../../schema/registry-client.ts';
-import { keyValues, oneText } from '../options.ts';
+import { example, keyValues, oneText } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
 import { UsageError } from '../run.ts';
 
@@ -40,8 +40,10 @@ export function schemaSettingsCommands(cli: Argv<Common>, registryOf: RegistryOf
             default: [] as string[],
             describe: `field=value; an empty value removes the field. Fields: ${[...TEXT_FIELDS, ...JSON_FIELDS].join(', ')}`,
           })
-          .example('$0 schemas config orders --set alias=orders-value', 'Create an alias for a subject')
-          .example('$0 schemas config --set normalize=true', 'Normalize schemas in all subjects'),
+          .example(
+            example('$0 schemas config orders --set alias=orders-value', 'Create an alias for a subject'),
+          )
+          .example(example('$0 schemas config --set normalize=true', 'Normalize schemas in all subjects')),
       async (options) => config(await registryOf(options), options),
     )
     .command(
@@ -55,7 +57,7 @@ export function schemaSettingsCommands(cli: Argv<Common>, registryOf: RegistryOf
             default: false,
             describe: 'Switch to IMPORT mode even if schemas exist',
           })
-          .example('$0 schemas mode orders-value --set READONLY', 'Reject new versions'),
+          .example(example('$0 schemas mode orders-value --set READONLY', 'Reject new versions')),
       async (options) => mode(await registryOf(options), options),
     );
 }

@@ -3,7 +3,7 @@ import { lineDiff } from '../../platform/text/line-diff.ts';
 import { printable } from '../../platform/text/printable.ts';
 import type { SchemaType } from '../../registry/formats/format.ts';
 import type { SchemaRegistry, SchemaText } from '../../schema/registry-client.ts';
-import { expandHome, integer, keyValues, oneText } from '../options.ts';
+import { example, expandHome, integer, keyValues, NUMERIC, oneText } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
 import { UsageError } from '../run.ts';
 import { indentedJson, readSchemaFile } from '../schema-file.ts';
@@ -41,7 +41,7 @@ export function schemasCommand(cli: Argv<Common>): Argv<Common> {
       .command(
         'show <subject> [number]',
         'Print a schema (default: the latest version)',
-        (command: Argv<Common>) => ofSubject(true)(command).positional('number', aVersion),
+        (command: Argv<Common>) => ofSubject(true)(command).string('number').positional('number', aVersion),
         show,
       )
       .command(
@@ -49,8 +49,10 @@ export function schemasCommand(cli: Argv<Common>): Argv<Common> {
         'Register a schema if it is compatible',
         (command: Argv<Common>) =>
           withFile(command).example(
-            '$0 schemas register orders-value order.avsc',
-            'Register the value schema of the topic orders',
+            example(
+              '$0 schemas register orders-value order.avsc',
+              'Register the value schema of the topic orders',
+            ),
           ),
         register,
       )
@@ -65,7 +67,9 @@ export function schemasCommand(cli: Argv<Common>): Argv<Common> {
         'Show the differences between two versions',
         (command: Argv<Common>) =>
           ofSubject(true)(command)
+            .string('from')
             .positional('from', { ...aVersion, demandOption: true })
+            .string('to')
             .positional('to', aVersion) as Argv<Compared>,
         diff,
       )
@@ -78,14 +82,14 @@ export function schemasCommand(cli: Argv<Common>): Argv<Common> {
               type: 'string',
               describe: 'Compatibility level, such as BACKWARD, FULL_TRANSITIVE or NONE',
             })
-            .example('$0 schemas compatibility orders-value FULL', 'Set the level of one subject'),
+            .example(example('$0 schemas compatibility orders-value FULL', 'Set the level of one subject')),
         compatibility,
       )
       .command(
         'delete <subject> [number]',
         'Soft-delete a subject or version; schema ids stay valid until a permanent delete',
         (command: Argv<Common>) =>
-          ofSubject(true)(command).positional('number', aVersion).option('permanent', {
+          ofSubject(true)(command).string('number').positional('number', aVersion).option('permanent', {
             type: 'boolean',
             default: false,
             describe: 'Permanently delete a soft-deleted subject or version',
@@ -100,7 +104,7 @@ export function schemasCommand(cli: Argv<Common>): Argv<Common> {
 }
 
 const aVersion = {
-  type: 'string',
+  ...NUMERIC,
   coerce: integer('the version', 1, 2 ** 31 - 1),
   describe: 'Version number',
 } as const;

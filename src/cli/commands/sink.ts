@@ -7,7 +7,7 @@ import type { SinkConfig } from '../../sinks/index.ts';
 import { kinds } from '../../sinks/kinds.ts';
 import { withConnection } from '../connection.ts';
 import { interruption } from '../interrupt.ts';
-import { oneText } from '../options.ts';
+import { example, oneText } from '../options.ts';
 import { UsageError } from '../run.ts';
 import { registryUrl } from '../schema-values.ts';
 
@@ -48,7 +48,7 @@ export function sinkCommand(cli: Argv<Common>): Argv<Common> {
           describe:
             'Print what would be written up to the current end offsets, without writing or committing',
         })
-        .example('$0 sink postgres --config orders.yaml', 'Write records to a PostgreSQL table'),
+        .example(example('$0 sink postgres --config orders.yaml', 'Write records to a PostgreSQL table')),
     run,
   );
 }

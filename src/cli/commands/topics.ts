@@ -11,7 +11,7 @@ import type { PartitionHealth } from '../../client/admin/operation-types.ts';
 import type { Admin, ConfigDescription, NewTopic, TopicDescription } from '../../client/node.ts';
 import { nearest } from '../../platform/text/nearest.ts';
 import { type Connection, explainingTopic, withConnection } from '../connection.ts';
-import { integer, keyValues } from '../options.ts';
+import { example, integer, keyValues, NUMERIC } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
 import { healthLine, partitionTable, sizeText } from '../partition-table.ts';
 import { UsageError } from '../run.ts';
@@ -45,18 +45,22 @@ export function topicsCommand(cli: Argv<Common>): Argv<Common> {
         (command: Argv<Common>) =>
           withConfig(withPartitions(named(command), 'Number of partitions'))
             .option('replication-factor', {
-              type: 'string',
+              ...NUMERIC,
               nargs: 1,
               coerce: integer('--replication-factor', 1, REPLICAS_MAX),
               describe: "Number of replicas per partition (default: the cluster's default)",
             })
             .example(
-              '$0 topics create flights --partitions 6 --replication-factor 3',
-              'Create six partitions with three replicas each',
+              example(
+                '$0 topics create flights --partitions 6 --replication-factor 3',
+                'Create six partitions with three replicas each',
+              ),
             )
             .example(
-              '$0 topics create audit --config retention.ms=-1 --config min.insync.replicas=2',
-              'Create a topic with custom configs',
+              example(
+                '$0 topics create audit --config retention.ms=-1 --config min.insync.replicas=2',
+                'Create a topic with custom configs',
+              ),
             ),
         create,
       )
@@ -65,8 +69,7 @@ export function topicsCommand(cli: Argv<Common>): Argv<Common> {
         'List the topics with their size and health',
         (command) =>
           command.example(
-            '$0 topics list --json | jq \'.[] | select(.health != "ok")\'',
-            'List unhealthy topics',
+            example('$0 topics list --json | jq \'.[] | select(.health != "ok")\'', 'List unhealthy topics'),
           ),
         list,
       )
@@ -80,7 +83,7 @@ export function topicsCommand(cli: Argv<Common>): Argv<Common> {
               default: false,
               describe: 'Include configs that have their default value',
             })
-            .example('$0 topics describe flights --watch', 'Watch a replica catch up'),
+            .example(example('$0 topics describe flights --watch', 'Watch a replica catch up')),
         describe,
       )
       .command(
@@ -88,8 +91,12 @@ export function topicsCommand(cli: Argv<Common>): Argv<Common> {
         'Add partitions or set configs (an empty value resets a config)',
         (command: Argv<Common>) =>
           withConfig(withPartitions(named(command), 'New total number of partitions'))
-            .example('$0 topics alter flights --partitions 12', 'Increase the number of partitions to 12')
-            .example('$0 topics alter flights --config retention.ms=', 'Reset a config to its default'),
+            .example(
+              example('$0 topics alter flights --partitions 12', 'Increase the number of partitions to 12'),
+            )
+            .example(
+              example('$0 topics alter flights --config retention.ms=', 'Reset a config to its default'),
+            ),
         alter,
       )
       .command(
@@ -97,8 +104,7 @@ export function topicsCommand(cli: Argv<Common>): Argv<Common> {
         'Delete a topic and all of its records',
         (command: Argv<Common>) =>
           named(command).example(
-            '$0 topics delete flights',
-            'Delete a topic (there is no confirmation prompt)',
+            example('$0 topics delete flights', 'Delete a topic (there is no confirmation prompt)'),
           ),
         remove,
       )
@@ -114,7 +120,7 @@ const named = (command: Argv<Common>) =>
 
 const withPartitions = <T>(command: Argv<T>, describe: string) =>
   command.option('partitions', {
-    type: 'string',
+    ...NUMERIC,
     nargs: 1,
     coerce: integer('--partitions', 1, PARTITIONS_MAX),
     describe,

@@ -2,6 +2,7 @@ import type { Argv } from 'yargs';
 import type { Admin, TransactionDescription } from '../../client/node.ts';
 import { printable } from '../../platform/text/printable.ts';
 import { withConnection } from '../connection.ts';
+import { example } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
 
 interface Common {
@@ -24,8 +25,10 @@ export function transactionsCommand(cli: Argv<Common>): Argv<Common> {
           command
             .option('open', { type: 'boolean', default: false, describe: 'List only open transactions' })
             .example(
-              '$0 transactions list --open',
-              'Find transactions that may block read_committed consumers',
+              example(
+                '$0 transactions list --open',
+                'Find transactions that may block read_committed consumers',
+              ),
             ),
         list,
       )
@@ -34,8 +37,7 @@ export function transactionsCommand(cli: Argv<Common>): Argv<Common> {
         'Show the producer of a transactional id and the partitions of its open transaction',
         (command: Argv<Common>) =>
           named(command).example(
-            '$0 transactions describe payments',
-            'Describe the transactional id payments',
+            example('$0 transactions describe payments', 'Describe the transactional id payments'),
           ),
         describe,
       )
@@ -44,8 +46,7 @@ export function transactionsCommand(cli: Argv<Common>): Argv<Common> {
         'Abort an open transaction, and fence its producer',
         (command: Argv<Common>) =>
           named(command).example(
-            '$0 transactions abort payments',
-            'Abort a transaction without waiting for its timeout',
+            example('$0 transactions abort payments', 'Abort a transaction without waiting for its timeout'),
           ),
         abort,
       )

@@ -3,6 +3,7 @@ import { createInterface } from 'node:readline';
 import type { Argv } from 'yargs';
 import { printable } from '../../platform/text/printable.ts';
 import { withConnection } from '../connection.ts';
+import { example } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
 import { UsageError } from '../run.ts';
 
@@ -32,7 +33,7 @@ export function usersCommand(cli: Argv<Common>): Argv<Common> {
               default: false,
               describe: 'Read the password from the first line of standard input',
             })
-            .example('$0 users set alice', 'Generate and print a new password for alice'),
+            .example(example('$0 users set alice', 'Generate and print a new password for alice')),
         set,
       )
       .command(

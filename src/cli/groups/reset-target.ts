@@ -11,7 +11,7 @@ export interface ResetOptions {
   readonly toLatest: boolean;
   readonly toOffset: number | undefined;
   readonly toTimestamp: string | undefined;
-  readonly shiftBy: string | undefined;
+  readonly shiftBy: number | undefined;
   readonly byDuration: string | undefined;
   readonly fromFile: string | undefined;
 }
@@ -24,7 +24,7 @@ export function resetTarget(options: ResetOptions & { readonly group: string }):
   if (toLatest) targets.push({ to: 'latest' });
   if (toOffset !== undefined) targets.push({ to: 'offset', offset: toOffset });
   if (toTimestamp !== undefined) targets.push({ to: 'timestamp', timestamp: timestampOf(toTimestamp) });
-  if (shiftBy !== undefined) targets.push({ to: 'shift', by: shiftOf(shiftBy) });
+  if (shiftBy !== undefined) targets.push({ to: 'shift', by: shiftBy });
   if (byDuration !== undefined) targets.push({ to: 'timestamp', timestamp: timeBefore(byDuration) });
   if (fromFile !== undefined) targets.push({ to: 'offsets', offsets: offsetsFile(fromFile, options.group) });
   const [target, another] = targets;
@@ -47,7 +47,7 @@ function timeBefore(duration: string): number {
   throw new UsageError(`--by-duration must be a duration, such as 90m, 1h30m, 2d or PT1H, not "${duration}"`);
 }
 
-function shiftOf(text: string): number {
+export function parseShift(text: string): number {
   if (/^[+-]?\d{1,15}$/.test(text) && Number(text) !== 0) return Number(text);
   throw new UsageError(`--shift-by must be a non-zero integer, such as 100 or -100, not "${text}"`);
 }
