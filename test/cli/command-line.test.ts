@@ -65,8 +65,8 @@ test('the value of an option may begin with a dash', async () => {
       json: false,
     });
   }
-  expect(await refused('odradek', 'produce t --key-separator')).toBe('--key-separator lacks its value');
-  expect(await refused('odradek', 'produce t -H')).toBe('-H lacks its value');
+  expect(await refused('odradek', 'produce t --key-separator')).toBe('--key-separator requires a value');
+  expect(await refused('odradek', 'produce t -H')).toBe('-H requires a value');
 });
 
 test('a node is configured by a file, by overrides, or by the environment alone', async () => {
@@ -94,7 +94,7 @@ test('every command of cluster with its options', async () => {
   for (const command of ['down', 'status']) expect(await parse('cluster', [command, '--json'])).toBeDefined();
 });
 
-test('what nobody meant is refused, with what would be right', async () => {
+test('invalid arguments are rejected with the expected form', async () => {
   expect(await refused('odradek', 'consume t --from beginning')).toContain(
     'earliest, latest, committed, an offset',
   );

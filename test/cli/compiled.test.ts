@@ -28,8 +28,8 @@ const write = (answer: string) =>
 const load = () => loadProgram<{ answer(): string }>('program', dir);
 const compiled = () => readFileSync(`${file}.compiled`);
 
-describe('a program with compiled code', () => {
-  it('keeps the code once, for later processes', () => {
+describe('the code cache', () => {
+  it('is written once and reused by later processes', () => {
     write('one');
     const first = load();
     expect(first.exports.answer()).toBe('one');
@@ -42,7 +42,7 @@ describe('a program with compiled code', () => {
     expect(compiled().equals(kept)).toBe(true);
   });
 
-  it('never runs the code of an older program, not even of one that is as long', () => {
+  it('is not used for a changed program, even one of the same length', () => {
     write('one');
     load().keepCompiled();
     const kept = compiled();
@@ -54,7 +54,7 @@ describe('a program with compiled code', () => {
     expect(compiled().equals(kept)).toBe(false);
   });
 
-  it('compiles anew when the code is damaged or cut short', () => {
+  it('is rebuilt if it is corrupt or truncated', () => {
     write('one');
     load().keepCompiled();
     const kept = compiled();
@@ -70,15 +70,15 @@ describe('a program with compiled code', () => {
     }
   });
 
-  it('leaves nothing half done behind', async () => {
+  it('leaves no temporary file after a failed write', async () => {
     write('one');
-    // No file can take the place of a folder.
+    // Renaming a file over a directory fails.
     mkdirSync(join(`${file}.compiled`, 'in the way'), { recursive: true });
     load().keepCompiled();
     await expect.poll(() => readdirSync(dir).sort()).toEqual(['program.cjs', 'program.cjs.compiled']);
   });
 
-  it('runs where the code cannot be kept', () => {
+  it('is optional if it cannot be written', () => {
     write('one');
     const program = load();
     rmSync(dir, { recursive: true });

@@ -17,7 +17,7 @@ beforeEach(() => {
 
 afterEach(() => vi.unstubAllEnvs());
 
-test('the file is the one of --config, else the one that the environment names, else none', async () => {
+test('the config file comes from --config, then from the environment, and is optional', async () => {
   const other = join(file, '../other.yaml');
   writeFileSync(other, 'nodeId: 2\ndataDir: d\nvoters: [1@h:1]\n');
   vi.stubEnv('ODRADEK_CONFIG', other);
@@ -28,7 +28,7 @@ test('the file is the one of --config, else the one that the environment names, 
   expect((await loadConfig({ config: undefined, set })).config.nodeId).toBe(3);
 });
 
-test('the file is text as people save it, and may be in the home folder', async () => {
+test('the config file may use common text encodings and a path with ~', async () => {
   const text = '\ufeff\r\nnodeId: 4\r\ndataDir: é\r\nvoters: [1@h:1]\r\n\r\n';
   for (const encoding of ['utf8', 'utf16le'] as const) {
     writeFileSync(file, text, encoding);
@@ -42,7 +42,7 @@ test('the file is text as people save it, and may be in the home folder', async 
   );
 });
 
-test('one mistake is one line; several are a list; a file that is not there is a mistake, too', async () => {
+test('one error is a single line, several are a list, and a missing file is an error', async () => {
   const refused = async (...set: string[]) => {
     const error = await loadConfig({ config: file, set }).catch((reason: unknown) => reason);
     expect(error).toBeInstanceOf(UsageError);
@@ -50,7 +50,7 @@ test('one mistake is one line; several are a list; a file that is not there is a
   };
   expect(await refused('prot=1')).toBe('--set prot=1: prot is an unknown key; did you mean port?');
   expect((await refused('prot=1', 'logLevel=inof')).split('\n')).toEqual([
-    '2 mistakes in the configuration:',
+    '2 errors in the configuration:',
     '  --set prot=1: prot is an unknown key; did you mean port?',
     expect.stringContaining('did you mean info?'),
   ]);
@@ -58,7 +58,7 @@ test('one mistake is one line; several are a list; a file that is not there is a
   expect(await refused()).toContain('cannot read the config file');
 });
 
-test('config show tells each value and where it comes from; config check exits with 0 or 2', async () => {
+test('config show prints each value with its source; config check exits with 0 or 2', async () => {
   const shown = await runBin('odradek', ['config', 'show', '--json', '--config', file, '--set', 'port=9']);
   const rows = JSON.parse(shown.stdout) as { name: string; value: string | null; source: string }[];
   expect(rows).toContainEqual({ name: 'nodeId', value: '1', source: `${file}:1` });

@@ -1,4 +1,4 @@
-/** Names that other users choose never reach the administrator's terminal as they are. */
+/** Control characters in untrusted names must be escaped before they reach a terminal. */
 import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

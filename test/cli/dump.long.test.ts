@@ -17,8 +17,7 @@ import { encodeEpochs } from '../../src/log/checkpoint-format.ts';
 import { readIndexTrailer, SegmentIndex } from '../../src/log/segment-index.ts';
 import { type Ended, runBin } from './support/bin.ts';
 
-// What a node has on its disk is what was written: first beside the running node, then in copies of the stopped node's
-// folder, into which damage is planted.
+// Dumps the files of a running node, and then deliberately corrupted copies of its data directory.
 interface Row {
   readonly type: string;
   readonly [field: string]: unknown;
@@ -76,7 +75,7 @@ function fingerprint(folder: string): string[] {
     });
 }
 
-/** A copy of the stopped node's folder, to damage. */
+/** Copies the stopped node's data directory, so that a test can corrupt it. */
 function copy(): string {
   const folder = join(dir, `copy-${++copies}`);
   cpSync(data, folder, { recursive: true });
@@ -93,7 +92,7 @@ const flip = (at: number) => (bytes: Buffer) => {
   return bytes;
 };
 
-/** The path of a file of topic t in a copy, by the end of its name. */
+/** Finds a file of topic t in a copied directory, by suffix. */
 function fileOf(folder: string, suffix: string): string {
   const [segment] = ofType('segment', logRows);
   const partition = String(segment?.file).split('/').at(-2) ?? '';
@@ -141,7 +140,7 @@ test('a range, a partition, and other ways to show bytes', async () => {
   ]);
   expect(await dump('log dump --topic nobody')).toMatchObject({
     status: 1,
-    stderr: expect.stringContaining('no replica of topic "nobody"; it has logs of'),
+    stderr: expect.stringContaining('no replica of topic "nobody"; its topics are:'),
   });
   expect(await dump('log dump --offset 5:2')).toMatchObject({ status: 2 });
   expect(await dump('log dump', join(dir, 'nowhere'))).toMatchObject({
@@ -171,7 +170,7 @@ test('metadata: the entries with their records, committed offsets readable', asy
   expect(ofType('entry', from)).toMatchObject([{ index: entries.length, records: expect.any(Object) }]);
 });
 
-test('a reader that goes away ends the dump quietly', async () => {
+test('the dump exits quietly when its output is closed', async () => {
   const { execFile } = await import('node:child_process');
   const { promisify } = await import('node:util');
   const line = `set -o pipefail; "${process.execPath}" bin/odradek log dump --records --data-dir "${data}" | head -1`;
@@ -179,7 +178,7 @@ test('a reader that goes away ends the dump quietly', async () => {
   expect([stdout.split('\n').length, stderr]).toEqual([2, '']);
 });
 
-test("a stopped node's folder gives the same, verifies, and stays as it is", async () => {
+test('the dump of a stopped node is identical, passes verification and modifies no files', async () => {
   await ok(runBin('cluster', ['down', ...clusterOptions]));
   const before = fingerprint(data);
   const stopped = rows(await ok(dump('log dump --topic t --records')));
@@ -194,7 +193,7 @@ test("a stopped node's folder gives the same, verifies, and stays as it is", asy
   expect(fingerprint(data)).toEqual(before);
 }, 30_000);
 
-test('a torn tail is told, and is no corruption', async () => {
+test('a torn tail is reported, but not as corruption', async () => {
   const folder = copy();
   const last = ofType('segment', logRows).at(-1);
   const file = join(folder, 'log', String(last?.file).split('/log/')[1] ?? '');
@@ -208,13 +207,13 @@ test('a torn tail is told, and is no corruption', async () => {
   ]);
 });
 
-test('a flipped bit is corruption, told in its place; what follows is dumped all the same', async () => {
+test('a flipped bit is reported as corruption, and the dump continues after it', async () => {
   const folder = copy();
   const [, second, third] = ofType('batch', logRows);
   const file = fileOf(folder, '.log');
   change(file, flip(Number(second?.position) + 100));
   const ended = await dump('log dump --topic t --records', folder);
-  expect(ended).toMatchObject({ status: 1, stderr: 'odradek: one thing is corrupt: see above\n' });
+  expect(ended).toMatchObject({ status: 1, stderr: 'odradek: found 1 corruption: see above\n' });
   const all = rows(ended);
   expect(ofType('damage', all)).toMatchObject([
     {
@@ -231,7 +230,7 @@ test('a flipped bit is corruption, told in its place; what follows is dumped all
   expect(ofType('record', all)).toHaveLength(LINES + 3 - Number(second?.records));
 }, 30_000);
 
-test('a log cut below its synced checkpoint is corrupt, however well it ends', async () => {
+test('a log truncated below its synced checkpoint is corrupt, even at a batch boundary', async () => {
   const folder = copy();
   const last = String(ofType('segment', logRows).at(-1)?.file).split('/log/')[1] ?? '';
   truncateSync(join(folder, 'log', last), 0);
@@ -247,7 +246,7 @@ test('--verify finds an index, and epochs, that contradict the segments', async 
   expect(damaged.status).toBe(1);
   expect(ofType('index', rows(damaged))[0]).toMatchObject({ status: 'damaged' });
 
-  // A whole file, written for this very segment, that points elsewhere.
+  // Forge an index for this segment with a valid checksum but wrong positions.
   const wrong = copy();
   change(fileOf(wrong, '.index'), (bytes) => {
     const trailer = readIndexTrailer(bytes);
@@ -261,7 +260,10 @@ test('--verify finds an index, and epochs, that contradict the segments', async 
   });
   const misled = await dump('log dump --topic t --verify', wrong);
   expect(misled.status).toBe(1);
-  expect(ofType('index', rows(misled))[0]).toMatchObject({ status: 'wrong', problem: /places offset/ });
+  expect(ofType('index', rows(misled))[0]).toMatchObject({
+    status: 'wrong',
+    problem: expect.stringMatching(/the index has offset/),
+  });
 
   const epochs = copy();
   change(fileOf(epochs, 'leader-epoch-checkpoint'), () =>
@@ -279,7 +281,7 @@ test('--verify finds an index, and epochs, that contradict the segments', async 
   ]);
 });
 
-test('the metadata log: a torn tail, a flipped bit, a damaged snapshot', async () => {
+test('the metadata log: a torn tail, a flipped bit, a corrupt snapshot', async () => {
   const walOf = (folder: string) => join(folder, 'raft/0000000001.wal');
   const torn = copy();
   const sizeBytes = statSync(walOf(torn)).size;

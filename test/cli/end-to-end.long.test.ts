@@ -7,7 +7,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { freeBasePort } from '../../src/cli/cluster/free-ports.ts';
 import { type Ended, root, runBin, startBin } from './support/bin.ts';
 
-// One node, through the commands in bin/, as a user has them.
+// Runs the commands in bin/ against a single node.
 let dir = '';
 let basePort = 0;
 let clusterOptions: string[] = [];
@@ -59,15 +59,13 @@ test('topics are created, listed, described, altered and deleted', async () => {
     'produce a',
   ]) {
     const { status, stderr } = await odradek(line);
-    expect(stderr, line).toBe(
-      'odradek: there is no topic "a"; "odradek topics list" shows those there are\n',
-    );
+    expect(stderr, line).toBe('odradek: there is no topic "a"; "odradek topics list" shows all topics\n');
     expect(status).toBe(1);
   }
   expect((await odradek('topics create b --replication-factor 2')).stderr).toMatch(/replication factor/i);
 });
 
-test('lines go in with keys and come out in order, with all there is to know', async () => {
+test('lines produced with keys are consumed in order, with all their fields', async () => {
   await ok(odradek('topics create keyed'));
   const summary = JSON.parse(
     (await ok(odradek('produce keyed --key-separator :', 'a:1\nb:2\na:é\n'))).stdout,
@@ -99,7 +97,7 @@ test('lines go in with keys and come out in order, with all there is to know', a
   expect((await odradek('consume keyed --partition 0 --from 9')).stderr).toContain('holds 0 to 2');
 });
 
-test('the oldest records are deleted up to a place', async () => {
+test('the oldest records are deleted up to a position', async () => {
   await ok(odradek('topics create trimmed --partitions 2'));
   await ok(odradek('produce trimmed --partition 0', '0\n1\n2\n3\n'));
   const deleted = await ok(odradek('topics delete-records trimmed --before -1'));
@@ -198,11 +196,13 @@ test('a file is checked to its end before anything of it is sent', async () => {
   expect(produce()).toMatchObject({
     status: 0,
     stdout: expect.stringContaining('"records":20000'),
-    stderr: expect.stringMatching(/^odradek: 20000 of 20000 records are older than topic checked keeps them/),
+    stderr: expect.stringMatching(
+      /^odradek: 20000 of 20000 records are older than the retention of topic checked/,
+    ),
   });
 });
 
-test('a group goes on where it was, and tells its lag', async () => {
+test('a group resumes at its committed offsets and reports its lag', async () => {
   await ok(odradek('topics create numbers --partitions 3'));
   await ok(odradek('produce numbers', Array.from({ length: 1000 }, (_, n) => `${n}\n`).join('')));
   const first = rows(await ok(odradek('consume numbers --group g --max 100')));
@@ -213,7 +213,7 @@ test('a group goes on where it was, and tells its lag', async () => {
     Array.from({ length: 1000 }, (_, n) => n),
   );
   const group = JSON.parse((await ok(odradek('groups describe g --json'))).stdout);
-  // Records without a key stick to a partition for a while: not every partition need have any.
+  // The sticky partitioner may leave some partitions without records.
   expect(new Set(group.partitions.map(({ lag }: { lag: number }) => lag))).toEqual(new Set([0]));
   expect((await ok(odradek('groups describe g'))).stdout).toContain('lag 0');
   expect(rows(await ok(odradek('consume numbers --group g --from earliest --exit-at-end')))).toHaveLength(
@@ -236,12 +236,12 @@ test('ranges by offset and time, the last N, and a search', async () => {
   expect(await keys('--from -2 --exit-at-end')).toEqual(['k8', 'k9']);
   expect(await keys('--grep v1 --exit-at-end')).toEqual(['k1', 'k4', 'k7']);
   expect(await keys('--grep /K[25]/i --grep-in key --max-records 2')).toEqual(['k2', 'k5']);
-  // What a search passed over is committed like what it found.
+  // Records that do not match the search are committed too.
   expect(await keys('--group searchers --grep v2 --max-records 1')).toEqual(['k2']);
   expect(await keys('--group searchers --max-records 1')).toEqual(['k3']);
 });
 
-test('the offsets of a group are moved while nobody is in it, and a group is deleted', async () => {
+test('an empty group can be reset and deleted', async () => {
   await ok(odradek('topics create moved'));
   await ok(odradek('produce moved', 'a\nb\nc\nd\n'));
   await ok(odradek('consume moved --group movers --exit-at-end'));
@@ -269,7 +269,7 @@ test('the offsets of a group are moved while nobody is in it, and a group is del
   expect((await odradek('groups delete movers')).stderr).toContain('there is no group "movers"');
 });
 
-test('health at a glance, once and again and again', async () => {
+test('health is shown once or with --watch', async () => {
   await ok(odradek('topics create healthy --partitions 2'));
   await ok(odradek('produce healthy', 'x\n'));
   const described = JSON.parse((await ok(odradek('topics describe healthy --json'))).stdout);
@@ -310,7 +310,7 @@ test('Ctrl-C commits what was printed and leaves the group', async () => {
   expect(group.partitions).toMatchObject([{ topic: 'tail', committedOffset: 2, lag: 0 }]);
 });
 
-test('a shell completes topics and groups, and hears no complaint without a cluster', async () => {
+test('completion lists topics and groups, and is silent without a cluster', async () => {
   const complete = (line: string) =>
     runBin('odradek', ['--get-yargs-completions', 'odradek', ...line.split(' ')]);
   const at = `--bootstrap ws://127.0.0.1:${basePort + 1}`;
@@ -319,25 +319,25 @@ test('a shell completes topics and groups, and hears no complaint without a clus
   expect((await ok(complete(`consume --bootstrap ws://127.0.0.1:${basePort + 2} `))).stdout).toBe('');
 });
 
-test('a reader that goes away is a normal end', async () => {
+test('a closed output pipe is a normal exit', async () => {
   const { child, ended } = startBin('odradek', words('consume tail --from earliest'));
   child.stdout.once('data', () => child.stdout.destroy());
   await ok(odradek('produce tail', 'x\n'.repeat(100_000)));
   expect(await ended).toMatchObject({ status: 0, stderr: '' });
 });
 
-test('Ctrl-C while producing acknowledges what was read, and sums it up', async () => {
+test('Ctrl-C while producing flushes the records and prints the summary', async () => {
   await ok(odradek('topics create typed'));
   const { child, ended } = startBin('odradek', words('produce typed'), null);
   child.stdin.write('by hand\n');
-  // The input stays open; the record is there all the same.
+  // The record is sent although the input is still open.
   expect((await ok(odradek('consume typed --max 1'))).stdout).toBe('by hand\n');
   child.kill('SIGINT');
   const { status, stdout } = await ended;
   expect([status, JSON.parse(stdout)]).toMatchObject([0, { records: 1, bytes: 7 }]);
 });
 
-test('exit status 2 is for what the command line got wrong, before anything is asked of a cluster', async () => {
+test('usage errors exit with status 2 before connecting', async () => {
   for (const line of [
     'consume tail --from beginning',
     'consume tail --from committed',
@@ -360,11 +360,11 @@ test('exit status 2 is for what the command line got wrong, before anything is a
   expect(await runBin('odradek', ['--help'])).toMatchObject({ status: 0, stderr: '' });
 });
 
-test('a cluster that is not there is told within seconds, with what to do', async () => {
+test('an unreachable cluster is reported within seconds, with advice', async () => {
   const args = ['topics', 'list', '--bootstrap', `ws://127.0.0.1:${basePort + 2}`];
   const { status, stderr } = await runBin('odradek', args);
   expect(status).toBe(1);
-  expect(stderr).toMatch(/^odradek: no node answers at .*bin\/cluster status.*\n$/);
+  expect(stderr).toMatch(/^odradek: no node responds at .*bin\/cluster status.*\n$/);
 }, 10_000);
 
 test('the processes of a cluster: status, kill, start, stop, logs', async () => {

@@ -9,9 +9,9 @@ import { askReadiness } from '../../src/cli/cluster/readiness.ts';
 import { Odradek } from '../../src/client/node.ts';
 import { root } from './support/bin.ts';
 
-// Real processes: what a supervisor does to them, and what it sees.
+// Sends signals to real node processes, as a supervisor would, and checks how they exit.
 const POLL_MS = 10;
-/** The default of Kubernetes; systemd gives longer. */
+/** The default grace period of Kubernetes. The default of systemd is longer. */
 const GRACE_PERIOD_MS = 30_000;
 
 let dir = '';
@@ -34,7 +34,7 @@ interface Ended {
   readonly afterMs: number;
 }
 
-/** A node as a child of this process, so that its exit status is told. */
+/** A node that runs as a child process, so that its exit status is available. */
 class Node {
   readonly id: number;
   readonly ended: Promise<number | null>;
@@ -67,7 +67,7 @@ class Node {
         this.#log += chunk;
       });
     }
-    // As a shell reports it.
+    // Report death by a signal as a shell does.
     this.ended = new Promise((resolve) =>
       this.#child.on('exit', (status, signal) => resolve(signal ? 128 + constants.signals[signal] : status)),
     );
@@ -78,7 +78,7 @@ class Node {
     return this.#child.pid ?? 0;
   }
 
-  /** How often a line of its log has this message. */
+  /** Counts the log lines with this message. */
   logged(message: string): number {
     return this.#log.split(`"msg":"${message}`).length - 1;
   }
@@ -114,7 +114,7 @@ async function startCluster(settings: readonly string[] = []): Promise<void> {
 
 const bootstrap = () => nodes.map(({ id }) => `ws://127.0.0.1:${basePort + id}`).join(',');
 
-/** Produces to every partition until told to stop, and counts. */
+/** Produces to every partition until the signal aborts, and returns the record count. */
 async function produce(client: Odradek, topic: string, until: AbortSignal): Promise<number> {
   const producer = client.producer({ lingerMs: 5 });
   const sent: Promise<unknown>[] = [];
@@ -150,7 +150,8 @@ test('under load, SIGTERM moves the leaders first, and no client sees an error',
   const consumed = consume(client, 't', produced);
 
   const controllerId = (await client.admin().describeQuorum()).leaderId;
-  // A follower of the quorum, and then its leader: two of three are not enough for writes, so each comes back first.
+  // Stop a quorum follower and then the leader. Each is restarted before the next stops, so that writes can
+  // continue.
   const order = [...nodes]
     .sort((a, b) => Number(a.id === controllerId) - Number(b.id === controllerId))
     .slice(1);
@@ -170,7 +171,7 @@ test('under load, SIGTERM moves the leaders first, and no client sees an error',
   await client.close();
 }, 120_000);
 
-test('a node whose controller does not answer stops within its timeout', async () => {
+test('a node whose controller does not respond stops within its timeout', async () => {
   const timeoutMs = 1000;
   await startCluster([`limits.controlledShutdownTimeoutMs=${timeoutMs}`]);
   const [first, ...others] = nodes;
@@ -181,7 +182,7 @@ test('a node whose controller does not answer stops within its timeout', async (
   expect(afterMs).toBeLessThan(timeoutMs + 5000);
 });
 
-test('a second signal ends a node that is still stopping', async () => {
+test('a second signal terminates a node that is still stopping', async () => {
   await startCluster(['limits.controlledShutdownTimeoutMs=600000']);
   const [first, ...others] = nodes;
   for (const node of others) node.kill('SIGSTOP');

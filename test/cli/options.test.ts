@@ -20,13 +20,13 @@ test('key=value pairs', () => {
   expect(() => keyValues(['a=1', 'a=2'], '--config')).toThrow('sets a twice');
 });
 
-test('~ is the home folder at the start of a path alone', () => {
+test('~ expands to the home directory only at the start of a path', () => {
   expect(expandHome('~/node.yaml')).toBe(join(homedir(), 'node.yaml'));
   expect(expandHome('~')).toBe(homedir());
   for (const path of ['~other/x', './~/x', 'x~', '']) expect(expandHome(path)).toBe(path);
 });
 
-test('every command asks the nodes that ODRADEK_BOOTSTRAP names, unless --bootstrap names others', async () => {
+test('ODRADEK_BOOTSTRAP is the default for --bootstrap', async () => {
   vi.stubEnv('ODRADEK_BOOTSTRAP', 'ws://a:1,ws://b:2');
   vi.resetModules();
   const { parse } = await import('./support/parse.ts');

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { table } from '../../src/cli/output.ts';
 
-test('columns are aligned, numbers to the right, what is missing is a dash', () => {
+test('columns are aligned, numbers are right-aligned, and empty cells show a dash', () => {
   expect(
     table(
       ['topic', 'lag', 'mean'],
@@ -13,6 +13,6 @@ test('columns are aligned, numbers to the right, what is missing is a dash', () 
   ).toBe(['topic    lag  mean', 'a          5   1.5', 'longer  1000     -'].join('\n'));
 });
 
-test('an empty table is its titles', () => {
+test('an empty table shows only its header', () => {
   expect(table(['a', 'b'], [])).toBe('a  b');
 });

@@ -5,7 +5,7 @@ import { root } from './support/bin.ts';
 import { parse } from './support/parse.ts';
 import { binCommands, clientExample, tourCommands } from './support/readme.ts';
 
-test('every command of the tour is one that bin/ has, with options that it takes', async () => {
+test('every command of the tour parses', async () => {
   const commands = tourCommands().flatMap(binCommands);
   expect(commands.length).toBeGreaterThan(10);
   for (const { bin, args } of commands) {

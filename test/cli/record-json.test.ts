@@ -4,7 +4,7 @@ import { printJson } from '../../src/values/json.ts';
 
 const shown = (text: string) => JSON.parse(printJson(bytesAsJson(Buffer.from(text), 'json')));
 
-test('a value that is JSON is shown as such, and numbers that JavaScript cannot hold as texts', () => {
+test('JSON values are shown as JSON, with long numbers as strings', () => {
   expect(shown('{"a":[1.50,"x"]}')).toEqual({ a: [1.5, 'x'] });
   expect(shown('{"id":1669859068457630241,"b":[-0.12345678901234567890]}')).toEqual({
     id: '1669859068457630241',

@@ -62,7 +62,7 @@ afterAll(async () => {
 const encoded = async (input: string, options: Options) =>
   (await produced(input, { registry, ...options })).records;
 
-/** What `consume --schemas --format FORMAT` prints. */
+/** Returns the output of `consume --schemas --format FORMAT`. */
 async function printed(
   records: readonly LineRecord[],
   format: string,
@@ -154,7 +154,7 @@ test('a quoted empty cell is a string, and an unknown field is dropped only on r
   );
 });
 
-test('what does not decode is reported', async () => {
+test('undecodable records are reported', async () => {
   const [truncated, unknown] = [Buffer.of(0, 0, 0, 0, 1, 2), Buffer.of(0, 0, 0, 9, 9, 2)];
   await expect(printed([{ key: null, value: truncated }], 'json')).rejects.toThrow('ends too soon');
   const warnings: string[] = [];

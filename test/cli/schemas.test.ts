@@ -1,4 +1,4 @@
-/** `odradek schemas`, and records that have one, through a cluster. */
+/** Runs `odradek schemas`, and produces and consumes with schemas, against a cluster. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -26,21 +26,21 @@ const odradek = async (args: readonly string[], input = '') => {
   return { status, said: (stdout + stderr).trim() };
 };
 
-/** A schema as an editor of another system saves it: behind a byte order mark. */
+/** Writes a schema file with a byte order mark, as some editors do. */
 function schemaFile(name: string, ...fields: object[]): string {
   const path = join(dir, name);
   writeFileSync(path, `\uFEFF${JSON.stringify({ type: 'record', name: 'Order', fields })}\r\n`);
   return path;
 }
 
-test('a schema is registered, used, compared and taken away', async () => {
+test('a schema is registered, used, compared and deleted', async () => {
   const item = { name: 'item', type: 'string' };
   const first = schemaFile('first.avsc', item);
   const second = schemaFile('second.avsc', item, { name: 'cents', type: 'long' });
   const subject = 'orders-value';
   expect(await odradek(['schemas', 'register', subject, first])).toEqual({
     status: 0,
-    said: 'orders-value has it under the id 1.',
+    said: 'Registered orders-value with the id 1.',
   });
   const refused = await odradek(['schemas', 'check', subject, second]);
   expect(refused).toMatchObject({ status: 1, said: expect.stringContaining('cents') });

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { runBin } from './support/bin.ts';
 
-// A node that cannot start ends with status 1 and one line that says why: nothing may keep its process.
+// A node that cannot start must print a one-line reason and exit with status 1.
 let dir = '';
 beforeEach(() => {
   dir = mkdtempSync(join(tmpdir(), 'odradek-start-'));
@@ -17,19 +17,19 @@ function start(dataDir: string, ...settings: string[]) {
   return runBin('odradek', ['start', ...all.flatMap((setting) => ['--set', setting])]);
 }
 
-test('a data folder that cannot be made', async () => {
+test('a data directory that cannot be created', async () => {
   const file = join(dir, 'file');
   writeFileSync(file, '');
   const folders = [file, join(file, 'data'), ...(process.platform === 'linux' ? ['/proc/nope/data'] : [])];
   for (const folder of folders) {
     const { status, stderr } = await start(folder);
     expect({ folder, status }).toEqual({ folder, status: 1 });
-    expect(stderr).toMatch(/^odradek: the data folder \S+ cannot be used: .+\n$/);
+    expect(stderr).toMatch(/^odradek: the data directory \S+ cannot be used: .+\n$/);
     expect(stderr).toContain(folder);
   }
 });
 
-test('a port that another process has', async () => {
+test('a port that is already in use', async () => {
   const other = createServer();
   const port = await new Promise((resolve) => {
     other.listen(0, '127.0.0.1', () => {
@@ -40,14 +40,14 @@ test('a port that another process has', async () => {
   const { status, stderr } = await start(join(dir, 'data'), `port=${port}`);
   expect(status).toBe(1);
   expect(stderr).toBe(
-    `odradek: port ${port} is in use by another process; stop that one, or choose another with --set port=N\n`,
+    `odradek: port ${port} is in use by another process; stop that process, or choose another port with --set port=N\n`,
   );
   other.close();
 });
 
-test('an address that is not of this machine', async () => {
-  // Kept for documentation: no machine has it.
+test('an address that does not belong to this machine', async () => {
+  // This address is reserved for documentation, so binding to it fails.
   const { status, stderr } = await start(join(dir, 'data'), 'host=192.0.2.1');
   expect(status).toBe(1);
-  expect(stderr).toMatch(/^odradek: .*192\.0\.2\.1.*; host has to be an address of this machine, .+\n$/);
+  expect(stderr).toMatch(/^odradek: .*192\.0\.2\.1.*; host must be an address of this machine, .+\n$/);
 });

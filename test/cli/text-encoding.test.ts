@@ -19,7 +19,7 @@ async function read(bytes: Uint8Array, encoding?: TextEncoding, cuts?: readonly 
   return Buffer.concat(parts).toString();
 }
 
-test('a byte order mark says what a text is, wherever the stream is cut', async () => {
+test('a byte order mark selects the encoding, regardless of chunk boundaries', async () => {
   await fc.assert(
     fc.asyncProperty(fc.string({ unit: 'binary' }), fc.array(fc.nat()), async (text, cuts) => {
       const marked = `\ufeff${text}`;
@@ -32,7 +32,7 @@ test('a byte order mark says what a text is, wherever the stream is cut', async 
   );
 });
 
-test('without a mark a text is UTF-8, in UTF-16 when every other byte of its first line is zero, or as named', async () => {
+test('without a byte order mark, text is UTF-8, detected UTF-16 or the given encoding', async () => {
   expect(await read(Buffer.from('é\n'))).toBe('é\n');
   expect(await read(Buffer.from('ab\r\né\n', 'utf16le'))).toBe('ab\r\né\n');
   expect(await read(Buffer.from('a\0b\0\nc'))).toBe('a\0b\0\nc');
@@ -44,7 +44,7 @@ test('without a mark a text is UTF-8, in UTF-16 when every other byte of its fir
   expect(await read(Buffer.of())).toBe('');
 });
 
-test('a typed line does not wait for the next, nor does one that begins like a mark for ever', async () => {
+test('interactive input is not delayed by byte order mark detection', async () => {
   const stream = utf8Of(
     (async function* () {
       yield Buffer.from('a');
@@ -55,7 +55,7 @@ test('a typed line does not wait for the next, nor does one that begins like a m
   expect(await read(Buffer.of(0xef))).toBe('\ufffd');
 });
 
-test('what is no text is told by its line', async () => {
+test('undecodable text is reported with its line number', async () => {
   expect(() => textOf(Buffer.from('a: 1\nb: caf\xe9\n', 'latin1'))).toThrow('line 2 is not utf-8');
   const broken = Buffer.concat([Buffer.from('\ufeffa\nb\nc', 'utf16le'), Buffer.of(0, 0xd8, 0x61, 0)]);
   await expect(read(broken, 'utf-8', [4, 8])).rejects.toThrow('line 3 is not utf-16le');

@@ -9,7 +9,7 @@ import { KAFKA_PORT_OFFSET, REGISTRY_PORT_OFFSET } from '../../src/cli/cluster/p
 import { root, runBin } from './support/bin.ts';
 import { clientExample, tourCommands } from './support/readme.ts';
 
-// The README's start and the tour behind it for real, on ports and in a folder of its own.
+// Runs the README's quick start and the tour, on free ports and in a temporary directory.
 const hasKcat = spawnSync('kcat', ['-V']).status === 0;
 
 let dir = '';
@@ -25,7 +25,7 @@ afterAll(async () => {
   rmSync(dir, { recursive: true, force: true, maxRetries: 10 });
 });
 
-/** Runs a line of the tour in a shell in which the commands mean this test's cluster. */
+/** Runs a line of the tour in a shell, redirected to this test's cluster. */
 async function run(line: string): Promise<string> {
   const shell = `
     set -o pipefail
@@ -43,7 +43,7 @@ async function run(line: string): Promise<string> {
   return stdout;
 }
 
-test('the README and the tour go as they tell it', async () => {
+test('the README and the tour work as described', async () => {
   const said = new Map<string, string>();
   const isRun = (line: string) => !line.startsWith('make ') && (hasKcat || !/kcat|numbers/.test(line));
   for (const line of tourCommands().filter(isRun)) {
@@ -68,7 +68,7 @@ test('the README and the tour go as they tell it', async () => {
   expect(of('cluster down')).toBe('All nodes are stopped.\n');
 }, 120_000);
 
-/** The client's ten lines, with the built client and this test's port. */
+/** Runs the README's client example with the built client and this test's port. */
 async function runClientExample(): Promise<string> {
   const file = join(dir, 'example.mjs');
   const source = clientExample()

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { withVariables } from '../../src/cli/variables.ts';
 
-test('takes variables of the environment into every text of a config, and names a missing one', () => {
+test('substitutes environment variables in every string, and reports a missing variable', () => {
   const config = {
     url: `postgres://\${USER}:\${WORD}@db`,
     list: [`\${USER}`, 1],
@@ -14,5 +14,5 @@ test('takes variables of the environment into every text of a config, and names 
     retryMs: 5,
     price: '$5 {a}',
   });
-  expect(() => withVariables(config, { USER: 'ada' })).toThrow('no variable WORD');
+  expect(() => withVariables(config, { USER: 'ada' })).toThrow('variable WORD, which is not set');
 });

@@ -11,7 +11,7 @@ interface Shown {
   readonly status: number | null;
 }
 
-/** What a terminal of that size gets to see, when Ctrl-C is pressed after the second look. */
+/** Captures a command's output on a terminal of the given size, pressing Ctrl-C after the second refresh. */
 function onTerminal(rows: number, columns: number, command: string): Promise<Shown> {
   const shell = `stty -echo rows ${rows} cols ${columns}; exec ${command}`;
   const child = spawn('script', ['--quiet', '--return', '--command', shell, '/dev/null'], {
@@ -30,7 +30,7 @@ function onTerminal(rows: number, columns: number, command: string): Promise<Sho
 }
 
 test.skipIf(!hasScript)(
-  '--watch on a terminal: in place, no taller than that, the cursor hidden and given back (needs script)',
+  '--watch redraws in place, fits the terminal and restores the cursor (needs script)',
   async () => {
     await using cluster = await startCluster({ nodes: 1 });
     const command = `bin/odradek cluster describe --watch --interval 1 --bootstrap ${cluster.bootstrap}`;

@@ -11,15 +11,15 @@ import { protobuf, SchemaRegistry } from '../../src/schema/index.ts';
 import { chromium, complaintsOf, launch } from '../browser/support/chromium.ts';
 
 const NODES = 3;
-/** For machines that have much else to do. */
+/** The timeouts are generous, to allow for busy machines. */
 const TIMEOUT_MS = 180_000;
 const STEP_TIMEOUT_MS = 60_000;
-/** What a browser loads for the first page, compressed. */
+/** The size budget for the first page load, compressed. */
 const FIRST_PAGE_BYTES_MAX = 150_000;
-/** On a machine with nothing else to do, a page shows the death of a node within a second. */
+/** On an idle machine, the page shows a node failure within a second. */
 const DEATH_SHOWN_MS_MAX = 10_000;
 
-/** The size of the page, its style, and the scripts that its first one cannot begin without. */
+/** Returns the total size of the HTML, the stylesheet and the statically imported scripts. */
 async function firstPageBytes(url: string): Promise<number> {
   const files = new Set(['', 'console/style.css', 'console/main.js']);
   let bytes = 0;
@@ -33,7 +33,7 @@ async function firstPageBytes(url: string): Promise<number> {
   return bytes;
 }
 
-/** Real processes, and the page as a node serves it. */
+/** These tests load the console from real node processes. */
 describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS }, () => {
   let dir: string;
   let cluster: LocalCluster;
@@ -64,10 +64,13 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
     rmSync(dir, { recursive: true, force: true, maxRetries: 10 });
   }, 60_000);
 
-  /** Opens a place of the console, such as `topics/orders`. */
+  /** Opens a route of the console, such as `topics/orders`. */
   const open = (place = '') => page.goto(`${cluster.consoleUrl}#/${place}`);
 
-  /** What axe finds against the rules of WCAG 2 at level AA: in the dark theme, and of the light one its contrasts. */
+  /**
+   * Returns the WCAG 2 AA violations that axe finds: all rules in the dark theme, and contrast in the light
+   * theme.
+   */
   async function barriers(): Promise<string[]> {
     await page.evaluate(axe.source);
     const found: string[] = [];
@@ -110,7 +113,7 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
     await page.getByRole('button', { name: 'Edit retention.ms' }).click();
     await page.getByRole('textbox', { name: 'retention.ms' }).fill('7200000');
     await page.getByRole('textbox', { name: 'retention.ms' }).press('Enter');
-    await retention.getByText('2 h, set here').waitFor();
+    await retention.getByText('2 h, set on the topic').waitFor();
 
     const change = page.getByLabel('Change the topic');
     await change.selectOption('Add partitions');
@@ -120,15 +123,15 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
     expect(await barriers()).toEqual([]);
 
     await change.selectOption('Delete topic');
-    const forGood = page.getByRole('button', { name: 'Delete for good' });
-    expect(await forGood.isDisabled()).toBe(true);
+    const confirm = page.getByRole('button', { name: 'Delete permanently' });
+    expect(await confirm.isDisabled()).toBe(true);
     await page.getByLabel('Type orders to confirm').fill('orders');
-    await forGood.click();
+    await confirm.click();
     await page.getByText('There are no topics yet').waitFor();
     expect(complaints).toEqual([]);
   });
 
-  test('shows records whatever is in them, finds them, and sends them again', async () => {
+  test('shows, searches and resends records with any content', async () => {
     const topic = 'letters';
     await client.admin().createTopic({ name: topic, partitions: 2 });
     await using producer = client.producer();
@@ -151,11 +154,11 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
     expect(await page.locator('main img, main script').count()).toBe(0);
     expect(await barriers()).toEqual([]);
 
-    // New ones show by themselves.
+    // New records appear without a reload.
     await producer.send({ topic, partition: 1, key: 'late', value: '{"delay":40,"city":"Prague"}' });
     await rows.getByText('Prague').waitFor();
-    // What is typed stays while the page is drawn anew.
-    const start = page.getByLabel('Where to begin');
+    // Typed input survives a re-render.
+    const start = page.getByLabel('Start position');
     await start.selectOption('From offset');
     await page.getByLabel('Offset', { exact: true }).fill('3');
     await producer.send({ topic, partition: 1, value: 'one more' });
@@ -167,13 +170,13 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
     await page.keyboard.type('value.delay>39');
     await page.getByText('1 shown').waitFor();
     await start.selectOption('From the beginning');
-    await page.getByText('Read to the end').waitFor();
+    await page.getByText('Reached the end').waitFor();
     await rows.getByRole('link').click();
     const dialog = page.getByRole('dialog');
     await dialog.getByText('"city": "Prague"').waitFor();
     expect(await barriers()).toEqual([]);
 
-    // The address of a record leads anybody to it.
+    // A record's URL opens that record directly.
     await page.reload();
     await dialog.getByText('"city": "Prague"').waitFor();
     await dialog.getByRole('button', { name: 'Send again' }).click();
@@ -186,7 +189,7 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
     expect(offset + (other?.offset ?? 0)).toBe(records.length + 3);
 
     const saving = page.waitForEvent('download');
-    await page.getByLabel('Download what is shown').selectOption('CSV');
+    await page.getByLabel('Download the listed records').selectOption('CSV');
     expect(readFileSync(await (await saving).path(), 'utf8')).toContain(
       '"{""delay"":40,""city"":""Prague""}"',
     );
@@ -194,7 +197,7 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
     expect(complaints).toEqual([]);
   });
 
-  test('shows how far a group is behind, and moves it after a preview', async () => {
+  test('shows consumer lag, and resets offsets after a preview', async () => {
     await client.admin().createTopic({ name: 'bills', partitions: 1 });
     await using producer = client.producer();
     await producer.sendMany(Array.from({ length: 30 }, (_, n) => ({ topic: 'bills', value: `${n}` })));
@@ -208,25 +211,25 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
     await page.getByText('10 records behind').waitFor();
     expect(await barriers()).toEqual([]);
     await page.getByRole('button', { name: 'Reset offsets' }).click();
-    await page.getByLabel('Go to').selectOption('An offset');
+    await page.getByLabel('Reset to').selectOption('An offset');
     await page.getByRole('spinbutton', { name: 'Offset' }).fill('5');
     await page.getByRole('button', { name: 'Preview' }).click();
     await page.getByText('20 → 5').waitFor();
     expect(await client.admin().fetchOffsets(group)).toMatchObject([{ offset: 20 }]);
-    await page.getByRole('button', { name: 'Move 1 partition' }).click();
+    await page.getByRole('button', { name: 'Reset 1 partition' }).click();
     await page.getByText('25 records behind').waitFor();
     expect(await client.admin().fetchOffsets(group)).toMatchObject([{ offset: 5 }]);
     await page.getByRole('button', { name: 'Delete' }).click();
     await page.getByLabel(`Type ${group} to confirm`).fill(group);
-    await page.getByRole('button', { name: 'Delete for good' }).click();
+    await page.getByRole('button', { name: 'Delete permanently' }).click();
     await page.getByText('There are no consumer groups yet').waitFor();
-    // The back button leads past the group that is gone, to the list.
+    // The back button skips the deleted group and returns to the list.
     await page.goBack();
     await page.getByRole('heading', { name: 'Groups' }).waitFor();
     expect(complaints).toEqual([]);
   });
 
-  test('registers schemas that fit, compares them, and decodes records by them', async () => {
+  test('registers compatible schemas, compares them, and decodes records with them', async () => {
     const schema = (...fields: object[]) => JSON.stringify({ type: 'record', name: 'Trip', fields });
     const id = { name: 'id', type: 'long' };
     await client.admin().createTopic({ name: 'trips', partitions: 1 });
@@ -350,11 +353,11 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
     await page.getByText('Aborted the transaction of bookings').waitFor();
 
     await open('moves');
-    await page.getByText('Nothing moves between nodes').waitFor();
+    await page.getByText('No reassignments are in progress').waitFor();
     expect(await barriers()).toEqual([]);
     await page.getByRole('button', { name: 'Plan a move' }).click();
     await page.getByRole('button', { name: 'Preview' }).click();
-    await page.getByRole('heading', { name: 'The plan' }).waitFor();
+    await page.getByRole('heading', { name: 'Reassignment plan' }).waitFor();
 
     await open('access');
     await page.reload();
@@ -375,13 +378,13 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
     await page.getByRole('button', { name: 'Log out alice' }).waitFor();
   });
 
-  test('shows the death of a leader and goes on, also when its own node was away', async () => {
+  test('shows a leader failure and keeps working, even if the serving node fails', async () => {
     const topic = 'pulse';
     await client.admin().createTopic({ name: topic, partitions: 6 });
     await open();
     const rows = page.getByRole('table', { name: 'Nodes' }).locator('tbody tr');
     await rows.nth(NODES - 1).waitFor();
-    await page.getByText('All is well').waitFor();
+    await page.getByText('The cluster is healthy').waitFor();
     expect(complaints).toEqual([]);
     expect(await barriers()).toEqual([]);
     const loaded = await page.evaluate(() =>
@@ -407,14 +410,14 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
       await producer.send({ topic, partition, value: `beat ${partition}` });
     for (const partition of [0, 1, 2, 3, 4, 5]) await other.getByText(`beat ${partition}`).waitFor();
     await cluster.start(2);
-    await page.getByText('All is well').waitFor();
+    await page.getByText('The cluster is healthy').waitFor();
 
     await cluster.node(1).end('kill');
     await page.getByText('Node 1, which served this page, is down').waitFor();
     await producer.send({ topic, partition: 0, value: 'a beat without node 1' });
     await other.getByText('a beat without node 1').waitFor();
     await cluster.start(1);
-    await page.getByText('All is well').waitFor();
+    await page.getByText('The cluster is healthy').waitFor();
     await other.close();
   });
 });

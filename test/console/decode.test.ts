@@ -9,7 +9,7 @@ const seen = (bytes: Uint8Array | null, as?: Format) => {
   return `${format}: ${text}`;
 };
 
-test('finds what bytes are by themselves', () => {
+test('detects the format of bytes', () => {
   expect(seen(null)).toBe('null: null');
   expect(seen(new Uint8Array())).toBe('empty: ');
   expect(seen(utf8('{"a":[1,"שלום"]}'))).toBe('json: {"a":[1,"שלום"]}');
@@ -35,7 +35,7 @@ test('keeps what JSON.parse and Date would change', () => {
   );
 });
 
-test('shows bytes as somebody wants them', () => {
+test('decodes bytes in an explicitly selected format', () => {
   expect(seen(utf8('{}'), 'hex')).toBe('hex: 7b7d');
   expect(seen(utf8('{}'), 'text')).toBe('text: {}');
   expect(seen(new Uint8Array([255]), 'text')).toBe('text: \ufffd');

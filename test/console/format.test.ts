@@ -6,7 +6,7 @@ test('numbers are short, and exact while they are small', () => {
   expect([counted(1, 'node'), counted(2_000, 'node')]).toEqual(['1 node', '2,000 nodes']);
 });
 
-test('sizes have a unit, and a digit behind the point where that tells more', () => {
+test('sizes have a unit, and a decimal place if they are small', () => {
   expect([0, 999, 1_000, 99_400, 250_400_000, 2e15].map(bytes)).toEqual([
     ...['0 B', '999 B', '1.0 kB', '99.4 kB', '250 MB', '2.0 PB'],
   ]);
@@ -18,7 +18,7 @@ test('times have the unit that fits', () => {
   ]);
 });
 
-test('a record may have any time, also one that no calendar has', () => {
+test('a timestamp outside the range of Date is still shown', () => {
   expect(time(Date.parse('2026-12-24T05:06:07.089'))).toBe('2026-12-24 05:06:07.089');
   expect(time(1e300)).toBe('1e+300');
 });

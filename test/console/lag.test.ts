@@ -10,12 +10,12 @@ test('the trend is that of the last minute', () => {
   expect(trendOf(samples(9_999, 60, 50, 40, 30, 20, 10, 0))).toEqual({ perSecond: -1, leftMs: 0 });
 });
 
-test('a single look tells no trend', () => {
+test('a single sample has no trend', () => {
   expect(trendOf([])).toBeUndefined();
   expect(trendOf(samples(5))).toBeUndefined();
 });
 
-test('a group lags behind by what it has not committed', () => {
+test('lag is the number of uncommitted records', () => {
   const committed = (topic: string, partition: number, offset: number) => ({
     topic,
     partition,
@@ -25,6 +25,6 @@ test('a group lags behind by what it has not committed', () => {
   });
   const log = (endOffset: number) => ({ startOffset: 0, sizeBytes: 0, endOffset });
   const ends = { atMs: 0, topics: new Map([['a', [log(10), log(5)]]]) };
-  // It committed after the ends were asked for, and one topic is gone.
+  // The group committed after the end offsets were sampled, and one topic was deleted.
   expect(lagOf([committed('a', 0, 4), committed('a', 1, 7), committed('b', 0, 1)], ends)).toBe(6);
 });

@@ -3,13 +3,13 @@ import { expect, test } from 'vitest';
 import { Needle } from '../../src/console/records/needle.ts';
 
 const utf8 = (text: string) => new TextEncoder().encode(text);
-/** Few letters, so that much is found. */
+/** A small alphabet makes matches likely. */
 const text = (size: number) =>
   fc
     .array(fc.constantFrom('a', 'A', 'b', 'B', 'ä', 'Ä', '1', ' '), { maxLength: size })
     .map((letters) => letters.join(''));
 
-test('finds in bytes what it finds in a text', () => {
+test('searching bytes agrees with searching text', () => {
   fc.assert(
     fc.property(text(4), text(12), (wanted, found) => {
       const isThere =

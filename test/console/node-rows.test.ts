@@ -17,7 +17,7 @@ const dir = (usableBytes: number, ...sizes: number[]) => ({
   })),
 });
 
-test('a node has its role, what it leads and holds, and its fullest disk', () => {
+test('a row shows the role, leader count, replica count and fullest disk of a node', () => {
   const broker = (id: number, isFenced = false) => ({
     id,
     isFenced,
@@ -57,7 +57,7 @@ test('a node has its role, what it leads and holds, and its fullest disk', () =>
   expect(rows[1]?.logBytes).toBeUndefined();
 });
 
-test('a move is as far as its new replicas are', () => {
+test('reassignment progress follows the size of the new replicas', () => {
   const move = {
     topic: 'orders',
     partition: 0,

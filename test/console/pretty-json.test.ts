@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { prettyJson } from '../../src/console/records/pretty-json.ts';
 
-test('has the lines of JSON.stringify, and leaves numbers alone', () => {
+test('indents like JSON.stringify, and leaves numbers unchanged', () => {
   fc.assert(
     fc.property(fc.json(), (text) => {
       expect(prettyJson(text)).toBe(JSON.stringify(JSON.parse(text), null, 2));

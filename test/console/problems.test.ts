@@ -48,12 +48,12 @@ const HEALTHY: Findings = {
 };
 const found = (change: Partial<Findings>) => problemsOf({ ...HEALTHY, ...change }).map(({ what }) => what);
 
-test('a healthy cluster has no problems, and neither has one of which little is known yet', () => {
+test('a healthy or partly loaded cluster has no problems', () => {
   expect(found({})).toEqual([]);
   expect(found({ topics: undefined, quorum: undefined, disks: undefined })).toEqual([]);
 });
 
-test('a dead node comes before the partitions that lack it', () => {
+test('a dead node is listed before its under-replicated partitions', () => {
   const brokers = [broker(1), broker(2, true), broker(3)];
   const change = {
     cluster: { ...HEALTHY.cluster, brokers },
@@ -63,10 +63,12 @@ test('a dead node comes before the partitions that lack it', () => {
     'Node 2 is down',
     '5 partitions under-replicated: a-0, b-0, c-0 and 2 more',
   ]);
-  expect(problemsOf({ ...HEALTHY, ...change })[1]?.next).toMatch(/^They lack node 2.*once it runs\.$/);
+  expect(problemsOf({ ...HEALTHY, ...change })[1]?.next).toMatch(
+    /^The replicas on node 2 .*after a restart\.$/,
+  );
   const full = [topic('a', 1, [1]), topic('b', 1, [1, 2])];
   expect(problemsOf({ ...HEALTHY, ...change, topics: full })[1]?.next).toMatch(
-    /^They lack node 2,.*Node 3 is catching up/,
+    /^The replicas on node 2 will.*Node 3 is catching up/,
   );
 });
 
@@ -88,7 +90,7 @@ test('a partition without a leader, a quorum without one', () => {
   ]);
 });
 
-test('disks that are full or almost', () => {
+test('full and almost full disks', () => {
   expect(found({ disks: new Map([[2, [disk(0, true)]]]) })).toEqual(['The disk of node 2 is full, 0 B left']);
   expect(found({ disks: new Map([[2, [disk(99)]]]) })).toEqual([
     'The disk of node 2 is almost full, 99 B left at /data',
@@ -102,8 +104,10 @@ test('voters that are silent, lag, or lost their disk', () => {
   const level = { logEndOffset: 50_000 };
   expect(found(quorum(level))).toEqual([]);
   expect(found(quorum({ ...level, lastResponseMsAgo: 9_000 }))).toEqual([
-    'Voter 2 of the metadata quorum has not answered for 9 s',
+    'Voter 2 of the metadata quorum has not responded for 9 s',
   ]);
-  expect(found(quorum({}))).toEqual(['Voter 2 of the metadata quorum lacks 49,900 entries']);
-  expect(found(quorum(level, [voter(2)]))).toEqual(['Node 2 came back with another disk and does not vote']);
+  expect(found(quorum({}))).toEqual(['Voter 2 of the metadata quorum lags by 49,900 entries']);
+  expect(found(quorum(level, [voter(2)]))).toEqual([
+    'Node 2 restarted with a different disk and is not voting',
+  ]);
 });

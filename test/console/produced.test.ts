@@ -23,7 +23,7 @@ test('headers are lines of text, hex or JSON strings', () => {
     ['a: b', 'c'],
   ]);
   expect(headersText(headers)).toBe(text);
-  expect(() => headersIn('id (hex): 0')).toThrow('Header id: Hex is pairs');
+  expect(() => headersIn('id (hex): 0')).toThrow('Header id: Hex input must be pairs');
 });
 
 test('any headers come back with the same bytes', () => {
@@ -41,7 +41,7 @@ test('any headers come back with the same bytes', () => {
   );
 });
 
-test('the address of the page says where reading begins', () => {
+test('the URL selects the start position', () => {
   expect(readingFrom('last', undefined)).toEqual({ start: { last: 100 }, isLive: false, newestMax: 100 });
   expect(readingFrom('offset', 7).start).toEqual({ offset: 7 });
   expect(readingFrom('live', 7).isLive).toBe(true);

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { linkTo, placeOf } from '../../src/console/route.ts';
 
-test('every name has a link that leads back to it', () => {
+test('any name survives a round trip through a link', () => {
   for (const name of ['orders', 'a/b', 'a?b=c', '50%', '<b>&', 'עברית', '#', '..']) {
     const query = { q: name, empty: '', none: undefined, from: 7 };
     expect(placeOf(linkTo(['topics', name], query))).toEqual({
@@ -11,7 +11,7 @@ test('every name has a link that leads back to it', () => {
   }
 });
 
-test('the first page has no path, and a mistyped address is taken as it is', () => {
+test('the home page has no path, and malformed escapes are tolerated', () => {
   expect([placeOf(''), placeOf('#/')]).toEqual([
     { path: [], query: {} },
     { path: [], query: {} },

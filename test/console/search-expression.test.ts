@@ -19,14 +19,14 @@ const record: Searchable = {
 };
 const finds = (expression: string) => searchFor(expression)?.(record);
 
-test('words are found in key, value and headers; all have to be there', () => {
+test('every term must occur in the key, value or headers', () => {
   for (const found of ['atl', 'ATL', 'new york', 'gate', 'trace 40', '"New York" 7f', '-cancelled'])
     expect(finds(found), found).toBe(true);
   for (const missed of ['aTl', 'atl boston', '"York New"', '-atl']) expect(finds(missed), missed).toBe(false);
   expect(searchFor('  ')).toBeUndefined();
 });
 
-test('a word may name its place, and compare', () => {
+test('a term can select a field and compare it', () => {
   for (const found of [
     ...['key:atl', 'key=ATL-7', 'key!=ATL', 'value:york', 'headers.trace=7f00', 'headers:gate'],
     ...['value.delay>39.5', 'value.delay<=40', 'value.city.name="New York"', 'value.note=null'],

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { schemaLines, sideBySide } from '../../src/console/schemas/side-by-side.ts';
 
-test('lines that both have stand beside each other, changes between them', () => {
+test('common lines are aligned, with the changes between them', () => {
   const rows = sideBySide('a\nb\nc\nd', 'a\nx\nd\ne').map(
     ({ before = '·', after = '·' }) => `${before}${after}`,
   );

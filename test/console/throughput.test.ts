@@ -30,7 +30,7 @@ test('counts each record once, for its topic and for the node that leads', () =>
   ]);
 });
 
-test('what is new, and what retention deletes, is nothing that was written now', () => {
+test('new partitions and deletion by retention do not affect the write rate', () => {
   const before = look(0, [log('a', 0, 10, 1000)]);
   const after = look(1000, [log('a', 0, 11, 500), log('b', 0, 99, 9900)]);
   expect([...ratesBetween(before, after, () => undefined).byTopic]).toEqual([

@@ -58,7 +58,7 @@ test('topics are found by words, by their problems, and apart from internal ones
   expect(found('', 'internal')).toEqual(['_schemas']);
 });
 
-test('names and configs that the cluster would refuse', () => {
+test('invalid topic names and configs are detected', () => {
   expect(['', 'a.b_c-1'].map(nameProblem)).toEqual([undefined, undefined]);
   for (const name of ['..', 'a b', 'ä', 'x'.repeat(250)])
     expect(nameProblem(name), name).toBeTypeOf('string');
@@ -69,7 +69,7 @@ test('names and configs that the cluster would refuse', () => {
   expect(() => configsOf('retention.ms')).toThrow('"retention.ms" is not key=value');
 });
 
-test('long numbers are said in words', () => {
+test('large values are formatted with units', () => {
   const said = (name: string, value: string) => meaningOf({ name, value });
   expect(said('retention.ms', '604800000')).toBe('7 days');
   expect(said('segment.bytes', '1073741824')).toBe('1.1 GB');

@@ -374,13 +374,13 @@ export interface QuorumDescription {
   /** The position up to which the metadata log is committed. */
   readonly highWatermark: number;
   /** The voters, including the leader. */
-  readonly currentVoters: readonly QuorumReplica[];
+  readonly currentVoters: QuorumReplica[];
   /** The nodes that replicate the metadata log without voting. */
-  readonly observers: readonly QuorumReplica[];
+  readonly observers: QuorumReplica[];
   /** The cluster's feature level. */
   readonly catalogueLevel: number;
   /** The ids of the nodes that have not yet announced support for the next feature level. */
-  readonly catalogueHeldBackBy: readonly number[];
+  readonly catalogueHeldBackBy: number[];
 }
 
 /** Identifies a voter of the metadata quorum by node and data directory. */

@@ -18,7 +18,7 @@ afterEach(() => rmSync(dir, { recursive: true }));
 const node = () => new NodeProcess(1, dir, { port: 1, kafkaPort: 2 }, []);
 const writePid = (text: string) => writeFileSync(join(dir, 'node-1', 'pid'), text);
 
-test('without a pid file, or with nonsense in it, no process runs', async () => {
+test('a missing or invalid pid file means that no process is running', async () => {
   expect(node().pid).toBeNull();
   for (const text of ['', '0', '-1', 'abc', '1.5', '99999999']) {
     writePid(text);
@@ -34,14 +34,14 @@ test('without a pid file, or with nonsense in it, no process runs', async () => 
   });
 });
 
-test('a process that inherited the number is neither taken for the node nor killed', async () => {
+test('a process that reused the pid is not mistaken for the node or killed', async () => {
   writePid(String(process.pid));
   expect(node().pid).toBeNull();
   expect(await node().end('kill')).toBe(false);
   node().signal('SIGKILL');
 });
 
-test('a process that carries the folder of this very node is it, and can be killed', async () => {
+test('a process with the data directory of the node is recognized and can be killed', async () => {
   const child = spawn(
     process.execPath,
     ['-e', 'setInterval(() => {}, 1000)', '--', `dataDir=${join(dir, 'node-1', 'data')}`],
@@ -68,7 +68,7 @@ test('a node that is started twice at the same time runs once', async () => {
   const { pid } = started;
   await started.spawn();
   expect(started.pid).toBe(pid);
-  // Nobody needs the log file to wait for a node.
+  // Waiting for a node must also work without its log file.
   rmSync(started.logFile);
   await expect(started.untilReady(Date.now())).rejects.toThrow('is not ready');
   await expect(started.untilReady(Date.now() + 50)).rejects.toThrow('is not ready');
@@ -92,7 +92,7 @@ test.runIf(existsSync('/proc/self/cmdline'))(
   },
 );
 
-test('a cluster keeps the layout that it was made with', () => {
+test('a cluster keeps the layout that it was created with', () => {
   expect(LocalCluster.create(dir, { nodes: 2, basePort: 500 }).bootstrap).toBe(
     'ws://127.0.0.1:501,ws://127.0.0.1:502',
   );

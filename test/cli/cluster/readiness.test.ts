@@ -4,7 +4,7 @@ import { isListening } from '../../../src/cli/cluster/readiness.ts';
 
 const ip = (...args: string[]) => execFileSync('ip', args, { stdio: 'pipe' });
 
-/** A cable to nobody: what is sent there is lost without a word. RFC 5737 keeps its addresses for documentation. */
+/** Adds a network that silently drops all packets, using addresses that RFC 5737 reserves for documentation. */
 function addSilentNetwork(name: string): string | undefined {
   if (process.getuid?.() !== 0) return 'it needs root, for a network of its own';
   try {
@@ -18,7 +18,7 @@ function addSilentNetwork(name: string): string | undefined {
   }
 }
 
-test('nobody listens on a host that is off the network; that is known long before the kernel gives up', async (context) => {
+test('probing an unreachable host fails long before the kernel times out', async (context) => {
   const name = `lost${process.pid}`;
   const missing = addSilentNetwork(name);
   if (missing !== undefined) return context.skip(missing);

@@ -8,7 +8,7 @@ import { LocalCluster } from '../../../src/cli/cluster/local-cluster.ts';
 import { UsageError } from '../../../src/cli/run.ts';
 import { runBin } from '../support/bin.ts';
 
-// `bin/cluster up` either leaves a cluster that serves, or no process that was not there before.
+// `bin/cluster up` either starts a working cluster or stops every process that it started.
 let dir = '';
 let basePort = 0;
 beforeEach(async () => {
@@ -24,7 +24,7 @@ const cluster = () => LocalCluster.open(dir, { nodes: 3, basePort });
 const up = () => runBin('cluster', ['up', '--dir', dir, '--base-port', `${basePort}`]);
 const pids = () => cluster().nodes.map(({ pid }) => pid);
 
-test('a port that another process has', async () => {
+test('a port that is already in use', async () => {
   const other = createServer();
   await new Promise<void>((listening) => other.listen(basePort + 2, '127.0.0.1', listening));
   const { status, stderr } = await up();
@@ -40,7 +40,7 @@ test('a node that cannot start says why', async () => {
   const { status, stderr } = await up();
   expect(status).toBe(1);
   expect(stderr).toMatch(
-    /^cluster: node 3 ended while starting:\n(.*\n)*odradek: the data folder .+ cannot be used/,
+    /^cluster: node 3 exited during startup:\n(.*\n)*odradek: the data directory .+ cannot be used/,
   );
   expect(pids()).toEqual([null, null, null]);
 });
@@ -50,13 +50,13 @@ test('an interruption', async () => {
   expect(pids()).toEqual([null, null, null]);
 });
 
-test('options other than those that the cluster was made with are refused, and the same ones are not', () => {
+test('options that differ from the stored layout are rejected', () => {
   LocalCluster.create(dir, { basePort: 500 });
   expect(LocalCluster.create(dir, {}).bootstrap).toContain('ws://127.0.0.1:503');
   expect(LocalCluster.create(dir, { nodes: 3, basePort: 500, kafkaBasePort: 2590 }).nodes).toHaveLength(3);
   for (const other of [{ basePort: 7000 }, { nodes: 5 }, { kafkaBasePort: 9000 }])
     expect(() => LocalCluster.create(dir, other), JSON.stringify(other)).toThrow(UsageError);
   expect(() => LocalCluster.create(dir, { basePort: 7000 })).toThrow(
-    'was made with --base-port 500, not 7000',
+    'was created with --base-port 500, not 7000',
   );
 });

@@ -6,7 +6,7 @@ import { nameKindAt } from '../../../src/cli/completion/names.ts';
 import { SCRIPTS } from '../../../src/cli/completion/scripts.ts';
 import { root } from '../support/bin.ts';
 
-test('what kind of name is being typed', () => {
+test('detects whether a topic or a group name is being completed', () => {
   const at = (line: string, option?: string) => nameKindAt(line.split(' '), option);
   expect(at('topics describe x')).toBe('topics');
   expect(at('consume ')).toBe('topics');
@@ -26,13 +26,13 @@ test('what kind of name is being typed', () => {
     expect(at(line, '--bootstrap'), line).toBeUndefined();
 });
 
-/** What a line becomes, or may become, when the tab key is pressed at its end. */
+/** Returns the completions offered when Tab is pressed at the end of a line. */
 type Complete = (line: string) => string[];
 
 const output = (command: string, args: string[], env = {}): string =>
   execFileSync(command, args, { cwd: root, encoding: 'utf8', env: { ...process.env, ...env } }).trim();
 
-/** The words as bash cuts them: at colons and equals signs, too. In a login shell of another kind, as it may well be. */
+/** Completes in bash, which also splits words at `:` and `=`. SHELL is set to a different login shell. */
 const inBash: Complete = (line) =>
   output(
     'bash',
@@ -47,7 +47,7 @@ const inBash: Complete = (line) =>
     { SHELL: '/bin/zsh' },
   ).split('\n');
 
-/** What the completion hands to zsh; zsh itself picks what begins as typed. */
+/** Returns the candidates passed to zsh, which filters them by prefix itself. */
 const inZsh: Complete = (line) =>
   output('zsh', [
     '-f',
@@ -90,7 +90,7 @@ for (const [shell, complete, isThere] of shells) {
   );
 }
 
-test('bash completes nothing but what begins as typed, and names as they have to be typed', () => {
+test('bash offers only matching prefixes, and quotes names for the shell', () => {
   expect(inBash('bin/odradek to')).toEqual(['topics']);
   expect(inBash('bin/odradek groups re')).toEqual(['reset-offsets']);
   expect(inBash('bin/odradek produce t --compression=z')).toEqual(['zstd']);
@@ -102,7 +102,7 @@ test.skipIf(!has('fish'))('fish falls back to files (needs fish)', () => {
   expect(inFish('bin/odradek start --config config/node')).toContain('config/node-1.yaml');
 });
 
-test.skipIf(!has('zsh'))('zsh falls back to files, and shows what a command is for (needs zsh)', () => {
+test.skipIf(!has('zsh'))('zsh falls back to files, and shows command descriptions (needs zsh)', () => {
   expect(inZsh('bin/odradek start --config config/node')).toEqual(['files']);
   expect(inZsh('bin/odradek to')).toContainEqual(expect.stringMatching(/^topics:Create, list/));
 });

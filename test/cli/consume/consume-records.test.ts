@@ -19,7 +19,7 @@ const record = (partition: number, offset: number): BytesRecord => ({
   leaderEpoch: 3,
 });
 
-/** Hands out prepared polls; its positions are behind what it handed out. */
+/** Returns prepared poll results, and advances its positions past the returned records. */
 class FakeSource implements RecordSource {
   readonly #polls: BytesRecord[][];
   readonly #positions = new Map<number, number>();
@@ -82,14 +82,14 @@ async function consume(
   return rows;
 }
 
-test('stops after so many records, in the midst of a poll too', async () => {
+test('stops at the record limit, even in the middle of a poll', async () => {
   const source = new FakeSource([0], [[record(0, 0)], [record(0, 1), record(0, 2), record(0, 3)]]);
   expect(await consume(source, { recordsMax: 2 })).toEqual(['0-0', '0-1']);
-  // A consumer in a group commits where it stands.
+  // A consumer in a group commits its position, so it must seek back.
   expect(source.putBack).toEqual([[0, 2, 3]]);
 });
 
-test('only what matches is written and counted; all that was passed is done with', async () => {
+test('only matching records are written and counted, but skipped records are consumed too', async () => {
   const source = new FakeSource(
     [0],
     [
@@ -102,7 +102,7 @@ test('only what matches is written and counted; all that was passed is done with
   expect(source.putBack).toEqual([[0, 4, 3]]);
 });
 
-test('what nobody reads any more is not done with', async () => {
+test('records are not consumed once the output is closed', async () => {
   const source = new FakeSource([0, 1], [[record(0, 4), record(1, 7), record(0, 5)]]);
   const goal = { recordsMax: 9, end: undefined };
   await consumeRecords(source, async () => false, goal, new AbortController().signal);
@@ -112,7 +112,7 @@ test('what nobody reads any more is not done with', async () => {
   ]);
 });
 
-test('stops at the ends there were at the start, and prints nothing beyond them', async () => {
+test('stops at the initial end offsets, and prints nothing beyond them', async () => {
   const source = new FakeSource([0, 1], [[record(0, 0)], [], [record(1, 0), record(1, 1), record(0, 1)]]);
   expect(await consume(source, { end: at(1, 1, 0) })).toEqual(['0-0', '1-0']);
   expect(source.putBack).toEqual([
@@ -147,7 +147,7 @@ test.each([
   },
 );
 
-test('an end that is gone is an error, and not waited for', async () => {
+test('an unreachable end offset causes an error', async () => {
   const check = async () => {
     throw new Error('made again');
   };
@@ -156,7 +156,7 @@ test('an end that is gone is an error, and not waited for', async () => {
   );
 });
 
-test('an interruption is a normal end, any other failure is not', async () => {
+test('an interruption returns normally, and any other failure throws', async () => {
   const controller = new AbortController();
   const source = new FakeSource([0], []);
   controller.abort();

@@ -17,7 +17,7 @@ function setUp(group: { state: string; members: readonly string[] }) {
   return { admin, notes, progress: new GroupProgress(admin, 'g', 't', (text) => notes.push(text)) };
 }
 
-test('whoever waits long for the other members is told so, once', async () => {
+test('a long wait for other members is reported once', async () => {
   const { notes, progress } = setUp({ state: 'Stable', members: [] });
   for (let i = 0; i < 9; i++) expect(await progress.committed()).toEqual(new Map([[1, 4]]));
   expect(notes).toEqual([]);
@@ -30,14 +30,14 @@ test.each([
   ['Stable', ['other'], 0],
   ['Stable', ['me', 'other'], 1],
 ])(
-  'a member that begins anew looks at commits once its share is settled: %s %j',
+  'a member with --from uses committed offsets only once the group is stable: %s %j',
   async (state, members, size) => {
     const { progress } = setUp({ state, members });
     expect((await progress.committedBeside({ groupMetadata: () => ({ memberId: 'me' }) })).size).toBe(size);
   },
 );
 
-test("a partition of one's own choice is read for a group without members only", async () => {
+test('--partition with --group requires an empty group', async () => {
   await checkUnused(setUp({ state: 'Empty', members: [] }).admin, 'g');
   const { admin } = setUp({ state: 'Stable', members: ['other'] });
   await checkUnused(admin, 'new');

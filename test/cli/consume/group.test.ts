@@ -1,4 +1,4 @@
-/** `consume --group` as a process of its own, beside other members and across its own death. */
+/** Runs `consume --group` as a process, together with other members and after being killed. */
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Odradek, string } from '../../../src/client/node.ts';
@@ -25,7 +25,7 @@ async function topicWith(name: string, partitions: number, ...values: string[]):
 const committed = async (group: string) =>
   (await client.admin().fetchOffsets(group)).map(({ offset }) => offset);
 
-test('a killed member has committed what it printed, also where nothing came after', async () => {
+test('a killed member has committed its printed records, even if no more records followed', async () => {
   await topicWith('killed', 1, 'a', 'b', 'c');
   const { child, ended } = startBin('odradek', words('consume killed --group k'));
   await new Promise((printed) => child.stdout.once('data', printed));
@@ -48,7 +48,7 @@ test('--max-records commits what it printed, and not what it read beyond', async
 });
 
 test.each(['', ' --from earliest'])(
-  '--exit-at-end%s ends when the group has read all, beside a member that holds everything',
+  '--exit-at-end%s waits for another member that owns all partitions to commit',
   async (from) => {
     const name = `held${from.length}`;
     await topicWith(name, 1, 'a', 'b');
@@ -61,7 +61,8 @@ test.each(['', ' --from earliest'])(
     other.subscribe(name);
     while ((await other.poll()).length === 0);
     const command = runBin('odradek', words(`consume ${name} --group ${name} --exit-at-end${from}`));
-    // It has joined, and gets nothing: its partition stays with the other member, which has not committed yet.
+    // The command joins but gets no assignment. The other member keeps the partition and has not committed
+    // yet.
     const group = async () => (await client.admin().describeGroups([name]))[0];
     const joined = async () => {
       await other.poll(0);

@@ -27,7 +27,7 @@ test('read_committed leaves out aborted records, and does not wait for an open t
   expect((await consume('orders')).stdout).toBe('aborted\ncommitted\naborted\nopen\n');
 });
 
-test('a batch beyond the limit of headers ends the command with its place, unless it is skipped', async () => {
+test('a batch with too many headers fails with its position, unless it is skipped', async () => {
   const producer = cluster.client().producer({ compression: 'gzip' });
   const headers = new Array<{ key: string; value: null }>(1_000_001).fill({ key: '', value: null });
   await producer.send({ topic: 'headers', value: 'a' });

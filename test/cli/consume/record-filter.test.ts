@@ -14,7 +14,7 @@ const record = {
 const finds = (pattern: string, ...places: GrepPlace[]) =>
   recordFilter(pattern, places.length > 0 ? places : undefined)(record);
 
-test('a text is found in key, value and headers, or where it is asked for', () => {
+test('text is searched in the key, value and headers, or only in the selected parts', () => {
   expect(['ATL', 'delay":1', 'source=faa', 'atl', 'A.L'].map((text) => finds(text))).toEqual([
     true,
     true,
@@ -30,7 +30,7 @@ test('a text is found in key, value and headers, or where it is asked for', () =
   expect(recordFilter('x')({ ...record, key: null, value: null })).toBe(false);
 });
 
-test('a regular expression stands between slashes, with its flags', () => {
+test('a pattern between slashes is a regular expression with flags', () => {
   expect([finds('/^atl$/i', 'key'), finds('/^atl$/', 'key'), finds('/"delay":1\\d}/')]).toEqual([
     true,
     false,

@@ -27,7 +27,7 @@ test('values are printed as they are, a line each; a tombstone is an empty line'
   expect([...rows]).toEqual([0xc3, 0xa9, 10, 10, 0xff, 10]);
 });
 
-test('json rows carry everything; what is no text is in base64', () => {
+test('JSON rows include all fields, with binary data in base64', () => {
   const rows = rowsOf(
     [
       record(Buffer.from('k'), bytes(0xff), [
@@ -64,10 +64,10 @@ test('a format string: tokens, escapes, and nothing added', () => {
   expect([...rowsOf([record(bytes(0xff), bytes(0, 0x80))], '%k\\xfe%v')]).toEqual([0xff, 0xfe, 0, 0x80]);
 });
 
-test('an unknown token names those there are; so does an unknown escape or format', () => {
-  expect(() => parseFormat('%k %z')).toThrow('there is no %z; there are %t topic');
+test('an unknown token, escape or format is rejected with the valid choices', () => {
+  expect(() => parseFormat('%k %z')).toThrow('unknown token %z; the tokens are %t topic');
   expect(() => parseFormat('%k%')).toThrow('there is no %;');
-  expect(() => parseFormat('%k\\q')).toThrow('there is no \\q; there are \\n');
+  expect(() => parseFormat('%k\\q')).toThrow('unknown escape \\q; the escapes are \\n');
   expect(() => parseFormat('%k\\x4')).toThrow('there is no \\x');
-  expect(() => parseFormat('xml')).toThrow('--format is value, json, csv or a format string');
+  expect(() => parseFormat('xml')).toThrow('--format must be value, json, csv or a format string');
 });

@@ -18,7 +18,7 @@ const at = (partition: number, offset: number) => ({
 });
 /** Partition 0 holds 10 to 19, partition 1 holds 0 to 4. */
 const ends = { starts: [at(0, 10), at(1, 0)], ends: [at(0, 20), at(1, 5)] };
-/** The first record at or after a time is at the time minus 1000; there is none in partition 1. */
+/** A fake admin that maps a timestamp to the offset `timestamp - 1000`, and finds no record in partition 1. */
 const admin = {
   listOffsets: async (partitions: readonly { partition: number }[], spec: unknown) =>
     partitions.map(({ partition }) =>
@@ -55,21 +55,21 @@ test('a start is one of three words, an offset, the last N or a time', () => {
     '@',
     '@now',
   ]) {
-    expect(() => parseStart(wrong), wrong).toThrow('--from is earliest');
+    expect(() => parseStart(wrong), wrong).toThrow('--from must be earliest');
   }
   for (const wrong of ['@2026-13-01', '@2026-01-01 10:00', '@-5']) {
-    expect(() => parseStart(wrong), wrong).toThrow('--from is earliest');
+    expect(() => parseStart(wrong), wrong).toThrow('--from must be earliest');
   }
 });
 
 test('an end is an offset, a time or the latest', () => {
   expect(['latest', '7', '@9'].map(parseEnd)).toEqual(['latest', { offset: 7 }, { timestamp: 9 }]);
   for (const wrong of ['earliest', 'committed', '-1', '', '@']) {
-    expect(() => parseEnd(wrong), wrong).toThrow('--to is latest');
+    expect(() => parseEnd(wrong), wrong).toThrow('--to must be latest');
   }
 });
 
-test('a place is within what every partition holds', async () => {
+test('a position is clamped to the offset range of each partition', async () => {
   expect(await offsets('earliest')).toEqual([
     [0, 10],
     [1, 0],
@@ -90,14 +90,14 @@ test('a place is within what every partition holds', async () => {
     [0, 13],
     [1, 0],
   ]);
-  // No record of partition 1 is that young.
+  // Partition 1 has no record at or after this time.
   expect(await offsets({ timestamp: 1015 })).toEqual([
     [0, 15],
     [1, 5],
   ]);
 });
 
-test('a consumer is placed once in each partition: one that comes back goes on where it was', () => {
+test('the consumer seeks only on the first assignment of each partition', () => {
   const seeks: string[] = [];
   const consumer = {
     seek: ({ partition, offset }: { partition: number; offset: number }) =>
@@ -116,7 +116,7 @@ test('a consumer is placed once in each partition: one that comes back goes on w
   expect(seeks).toHaveLength(3);
 });
 
-test('an offset that the one partition asked for does not hold is refused', () => {
+test('an out-of-range offset is rejected when a single partition is read', () => {
   const one = { starts: ends.starts.slice(0, 1), ends: ends.ends.slice(0, 1) };
   const check = (start: Start) => () => checkOffset(start, one);
   for (const fine of [{ offset: 10 }, { offset: 20 }, { last: 99 }, 'earliest'] as const)
@@ -134,5 +134,5 @@ test('records are deleted before an offset, a time, the last N or the end', () =
     { timestamp: 5 },
   ]);
   for (const wrong of ['', 'earliest', 'committed', 'all'])
-    expect(() => parseBefore(wrong), wrong).toThrow('--before is latest');
+    expect(() => parseBefore(wrong), wrong).toThrow('--before must be latest');
 });

@@ -25,15 +25,15 @@ test.each([
 });
 
 test.each([
-  ['orders,0,5\norders,0,6', /line 2 has another offset for orders-0/],
-  ['orders;0;5.000', /line 1: "5\.000" is no offset; write it in plain digits/],
+  ['orders,0,5\norders,0,6', /line 2 has a different offset for orders-0/],
+  ['orders;0;5.000', /line 1: "5\.000" is not a valid offset; write it in plain digits/],
   ['orders', /line 1 is not topic,partition,offset/],
-  ['orders,0,1.2E+06', /line 1: "1\.2E\+06" is no offset/],
-  ['orders,0,-1', /line 1: "-1" is no offset/],
-  ['orders,,5', /line 1: "" is no partition/],
+  ['orders,0,1.2E+06', /line 1: "1\.2E\+06" is not a valid offset/],
+  ['orders,0,-1', /line 1: "-1" is not a valid offset/],
+  ['orders,,5', /line 1: "" is not a valid partition/],
   ['orders,0', /line 1 is not topic,partition,offset/],
   ['h,orders,0,5', /offsets for other groups, none for "g"/],
   ['\n', /it has no offsets/],
-])('%j is refused', (text, message) => {
+])('%j is rejected', (text, message) => {
   expect(() => parseOffsets(text, 'g')).toThrow(message);
 });

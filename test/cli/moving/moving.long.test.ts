@@ -30,7 +30,7 @@ async function loads(): Promise<number[]> {
   );
 }
 
-test('a node is emptied, filled again, and a topic gets more replicas, without losing a record', async () => {
+test('drain, rebalance and a higher replication factor lose no records', async () => {
   const planned = JSON.parse(await odradek('cluster drain 4 --dry-run --json'));
   expect(planned.moves).toHaveLength(4);
   expect(await loads()).toEqual([4, 4, 4, 4]);
@@ -38,10 +38,10 @@ test('a node is emptied, filled again, and a topic gets more replicas, without l
     /Moved 4 partitions\..*Node 4 holds no partitions: it can be stopped/s,
   );
   expect((await loads()).sort()).toEqual([0, 5, 5, 6]);
-  // It gets nothing until it is added again.
+  // The drained node gets no replicas until `cluster add`.
   expect(await odradek('cluster describe')).toMatch(/^ +4 .* drained /m);
   expect(await odradek('cluster rebalance --dry-run')).not.toMatch(/,4|4,/);
-  expect(await odradek('cluster add 4')).toContain('Node 4 gets new partitions again');
+  expect(await odradek('cluster add 4')).toContain('Node 4 accepts new replicas again');
   expect(await odradek('cluster rebalance --throttle 50')).toContain('Moved');
   expect(await loads()).toEqual([4, 4, 4, 4]);
   expect(await odradek('cluster rebalance --dry-run')).toBe('Nothing to move.\n');
@@ -55,7 +55,7 @@ test('a node is emptied, filled again, and a topic gets more replicas, without l
   expect(ends.reduce((sum, { offset }) => sum + offset, 0)).toBe(80);
 }, 60_000);
 
-test('wrong arguments are told apart from moves that cannot be', async () => {
+test('usage errors and impossible moves have different exit statuses', async () => {
   const refused = async (line: string) => {
     const { status, stderr } = await runBin('odradek', [
       ...line.split(' '),
@@ -64,9 +64,11 @@ test('wrong arguments are told apart from moves that cannot be', async () => {
     ]);
     return `${status} ${stderr}`;
   };
-  expect(await refused('topics move a')).toContain('2 odradek: say one of: --to NODES');
-  expect(await refused('topics move a --to 1,1')).toContain('2 odradek: --to takes the ids');
-  expect(await refused('topics move a:9 --to 1')).toContain('1 odradek: there is no partition of "a:9"');
+  expect(await refused('topics move a')).toContain('2 odradek: specify exactly one of: --to NODES');
+  expect(await refused('topics move a --to 1,1')).toContain(
+    '2 odradek: --to must be a list of distinct node ids',
+  );
+  expect(await refused('topics move a:9 --to 1')).toContain('1 odradek: no partition matches "a:9"');
   expect(await refused('topics move a --to 9')).toContain('broker 9, which is not registered');
   expect(await refused('cluster drain 9')).toContain('2 odradek: there is no node 9');
   expect(await refused('topics move a --replication-factor 5')).toContain('1 odradek: too few nodes');

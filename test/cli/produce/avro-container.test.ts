@@ -65,7 +65,7 @@ test('the schema "bytes" has a length before each value', async () => {
   expect(await read(await container('bytes', [Buffer.of(2, 1), Buffer.of()]))).toEqual(['"AgE="', '""']);
 });
 
-test('what cannot be read is rejected with the cause', async () => {
+test('an unreadable file is rejected with the cause', async () => {
   await expect(read(await orders('bzip2'))).rejects.toThrow(
     'compressed with bzip2; the supported codecs are',
   );

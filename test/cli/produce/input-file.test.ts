@@ -24,7 +24,7 @@ async function text(stream: AsyncIterable<Uint8Array>): Promise<string> {
   return Buffer.concat(chunks).toString();
 }
 
-test('a file is read twice from where it stands, and no further the second time', async () => {
+test('a file is read twice from its initial position, over the same range', async () => {
   readSync(fd, Buffer.alloc(6));
   const file = new InputFile(fd, new AbortController().signal);
   expect(await text(file.read())).toBe('a\nb\n');
@@ -32,7 +32,7 @@ test('a file is read twice from where it stands, and no further the second time'
   expect(await text(file.readAgain())).toBe('a\nb\n');
 });
 
-test('a file that grows while it is read is read to the end that it has then, both times', async () => {
+test('a file that grows during the first read gives the same bytes in the second', async () => {
   const file = new InputFile(fd, new AbortController().signal);
   let seen = '';
   for await (const chunk of file.read()) {
@@ -42,7 +42,7 @@ test('a file that grows while it is read is read to the end that it has then, bo
   expect(await text(file.readAgain())).toBe(seen);
 });
 
-test('an empty file is nothing twice', async () => {
+test('an empty file is empty in both reads', async () => {
   readSync(fd, Buffer.alloc(100));
   const file = new InputFile(fd, new AbortController().signal);
   expect(await text(file.read())).toBe('');

@@ -13,7 +13,7 @@ async function pieces(bytes: Uint8Array, options: PiecesOptions = {}): Promise<s
 
 const text = Buffer.from('\ufeffa:1\r\nb:2\r\n');
 
-test('text in lines loses its byte order mark, and is UTF-8 or says what it is', async () => {
+test('lines lose their byte order mark, and must be UTF-8 unless an encoding is given', async () => {
   const utf16 = Buffer.from(text.toString(), 'utf16le');
   for (const options of [{}, { input: 'json' }, { delimiter: '\\n' }, { encoding: 'hex' }] as const) {
     expect(await pieces(text, options)).toEqual(['a:1', 'b:2']);
@@ -42,7 +42,7 @@ test('binary values pass as they are with a delimiter, and as a whole', async ()
   ]);
 });
 
-test('delimiters that cannot be are refused', () => {
+test('invalid delimiters are rejected', () => {
   expect(() => piecesOf({ delimiter: '' }, 1)).toThrow('--delimiter is empty');
   expect(() => piecesOf({ delimiter: ';', input: 'whole' }, 1)).toThrow('--input whole has none');
 });

@@ -19,7 +19,7 @@ test.each([
   ['PAR1\x15', '--input parquet'],
   ['Obj\x01\x04', '--input avro'],
   ['a\rb\r', "--delimiter '\\r'"],
-])('%j causes a warning, unless lines are asked for', async (text, advice) => {
+])('%j causes a warning, unless --input lines is given', async (text, advice) => {
   expect((await produced(text)).warnings).toEqual([expect.stringContaining(advice)]);
   expect((await produced(text, { input: 'lines' })).warnings).toEqual([]);
 });

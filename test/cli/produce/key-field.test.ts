@@ -5,7 +5,7 @@ import { produced } from '../support/input.ts';
 
 const key = async (line: string) => (await produced(line, { keyField: 'id' })).keys[0];
 
-test('a key that is no text is what stands in the line, digit by digit', async () => {
+test('a non-string key keeps its exact source text', async () => {
   expect(await key('{"id":1669859068457630240}')).toBe('1669859068457630240');
   expect(await key('{"id":1669859068457630241}')).toBe('1669859068457630241');
   for (const written of ['1.50', '1e3', '-0', 'true', '{ "a" : [1.0, "}"] }', '[ ]'])
@@ -20,7 +20,7 @@ test('a key that would change is rejected', async () => {
   await expect(key('{"id":1,"id":2}')).rejects.toThrow('the key "id" occurs twice');
 });
 
-test('the source of a field means what JSON.parse finds there, however the object is written', () => {
+test('the source text of a field agrees with JSON.parse for any formatting', () => {
   const space = fc.constantFrom('', ' ', '\t', '\r\n ');
   const name = fc.constantFrom('id', 'a', '"', '\\', '{', 'id:', '__proto__', '');
   const member = fc.tuple(name, fc.jsonValue({ maxDepth: 3 }), space, fc.boolean());

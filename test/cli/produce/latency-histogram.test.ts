@@ -20,7 +20,7 @@ test('percentiles agree with those of the sorted list, to within two percent', (
   );
 });
 
-test('nothing has no percentile; extremes stay within the buckets', () => {
+test('an empty histogram has no percentile, and extreme values are clamped', () => {
   const histogram = new LatencyHistogram();
   expect(histogram.percentile(50)).toBeNull();
   histogram.add(0);

@@ -16,7 +16,7 @@ const show = (options: Parameters<typeof lineParser>[0], line: string) => {
   return [text(key), text(value)];
 };
 
-/** Headers as text, too. */
+/** Parses a line, and returns the record with its headers as text. */
 const whole = (options: Parameters<typeof lineParser>[0], line: string) => {
   const { headers = [], ...record } = parsed(options, line);
   const shown = headers.map(({ key, value }) => [key, text(value)]);
@@ -33,17 +33,17 @@ test('a key before the first separator', () => {
   expect(() => show({ keySeparator: ':' }, 'abc')).toThrow('line 7 has no key separator ":"');
 });
 
-test('a key out of a field; the line stays as it is', () => {
+test('the key is taken from a field, and the line is unchanged', () => {
   const line = '{"origin": "ATL", "n": 5, "x": null}';
   expect(show({ keyField: 'origin' }, line)).toEqual(['ATL', line]);
   expect(show({ keyField: 'n' }, line)).toEqual(['5', line]);
   expect(() => show({ keyField: 'z' }, line)).toThrow('line 7 has no field "z"');
   expect(() => show({ keyField: 'toString' }, line)).toThrow('line 7 has no field');
   expect(() => show({ keyField: 'z' }, 'plain')).toThrow('line 7 is not JSON');
-  expect(() => show({ keyField: 'z' }, '[1]')).toThrow('line 7 is no JSON object');
+  expect(() => show({ keyField: 'z' }, '[1]')).toThrow('line 7 is not a JSON object');
 });
 
-test('a blank line is no record where lines have a shape, and one with an empty value where they have none', () => {
+test('a blank line is skipped in structured input, and is an empty record in plain text', () => {
   for (const blank of ['', '  ', '\t', '\r']) {
     for (const options of [
       { input: 'json' },
@@ -58,8 +58,8 @@ test('a blank line is no record where lines have a shape, and one with an empty 
   expect(show({ keySeparator: '\\t' }, '\t')).toEqual(['', '']);
 });
 
-test('one way to find a key at a time', () => {
-  expect(() => lineParser({ keySeparator: ':', keyField: 'f' })).toThrow('exclude each other');
+test('only one key option is allowed', () => {
+  expect(() => lineParser({ keySeparator: ':', keyField: 'f' })).toThrow('mutually exclusive');
   expect(() => lineParser({ keySeparator: '' })).toThrow('empty');
   expect(() => lineParser({ keyField: '' })).toThrow('empty');
 });
@@ -79,7 +79,7 @@ test('headers before a separator', () => {
   expect(() => lineParser({ headerSeparator: '\\q' })({} as Uint8Array, 1)).toThrow('there is no \\q');
 });
 
-test('digits that stand for bytes', () => {
+test('base64 and hex are decoded', () => {
   expect(whole({ encoding: 'hex', keySeparator: ':' }, '6b:7621')).toMatchObject({ key: 'k', value: 'v!' });
   expect(whole({ encoding: 'base64' }, 'w6k=')).toMatchObject({ value: 'é' });
   expect(whole({ encoding: 'base64', input: 'whole' }, 'w6\r\nk=\r\n')).toMatchObject({ value: 'é' });
@@ -113,23 +113,23 @@ test('JSON rows as consume prints them', () => {
   });
   for (const [wrong, why] of [
     ['nonsense', 'line 7 is not JSON'],
-    ['[1]', 'line 7 is no JSON object'],
+    ['[1]', 'line 7 is not a JSON object'],
     ['{"key":"k"}', 'line 7 has no "value"'],
     ['{"value":5}', 'line 7: "value" is neither'],
     ['{"value":{"base64":"!"}}', 'line 7: "value" is neither'],
     ['{"value":{"base64":"","hex":"ff"}}', 'line 7: "value" is neither'],
     ['{"value":"\\udc00"}', 'line 7: "value" has a lone surrogate'],
-    ['{"value":"","timestamp":"now"}', 'line 7: "timestamp" is no whole number'],
+    ['{"value":"","timestamp":"now"}', 'line 7: "timestamp" must be a non-negative integer'],
     ['{"value":"","headers":[{}]}', 'line 7: a header has no "key"'],
   ] as const) {
     expect(() => whole({ input: 'json' }, wrong), wrong).toThrow(why);
   }
 });
 
-test('options that contradict each other are refused', () => {
+test('conflicting options are rejected', () => {
   expect(() => lineParser({ input: 'json', keySeparator: ':' })).toThrow('--key-separator is for lines');
   expect(() => lineParser({ input: 'whole', keyField: 'f' })).toThrow('--key-field is for lines');
   expect(() => lineParser({ keyField: 'f', encoding: 'hex' })).toThrow('--encoding hex is for');
   expect(() => lineParser({ input: 'json', encoding: 'bytes' })).toThrow('is not for JSON');
-  expect(() => lineParser({ keepPartitions: true })).toThrow('needs --input json');
+  expect(() => lineParser({ keepPartitions: true })).toThrow('requires --input json');
 });

@@ -28,7 +28,7 @@ async function split(
   return lines;
 }
 
-test('wherever the input is cut, the lines are the same', async () => {
+test('lines do not depend on chunk boundaries', async () => {
   const line = fc.string({ unit: fc.constantFrom('a', 'é', ' ', '\t') });
   await fc.assert(
     fc.asyncProperty(
@@ -42,17 +42,17 @@ test('wherever the input is cut, the lines are the same', async () => {
   );
 });
 
-test('the last line may go without an end; empty lines count; no input is no line', async () => {
+test('the final newline is optional, empty lines are kept, and empty input has no lines', async () => {
   expect(await split('a\n\nb')).toEqual(['a', '', 'b']);
   expect(await split('')).toEqual([]);
   expect(await split('\n')).toEqual(['']);
 });
 
-test('a line without an end in sight is refused by its number', async () => {
+test('an overlong line is rejected with its line number', async () => {
   await expect(split(`a\n${'x'.repeat(30)}`, [], 20)).rejects.toThrow('line 2 is longer than 20 bytes');
 });
 
-test('wherever the input is cut, another delimiter is found, of any length', async () => {
+test('a delimiter of any length is found across chunk boundaries', async () => {
   const piece = fc.string({ unit: fc.constantFrom('a', '=', '\n', '\r') });
   await fc.assert(
     fc.asyncProperty(

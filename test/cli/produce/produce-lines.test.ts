@@ -3,7 +3,7 @@ import type { InputOptions } from '../../../src/cli/produce/input-reader.ts';
 import { checkAll, type LineProducer, LineSender } from '../../../src/cli/produce/produce-lines.ts';
 import { recordsOf, sourceOf } from '../support/input.ts';
 
-/** Acknowledges at once, after `roomAfter` records only when flushed, and refuses the record `failAt`. */
+/** A producer that acknowledges immediately, and rejects the record at index `failAt`. */
 class FakeProducer implements LineProducer {
   readonly sent: string[] = [];
   readyCalls = 0;
@@ -11,7 +11,7 @@ class FakeProducer implements LineProducer {
 
   async send({ value }: { value: Uint8Array | null }): Promise<{ offset: number }> {
     this.sent.push(Buffer.from(value ?? []).toString());
-    if (this.sent.length - 1 === this.failAt) throw new Error('refused by the broker');
+    if (this.sent.length - 1 === this.failAt) throw new Error('rejected by the broker');
     return { offset: this.sent.length - 1 };
   }
 
@@ -35,7 +35,7 @@ test('each line is sent once there is room, in order, and counted when acknowled
   expect(sender.summary).toMatchObject({ records: 4, bytes: 4 });
 });
 
-test('no input is a summary of nothing', async () => {
+test('empty input gives an empty summary', async () => {
   const sender = new LineSender(new FakeProducer(), 't');
   await sender.sendAll(input());
   expect(sender.summary).toEqual({
@@ -48,16 +48,18 @@ test('no input is a summary of nothing', async () => {
   });
 });
 
-test('a refused record ends the sending, and is not counted', async () => {
+test('a rejected record stops the sender and is not counted', async () => {
   const producer = new FakeProducer();
   producer.failAt = 1;
   const sender = new LineSender(producer, 't');
-  await expect(sender.sendAll(input(['a', 'b'], ['c'], ['d', 'e']))).rejects.toThrow('refused by the broker');
+  await expect(sender.sendAll(input(['a', 'b'], ['c'], ['d', 'e']))).rejects.toThrow(
+    'rejected by the broker',
+  );
   expect(sender.summary.records).toBe(producer.sent.length - 1);
   expect(producer.sent.length).toBeLessThan(5);
 });
 
-test('a bad line ends the sending before anything that comes with it, and says where to go on', async () => {
+test('an invalid line stops the sender before its batch, and the error says where to resume', async () => {
   const producer = new FakeProducer();
   const failed = (...chunks: string[][]) =>
     new LineSender(producer, 't').sendAll(lines({ keySeparator: ':' }, chunks));
@@ -66,21 +68,21 @@ test('a bad line ends the sending before anything that comes with it, and says w
   );
   expect(producer.sent).toEqual([]);
   await expect(failed(['a:1', '', 'b:2'], ['c:3', 'bad'])).rejects.toThrow(
-    'line 5 has no key separator ":"; lines 1 to 3 were sent: go on from line 4, or they are there twice',
+    'line 5 has no key separator ":"; lines 1 to 3 were sent: resume from line 4 to avoid duplicates',
   );
   expect(producer.sent).toEqual(['1', '2']);
 });
 
-test('a refused record is told by its line', async () => {
+test('a rejected record is reported with its line number', async () => {
   const producer = new FakeProducer();
   producer.failAt = 1;
   const sender = new LineSender(producer, 't');
   await expect(
     sender.sendAll(lines({ input: 'json' }, [['{"value":"a"}', '', '{"value":"b"}']])),
-  ).rejects.toThrow('from line 3 on, not all was acknowledged: refused by the broker');
+  ).rejects.toThrow('from line 3 onward were not all acknowledged: rejected by the broker');
 });
 
-test('an input that can be read again is checked whole', async () => {
+test('a file is validated completely before sending', async () => {
   const keyed = (...chunks: string[][]) => lines({ keyField: 'id' }, chunks);
   await checkAll(keyed(['{"id":1}', ''], ['{"id":2}']));
   await expect(checkAll(keyed(['{"id":1}', ''], ['{"ID":2}']))).rejects.toThrow(
@@ -88,7 +90,7 @@ test('an input that can be read again is checked whole', async () => {
   );
 });
 
-test('an aborted input is a normal end', async () => {
+test('an aborted input is not an error', async () => {
   async function* aborted() {
     yield* input(['a']);
     throw new DOMException('aborted', 'AbortError');

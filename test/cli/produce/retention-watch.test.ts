@@ -14,10 +14,10 @@ async function warning(days: readonly (number | null)[], ...configs: [string, st
   return watch.warning;
 }
 
-test('records that are older than the topic keeps them are counted, with what keeps them', async () => {
+test('records past the retention period cause a warning with advice', async () => {
   const week = ['retention.ms', String(7 * DAY_MS)] as [string, string];
   expect(await warning([3, 2, 93, 99, null], week)).toBe(
-    '2 of 5 records are older than topic flights keeps them (retention.ms=604800000, 7 days; the oldest is of ' +
+    '2 of 5 records are older than the retention of topic flights (retention.ms=604800000, 7 days; the oldest is from ' +
       '1970-01-03T00:00:00.000Z) and will soon be deleted; to keep them: odradek topics alter flights --config retention.ms=-1',
   );
   expect(await warning([93, null], week)).toBeUndefined();

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { startCluster } from '../../../src/testing/index.ts';
 import { startBin } from '../support/bin.ts';
 
-test('records that no broker takes: the reason is shown, and Ctrl-C is not held up', async () => {
+test('undeliverable records are reported with the reason, and do not block Ctrl-C', async () => {
   await using cluster = await startCluster({
     nodes: 3,
     topics: [{ name: 'careful', configs: { 'min.insync.replicas': '3' } }],
@@ -23,5 +23,5 @@ test('records that no broker takes: the reason is shown, and Ctrl-C is not held 
   const { status, stdout, stderr } = await ended;
   expect(status).toBe(1);
   expect(JSON.parse(stdout)).toMatchObject({ records: 0 });
-  expect(stderr).toContain('from line 1 on, not all was acknowledged');
+  expect(stderr).toContain('from line 1 onward were not all acknowledged');
 });

@@ -11,7 +11,7 @@ export interface Ended {
   readonly stderr: string;
 }
 
-/** Starts one of the commands in `bin/`, as built. Without an input (null) its standard input stays open. */
+/** Starts a built command from `bin/`. If `input` is null, its standard input stays open. */
 export function startBin(
   name: 'odradek' | 'cluster' | 'demo' | 'live',
   args: readonly string[],

@@ -15,7 +15,7 @@ const commandLines: Record<string, (args: Argv) => Argv> = {
   cluster: localClusterCommandLine,
 };
 
-/** What a command line means, without running it. @throws UsageError */
+/** Parses a command line without running the command. @throws UsageError */
 export async function parse(bin: string, args: readonly string[]): Promise<Record<string, unknown>> {
   const commandLine = commandLines[bin];
   if (!commandLine) throw new Error(`no such command: bin/${bin}`);

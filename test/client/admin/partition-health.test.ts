@@ -32,7 +32,7 @@ const topic = {
     partition(3, 3, [3]),
   ],
 };
-/** Broker 3 does not answer. */
+/** Broker 3 does not respond. */
 const logs = new ReplicaLogs(
   new Map([
     [1, dirs(log(0, 100), log(1, 70))],
@@ -40,7 +40,7 @@ const logs = new ReplicaLogs(
   ]),
 );
 
-test('replicas that a partition is to get are not missed', () => {
+test('replicas that are being added do not make a partition under-replicated', () => {
   const states = (adding: number[]) => {
     const reassignment = { topic: 't', partition: 1, replicas: [1, 2, 3], removingReplicas: [2] };
     const moving = new Map([['t-1', { ...reassignment, addingReplicas: adding }]]);
@@ -50,7 +50,7 @@ test('replicas that a partition is to get are not missed', () => {
   expect(states([3])).toBe('under-replicated');
 });
 
-test('the worst comes first, with how far each replica is behind', () => {
+test('partitions are sorted worst first, with the lag of each replica', () => {
   const health = topicHealth(topic, logs, 2);
   expect(health.map((each) => [each.partition, each.state])).toEqual([
     [2, 'offline'],
@@ -70,7 +70,7 @@ test('the worst comes first, with how far each replica is behind', () => {
     [0, true],
     [null, true],
   ]);
-  // Without its leader's log nobody can be compared.
+  // Lag is unknown without the leader's log.
   expect(health[1]?.replicas.map(({ lag }) => lag)).toEqual([null, null, null]);
   expect(countStates(health)).toEqual({
     offline: 1,
@@ -79,13 +79,13 @@ test('the worst comes first, with how far each replica is behind', () => {
     moving: 0,
     ok: 1,
   });
-  // A topic of fewer replicas than min.insync.replicas is not always alarming.
+  // A topic with fewer replicas than min.insync.replicas is healthy if all of them are in sync.
   expect(
     topicHealth({ ...topic, partitions: [{ ...partition(0, 1, [1]), replicas: [1] }] }, logs, 2),
   ).toMatchObject([{ state: 'ok' }]);
 });
 
-test('it is told in a line and in a table', () => {
+test('the CLI formats health as a summary line and a table', () => {
   const health = topicHealth(topic, logs, 2);
   expect(healthLine(health)).toBe('4 partitions: 1 offline, 1 under-min-isr, 1 under-replicated');
   expect(healthLine(health.slice(3))).toBe('1 partition, all in sync');

@@ -15,8 +15,8 @@ interface Scene {
 }
 
 /**
- * Nodes in racks, of which the last ones are new, and topics on the others, however badly spread. The nodes of a rack
- * may share machines.
+ * Generates clusters with some new, empty nodes and arbitrarily unbalanced topics on the others. Nodes in one
+ * rack may share machines.
  */
 const scenes = (racks: number, perMachine = 1): fc.Arbitrary<Scene> =>
   fc
@@ -72,7 +72,7 @@ const copies = (moves: readonly Move[]) =>
 const racksOf = ({ hosts }: Scene, replicas: readonly number[]) =>
   new Set(replicas.map((id) => hosts.find((host) => host.id === id)?.rack)).size;
 
-/** The nodes' machines, which share a name with those of other racks. */
+/** Identifies the replicas' machines by rack and name, because machine names repeat across racks. */
 const machinesOf = ({ hosts }: Scene, replicas: readonly number[]) =>
   new Set(
     hosts
@@ -81,7 +81,7 @@ const machinesOf = ({ hosts }: Scene, replicas: readonly number[]) =>
   ).size;
 const allIds = ({ hosts }: Scene) => hosts.map(({ id }) => id);
 
-describe('nodes that share machines: no two replicas are on one while there are enough', () => {
+describe('no two replicas share a machine if there are enough machines', () => {
   test.each([1, 2])('after a rebalance, over %i racks', (racks) => {
     fc.assert(
       fc.property(scenes(racks, 2), (scene) => {
@@ -113,7 +113,7 @@ describe('nodes that share machines: no two replicas are on one while there are 
 });
 
 describe('rebalance', () => {
-  test('evens out replicas with as few copies as that takes, and keeps every replica', () => {
+  test('balances replicas with the minimum number of copies, and keeps the replication factor', () => {
     fc.assert(
       fc.property(scenes(1), (scene) => {
         const moves = rebalance(scene.partitions, scene.hosts);
@@ -127,7 +127,7 @@ describe('rebalance', () => {
         );
         const counts = loads(scene.hosts, all);
         expect(spreadOf(counts)).toBeLessThanOrEqual(1);
-        // What is above the average has to leave, and nothing else does.
+        // Only the replicas above the average may move.
         const total = before.reduce((sum, count) => sum + count, 0);
         const [low, full] = [Math.floor(total / before.length), total % before.length];
         const sorted = [...before].sort((a, b) => b - a);
@@ -141,7 +141,7 @@ describe('rebalance', () => {
     );
   });
 
-  test('puts replicas into as many racks as there can be', () => {
+  test('spreads replicas over as many racks as possible', () => {
     fc.assert(
       fc.property(scenes(3), (scene) => {
         const all = replicasAfter(scene, rebalance(scene.partitions, scene.hosts));
@@ -150,7 +150,7 @@ describe('rebalance', () => {
     );
   });
 
-  test('leaves alone what a node that is down holds, and gives it nothing', () => {
+  test('moves no replicas to or from a node that is down', () => {
     fc.assert(
       fc.property(scenes(1), (scene) => {
         const hosts = scene.hosts.map((host) => (host.id === 1 ? { ...host, takes: false } : host));
@@ -199,14 +199,14 @@ describe('drain', () => {
     );
   });
 
-  test('is refused when too few nodes would be left', () => {
+  test('is rejected if too few nodes would remain', () => {
     const hosts = [1, 2, 3].map((id) => ({ id, rack: null, machine: null, takes: true }));
     const partitions = [{ topic: 't', partition: 0, replicas: [1, 2, 3], sizeBytes: 1 }];
     expect(() => drain(partitions, hosts, 2)).toThrow('too few nodes are up for 3 replicas of t-0');
   });
 });
 
-test('another replication factor keeps the replicas there are, as far as it can', () => {
+test('changing the replication factor keeps existing replicas where possible', () => {
   fc.assert(
     fc.property(scenes(3), fc.integer({ min: 1, max: 4 }), (scene, factor) => {
       const isChosen = ({ topic }: PlacedPartition) => topic === 't0';
@@ -221,7 +221,7 @@ test('another replication factor keeps the replicas there are, as far as it can'
   );
 });
 
-test('named nodes lead the partitions in turn', () => {
+test('explicit target nodes get leadership round-robin', () => {
   const partitions = [0, 1, 2].map((partition) => ({
     topic: 't',
     partition,

@@ -8,7 +8,7 @@ const replica = (replicaId: number, directoryId: string) => ({
   lastResponseMsAgo: 100,
 });
 
-test('a voter that came back with another disk is named', () => {
+test('detects a voter that restarted with a different disk', () => {
   const currentVoters = [replica(1, 'a'), replica(2, 'b'), replica(3, 'c')];
   expect(votersLost({ currentVoters, observers: [replica(4, 'd')] })).toEqual([]);
   expect(votersLost({ currentVoters, observers: [replica(4, 'd'), replica(3, 'e')] })).toEqual([3]);
