@@ -20,7 +20,7 @@ type ModuleFunction = (
   require: NodeJS.Require,
   module: { readonly exports: unknown },
   filename: string,
-  folder: string,
+  directory: string,
 ) => void;
 
 const DIGEST = 'sha1';
@@ -33,9 +33,9 @@ const DIGEST_BYTES = 20;
  */
 export function loadProgram<Exports>(
   name: string,
-  folder: string = join(packageRoot, 'dist/programs'),
+  directory: string = join(packageRoot, 'dist/programs'),
 ): LoadedProgram<Exports> {
-  const file = join(folder, `${name}.cjs`);
+  const file = join(directory, `${name}.cjs`);
   // The bundle is pure ASCII, so reading it as Latin-1 avoids decoding and uses one byte per character.
   const source = readFileSync(file, 'latin1');
   // V8 rejects a cache from another version or CPU, but checks only the length of the source. The file's
@@ -46,7 +46,7 @@ export function loadProgram<Exports>(
   const script = new Script(source, { filename: file, ...(cachedData && { cachedData }) });
   const module = { exports: {} as Exports };
   const run = script.runInThisContext() as ModuleFunction;
-  run(module.exports, createRequire(file), module, file, folder);
+  run(module.exports, createRequire(file), module, file, directory);
   return {
     exports: module.exports,
     keepCompiled: () => {

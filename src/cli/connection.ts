@@ -28,7 +28,7 @@ export async function withConnection<T>(
   let client: Odradek;
   try {
     const oneAddress = process.env[ONE_ADDRESS_ENV] === 'true';
-    client = new Odradek({ bootstrap, oneAddress, clientId: CLIENT_ID, ...loginOf(process.env) });
+    client = new Odradek({ bootstrap, oneAddress, clientId: CLIENT_ID, ...credentialsOf(process.env) });
   } catch (error) {
     if (error instanceof ClientError) throw new UsageError(`${sourceOf(bootstrap)}: ${error.message}`);
     throw error;
@@ -45,7 +45,7 @@ export async function withConnection<T>(
  * Reads credentials from the environment: a user and password, or the cluster secret. They are not options,
  * because other local users can read a command line.
  */
-function loginOf(env: NodeJS.ProcessEnv): Pick<OdradekOptions, 'sasl'> {
+function credentialsOf(env: NodeJS.ProcessEnv): Pick<OdradekOptions, 'sasl'> {
   const { ODRADEK_USER: username, ODRADEK_PASSWORD: password = '' } = env;
   if (username) return { sasl: { username, password } };
   const secret = env.ODRADEK_SECURITY_CLUSTER_SECRET;

@@ -1,7 +1,7 @@
 /** Prints a reassignment plan, or executes it and waits for it to complete. */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { gatherLogs } from '../client/admin/health/cluster-health.ts';
+import { fetchBrokerLogs } from '../client/admin/health/cluster-health.ts';
 import { ReplicaLogs } from '../client/admin/health/partition-health.ts';
 import type { PlannedReassignment, ReassignmentResult } from '../client/node.ts';
 import { partitionName } from '../client/topic-partition.ts';
@@ -10,7 +10,7 @@ import { interruption } from './interrupt.ts';
 import { say, sayJson, table } from './output.ts';
 import { sizeText } from './partition-table.ts';
 
-export interface MovingOptions {
+export interface ReassignmentOptions {
   readonly json: boolean;
   readonly 'dry-run': boolean;
   /** The replication rate limit per node, in MiB/s. */
@@ -22,7 +22,7 @@ const COPY_RATE = 'follower.replication.throttled.rate';
 const MEBIBYTE = 2 ** 20;
 /** The assumed replication rate of an unthrottled node, used for time estimates. */
 const MEBIBYTES_PER_SEC = 100;
-const LOOK_MS = 500;
+const POLL_MS = 500;
 const CLEAR_LINE = '\r\x1b[K';
 
 const addedBy = ({ currentReplicas, replicas }: PlannedReassignment): number[] =>
@@ -40,10 +40,10 @@ function copiesOf(moves: readonly PlannedReassignment[]): {
 }
 
 /** Executes a plan, or only prints it with `--dry-run`. */
-export async function carryOut(
+export async function executePlan(
   connection: Connection,
   moves: readonly PlannedReassignment[],
-  options: MovingOptions,
+  options: ReassignmentOptions,
 ): Promise<void> {
   const { json, throttle } = options;
   const { bytes, toEach } = copiesOf(moves);
@@ -74,7 +74,7 @@ export async function carryOut(
   if (moves.length > 0) {
     if (!json) say(`Moving ${summary}. Ctrl-C stops waiting, but does not cancel the move.`);
     await setCopyRate(connection, [...toEach.keys()], throttle);
-    refuseNone(await connection.admin.alterPartitionReassignments(moves));
+    throwIfRejected(await connection.admin.alterPartitionReassignments(moves));
     if (!(await watch(connection, moves, bytes))) return;
   }
   if (json) sayJson({ moved: moves.length, copiedBytes: bytes });
@@ -91,7 +91,7 @@ export async function cancelMoves(
   const wanted = chosen.map(({ topic, partition }) => ({ topic, partition, replicas: null }));
   const results = await admin.alterPartitionReassignments(wanted);
   // Ignore reassignments that completed in the meantime.
-  refuseNone(results.filter(({ error }) => error?.code !== 'NO_REASSIGNMENT_IN_PROGRESS'));
+  throwIfRejected(results.filter(({ error }) => error?.code !== 'NO_REASSIGNMENT_IN_PROGRESS'));
   if (json) sayJson({ cancelled: chosen.length });
   else
     say(
@@ -103,12 +103,12 @@ export async function cancelMoves(
 
 const partitions = (count: number) => `${count} partition${count === 1 ? '' : 's'}`;
 
-function refuseNone(results: readonly ReassignmentResult[]): void {
-  const refused = results.filter(({ error }) => error !== undefined);
-  const [first] = refused;
+function throwIfRejected(results: readonly ReassignmentResult[]): void {
+  const rejected = results.filter(({ error }) => error !== undefined);
+  const [first] = rejected;
   if (first)
     throw new Error(
-      `${partitions(refused.length)} cannot move; ${partitionName(first)}: ${first.error?.message}`,
+      `${partitions(rejected.length)} cannot move; ${partitionName(first)}: ${first.error?.message}`,
     );
 }
 
@@ -139,24 +139,24 @@ async function watch(
       const unfinished = new Set(left.map(partitionName));
       const copied =
         bytes -
-        (await lackingBytes(
+        (await remainingBytes(
           connection,
           moves.filter((move) => unfinished.has(partitionName(move))),
         ));
       const text = `${names.size - left.length} of ${partitions(names.size)}, ${sizeText(copied)} of ${sizeText(bytes)}`;
       process.stderr.write(`${CLEAR_LINE}${text}`);
     }
-    await sleep(LOOK_MS, undefined, { signal }).catch(() => {});
+    await sleep(POLL_MS, undefined, { signal }).catch(() => {});
   }
   if (process.stderr.isTTY) process.stderr.write(CLEAR_LINE);
-  await checkArrival(connection, moves);
+  await checkCompleted(connection, moves);
   return true;
 }
 
 /** Returns the number of bytes that remain to be copied to the new replicas. */
-async function lackingBytes({ admin }: Connection, moves: readonly PlannedReassignment[]): Promise<number> {
+async function remainingBytes({ admin }: Connection, moves: readonly PlannedReassignment[]): Promise<number> {
   const which = moves.map(({ topic, partition }) => ({ topic, partition }));
-  const logs = new ReplicaLogs(await gatherLogs(admin, await admin.describeCluster(), which));
+  const logs = new ReplicaLogs(await fetchBrokerLogs(admin, await admin.describeCluster(), which));
   const lacking = ({ topic, partition, sizeBytes }: PlannedReassignment, id: number) =>
     Math.max(0, sizeBytes - (logs.find(topic, partition, id)?.sizeBytes ?? 0));
   return moves.reduce(
@@ -166,7 +166,7 @@ async function lackingBytes({ admin }: Connection, moves: readonly PlannedReassi
 }
 
 /** @throws Error if another client cancelled or changed a reassignment */
-async function checkArrival({ admin }: Connection, moves: readonly PlannedReassignment[]): Promise<void> {
+async function checkCompleted({ admin }: Connection, moves: readonly PlannedReassignment[]): Promise<void> {
   const topics = await admin.describeTopics([...new Set(moves.map(({ topic }) => topic))]);
   const replicas = new Map(
     topics.flatMap(({ name, partitions }) =>

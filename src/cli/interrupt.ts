@@ -1,4 +1,4 @@
-import { whenReaderGone } from './output.ts';
+import { onOutputClosed } from './output.ts';
 
 const EXIT_INTERRUPTED = 130;
 
@@ -14,6 +14,6 @@ export function interruption(): AbortSignal {
   };
   process.on('SIGINT', interrupt);
   process.on('SIGTERM', interrupt);
-  whenReaderGone(() => controller.abort());
+  onOutputClosed(() => controller.abort());
   return controller.signal;
 }

@@ -38,10 +38,10 @@ export async function loadConfig({ config, set }: ConfigArguments): Promise<Reso
     return resolveConfig({ file: name ? { name, text: read(name) } : undefined, env: process.env, set });
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error;
-    const mistakes = error.message.split('\n');
-    const list = `${mistakes.length} errors in the configuration:\n  ${mistakes.join('\n  ')}`;
+    const errors = error.message.split('\n');
+    const list = `${errors.length} errors in the configuration:\n  ${errors.join('\n  ')}`;
     throw new UsageError(
-      mistakes.length > 1 ? list : error.message,
+      errors.length > 1 ? list : error.message,
       'docs/reference/configuration.md lists every key.',
     );
   }

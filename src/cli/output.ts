@@ -3,17 +3,17 @@
 import { printable, printableJson, printableLines } from '../platform/text/printable.ts';
 import { aroundColours } from './style.ts';
 
-let readerGone: () => void = () => process.exit(process.exitCode ?? 0);
+let outputClosed: () => void = () => process.exit(process.exitCode ?? 0);
 
 /** Sets the action to run when standard output is closed, as by `| head`. The default is to exit. */
-export function whenReaderGone(action: () => void): void {
-  readerGone = action;
+export function onOutputClosed(action: () => void): void {
+  outputClosed = action;
 }
 
 /** Handles errors on standard output. EPIPE is a normal exit, and any other error is a failure. */
 export function watchOutput(): void {
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
-    if (error.code === 'EPIPE') readerGone();
+    if (error.code === 'EPIPE') outputClosed();
     else {
       process.stderr.write(`cannot write to the standard output: ${error.message}\n`);
       process.exit(1);

@@ -35,7 +35,7 @@ export function usage<T>(command: Argv<T>, name: string): Argv<T> {
         // yargs reports validation failures in `message`, and errors thrown by a command only in `error`.
         if (error instanceof UsageError) throw error;
         if (message && !(error && error.name !== 'YError'))
-          throw new UsageError(plainer(message, optionsOf(yargs)));
+          throw new UsageError(rewordUsageError(message, optionsOf(yargs)));
         throw error ?? new UsageError(message);
       })
   );
@@ -61,7 +61,7 @@ function unknownOption(name: string, known: readonly string[]): string {
   return `there is no option --${name}${isLikely ? `; did you mean --${candidate}?` : ''}`;
 }
 
-function plainer(message: string, options: readonly string[]): string {
+function rewordUsageError(message: string, options: readonly string[]): string {
   const [, name, given, choices] = /Argument: (.+), Given: (.*), Choices: (.*)/.exec(message) ?? [];
   if (name !== undefined) return `${name} must be one of ${choices}, not ${given}`;
   const [, unknown] = /^Unknown arguments?: ([^,]+)/.exec(message) ?? [];

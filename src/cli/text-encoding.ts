@@ -55,7 +55,7 @@ export async function* utf8Of(
   expected: TextEncoding = 'utf-8',
 ): AsyncGenerator<Uint8Array> {
   let decode: Recoding | undefined;
-  for await (const chunk of startTogether(input)) {
+  for await (const chunk of bufferByteOrderMark(input)) {
     if (decode) {
       yield decode(chunk);
       continue;
@@ -134,7 +134,7 @@ export function unmarked(text: Uint8Array): Uint8Array {
  * Buffers the first chunks only while they could be an incomplete byte order mark, so that interactive input
  * is not delayed.
  */
-async function* startTogether(input: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+async function* bufferByteOrderMark(input: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   let start: Uint8Array | undefined = NOTHING;
   for await (const chunk of input) {
     if (start === undefined) {

@@ -47,9 +47,9 @@ export const withWatch = <T>(command: Argv<T>) =>
  * Prints a view once, or with `--watch` repeatedly until Ctrl-C. In watch mode, errors may be transient, so
  * they are displayed without exiting.
  */
-export async function show(options: WatchOptions, look: () => Promise<View>): Promise<void> {
+export async function show(options: WatchOptions, loadView: () => Promise<View>): Promise<void> {
   if (!options.watch) {
-    const { json, text } = await look();
+    const { json, text } = await loadView();
     if (options.json) sayJson(json);
     else say(text);
     return;
@@ -63,7 +63,7 @@ export async function show(options: WatchOptions, look: () => Promise<View>): Pr
     process.stdout.write(BEGIN_IN_PLACE);
   }
   while (!signal.aborted) {
-    const view = await look().catch(
+    const view = await loadView().catch(
       (error: unknown): View => ({
         json: { error: asError(error).message },
         text: red(printable(asError(error).message)),

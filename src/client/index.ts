@@ -122,13 +122,13 @@ export class OdradekClient {
     if (codecs !== undefined) setCodecLoader(codecs);
     const { clientId = 'odradek-client' } = options;
     const link = withLimits('client', LINK_DEFAULTS, options);
-    const login = loginOf(options.sasl, ports);
+    const login = authenticatorOf(options.sasl, ports);
     const { oneAddress = false } = options;
     if (oneAddress && bootstrap.length > 1)
       throw new ClientError('INVALID_CONFIG', 'client: with oneAddress, bootstrap must be a single address');
     const openLink = (url: string, onDisconnected: (reason: string) => void) => {
       const serverId = nodeIn(url);
-      const asked = serverId === undefined ? {} : { serverId };
+      const requested = serverId === undefined ? {} : { serverId };
       return new RpcLink({
         dialer,
         timers,
@@ -138,7 +138,7 @@ export class OdradekClient {
         clientId,
         login,
         onDisconnected,
-        ...asked,
+        ...requested,
         ...link,
       });
     };
@@ -270,7 +270,7 @@ function withoutTimeout(dialer: Dialer): Dialer {
 }
 
 /** Returns the SASL authenticator. All connections share it, so the salted password is computed only once. */
-function loginOf(sasl: ClientOptions['sasl'], { random, digests }: ClientPorts): Login | undefined {
+function authenticatorOf(sasl: ClientOptions['sasl'], { random, digests }: ClientPorts): Login | undefined {
   if (sasl === undefined) return undefined;
   const isToken = 'token' in sasl;
   const needed = isToken ? [typeof sasl.token === 'function'] : [sasl.username, sasl.password].map(isText);

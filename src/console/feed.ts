@@ -7,7 +7,7 @@ export class Feed<T> {
   /** The error of the last poll, or undefined if it succeeded. */
   readonly error = signal<Error | undefined>(undefined);
   readonly #load: () => Promise<T>;
-  readonly #restMs: (value: T | undefined) => number;
+  readonly #intervalMs: (value: T | undefined) => number;
   #watchers = 0;
   #timer: ReturnType<typeof setTimeout> | undefined;
   #loading: object | undefined;
@@ -16,9 +16,9 @@ export class Feed<T> {
    * `intervalMs` is the delay between polls. It can be a function of the last result, to poll large results
    * less often.
    */
-  constructor(load: () => Promise<T>, restMs: number | ((value: T | undefined) => number)) {
+  constructor(load: () => Promise<T>, intervalMs: number | ((value: T | undefined) => number)) {
     this.#load = load;
-    this.#restMs = typeof restMs === 'number' ? () => restMs : restMs;
+    this.#intervalMs = typeof intervalMs === 'number' ? () => intervalMs : intervalMs;
   }
 
   /** Keeps polling until the returned function is called. */
@@ -44,16 +44,16 @@ export class Feed<T> {
     } catch (error) {
       if (this.#loading !== loading) return;
       // A login replaced the client, so retry immediately with the new one.
-      if ((error as { code?: string }).code === 'CLOSED') return this.#rest(0);
+      if ((error as { code?: string }).code === 'CLOSED') return this.#schedule(0);
       this.error.value = error as Error;
     }
-    this.#rest(this.#restMs(this.value.peek()));
+    this.#schedule(this.#intervalMs(this.value.peek()));
   }
 
-  #rest(ms: number): void {
+  #schedule(ms: number): void {
     if (this.#watchers === 0) return;
     // Do not poll while the tab is hidden.
-    this.#timer = setTimeout(() => (document.hidden ? this.#rest(ms) : void this.refresh()), ms);
+    this.#timer = setTimeout(() => (document.hidden ? this.#schedule(ms) : void this.refresh()), ms);
   }
 }
 
@@ -61,7 +61,7 @@ export class Feed<T> {
  * Returns the poll interval for a response of this size. Each item costs a node about 4 µs, so the interval
  * keeps the load under 2% of a core.
  */
-export const restFor = (items: number): number => Math.min(Math.max(1_000, items / 5), 30_000);
+export const pollIntervalFor = (items: number): number => Math.min(Math.max(1_000, items / 5), 30_000);
 
 /** Keeps feeds fresh while a view is shown. */
 export function useFeeds(...feeds: readonly Pick<Feed<unknown>, 'watch'>[]): void {

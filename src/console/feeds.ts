@@ -1,7 +1,7 @@
 /** Feeds of cluster state that several pages share. */
-import { gatherLogs } from '../client/admin/health/cluster-health.ts';
+import { fetchBrokerLogs } from '../client/admin/health/cluster-health.ts';
 import type { TopicDescription } from '../client/index.ts';
-import { Feed, restFor } from './feed.ts';
+import { Feed, pollIntervalFor } from './feed.ts';
 import { admin } from './session.ts';
 
 /** The nodes, polled often enough to show a failure within a second. */
@@ -9,7 +9,7 @@ export const nodes = new Feed(() => admin().describeCluster({ includeAuthorizedO
 export const quorum = new Feed(() => admin().describeQuorum(), 2_000);
 export const topics = new Feed(
   () => admin().describeTopics(),
-  (known = []) => restFor(partitionsOf(known)),
+  (known = []) => pollIntervalFor(partitionsOf(known)),
 );
 
 /** The sizes and offset ranges of the replicas on each node, with the time of the request. */
@@ -17,9 +17,9 @@ export const logs = new Feed(
   async () => {
     const atMs = performance.now();
     const cluster = nodes.value.peek() ?? (await admin().describeCluster());
-    return { atMs, brokers: await gatherLogs(admin(), cluster) };
+    return { atMs, brokers: await fetchBrokerLogs(admin(), cluster) };
   },
-  () => Math.max(2_000, restFor(partitionsOf(topics.value.peek() ?? []))),
+  () => Math.max(2_000, pollIntervalFor(partitionsOf(topics.value.peek() ?? []))),
 );
 
 const partitionsOf = (known: readonly TopicDescription[]) =>

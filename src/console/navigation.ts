@@ -1,11 +1,11 @@
 import { signal } from '@preact/signals';
-import { linkTo, placeOf } from './route.ts';
+import { linkTo, parseRoute } from './route.ts';
 
 /** The current route, which follows links and the browser's back button. */
-export const place = signal(placeOf(location.hash));
+export const route = signal(parseRoute(location.hash));
 
 addEventListener('hashchange', () => {
-  place.value = placeOf(location.hash);
+  route.value = parseRoute(location.hash);
 });
 
 /** Navigates to a route. With `replace`, it replaces the current history entry instead of adding one. */
@@ -17,6 +17,6 @@ export function go(
   const link = linkTo(path, query);
   if (replace) {
     history.replaceState(null, '', link);
-    place.value = placeOf(link);
+    route.value = parseRoute(link);
   } else location.hash = link;
 }

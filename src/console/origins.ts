@@ -4,7 +4,7 @@ import { addressText, leadsTo } from '../platform/text/address.ts';
 type Broker = ClusterDescription['brokers'][number];
 
 /** Returns the node that served the page, or undefined if the page was loaded through a proxy. */
-export const nodeBehind = (page: string, brokers: readonly Broker[]): Broker | undefined =>
+export const servingNode = (page: string, brokers: readonly Broker[]): Broker | undefined =>
   brokers.find(({ host, port }) => leadsTo(page, host, port));
 
 /**
@@ -12,7 +12,7 @@ export const nodeBehind = (page: string, brokers: readonly Broker[]): Broker | u
  * nodes.
  */
 export function originsOf(page: string, brokers: readonly Broker[]): string[] {
-  if (!nodeBehind(page, brokers)?.isFenced) return [page];
+  if (!servingNode(page, brokers)?.isFenced) return [page];
   const { protocol } = new URL(page);
   const running = brokers.filter(({ isFenced }) => !isFenced);
   return running.length === 0

@@ -1,11 +1,11 @@
 /** A parsed URL fragment, such as `#/topics/orders/records?from=latest`. */
-export interface Place {
+export interface Route {
   /** The decoded path segments. The home page has none. */
   readonly path: readonly string[];
   readonly query: Readonly<Record<string, string>>;
 }
 
-export function placeOf(hash: string): Place {
+export function parseRoute(hash: string): Route {
   const [path = '', query = ''] = hash.replace(/^#?\/?/, '').split(/\?(.*)/s);
   return {
     path: path === '' ? [] : path.split('/').map(decoded),

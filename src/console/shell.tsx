@@ -2,19 +2,19 @@ import type { ComponentType } from 'preact';
 import { useEffect } from 'preact/hooks';
 import type { Operation } from '../protocol/access.ts';
 import { ClusterPage } from './cluster/cluster-page.tsx';
+import { ConnectionBanner } from './connection-banner.tsx';
 import { useFeeds } from './feed.ts';
 import { logs, nodes, topics } from './feeds.ts';
 import { GroupPage } from './groups/group-page.tsx';
 import { GroupsPage } from './groups/groups-page.tsx';
 import { Login } from './login.tsx';
-import { Lost } from './lost.tsx';
-import { place } from './navigation.ts';
-import { may } from './rights.ts';
+import { route } from './navigation.ts';
+import { may } from './permissions.ts';
 import { linkTo } from './route.ts';
 import { user } from './session.ts';
 import { TopicsPage } from './topics/topics-page.tsx';
 import { Icon, type IconName } from './ui/icons.tsx';
-import { later } from './ui/later.tsx';
+import { lazyPage } from './ui/lazy-page.tsx';
 import { Notice } from './ui/notice.tsx';
 import { ThemeButton } from './ui/theme.tsx';
 
@@ -37,27 +37,27 @@ const SECTIONS: readonly [Section, ...Section[]] = [
     name: 'topics',
     icon: 'topics',
     page: TopicsPage,
-    detail: later(() => import('./topics/topic-page.tsx').then((all) => all.TopicPage)),
+    detail: lazyPage(() => import('./topics/topic-page.tsx').then((all) => all.TopicPage)),
   },
   { title: 'Groups', name: 'groups', icon: 'groups', page: GroupsPage, detail: GroupPage },
   {
     title: 'Schemas',
     name: 'schemas',
     icon: 'schemas',
-    page: later(() => import('./schemas/schemas-page.tsx').then((all) => all.SchemasPage)),
-    detail: later(() => import('./schemas/subject-page.tsx').then((all) => all.SubjectPage)),
+    page: lazyPage(() => import('./schemas/schemas-page.tsx').then((all) => all.SchemasPage)),
+    detail: lazyPage(() => import('./schemas/subject-page.tsx').then((all) => all.SubjectPage)),
   },
   {
     title: 'Transactions',
     name: 'transactions',
     icon: 'transactions',
-    page: later(() => import('./transactions/transactions-page.tsx').then((all) => all.TransactionsPage)),
+    page: lazyPage(() => import('./transactions/transactions-page.tsx').then((all) => all.TransactionsPage)),
   },
   {
     title: 'Reassignments',
     name: 'moves',
     icon: 'moves',
-    page: later(async () => {
+    page: lazyPage(async () => {
       // Preload the admin operations, so that plans and consumer lag still work if this node goes down.
       const [{ MovesPage }] = await Promise.all([
         import('./moves/moves-page.tsx'),
@@ -71,7 +71,7 @@ const SECTIONS: readonly [Section, ...Section[]] = [
     title: 'Access',
     name: 'access',
     icon: 'access',
-    page: later(async () => {
+    page: lazyPage(async () => {
       // Preload the security module, which the client would otherwise load on the first request.
       const [{ AccessPage }] = await Promise.all([
         import('./access/access-page.tsx'),
@@ -89,16 +89,16 @@ export const Shell = () => <Frame key={user.value} />;
 /** The navigation and layout around every page. */
 function Frame() {
   useFeeds(nodes, topics, logs);
-  const [name = '', detail] = place.value.path;
+  const [name = '', detail] = route.value.path;
   const section = SECTIONS.find((each) => each.name === name) ?? SECTIONS[0];
   useEffect(() => {
     // Scroll the current section into view, because the navigation bar overflows on phones.
     document
       .querySelector('.sections [aria-current]')
       ?.scrollIntoView({ block: 'nearest', inline: 'center' });
-    document.title = [...place.value.path.slice(1, 2), section.title, 'Odradek'].join(' · ');
-  }, [place.value]);
-  const isShutOut = nodes.value.value?.authorizedOperations?.length === 0;
+    document.title = [...route.value.path.slice(1, 2), section.title, 'Odradek'].join(' · ');
+  }, [route.value]);
+  const hasNoPermissions = nodes.value.value?.authorizedOperations?.length === 0;
   const Page = (detail !== undefined && section.detail) || section.page;
   return (
     <>
@@ -118,13 +118,13 @@ function Frame() {
           </a>
         ))}
         <span class="end">
-          <Login isNeeded={isShutOut} />
+          <Login isNeeded={hasNoPermissions} />
           <Connection />
           <ThemeButton />
         </span>
       </nav>
       <main>
-        <Lost />
+        <ConnectionBanner />
         <Page />
       </main>
       <Notice />

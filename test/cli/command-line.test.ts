@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { UsageError } from '../../src/cli/run.ts';
 import { parse } from './support/parse.ts';
 
-const refused = async (bin: string, line: string): Promise<string> => {
+const rejected = async (bin: string, line: string): Promise<string> => {
   const error = await parse(bin, line.split(' ')).catch((reason: unknown) => reason);
   expect(error, line).toBeInstanceOf(UsageError);
   return (error as Error).message;
@@ -65,8 +65,8 @@ test('the value of an option may begin with a dash', async () => {
       json: false,
     });
   }
-  expect(await refused('odradek', 'produce t --key-separator')).toBe('--key-separator requires a value');
-  expect(await refused('odradek', 'produce t -H')).toBe('-H requires a value');
+  expect(await rejected('odradek', 'produce t --key-separator')).toBe('--key-separator requires a value');
+  expect(await rejected('odradek', 'produce t -H')).toBe('-H requires a value');
 });
 
 test('a node is configured by a file, by overrides, or by the environment alone', async () => {
@@ -95,31 +95,31 @@ test('every command of cluster with its options', async () => {
 });
 
 test('invalid arguments are rejected with the expected form', async () => {
-  expect(await refused('odradek', 'consume t --from beginning')).toContain(
+  expect(await rejected('odradek', 'consume t --from beginning')).toContain(
     'earliest, latest, committed, an offset',
   );
-  expect(await refused('odradek', 'consume t --from -0')).toContain('earliest');
-  expect(await refused('odradek', 'consume t --to earliest')).toContain('latest, an offset');
-  expect(await refused('odradek', 'consume t --format %q')).toContain('%k key');
-  expect(await refused('odradek', 'consume t --from 1.5')).toContain('earliest');
-  expect(await refused('odradek', 'consume t --max 0')).toContain('1 or more');
-  expect(await refused('odradek', 'consume t --max many')).toContain('1 or more');
-  expect(await refused('odradek', 'consume t --format xml')).toContain('json');
-  expect(await refused('odradek', 'consume t --partition -1')).toContain('0 or more');
-  expect(await refused('odradek', 'consume t --group a --group b')).toContain('twice');
-  expect(await refused('odradek', 'produce t --acks 2')).toContain('all');
-  expect(await refused('odradek', 'topics create t --partitions 0')).toContain('1 to');
-  expect(await refused('odradek', 'topics create t --replication-factor x')).toContain('1 to');
-  expect(await refused('odradek', 'topics create')).toContain('name');
-  expect(await refused('odradek', 'topics')).toContain('create, list');
-  expect(await refused('odradek', 'topics rename a')).toBeTruthy();
-  expect(await refused('odradek', 'quorum add-voter --id 4 --directory data')).toContain('quorum describe');
-  expect(await refused('odradek', 'nonsense')).toBeTruthy();
-  expect(await refused('odradek', 'topics list --nonsense')).toContain('nonsense');
-  expect(await refused('odradek', 'start n.yaml')).toBeTruthy();
-  expect(await refused('odradek', 'config')).toContain('show or check');
-  expect(await refused('cluster', 'up --nodes 0')).toContain('1 to 100');
-  expect(await refused('cluster', 'up --base-port 70000')).toContain('1 to 63000');
-  expect(await refused('cluster', 'kill two')).toContain('1 to 100');
-  expect(await refused('cluster', 'kill')).toContain('node');
+  expect(await rejected('odradek', 'consume t --from -0')).toContain('earliest');
+  expect(await rejected('odradek', 'consume t --to earliest')).toContain('latest, an offset');
+  expect(await rejected('odradek', 'consume t --format %q')).toContain('%k key');
+  expect(await rejected('odradek', 'consume t --from 1.5')).toContain('earliest');
+  expect(await rejected('odradek', 'consume t --max 0')).toContain('1 or more');
+  expect(await rejected('odradek', 'consume t --max many')).toContain('1 or more');
+  expect(await rejected('odradek', 'consume t --format xml')).toContain('json');
+  expect(await rejected('odradek', 'consume t --partition -1')).toContain('0 or more');
+  expect(await rejected('odradek', 'consume t --group a --group b')).toContain('twice');
+  expect(await rejected('odradek', 'produce t --acks 2')).toContain('all');
+  expect(await rejected('odradek', 'topics create t --partitions 0')).toContain('1 to');
+  expect(await rejected('odradek', 'topics create t --replication-factor x')).toContain('1 to');
+  expect(await rejected('odradek', 'topics create')).toContain('name');
+  expect(await rejected('odradek', 'topics')).toContain('create, list');
+  expect(await rejected('odradek', 'topics rename a')).toBeTruthy();
+  expect(await rejected('odradek', 'quorum add-voter --id 4 --directory data')).toContain('quorum describe');
+  expect(await rejected('odradek', 'nonsense')).toBeTruthy();
+  expect(await rejected('odradek', 'topics list --nonsense')).toContain('nonsense');
+  expect(await rejected('odradek', 'start n.yaml')).toBeTruthy();
+  expect(await rejected('odradek', 'config')).toContain('show or check');
+  expect(await rejected('cluster', 'up --nodes 0')).toContain('1 to 100');
+  expect(await rejected('cluster', 'up --base-port 70000')).toContain('1 to 63000');
+  expect(await rejected('cluster', 'kill two')).toContain('1 to 100');
+  expect(await rejected('cluster', 'kill')).toContain('node');
 });

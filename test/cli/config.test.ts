@@ -43,19 +43,19 @@ test('the config file may use common text encodings and a path with ~', async ()
 });
 
 test('one error is a single line, several are a list, and a missing file is an error', async () => {
-  const refused = async (...set: string[]) => {
+  const rejected = async (...set: string[]) => {
     const error = await loadConfig({ config: file, set }).catch((reason: unknown) => reason);
     expect(error).toBeInstanceOf(UsageError);
     return (error as UsageError).message;
   };
-  expect(await refused('prot=1')).toBe('--set prot=1: prot is an unknown key; did you mean port?');
-  expect((await refused('prot=1', 'logLevel=inof')).split('\n')).toEqual([
+  expect(await rejected('prot=1')).toBe('--set prot=1: prot is an unknown key; did you mean port?');
+  expect((await rejected('prot=1', 'logLevel=inof')).split('\n')).toEqual([
     '2 errors in the configuration:',
     '  --set prot=1: prot is an unknown key; did you mean port?',
     expect.stringContaining('did you mean info?'),
   ]);
   file = `${file}.not`;
-  expect(await refused()).toContain('cannot read the config file');
+  expect(await rejected()).toContain('cannot read the config file');
 });
 
 test('config show prints each value with its source; config check exits with 0 or 2', async () => {

@@ -30,8 +30,8 @@ let clusterOptions: string[] = [];
 let bootstrap: string[] = [];
 let copies = 0;
 const odradek = (line: string, input = '') => runBin('odradek', [...line.split(' '), ...bootstrap], input);
-const dump = (line: string, folder = data) =>
-  runBin('odradek', [...line.split(' '), '--data-dir', folder, ...bootstrap]);
+const dump = (line: string, directory = data) =>
+  runBin('odradek', [...line.split(' '), '--data-dir', directory, ...bootstrap]);
 const rows = ({ stdout }: Ended): Row[] =>
   stdout
     .split('\n')
@@ -64,9 +64,9 @@ afterAll(async () => {
 });
 
 /** Every file with its size, change time and content. */
-function fingerprint(folder: string): string[] {
-  return readdirSync(folder, { recursive: true, encoding: 'utf8' })
-    .map((name) => join(folder, name))
+function fingerprint(directory: string): string[] {
+  return readdirSync(directory, { recursive: true, encoding: 'utf8' })
+    .map((name) => join(directory, name))
     .filter((path) => statSync(path).isFile())
     .sort()
     .map((path) => {
@@ -77,9 +77,9 @@ function fingerprint(folder: string): string[] {
 
 /** Copies the stopped node's data directory, so that a test can corrupt it. */
 function copy(): string {
-  const folder = join(dir, `copy-${++copies}`);
-  cpSync(data, folder, { recursive: true });
-  return folder;
+  const directory = join(dir, `copy-${++copies}`);
+  cpSync(data, directory, { recursive: true });
+  return directory;
 }
 
 function change(file: string, edit: (bytes: Buffer) => Buffer | undefined): void {
@@ -93,11 +93,11 @@ const flip = (at: number) => (bytes: Buffer) => {
 };
 
 /** Finds a file of topic t in a copied directory, by suffix. */
-function fileOf(folder: string, suffix: string): string {
+function fileOf(directory: string, suffix: string): string {
   const [segment] = ofType('segment', logRows);
   const partition = String(segment?.file).split('/').at(-2) ?? '';
-  const names = readdirSync(join(folder, 'log', partition)).filter((name) => name.endsWith(suffix));
-  return join(folder, 'log', partition, names[0] ?? 'none');
+  const names = readdirSync(join(directory, 'log', partition)).filter((name) => name.endsWith(suffix));
+  return join(directory, 'log', partition, names[0] ?? 'none');
 }
 
 let logRows: Row[] = [];
@@ -194,25 +194,25 @@ test('the dump of a stopped node is identical, passes verification and modifies 
 }, 30_000);
 
 test('a torn tail is reported, but not as corruption', async () => {
-  const folder = copy();
+  const directory = copy();
   const last = ofType('segment', logRows).at(-1);
-  const file = join(folder, 'log', String(last?.file).split('/log/')[1] ?? '');
+  const file = join(directory, 'log', String(last?.file).split('/log/')[1] ?? '');
   const sizeBytes = statSync(file).size;
   const batch = readFileSync(file).subarray(0, 200);
   batch.writeBigInt64BE(BigInt(LINES + 3), 0);
   change(file, (bytes) => Buffer.concat([bytes, batch]));
-  const torn = rows(await ok(dump('log dump --topic t', folder)));
+  const torn = rows(await ok(dump('log dump --topic t', directory)));
   expect(ofType('damage', torn)).toMatchObject([
     { file, position: sizeBytes, endPosition: sizeBytes + 200, offset: LINES + 3, verdict: 'torn' },
   ]);
 });
 
 test('a flipped bit is reported as corruption, and the dump continues after it', async () => {
-  const folder = copy();
+  const directory = copy();
   const [, second, third] = ofType('batch', logRows);
-  const file = fileOf(folder, '.log');
+  const file = fileOf(directory, '.log');
   change(file, flip(Number(second?.position) + 100));
-  const ended = await dump('log dump --topic t --records', folder);
+  const ended = await dump('log dump --topic t --records', directory);
   expect(ended).toMatchObject({ status: 1, stderr: 'odradek: found 1 corruption: see above\n' });
   const all = rows(ended);
   expect(ofType('damage', all)).toMatchObject([
@@ -231,10 +231,10 @@ test('a flipped bit is reported as corruption, and the dump continues after it',
 }, 30_000);
 
 test('a log truncated below its synced checkpoint is corrupt, even at a batch boundary', async () => {
-  const folder = copy();
+  const directory = copy();
   const last = String(ofType('segment', logRows).at(-1)?.file).split('/log/')[1] ?? '';
-  truncateSync(join(folder, 'log', last), 0);
-  const ended = await dump('log dump --topic t', folder);
+  truncateSync(join(directory, 'log', last), 0);
+  const ended = await dump('log dump --topic t', directory);
   expect(ended.status).toBe(1);
   expect(ofType('damage', rows(ended)).at(-1)?.reason).toMatch(/below its synced checkpoint/);
 });
@@ -282,7 +282,7 @@ test('--verify finds an index, and epochs, that contradict the segments', async 
 });
 
 test('the metadata log: a torn tail, a flipped bit, a corrupt snapshot', async () => {
-  const walOf = (folder: string) => join(folder, 'raft/0000000001.wal');
+  const walOf = (directory: string) => join(directory, 'raft/0000000001.wal');
   const torn = copy();
   const sizeBytes = statSync(walOf(torn)).size;
   truncateSync(walOf(torn), sizeBytes - 3);

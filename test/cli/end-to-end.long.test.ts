@@ -258,8 +258,8 @@ test('an empty group can be reset and deleted', async () => {
   expect((await reset('--to-offset 2')).partitions).toMatchObject([{ oldOffset: 4, newOffset: 2 }]);
   const { child, ended } = startBin('odradek', words('consume moved --group movers'));
   await new Promise((printed) => child.stdout.once('data', printed));
-  const refused = await odradek('groups reset-offsets movers --to-earliest');
-  expect(refused).toMatchObject({
+  const rejected = await odradek('groups reset-offsets movers --to-earliest');
+  expect(rejected).toMatchObject({
     status: 1,
     stderr: expect.stringContaining('has members; stop them first'),
   });

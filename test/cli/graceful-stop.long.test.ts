@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { freeBasePort } from '../../src/cli/cluster/free-ports.ts';
-import { askReadiness } from '../../src/cli/cluster/readiness.ts';
+import { probeReadiness } from '../../src/cli/cluster/readiness.ts';
 import { Odradek } from '../../src/client/node.ts';
 import { root } from './support/bin.ts';
 
@@ -84,7 +84,7 @@ class Node {
   }
 
   async untilReady(): Promise<void> {
-    while (!(await askReadiness('127.0.0.1', basePort + this.id)).ready) await this.#poll();
+    while (!(await probeReadiness('127.0.0.1', basePort + this.id)).ready) await this.#poll();
   }
 
   async untilLogged(message: string): Promise<void> {

@@ -42,8 +42,8 @@ test('a schema is registered, used, compared and deleted', async () => {
     status: 0,
     said: 'Registered orders-value with the id 1.',
   });
-  const refused = await odradek(['schemas', 'check', subject, second]);
-  expect(refused).toMatchObject({ status: 1, said: expect.stringContaining('cents') });
+  const rejected = await odradek(['schemas', 'check', subject, second]);
+  expect(rejected).toMatchObject({ status: 1, said: expect.stringContaining('cents') });
   await odradek(['schemas', 'compatibility', subject, 'NONE']);
   expect((await odradek(['schemas', 'register', subject, second])).status).toBe(0);
   expect((await odradek(['schemas', 'diff', subject, '1', '2'])).said).toContain('+       "name": "cents"');

@@ -21,11 +21,11 @@ test('a data directory that cannot be created', async () => {
   const file = join(dir, 'file');
   writeFileSync(file, '');
   const folders = [file, join(file, 'data'), ...(process.platform === 'linux' ? ['/proc/nope/data'] : [])];
-  for (const folder of folders) {
-    const { status, stderr } = await start(folder);
-    expect({ folder, status }).toEqual({ folder, status: 1 });
+  for (const directory of folders) {
+    const { status, stderr } = await start(directory);
+    expect({ directory, status }).toEqual({ directory, status: 1 });
     expect(stderr).toMatch(/^odradek: the data directory \S+ cannot be used: .+\n$/);
-    expect(stderr).toContain(folder);
+    expect(stderr).toContain(directory);
   }
 });
 

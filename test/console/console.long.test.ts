@@ -40,7 +40,7 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
   let browser: Browser;
   let client: Odradek;
   let page: Page;
-  let complaints: string[];
+  let pageErrors: string[];
 
   beforeAll(async () => {
     dir = mkdtempSync(join(tmpdir(), 'odradek-console-'));
@@ -53,7 +53,7 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
   beforeEach(async () => {
     page = await browser.newPage();
     page.setDefaultTimeout(STEP_TIMEOUT_MS);
-    complaints = complaintsOf(page);
+    pageErrors = complaintsOf(page);
     return () => page.close();
   });
 
@@ -65,13 +65,13 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
   }, 60_000);
 
   /** Opens a route of the console, such as `topics/orders`. */
-  const open = (place = '') => page.goto(`${cluster.consoleUrl}#/${place}`);
+  const open = (route = '') => page.goto(`${cluster.consoleUrl}#/${route}`);
 
   /**
    * Returns the WCAG 2 AA violations that axe finds: all rules in the dark theme, and contrast in the light
    * theme.
    */
-  async function barriers(): Promise<string[]> {
+  async function accessibilityViolations(): Promise<string[]> {
     await page.evaluate(axe.source);
     const found: string[] = [];
     for (const [colorScheme, runOnly] of [
@@ -92,7 +92,7 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
   test('creates a topic, changes its configs, grows it, and deletes it', async () => {
     await open('topics');
     await page.getByText('There are no topics yet').waitFor();
-    expect(await barriers()).toEqual([]);
+    expect(await accessibilityViolations()).toEqual([]);
     await page.getByRole('button', { name: 'New topic' }).click();
     await page.getByLabel('Name').fill('no spaces');
     await page.getByText('Only letters, digits').waitFor();
@@ -101,7 +101,7 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
     await page.getByLabel('Configs').fill('retention.ms=never');
     await page.getByRole('button', { name: 'Create' }).click();
     await page.getByRole('alert').getByText('retention.ms').waitFor();
-    expect(await barriers()).toEqual([]);
+    expect(await accessibilityViolations()).toEqual([]);
     await page.getByLabel('Configs').fill('retention.ms=3600000');
     await page.getByRole('button', { name: 'Create' }).click();
     await page.getByRole('heading', { name: 'orders' }).waitFor();
@@ -109,7 +109,7 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
     await open('topics/orders/configs');
     const retention = page.locator('li', { has: page.getByText('retention.ms', { exact: true }) });
     await retention.getByText('3600000').waitFor();
-    expect(await barriers()).toEqual([]);
+    expect(await accessibilityViolations()).toEqual([]);
     await page.getByRole('button', { name: 'Edit retention.ms' }).click();
     await page.getByRole('textbox', { name: 'retention.ms' }).fill('7200000');
     await page.getByRole('textbox', { name: 'retention.ms' }).press('Enter');
@@ -120,7 +120,7 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
     await page.getByRole('button', { name: 'Add' }).click();
     await open('topics/orders/partitions');
     await page.getByRole('table', { name: 'Partitions' }).locator('tbody tr').nth(4).waitFor();
-    expect(await barriers()).toEqual([]);
+    expect(await accessibilityViolations()).toEqual([]);
 
     await change.selectOption('Delete topic');
     const confirm = page.getByRole('button', { name: 'Delete permanently' });
@@ -128,7 +128,7 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
     await page.getByLabel('Type orders to confirm').fill('orders');
     await confirm.click();
     await page.getByText('There are no topics yet').waitFor();
-    expect(complaints).toEqual([]);
+    expect(pageErrors).toEqual([]);
   });
 
   test('shows, searches and resends records with any content', async () => {
@@ -152,7 +152,7 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
     for (const text of [hostile, hebrew, '👩‍🚀', 'null', 'ff00', 'fffe00', 'start xxx'])
       expect(texts).toContain(text);
     expect(await page.locator('main img, main script').count()).toBe(0);
-    expect(await barriers()).toEqual([]);
+    expect(await accessibilityViolations()).toEqual([]);
 
     // New records appear without a reload.
     await producer.send({ topic, partition: 1, key: 'late', value: '{"delay":40,"city":"Prague"}' });
@@ -174,14 +174,14 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
     await rows.getByRole('link').click();
     const dialog = page.getByRole('dialog');
     await dialog.getByText('"city": "Prague"').waitFor();
-    expect(await barriers()).toEqual([]);
+    expect(await accessibilityViolations()).toEqual([]);
 
     // A record's URL opens that record directly.
     await page.reload();
     await dialog.getByText('"city": "Prague"').waitFor();
     await dialog.getByRole('button', { name: 'Send again' }).click();
     await dialog.getByLabel('Headers').fill('note: again');
-    expect(await barriers()).toEqual([]);
+    expect(await accessibilityViolations()).toEqual([]);
     await dialog.getByRole('button', { name: 'Send' }).click();
     await page.getByText('Written to partition').waitFor();
     const [{ offset = 0 } = {}] = await client.admin().listOffsets([{ topic, partition: 1 }], 'latest');
@@ -194,7 +194,7 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
       '"{""delay"":40,""city"":""Prague""}"',
     );
     await client.admin().deleteTopics([topic]);
-    expect(complaints).toEqual([]);
+    expect(pageErrors).toEqual([]);
   });
 
   test('shows consumer lag, and resets offsets after a preview', async () => {
@@ -206,10 +206,10 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
     await open('groups');
     const row = page.getByRole('table', { name: 'Groups' }).locator('tbody tr');
     await row.getByText('10', { exact: true }).waitFor();
-    expect(await barriers()).toEqual([]);
+    expect(await accessibilityViolations()).toEqual([]);
     await row.getByRole('link').click();
     await page.getByText('10 records behind').waitFor();
-    expect(await barriers()).toEqual([]);
+    expect(await accessibilityViolations()).toEqual([]);
     await page.getByRole('button', { name: 'Reset offsets' }).click();
     await page.getByLabel('Reset to').selectOption('An offset');
     await page.getByRole('spinbutton', { name: 'Offset' }).fill('5');
@@ -226,7 +226,7 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
     // The back button skips the deleted group and returns to the list.
     await page.goBack();
     await page.getByRole('heading', { name: 'Groups' }).waitFor();
-    expect(complaints).toEqual([]);
+    expect(pageErrors).toEqual([]);
   });
 
   test('registers compatible schemas, compares them, and decodes records with them', async () => {
@@ -251,14 +251,14 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
     await dialog.getByRole('button', { name: 'Check' }).click();
     await dialog.getByRole('button', { name: 'Register' }).click();
     await page.locator('.diff .added').getByText('"city"').waitFor();
-    expect(await barriers()).toEqual([]);
+    expect(await accessibilityViolations()).toEqual([]);
 
     await open('topics/trips');
     await page.getByRole('button', { name: 'Produce' }).click();
     await dialog.getByRole('textbox', { name: 'Value', exact: true }).fill('{"id":7,"city":"Lviv"}');
     await dialog.getByRole('button', { name: 'Send' }).click();
     await page.getByText('{"id":7,"city":"Lviv"}').waitFor();
-    expect(complaints.filter((each) => !each.includes('404'))).toEqual([]);
+    expect(pageErrors.filter((each) => !each.includes('404'))).toEqual([]);
   });
 
   /** The first records of partition 0, as bytes. */
@@ -321,7 +321,7 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
     await text.fill('{"totl":1}');
     await dialog.getByRole('button', { name: 'Send' }).click();
     await dialog.getByRole('alert').getByText('the nearest is "total"').waitFor();
-    expect(await barriers()).toEqual([]);
+    expect(await accessibilityViolations()).toEqual([]);
     await text.fill('{"total":5.10}');
     await dialog.getByRole('button', { name: 'Send' }).click();
     await rows.filter({ hasText: '9007199254740993' }).getByText('{"total":"5.10"}').waitFor();
@@ -329,14 +329,14 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
     await open(`topics/${topic}/records?record=0-0`);
     await dialog.getByText('Protobuf shop.Payment').waitFor();
     await dialog.getByRole('link', { name: 'payments-value version 1' }).waitFor();
-    expect(await barriers()).toEqual([]);
+    expect(await accessibilityViolations()).toEqual([]);
     await dialog.getByRole('button', { name: 'Send again' }).click();
     await text.fill('{"total":"0.5"}');
     await dialog.getByRole('button', { name: 'Send' }).click();
     await rows.getByText('{"total":"0.5"}').waitFor();
     const [first, , , edited] = await recordsOf(topic, 4);
     expect(edited).toEqual({ key: null, value: '0a070a010510011801', headers: first?.headers });
-    expect(complaints).toEqual([]);
+    expect(pageErrors).toEqual([]);
   });
 
   test('aborts a transaction, plans a move, adds a user and logs in', async () => {
@@ -346,7 +346,7 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
     await producer.send({ topic: 'ledger', value: 'half' });
     await open('transactions');
     await page.getByText('Ongoing').waitFor();
-    expect(await barriers()).toEqual([]);
+    expect(await accessibilityViolations()).toEqual([]);
     await page.getByRole('link', { name: 'bookings' }).click();
     await page.getByText('ledger-0').waitFor();
     await page.getByRole('button', { name: 'Abort' }).click();
@@ -354,7 +354,7 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
 
     await open('moves');
     await page.getByText('No reassignments are in progress').waitFor();
-    expect(await barriers()).toEqual([]);
+    expect(await accessibilityViolations()).toEqual([]);
     await page.getByRole('button', { name: 'Plan a move' }).click();
     await page.getByRole('button', { name: 'Preview' }).click();
     await page.getByRole('heading', { name: 'Reassignment plan' }).waitFor();
@@ -366,7 +366,7 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
     await page.getByLabel('Password').fill('in wonderland');
     await page.getByRole('button', { name: 'Save' }).click();
     await page.getByRole('table', { name: 'Users' }).getByText('alice').waitFor();
-    expect(await barriers()).toEqual([]);
+    expect(await accessibilityViolations()).toEqual([]);
     await page.getByRole('button', { name: 'Log in' }).click();
     const dialog = page.getByRole('dialog');
     await dialog.getByLabel('User', { exact: true }).fill('alice');
@@ -385,8 +385,8 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
     const rows = page.getByRole('table', { name: 'Nodes' }).locator('tbody tr');
     await rows.nth(NODES - 1).waitFor();
     await page.getByText('The cluster is healthy').waitFor();
-    expect(complaints).toEqual([]);
-    expect(await barriers()).toEqual([]);
+    expect(pageErrors).toEqual([]);
+    expect(await accessibilityViolations()).toEqual([]);
     const loaded = await page.evaluate(() =>
       performance.getEntriesByType('resource').map(({ name }) => new URL(name).origin),
     );
@@ -404,7 +404,7 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
     console.info(`The page showed the death of a node after ${Math.round(shownMs)} ms`);
     expect(shownMs).toBeLessThan(DEATH_SHOWN_MS_MAX);
     expect(await rows.nth(1).textContent()).toContain('down');
-    expect(await barriers()).toEqual([]);
+    expect(await accessibilityViolations()).toEqual([]);
     await using producer = client.producer();
     for (const partition of [0, 1, 2, 3, 4, 5])
       await producer.send({ topic, partition, value: `beat ${partition}` });

@@ -43,9 +43,9 @@ test('a line of JSON for each record', () => {
 
 test('keeps every header of one name, and says which texts are hex', () => {
   const headers = [Uint8Array.of(0x61), Uint8Array.of(0xff), null].map((value) => ({ key: 'h', value }));
-  const place = { partition: 0, offset: 7, timestamp: 0 };
-  expect(exported({ ...place, headers }, decode(null), decode(Uint8Array.of(0)))).toEqual({
-    ...place,
+  const route = { partition: 0, offset: 7, timestamp: 0 };
+  expect(exported({ ...route, headers }, decode(null), decode(Uint8Array.of(0)))).toEqual({
+    ...route,
     key: null,
     value: '00',
     headers: { h: ['a', 'ff', null] },

@@ -55,19 +55,19 @@ export class LocalCluster {
     overrides.push(...(this.security?.settings ?? []));
     if (allowedOrigins.length > 0) overrides.push(`allowedOrigins=${allowedOrigins.join(',')}`);
     const kafkaBase = kafkaBasePort ?? basePort + KAFKA_PORT_OFFSET;
-    const place = (id: number) =>
+    const placement = (id: number) =>
       machines === undefined ? [] : ['rack=rack-1', `machine=machine-${((id - 1) % machines) + 1}`];
     this.nodes = ids.map((id) => {
       const port = basePort + id;
       const ports = { port, kafkaPort: kafkaBase + id, registryPort: port + REGISTRY_PORT_OFFSET };
       const { env, certFile: caFile } = this.security ?? {};
-      return new NodeProcess(id, dir, { ...ports, env, caFile }, [...overrides, ...place(id)]);
+      return new NodeProcess(id, dir, { ...ports, env, caFile }, [...overrides, ...placement(id)]);
     });
   }
 
   /** Opens the cluster in `dir`. A stored layout takes precedence over `layout`. */
   static open(dir: string, layout: Layout): LocalCluster {
-    return new LocalCluster(dir, keptLayout(dir) ?? layout);
+    return new LocalCluster(dir, storedLayout(dir) ?? layout);
   }
 
   /**
@@ -75,8 +75,8 @@ export class LocalCluster {
    * @throws UsageError if the directory holds a cluster with a different layout
    */
   static create(dir: string, layout: Layout): LocalCluster {
-    const kept = keptLayout(dir);
-    if (kept) refuseOther(dir, kept, layout);
+    const kept = storedLayout(dir);
+    if (kept) checkSameLayout(dir, kept, layout);
     else {
       makeDirectory(dir);
       const whole = { ...layout, nodes: layout.nodes ?? NODES, basePort: layout.basePort ?? BASE_PORT };
@@ -145,23 +145,23 @@ export class LocalCluster {
   }
 }
 
-function keptLayout(dir: string): Layout | undefined {
+function storedLayout(dir: string): Layout | undefined {
   const file = join(dir, LAYOUT_FILE);
   return existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as Layout) : undefined;
 }
 
-function refuseOther(dir: string, kept: Layout, asked: Layout): void {
-  if (asked.secure && !kept.secure)
+function checkSameLayout(dir: string, kept: Layout, requested: Layout): void {
+  if (requested.secure && !kept.secure)
     throw new UsageError(
       `the cluster in ${dir} was created without --secure`,
       'Create a new cluster in another directory with --dir.',
     );
   const { nodes, basePort = BASE_PORT, kafkaBasePort = basePort + KAFKA_PORT_OFFSET } = kept;
   for (const [option, value, wanted] of [
-    ['--nodes', nodes, asked.nodes],
-    ['--base-port', basePort, asked.basePort],
-    ['--kafka-base-port', kafkaBasePort, asked.kafkaBasePort],
-    ['--machines', kept.machines, asked.machines],
+    ['--nodes', nodes, requested.nodes],
+    ['--base-port', basePort, requested.basePort],
+    ['--kafka-base-port', kafkaBasePort, requested.kafkaBasePort],
+    ['--machines', kept.machines, requested.machines],
   ] as const) {
     if (wanted === undefined || wanted === value) continue;
     throw new UsageError(

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { packageRoot } from '../../platform/process/package.ts';
 import { addressText } from '../../platform/text/address.ts';
 import { makeDirectory } from './make-directory.ts';
-import { askReadiness, isListening } from './readiness.ts';
+import { isListening, probeReadiness } from './readiness.ts';
 
 type NodeState = 'ready' | 'starting' | 'stopped';
 
@@ -19,7 +19,7 @@ export interface NodeStatus {
 }
 
 /** The ports, the host and the environment of a node. */
-interface Place {
+interface NodeEndpoint {
   readonly port: number;
   readonly kafkaPort: number;
   /** The port of the schema registry. It is used only if it is free. */
@@ -59,15 +59,15 @@ export class NodeProcess {
   /** The child process that this object spawned most recently. */
   #child: ChildProcess | undefined;
 
-  constructor(id: number, clusterDir: string, place: Place, overrides: readonly string[]) {
+  constructor(id: number, clusterDir: string, endpoint: NodeEndpoint, overrides: readonly string[]) {
     this.id = id;
-    this.port = place.port;
-    this.kafkaPort = place.kafkaPort;
-    this.#registryPort = place.registryPort;
-    this.host = place.host ?? LOCALHOST;
-    this.#within = place.within ?? [];
-    this.#env = place.env ?? {};
-    this.#caFile = place.caFile;
+    this.port = endpoint.port;
+    this.kafkaPort = endpoint.kafkaPort;
+    this.#registryPort = endpoint.registryPort;
+    this.host = endpoint.host ?? LOCALHOST;
+    this.#within = endpoint.within ?? [];
+    this.#env = endpoint.env ?? {};
+    this.#caFile = endpoint.caFile;
     this.#dir = resolve(clusterDir, `node-${id}`);
     this.#overrides = overrides;
   }
@@ -158,7 +158,7 @@ export class NodeProcess {
   async status(): Promise<NodeStatus> {
     const { pid } = this;
     if (pid === null) return { id: this.id, pid, state: 'stopped', listeners: [], waitingFor: null };
-    const { ready, reason } = await askReadiness(this.host, this.port, this.#caFile);
+    const { ready, reason } = await probeReadiness(this.host, this.port, this.#caFile);
     return {
       id: this.id,
       pid,
@@ -185,7 +185,7 @@ export class NodeProcess {
           `node ${this.id} is not ready: it is waiting for ${status.waitingFor}\n${this.logTail(5)}`,
         );
       }
-      await this.#untilNews(loggedBytes);
+      await this.#untilLogGrows(loggedBytes);
     }
   }
 
@@ -194,7 +194,7 @@ export class NodeProcess {
   }
 
   /** Waits until the log file grows beyond `loggedBytes`, for at most `QUIET_MS_MAX`. */
-  async #untilNews(loggedBytes: number | undefined): Promise<void> {
+  async #untilLogGrows(loggedBytes: number | undefined): Promise<void> {
     const sinceMs = Date.now();
     while (this.#loggedBytes === loggedBytes && Date.now() - sinceMs < QUIET_MS_MAX) await sleep(POLL_MS);
   }

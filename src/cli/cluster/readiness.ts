@@ -8,18 +8,18 @@ export interface Readiness {
   readonly reason: string;
 }
 
-const ANSWER_TIMEOUT_MS = 1000;
+const PROBE_TIMEOUT_MS = 1000;
 
 /**
  * Probes a node's `/readyz` endpoint, over TLS if `caFile` is set. Loading `fetch` would take longer than the
  * request, so this uses `node:http`.
  */
-export async function askReadiness(host: string, port: number, caFile?: string): Promise<Readiness> {
+export async function probeReadiness(host: string, port: number, caFile?: string): Promise<Readiness> {
   const get = caFile === undefined ? getPlainly : (await import('node:https')).get;
   const ca = caFile === undefined ? {} : { ca: readFileSync(caFile) };
   return new Promise((resolve) => {
     const request = get(
-      { host, port, path: '/readyz', agent: false, timeout: ANSWER_TIMEOUT_MS, ...ca },
+      { host, port, path: '/readyz', agent: false, timeout: PROBE_TIMEOUT_MS, ...ca },
       (response) => {
         let body = '';
         response.setEncoding('utf8');
@@ -38,13 +38,13 @@ export async function askReadiness(host: string, port: number, caFile?: string):
 export function isListening(host: string, port: number): Promise<boolean> {
   return new Promise((resolve) => {
     // Without a timeout, connecting to an unreachable host would block for a minute or two.
-    const socket = connect({ host, port, timeout: ANSWER_TIMEOUT_MS });
-    const answer = (listening: boolean) => {
+    const socket = connect({ host, port, timeout: PROBE_TIMEOUT_MS });
+    const finish = (listening: boolean) => {
       socket.destroy();
       resolve(listening);
     };
-    socket.on('connect', () => answer(true));
-    socket.on('timeout', () => answer(false));
-    socket.on('error', () => answer(false));
+    socket.on('connect', () => finish(true));
+    socket.on('timeout', () => finish(false));
+    socket.on('error', () => finish(false));
   });
 }

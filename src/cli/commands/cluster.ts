@@ -9,7 +9,7 @@ import { quorumText } from '../quorum-text.ts';
 import { bold, red } from '../style.ts';
 import { show, type View, type WatchOptions, withWatch } from '../watch.ts';
 import { brokerConfigsCommand } from './broker-configs.ts';
-import { movingCommands } from './moving.ts';
+import { reassignmentCommands } from './reassignments.ts';
 
 interface Common {
   readonly bootstrap: string;
@@ -25,7 +25,7 @@ export function clusterCommand(cli: Argv<Common>): Argv<Common> {
     'cluster',
     'Show cluster health, set broker configs and rebalance partitions',
     (cluster) =>
-      brokerConfigsCommand(movingCommands(cluster))
+      brokerConfigsCommand(reassignmentCommands(cluster))
         .command(
           'describe',
           'Show brokers, the metadata quorum and unhealthy partitions',
@@ -40,10 +40,12 @@ export function clusterCommand(cli: Argv<Common>): Argv<Common> {
 }
 
 function describe(options: Common & WatchOptions): Promise<void> {
-  return withConnection(options.bootstrap, (connection) => show(options, () => look(connection, options)));
+  return withConnection(options.bootstrap, (connection) =>
+    show(options, () => loadView(connection, options)),
+  );
 }
 
-async function look({ admin }: Connection, { bootstrap }: Common): Promise<View> {
+async function loadView({ admin }: Connection, { bootstrap }: Common): Promise<View> {
   const health = await admin.describeHealth();
   const scheme = bootstrap.trim().startsWith('wss:') ? 'wss' : 'ws';
   return { json: asJson(health), text: asText(health, scheme) };

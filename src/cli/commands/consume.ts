@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import type { Argv } from 'yargs';
-import { type LogEnds, offsetsOf, type Place } from '../../client/admin/log-position.ts';
+import { type LogEnds, type LogPosition, offsetsOf } from '../../client/admin/log-position.ts';
 import type { EndGoal } from '../../client/consumer/end-watch.ts';
 import type { Consumer, DeserializationError, TopicDescription } from '../../client/node.ts';
 import { asError } from '../../platform/as-error.ts';
@@ -8,10 +8,10 @@ import { type Connection, explainingTopic, withConnection } from '../connection.
 import { type BytesRecord, type ConsumeGoal, consumeRecords } from '../consume/consume-records.ts';
 import type { CsvOutputOptions } from '../consume/csv-format.ts';
 import { checkUnused, GroupProgress } from '../consume/group-progress.ts';
-import { GREP_PLACES, type GrepPlace, recordFilter } from '../consume/record-filter.ts';
+import { GREP_PARTS, type GrepPart, recordFilter } from '../consume/record-filter.ts';
 import { parseFormat, type RecordFormatter } from '../consume/record-format.ts';
 import { RECORD_PARTS, type RecordPart, schemaDeserializer } from '../consume/schema-deserializer.ts';
-import { checkOffset, parseEnd, parseStart, type Start, StartOnce } from '../consume/start-position.ts';
+import { checkOffset, InitialSeek, parseEnd, parseStart, type Start } from '../consume/start-position.ts';
 import { interruption } from '../interrupt.ts';
 import { csvSeparatorOption, example, integer, NUMERIC, oneText, optional } from '../options.ts';
 import { note, noteOnce } from '../output.ts';
@@ -28,7 +28,7 @@ interface ConsumeOptions extends Common, CsvOutputOptions {
   readonly topic: string;
   readonly group: string | undefined;
   readonly from: Start | undefined;
-  readonly to: Place | undefined;
+  readonly to: LogPosition | undefined;
   readonly partition: number | undefined;
   readonly maxRecords: number | undefined;
   readonly exitAtEnd: boolean;
@@ -39,11 +39,11 @@ interface ConsumeOptions extends Common, CsvOutputOptions {
   readonly schemasIn: RecordPart | undefined;
   readonly schemaContext: string | undefined;
   readonly grep: string | undefined;
-  readonly grepIn: readonly GrepPlace[] | undefined;
+  readonly grepIn: readonly GrepPart[] | undefined;
 }
 
 /** The settings and offsets that are resolved before consumption starts. */
-interface Reading extends LogEnds {
+interface ConsumePlan extends LogEnds {
   readonly topic: string;
   readonly topicId: string;
   readonly group: string | undefined;
@@ -170,7 +170,7 @@ export function consumeCommand(cli: Argv<Common>): Argv<Common> {
           describe: 'Print only records whose key, value or headers match this text or /regular expression/i',
         })
         .option('grep-in', {
-          choices: GREP_PLACES,
+          choices: GREP_PARTS,
           array: true,
           nargs: 1,
           describe: 'Part of the record that --grep searches; may be repeated',
@@ -199,7 +199,7 @@ async function consume(options: ConsumeOptions): Promise<void> {
   const matches = grep === undefined ? undefined : recordFilter(grep, options.grepIn);
   await withConnection(options.bootstrap, (connection) =>
     explainingTopic(topic, async () => {
-      const reading = await settle(connection, options);
+      const plan = await planConsume(connection, options);
       const recordsMax = options.maxRecords ?? Number.POSITIVE_INFINITY;
       const consumer = connection.client.consumer({
         ...(group !== undefined && { group }),
@@ -211,10 +211,9 @@ async function consume(options: ConsumeOptions): Promise<void> {
         pollRecordsMax: matches ? POLL_RECORDS_MAX : Math.min(recordsMax, POLL_RECORDS_MAX),
       });
       const to = options.to ?? (options.exitAtEnd ? 'latest' : undefined);
-      const end =
-        to && endGoal(await offsetsOf(connection.admin, to, reading), reading, connection, consumer);
+      const end = to && endGoal(await offsetsOf(connection.admin, to, plan), plan, connection, consumer);
       const goal: ConsumeGoal = { recordsMax, end, ...(matches && { matches }) };
-      await read(connection, consumer, reading, options.partition !== undefined, goal);
+      await read(connection, consumer, plan, options.partition !== undefined, goal);
     }),
   );
 }
@@ -251,15 +250,15 @@ function check(options: ConsumeOptions): void {
   if (grep === '') throw new UsageError('--grep is empty');
   if (grepIn !== undefined && grep === undefined) throw new UsageError('--grep-in requires --grep');
   if (from === 'committed' && group === undefined) throw new UsageError('--from committed requires --group');
-  const value = (place: Start | undefined, name: string) =>
-    typeof place === 'object' ? (Object.entries(place).find(([key]) => key === name)?.[1] ?? -1) : -1;
+  const value = (position: Start | undefined, name: string) =>
+    typeof position === 'object' ? (Object.entries(position).find(([key]) => key === name)?.[1] ?? -1) : -1;
   for (const name of ['offset', 'timestamp']) {
     if (value(to, name) >= 0 && value(from, name) >= value(to, name))
       throw new UsageError('--to must be after --from: the range is empty');
   }
 }
 
-async function settle(connection: Connection, options: ConsumeOptions): Promise<Reading> {
+async function planConsume(connection: Connection, options: ConsumeOptions): Promise<ConsumePlan> {
   const { topic, group, isolationLevel } = options;
   const format =
     formatOf(options) === 'csv'
@@ -287,7 +286,7 @@ async function describe({ admin }: Connection, topic: string): Promise<TopicDesc
 
 function endGoal(
   to: ReadonlyMap<number, number>,
-  { starts, topic, topicId, group, from }: Reading,
+  { starts, topic, topicId, group, from }: ConsumePlan,
   connection: Connection,
   consumer: BytesConsumer,
 ): EndGoal {
@@ -306,7 +305,7 @@ function endGoal(
       );
     },
     ...(progress && {
-      committed: () => (from === undefined ? progress.committed() : progress.committedBeside(consumer)),
+      committed: () => (from === undefined ? progress.committed() : progress.committedOnceStable(consumer)),
     }),
   };
 }
@@ -314,28 +313,28 @@ function endGoal(
 async function read(
   connection: Connection,
   consumer: BytesConsumer,
-  reading: Reading,
+  plan: ConsumePlan,
   onePartition: boolean,
   goal: ConsumeGoal,
 ): Promise<void> {
-  const { topic, group, starts, signal } = reading;
-  const start = new StartOnce(consumer, reading.from);
+  const { topic, group, starts, signal } = plan;
+  const start = new InitialSeek(consumer, plan.from);
   if (group === undefined || onePartition) {
     await consumer.assign(starts);
-    start.place(starts);
+    start.apply(starts);
   } else {
     consumer.subscribe([topic], {
       onAssigned: async (partitions) => {
         // If the topic was deleted and recreated, the start offsets no longer apply, so the new topic is read
         // from the beginning.
-        if (reading.from === undefined) return;
+        if (plan.from === undefined) return;
         const { topicId } = await describe(connection, topic);
-        if (topicId === reading.topicId) start.place(partitions);
+        if (topicId === plan.topicId) start.apply(partitions);
       },
     });
   }
   const write = async (records: readonly BytesRecord[]) => {
-    await writeOut(reading.format(records), signal);
+    await writeOut(plan.format(records), signal);
     return !(signal.aborted && process.stdout.destroyed);
   };
   try {

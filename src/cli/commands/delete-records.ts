@@ -1,5 +1,5 @@
 import type { Argv } from 'yargs';
-import { offsetsOf, type Place } from '../../client/admin/log-position.ts';
+import { type LogPosition, offsetsOf } from '../../client/admin/log-position.ts';
 import { explainingTopic, withConnection } from '../connection.ts';
 import { parseBefore } from '../consume/start-position.ts';
 import { example, integer, NUMERIC, oneText } from '../options.ts';
@@ -13,7 +13,7 @@ interface Common {
 
 interface Options extends Common {
   readonly name: string;
-  readonly before: Place;
+  readonly before: LogPosition;
   readonly partition: number | undefined;
 }
 

@@ -4,8 +4,8 @@
  */
 
 import type { Argv } from 'yargs';
-import type { LogDumpArguments, MetadataDumpArguments } from '../dump/arguments.ts';
 import { parseOffsetRange } from '../dump/offset-range.ts';
+import type { LogDumpArguments, MetadataDumpArguments } from '../dump/run-dump.ts';
 import { example, integer, NUMERIC, oneText, optional } from '../options.ts';
 import { BYTES_FORMATS, type BytesFormat, bytesFormat } from '../record-json.ts';
 
@@ -17,7 +17,7 @@ export function logCommand<T>(cli: Argv<T>): Argv<T> {
         'dump',
         'Print segments, batches and records as JSON lines; exit with status 1 on corruption',
         (command: Argv<T>) =>
-          withFolder(command)
+          withDataDir(command)
             .option('topic', {
               type: 'string',
               nargs: 1,
@@ -69,7 +69,7 @@ export function metadataCommand<T>(cli: Argv<T>): Argv<T> {
         'dump',
         'Print metadata snapshots and log entries as JSON lines; exit with status 1 on corruption',
         (command: Argv<T>) =>
-          withFolder(command)
+          withDataDir(command)
             .option('from', {
               ...NUMERIC,
               nargs: 1,
@@ -94,7 +94,7 @@ export function metadataCommand<T>(cli: Argv<T>): Argv<T> {
   );
 }
 
-const withFolder = <T>(command: Argv<T>) =>
+const withDataDir = <T>(command: Argv<T>) =>
   command
     .option('data-dir', {
       type: 'string',

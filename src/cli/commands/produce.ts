@@ -29,7 +29,7 @@ interface ProduceOptions extends Common, InputOptions, EncodingOptions {
 }
 
 /** Maximum wait for outstanding acknowledgements after Ctrl-C. */
-const LAST_ANSWERS_MS = 3000;
+const FINAL_ACKS_TIMEOUT_MS = 3000;
 /** Keeps three brokers busy, yet is small enough that latencies measure the cluster and not this queue. */
 const BUFFER_BYTES_MAX = 8 * 1024 * 1024;
 const COMPRESSIONS = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const;
@@ -209,7 +209,8 @@ async function produce(options: ProduceOptions): Promise<void> {
     const stopProgress = showProgress(() => sender.summary);
     const signal = interruption();
     // Without this limit, undeliverable records would delay the exit until the producer stops retrying.
-    const giveUp = () => setTimeout(() => void producer.close({ timeoutMs: 0 }), LAST_ANSWERS_MS).unref();
+    const giveUp = () =>
+      setTimeout(() => void producer.close({ timeoutMs: 0 }), FINAL_ACKS_TIMEOUT_MS).unref();
     signal.addEventListener('abort', giveUp);
     try {
       const source = await openInput(options.file, options.input === 'parquet', signal);

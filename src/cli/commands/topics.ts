@@ -1,9 +1,9 @@
 import type { Argv } from 'yargs';
-import { gatherLogs, gatherMoving } from '../../client/admin/health/cluster-health.ts';
+import { fetchBrokerLogs, fetchReassignments } from '../../client/admin/health/cluster-health.ts';
 import {
   countStates,
-  type Moving,
   PARTITION_STATES,
+  type ReassignmentsByPartition,
   ReplicaLogs,
   topicHealth,
 } from '../../client/admin/health/partition-health.ts';
@@ -18,7 +18,7 @@ import { UsageError } from '../run.ts';
 import { show, type View, type WatchOptions, withWatch } from '../watch.ts';
 import { deleteRecordsCommand } from './delete-records.ts';
 import { electLeadersCommand } from './elect-leaders.ts';
-import { moveCommand } from './moving.ts';
+import { moveCommand } from './reassignments.ts';
 
 interface Common {
   readonly bootstrap: string;
@@ -161,8 +161,8 @@ function list({ bootstrap, json }: Common): Promise<void> {
     const listed = await admin.listTopics();
     const [described, logs, moving] = await Promise.all([
       admin.describeTopics(listed.map(({ name }) => name)),
-      gatherLogs(admin, cluster),
-      gatherMoving(admin),
+      fetchBrokerLogs(admin, cluster),
+      fetchReassignments(admin),
     ]);
     const found = new ReplicaLogs(logs);
     const topics = listed.map((topic, i) => ({ ...topic, ...summary(described[i], found, moving) }));
@@ -185,7 +185,7 @@ function list({ bootstrap, json }: Common): Promise<void> {
  * Summarizes a topic for `topics list`. The size counts only the leaders' logs, and is null if a leader does
  * not respond.
  */
-function summary(topic: TopicDescription | undefined, logs: ReplicaLogs, moving: Moving) {
+function summary(topic: TopicDescription | undefined, logs: ReplicaLogs, moving: ReassignmentsByPartition) {
   const partitions = topic ? topicHealth(topic, logs, 1, moving) : [];
   const sizes = partitions.map(({ sizeBytes }) => sizeBytes);
   const counts = countStates(partitions);
@@ -213,20 +213,23 @@ function describe(options: DescribeOptions): Promise<void> {
       // Fail if the topic does not exist at the start, even with --watch. If it is deleted later, --watch
       // shows the error and keeps running.
       await connection.admin.describeTopics([name]);
-      await show(options, () => look(connection, options));
+      await show(options, () => loadView(connection, options));
     }),
   );
 }
 
-async function look({ admin }: Connection, { name, configs: withConfigs }: DescribeOptions): Promise<View> {
+async function loadView(
+  { admin }: Connection,
+  { name, configs: withConfigs }: DescribeOptions,
+): Promise<View> {
   const [topic] = await admin.describeTopics([name]);
   if (!topic) throw new Error(`there is no topic "${name}"`);
   const which = topic.partitions.map(({ partition }) => ({ topic: name, partition }));
   const [configs, offsets, logs, moving] = await Promise.all([
     admin.describeConfigs({ topic: name }),
     offsetsOf(admin, topic),
-    admin.describeCluster().then((cluster) => gatherLogs(admin, cluster, which)),
-    gatherMoving(admin),
+    admin.describeCluster().then((cluster) => fetchBrokerLogs(admin, cluster, which)),
+    fetchReassignments(admin),
   ]);
   const minIsr = Number(configs.find((each) => each.name === 'min.insync.replicas')?.value ?? 1);
   const health = topicHealth(topic, new ReplicaLogs(logs), minIsr, moving);

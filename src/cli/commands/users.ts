@@ -68,8 +68,8 @@ async function set(options: UserOptions & { readonly passwordStdin: boolean }): 
   const password = passwordStdin ? await firstLine() : randomBytes(PASSWORD_BYTES).toString('base64url');
   await withConnection(bootstrap, async ({ admin }) => {
     await admin.setPassword(name, password);
-    const madeUp = passwordStdin ? {} : { password };
-    if (json) sayJson({ user: name, ...madeUp });
+    const generated = passwordStdin ? {} : { password };
+    if (json) sayJson({ user: name, ...generated });
     else
       say(
         passwordStdin

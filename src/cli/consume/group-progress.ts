@@ -19,7 +19,7 @@ interface Member {
 }
 
 /** After this many polls of the committed offsets, the command prints why it is still waiting. */
-const PATIENCE = 10;
+const POLLS_BEFORE_NOTICE = 10;
 
 /** Tracks the progress of the other members of a group through their committed offsets. */
 export class GroupProgress {
@@ -27,7 +27,7 @@ export class GroupProgress {
   readonly #group: string;
   readonly #topic: string;
   readonly #note: (text: string) => void;
-  #asked = 0;
+  #polls = 0;
 
   constructor(admin: Admin, group: string, topic: string, note: (text: string) => void) {
     this.#admin = admin;
@@ -38,8 +38,8 @@ export class GroupProgress {
 
   /** The committed offsets by partition. */
   async committed(): Promise<Map<number, number>> {
-    this.#asked++;
-    if (this.#asked === PATIENCE) {
+    this.#polls++;
+    if (this.#polls === POLLS_BEFORE_NOTICE) {
       this.#note(`the other members of group "${this.#group}" have not committed all of ${this.#topic} yet`);
     }
     const committed = await this.#admin.fetchOffsets(this.#group);
@@ -54,7 +54,7 @@ export class GroupProgress {
    * Returns the committed offsets by partition, or an empty map until this member is in a stable group. With
    * `--from`, the member must read any partition that it is assigned, regardless of committed offsets.
    */
-  async committedBeside(member: Member): Promise<Map<number, number>> {
+  async committedOnceStable(member: Member): Promise<Map<number, number>> {
     const [group] = await this.#admin.describeGroups([this.#group]);
     const memberId = member.groupMetadata()?.memberId;
     const isIn = group?.members.some((each) => each.memberId === memberId);

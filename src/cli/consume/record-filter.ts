@@ -2,8 +2,8 @@ import { UsageError } from '../run.ts';
 import type { BytesRecord } from './consume-records.ts';
 import { headersText } from './format-string.ts';
 
-export const GREP_PLACES = ['key', 'value', 'headers'] as const;
-export type GrepPlace = (typeof GREP_PLACES)[number];
+export const GREP_PARTS = ['key', 'value', 'headers'] as const;
+export type GrepPart = (typeof GREP_PARTS)[number];
 
 /**
  * Returns a filter that searches the given parts of a record for a text or a `/regular expression/i`.
@@ -11,10 +11,10 @@ export type GrepPlace = (typeof GREP_PLACES)[number];
  */
 export function recordFilter(
   pattern: string,
-  places: readonly GrepPlace[] = GREP_PLACES,
+  parts: readonly GrepPart[] = GREP_PARTS,
 ): (record: BytesRecord) => boolean {
   const isFound = finder(pattern);
-  return (record) => places.some((place) => isFound(textAt(record, place)));
+  return (record) => parts.some((part) => isFound(textAt(record, part)));
 }
 
 function finder(pattern: string): (text: string) => boolean {
@@ -36,8 +36,8 @@ function finder(pattern: string): (text: string) => boolean {
 /**
  * Returns the text to search. Headers become `name=value,name=value`, and invalid UTF-8 is decoded leniently.
  */
-function textAt(record: BytesRecord, place: GrepPlace): string {
-  if (place === 'headers') return headersText(record);
-  const bytes = record[place];
+function textAt(record: BytesRecord, part: GrepPart): string {
+  if (part === 'headers') return headersText(record);
+  const bytes = record[part];
   return bytes === null ? '' : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString();
 }

@@ -1,16 +1,16 @@
-import type { LogEnds, Place } from '../../client/admin/log-position.ts';
+import type { LogEnds, LogPosition } from '../../client/admin/log-position.ts';
 import type { PartitionOffset, TopicPartition } from '../../client/node.ts';
 import { UsageError } from '../run.ts';
 import { parseTimestamp } from '../timestamp.ts';
 
 /** The position at which consumption starts. `committed` is the group's committed offset. */
-export type Start = Place | 'committed';
+export type Start = LogPosition | 'committed';
 
 /** Parses the value of `--from`. @throws UsageError */
 export function parseStart(text: string): Start {
   if (text === 'earliest' || text === 'latest' || text === 'committed') return text;
-  const place = lastRecords(text) ?? offsetOrTime(text);
-  if (place) return place;
+  const position = lastRecords(text) ?? offsetOrTime(text);
+  if (position) return position;
   throw new UsageError(
     '--from must be earliest, latest, committed, an offset (0, 1, ...), -N for the last N of each partition, or @TIME ' +
       `(milliseconds or ISO 8601), not "${text}"`,
@@ -18,30 +18,30 @@ export function parseStart(text: string): Start {
 }
 
 /** Parses the value of `--to`. @throws UsageError */
-export function parseEnd(text: string): Place {
-  const place = text === 'latest' ? text : offsetOrTime(text);
-  if (place) return place;
+export function parseEnd(text: string): LogPosition {
+  const position = text === 'latest' ? text : offsetOrTime(text);
+  if (position) return position;
   throw new UsageError(
     `--to must be latest, an offset (0, 1, ...) or @TIME (milliseconds or ISO 8601), not "${text}"`,
   );
 }
 
 /** Parses the value of `--before`. @throws UsageError */
-export function parseBefore(text: string): Place {
-  const place = text === 'latest' ? text : (lastRecords(text) ?? offsetOrTime(text));
-  if (place) return place;
+export function parseBefore(text: string): LogPosition {
+  const position = text === 'latest' ? text : (lastRecords(text) ?? offsetOrTime(text));
+  if (position) return position;
   throw new UsageError(
     '--before must be latest, an offset (1, 2, ...), -N to keep the last N of each partition, or @TIME (milliseconds ' +
       `or ISO 8601), not "${text}"`,
   );
 }
 
-function lastRecords(text: string): Place | undefined {
+function lastRecords(text: string): LogPosition | undefined {
   const last = /^-([1-9]\d*)$/.exec(text)?.[1];
   return last === undefined ? undefined : { last: Number(last) };
 }
 
-function offsetOrTime(text: string): Place | undefined {
+function offsetOrTime(text: string): LogPosition | undefined {
   const offset = /^\d+$/.test(text) ? Number(text) : Number.NaN;
   if (Number.isSafeInteger(offset)) return { offset };
   const timestamp = text.startsWith('@') ? parseTimestamp(text.slice(1)) : undefined;
@@ -61,7 +61,7 @@ export function checkOffset(start: Start, { starts, ends }: LogEnds): void {
 }
 
 /** The part of a consumer that is used here. */
-export interface Placeable {
+export interface Seekable {
   seek(to: PartitionOffset): void;
 }
 
@@ -69,18 +69,18 @@ export interface Placeable {
  * Seeks to the start offset the first time each partition is assigned. If a rebalance assigns the partition
  * again, it resumes at the committed offset.
  */
-export class StartOnce {
-  readonly #consumer: Placeable;
+export class InitialSeek {
+  readonly #consumer: Seekable;
   readonly #offsets: ReadonlyMap<number, number> | undefined;
   readonly #placed = new Set<number>();
 
   /** Without offsets the consumer begins at its group's committed offsets. */
-  constructor(consumer: Placeable, offsets: ReadonlyMap<number, number> | undefined) {
+  constructor(consumer: Seekable, offsets: ReadonlyMap<number, number> | undefined) {
     this.#consumer = consumer;
     this.#offsets = offsets;
   }
 
-  place(partitions: readonly TopicPartition[]): void {
+  apply(partitions: readonly TopicPartition[]): void {
     if (this.#offsets === undefined) return;
     for (const { topic, partition } of partitions) {
       if (this.#placed.has(partition)) continue;

@@ -1,6 +1,6 @@
 /**
  * `odradek log dump` prints partition segments as JSON lines. Each line has a `type`: `partition`, `segment`,
- * `batch`, `record`, `skipped`, `damage` or `removed`, and with `verify` also `index`, `epochs` or
+ * `batch`, `record`, `skipped`, `invalidRange` or `removed`, and with `verify` also `index`, `epochs` or
  * `producers`. The dump reports each corrupt range and continues after it.
  */
 
@@ -14,10 +14,10 @@ import { ATTRIBUTE, lastOffsetOf, type RecordBatchHeader } from '../../protocol/
 import { BatchLimitError, iterateRecords } from '../../protocol/record-decoder.ts';
 import { type BytesFormat, contentMembers } from '../record-json.ts';
 import type { JsonLines } from './json-lines.ts';
-import { fileName, listPartition, type PartitionFolder, withFiles } from './log-folder.ts';
+import { fileName, listPartition, type PartitionDirectory, withFiles } from './log-directory.ts';
 import { type OffsetRange, overlaps } from './offset-range.ts';
 import { isMissing } from './read-only-disk.ts';
-import { type WalkedBatch, type WalkedDamage, walkSegment } from './segment-walk.ts';
+import { type InvalidRange, type WalkedBatch, walkSegment } from './segment-walk.ts';
 import { EpochVerifier, SegmentVerifier } from './verify-partition.ts';
 
 export interface LogDumpOptions {
@@ -46,21 +46,21 @@ export class LogDump {
    * Dumps one partition. If the node deletes it during the dump, this prints a `removed` line instead of
    * failing.
    */
-  async dump(folder: PartitionFolder, topic: string | null): Promise<void> {
-    const { topicId, partition, path, checkpoint } = folder;
+  async dump(directory: PartitionDirectory, topic: string | null): Promise<void> {
+    const { topicId, partition, path, checkpoint } = directory;
     const { recoveryPoint, highWatermark, logStartOffset, flush } = checkpoint ?? {};
     const known = checkpoint && { logStartOffset, highWatermark, recoveryPoint, flush };
     await this.#out.write({ type: 'partition', topic, topicId, partition, path, checkpoint: known ?? null });
     try {
-      await withFiles(this.#disk, path, (files) => this.#partition(folder, files));
+      await withFiles(this.#disk, path, (files) => this.#partition(directory, files));
     } catch (error) {
       if (!isMissing(error)) throw error;
       await this.#out.write({ type: 'removed', path, reason: 'removed while it was read' });
     }
   }
 
-  async #partition(folder: PartitionFolder, files: LogFiles): Promise<void> {
-    const { path, checkpoint } = folder;
+  async #partition(directory: PartitionDirectory, files: LogFiles): Promise<void> {
+    const { path, checkpoint } = directory;
     const { segments, snapshots } = await listPartition(this.#disk, path);
     const epochs = new EpochVerifier();
     let endOffset = segments[0] ?? checkpoint?.logStartOffset ?? 0;
@@ -69,19 +69,19 @@ export class LogDump {
       if (!this.#options.verify && base >= this.#options.range.to) return;
       if (base !== endOffset) await this.#gap(path, endOffset, base);
       if (next !== undefined && next <= this.#options.range.from && !this.#options.verify) endOffset = next;
-      else endOffset = await this.#segment(folder, files, base, next, epochs);
+      else endOffset = await this.#segment(directory, files, base, next, epochs);
     }
     const recoveryPoint = checkpoint?.recoveryPoint ?? 0;
     if (endOffset < recoveryPoint) {
       const reason = `the log ends at offset ${endOffset}, below its synced checkpoint ${recoveryPoint}`;
       await this.#corruption({ type: 'damage', path, verdict: 'corrupt', reason });
     }
-    if (this.#options.verify) await this.#verify(folder, files, { segments, snapshots }, epochs);
+    if (this.#options.verify) await this.#verify(directory, files, { segments, snapshots }, epochs);
   }
 
   /** Dumps one segment and returns the offset at which the next one has to begin. */
   async #segment(
-    { path, checkpoint }: PartitionFolder,
+    { path, checkpoint }: PartitionDirectory,
     files: LogFiles,
     base: number,
     nextBase: number | undefined,
@@ -92,28 +92,28 @@ export class LogDump {
     await this.#out.write({ type: 'segment', file, baseOffset: base, sizeBytes });
     const verifier = this.#options.verify ? new SegmentVerifier(base) : undefined;
     let endOffset = base;
-    let isDamaged = false;
-    for await (const { batches, damage } of walkSegment(files, base, sizeBytes)) {
+    let isCorrupt = false;
+    for await (const { batches, invalidRange } of walkSegment(files, base, sizeBytes)) {
       for (const batch of batches) {
         endOffset = lastOffsetOf(batch.header) + 1;
         if (verifier) epochs.add(batch.header);
         verifier?.add(batch.header, batch.position);
         await this.#batch(batch);
       }
-      if (damage) {
+      if (invalidRange) {
         const recoveryPoint = checkpoint?.recoveryPoint ?? 0;
         const context = { recoveryPoint, flush: checkpoint?.flush ?? 'sync', nextBase } as const;
-        if (await this.#damage(file, damage, context)) isDamaged = true;
+        if (await this.#invalidRange(file, invalidRange, context)) isCorrupt = true;
       }
     }
-    if (verifier && !isDamaged) {
+    if (verifier && !isCorrupt) {
       const verdict = await verifier.verifyIndex(this.#disk, path);
       const row = { type: 'index', file: file.replace(/\.log$/, '.index'), ...verdict };
       if (verdict.problem === undefined) await this.#out.write(row);
       else await this.#corruption(row);
     }
     // Corruption may hide the last batches, so use the next segment's base offset as the end offset.
-    return isDamaged ? (nextBase ?? endOffset) : endOffset;
+    return isCorrupt ? (nextBase ?? endOffset) : endOffset;
   }
 
   async #batch({ header, position, bytes }: WalkedBatch): Promise<void> {
@@ -144,20 +144,20 @@ export class LogDump {
   }
 
   /** Classifies and reports an invalid byte range. Returns false if the range is only padding. */
-  async #damage(
+  async #invalidRange(
     file: string,
-    damage: WalkedDamage,
+    invalidRange: InvalidRange,
     log: { recoveryPoint: number; flush: 'sync' | 'os'; nextBase: number | undefined },
   ): Promise<boolean> {
-    const { position, endPosition, offset, problem } = damage;
+    const { position, endPosition, offset, problem } = invalidRange;
     const hasNext = log.nextBase !== undefined;
     const { verdict, reason } = classifyCorruption({
       offset,
       recoveryPoint: log.recoveryPoint,
-      validBehind: damage.validBehind || hasNext,
-      unwrittenSector: damage.unwrittenSector && !hasNext,
-      isCutShort: damage.isCutShort,
-      isPadding: damage.isPadding,
+      validBehind: invalidRange.validBehind || hasNext,
+      unwrittenSector: invalidRange.unwrittenSector && !hasNext,
+      isCutShort: invalidRange.isCutShort,
+      isPadding: invalidRange.isPadding,
       pageCacheLost: this.#pageCacheLost,
       flush: log.flush,
     });
@@ -174,7 +174,7 @@ export class LogDump {
   }
 
   async #verify(
-    { path, checkpoint }: PartitionFolder,
+    { path, checkpoint }: PartitionDirectory,
     files: LogFiles,
     { segments, snapshots }: { readonly segments: readonly number[]; readonly snapshots: readonly number[] },
     epochs: EpochVerifier,

@@ -11,7 +11,7 @@ import { asError } from '../../platform/as-error.ts';
 import type { WalRecord } from '../../raft/wal-format.ts';
 import { HIDDEN } from '../../server/written-config.ts';
 import type { JsonLines } from './json-lines.ts';
-import { imageOf, type RaftFolder, type ReadSnapshot, type ReadWal } from './raft-folder.ts';
+import { imageOf, type RaftDirectory, type ReadSnapshot, type ReadWal } from './raft-directory.ts';
 
 export interface MetadataDumpOptions {
   /** Entries below this index are skipped. */
@@ -20,7 +20,7 @@ export interface MetadataDumpOptions {
 }
 
 export class MetadataDump {
-  readonly #folder: RaftFolder;
+  readonly #directory: RaftDirectory;
   readonly #image: MetadataImage;
   readonly #out: JsonLines;
   readonly #options: MetadataDumpOptions;
@@ -29,16 +29,16 @@ export class MetadataDump {
   #lastIndex = 0;
   corruptions = 0;
 
-  constructor(folder: RaftFolder, out: JsonLines, options: MetadataDumpOptions) {
-    this.#folder = folder;
+  constructor(directory: RaftDirectory, out: JsonLines, options: MetadataDumpOptions) {
+    this.#directory = directory;
     this.#out = out;
     this.#options = options;
-    this.#image = imageOf(folder);
+    this.#image = imageOf(directory);
     for (const topic of this.#image.sortedTopics()) this.#topics.set(topic.id, topic.name);
   }
 
   async dump(): Promise<void> {
-    const { snapshots, wal } = this.#folder;
+    const { snapshots, wal } = this.#directory;
     for (const snapshot of snapshots) await this.#snapshot(snapshot, snapshot === snapshots.at(-1));
     for (const [i, file] of wal.entries()) await this.#walFile(file, i === wal.length - 1);
   }
@@ -61,10 +61,10 @@ export class MetadataDump {
     }
   }
 
-  async #walFile({ path, sizeBytes, stretches }: ReadWal, isLast: boolean): Promise<void> {
+  async #walFile({ path, sizeBytes, ranges }: ReadWal, isLast: boolean): Promise<void> {
     await this.#out.write({ type: 'file', file: path, sizeBytes });
-    for (const stretch of stretches) {
-      const { position, endPosition, records } = stretch;
+    for (const range of ranges) {
+      const { position, endPosition, records } = range;
       for (const record of records ?? []) await this.#walRecord(record, position);
       if (records) continue;
       // Each frame is synced before the next is written, so only the last frame can be a torn write.

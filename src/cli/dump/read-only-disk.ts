@@ -18,10 +18,10 @@ export const readOnlyDisk: Disk = {
       throw error;
     }
   },
-  mkdir: refuse,
-  rename: refuse,
-  remove: refuse,
-  syncDir: refuse,
+  mkdir: rejectWrite,
+  rename: rejectWrite,
+  remove: rejectWrite,
+  syncDir: rejectWrite,
   space: (path) => nodeDisk.space(path),
   bootId: () => nodeDisk.bootId(),
 };
@@ -60,13 +60,13 @@ class ReadOnlyFile implements DiskFile {
     return attempt(this.#path, this.#handle.close());
   }
 
-  write = () => refuse(this.#path);
-  writeDurably = () => refuse(this.#path);
-  sync = () => refuse(this.#path);
-  truncate = () => refuse(this.#path);
+  write = () => rejectWrite(this.#path);
+  writeDurably = () => rejectWrite(this.#path);
+  sync = () => rejectWrite(this.#path);
+  truncate = () => rejectWrite(this.#path);
 }
 
-async function refuse(path: string): Promise<never> {
+async function rejectWrite(path: string): Promise<never> {
   throw new Error(`cannot write ${path}: dumps are read-only`);
 }
 

@@ -2,28 +2,31 @@ import { silentLogger } from '../../client/cluster/rpc.ts';
 import { readIfExists } from '../../log/file-helpers.ts';
 import { nodeCodecs } from '../../protocol/codecs/native.ts';
 import { setCodecLoader } from '../../protocol/compression.ts';
-import type { LogDumpArguments, MetadataDumpArguments } from './arguments.ts';
-import { dataDirOf } from './data-dir.ts';
+import { loadConfig } from '../node-config.ts';
+import { expandHome } from '../options.ts';
+import type { BytesFormat } from '../record-json.ts';
+import { UsageError } from '../run.ts';
 import { JsonLines } from './json-lines.ts';
+import { type PartitionDirectory, readLogDirectory } from './log-directory.ts';
 import { LogDump } from './log-dump.ts';
-import { type PartitionFolder, readLogFolder } from './log-folder.ts';
 import { MetadataDump } from './metadata-dump.ts';
+import type { OffsetRange } from './offset-range.ts';
 import { EVERY_OFFSET } from './offset-range.ts';
-import { imageOf, readRaftFolder } from './raft-folder.ts';
+import { imageOf, readRaftDirectory } from './raft-directory.ts';
 import { isMissing, readOnlyDisk } from './read-only-disk.ts';
 
 /** Prints the logs on a node's disk. @throws Error when any of them is corrupt */
 export async function dumpLog(options: LogDumpArguments): Promise<void> {
   setCodecLoader(nodeCodecs(silentLogger));
   const dataDir = await dataDirOf(options);
-  const folder = await readLogFolder(readOnlyDisk, `${dataDir}/log`);
+  const directory = await readLogDirectory(readOnlyDisk, `${dataDir}/log`);
   const names = await topicNames(dataDir);
-  const wanted = selected(folder.partitions, names, options);
+  const wanted = selected(directory.partitions, names, options);
   const out = new JsonLines();
   const { records, verify, keys: key, values: value, offset: range = EVERY_OFFSET } = options;
   const formats = { key, value };
-  const dump = new LogDump(readOnlyDisk, out, folder.pageCacheLost, { range, records, verify, formats });
-  if (folder.isCheckpointDamaged) {
+  const dump = new LogDump(readOnlyDisk, out, directory.pageCacheLost, { range, records, verify, formats });
+  if (directory.isCheckpointCorrupt) {
     const reason = 'its checksum does not match; the next start scans every log';
     await out.write({
       type: 'damage',
@@ -35,14 +38,14 @@ export async function dumpLog(options: LogDumpArguments): Promise<void> {
   }
   for (const partition of wanted) await dump.dump(partition, names.get(partition.topicId) ?? null);
   await out.flush();
-  complain(dump.corruptions);
+  throwIfCorrupt(dump.corruptions);
 }
 
 function selected(
-  partitions: readonly PartitionFolder[],
+  partitions: readonly PartitionDirectory[],
   names: ReadonlyMap<string, string>,
   { topic, partition }: LogDumpArguments,
-): PartitionFolder[] {
+): PartitionDirectory[] {
   const found = partitions.filter(
     (each) =>
       (topic === undefined || each.topicId === topic || names.get(each.topicId) === topic) &&
@@ -59,7 +62,7 @@ function selected(
 /** The names of topics by id, from the metadata on the same disk. */
 async function topicNames(dataDir: string): Promise<ReadonlyMap<string, string>> {
   try {
-    const image = imageOf(await readRaftFolder(readOnlyDisk, `${dataDir}/raft`));
+    const image = imageOf(await readRaftDirectory(readOnlyDisk, `${dataDir}/raft`));
     return new Map(image.sortedTopics().map(({ id, name }) => [id, name]));
   } catch (error) {
     if (isMissing(error)) return new Map();
@@ -72,7 +75,7 @@ export async function dumpMetadata(options: MetadataDumpArguments): Promise<void
   const dataDir = await dataDirOf(options);
   const out = new JsonLines();
   const { from = 0, records } = options;
-  const dump = new MetadataDump(await readRaftFolder(readOnlyDisk, `${dataDir}/raft`), out, {
+  const dump = new MetadataDump(await readRaftDirectory(readOnlyDisk, `${dataDir}/raft`), out, {
     from,
     records,
   });
@@ -80,12 +83,49 @@ export async function dumpMetadata(options: MetadataDumpArguments): Promise<void
   if (identity) await out.write({ type: 'node', ...JSON.parse(new TextDecoder().decode(identity)) });
   await dump.dump();
   await out.flush();
-  complain(dump.corruptions);
+  throwIfCorrupt(dump.corruptions);
 }
 
-function complain(corruptions: number): void {
+function throwIfCorrupt(corruptions: number): void {
   if (corruptions === 0) return;
   throw new Error(
     corruptions === 1 ? 'found 1 corruption: see above' : `found ${corruptions} corruptions: see above`,
   );
+}
+
+/** Resolves the data directory from `--data-dir` or from a node's config. @throws UsageError, Error */
+async function dataDirOf(options: {
+  readonly dataDir: string | undefined;
+  readonly config: string | undefined;
+}): Promise<string> {
+  const { dataDir, config } = options;
+  if (dataDir !== undefined && config !== undefined)
+    throw new UsageError('--data-dir and --config are mutually exclusive');
+  if (dataDir === undefined && config === undefined && !process.env.ODRADEK_CONFIG)
+    throw new UsageError("specify the node's data directory with --data-dir DIR or --config FILE");
+  const dir =
+    dataDir === undefined ? (await loadConfig({ config, set: [] })).config.dataDir : expandHome(dataDir);
+  if (await readOnlyDisk.exists(`${dir}/node.json`)) return dir;
+  // `bin/cluster` keeps a node's data one level down.
+  if (await readOnlyDisk.exists(`${dir}/data/node.json`)) return `${dir}/data`;
+  throw new Error(`${dir} is not a data directory: it contains no node.json`);
+}
+
+interface DataDirOptions {
+  readonly dataDir: string | undefined;
+  readonly config: string | undefined;
+  readonly records: boolean;
+}
+
+export interface LogDumpArguments extends DataDirOptions {
+  readonly topic: string | undefined;
+  readonly partition: number | undefined;
+  readonly offset: OffsetRange | undefined;
+  readonly verify: boolean;
+  readonly keys: BytesFormat;
+  readonly values: BytesFormat;
+}
+
+export interface MetadataDumpArguments extends DataDirOptions {
+  readonly from: number | undefined;
 }

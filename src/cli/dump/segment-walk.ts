@@ -19,7 +19,7 @@ export interface WalkedBatch {
 }
 
 /** A byte range of the file that holds no valid batch. */
-export interface WalkedDamage {
+export interface InvalidRange {
   readonly position: number;
   /** The position at which the next valid batch begins, or the end of the file. */
   readonly endPosition: number;
@@ -35,7 +35,7 @@ export interface WalkedDamage {
 /** The valid batches in one chunk of the file, and the corrupt range that follows them, if any. */
 export interface WalkedChunk {
   readonly batches: readonly WalkedBatch[];
-  readonly damage?: WalkedDamage;
+  readonly invalidRange?: InvalidRange;
 }
 
 export async function* walkSegment(
@@ -65,7 +65,7 @@ export async function* walkSegment(
     const { validAt, ...found } = await inspectCorruption(files, baseOffset, at);
     const { validBehind } = found;
     const endPosition = validBehind ? validAt : sizeBytes;
-    yield { batches, damage: { position, endPosition, offset, problem, ...found } };
+    yield { batches, invalidRange: { position, endPosition, offset, problem, ...found } };
     if (!validBehind) return;
     position = endPosition;
     offset = readBatchHeader(await files.read(baseOffset, position, RECORD_BATCH_HEADER_BYTES)).baseOffset;

@@ -6,7 +6,7 @@ import { type EpochStart, LeaderEpochs } from '../../log/leader-epochs.ts';
 import { readIndexTrailer, SegmentIndex } from '../../log/segment-index.ts';
 import type { Disk } from '../../platform/ports.ts';
 import { lastOffsetOf, type RecordBatchHeader } from '../../protocol/record-batch.ts';
-import { fileName } from './log-folder.ts';
+import { fileName } from './log-directory.ts';
 
 /**
  * `absent` and `outdated` are not errors: an index is only a hint, and is written when its segment is closed.
@@ -38,9 +38,9 @@ export class SegmentVerifier {
     if (timestamp > (this.#peaks.at(-1)?.timestamp ?? -1)) this.#peaks.push({ timestamp, position });
   }
 
-  async verifyIndex(disk: Disk, folder: string): Promise<IndexVerdict> {
-    const offsets = await readIfExists(disk, `${folder}/${fileName(this.#baseOffset, '.index')}`);
-    const timestamps = await readIfExists(disk, `${folder}/${fileName(this.#baseOffset, '.timeindex')}`);
+  async verifyIndex(disk: Disk, directory: string): Promise<IndexVerdict> {
+    const offsets = await readIfExists(disk, `${directory}/${fileName(this.#baseOffset, '.index')}`);
+    const timestamps = await readIfExists(disk, `${directory}/${fileName(this.#baseOffset, '.timeindex')}`);
     if (offsets === undefined || timestamps === undefined) return { status: 'absent' };
     const trailers = [readIndexTrailer(offsets), readIndexTrailer(timestamps)];
     if (trailers.includes(undefined)) return { status: 'damaged', problem: 'its checksum does not match' };
@@ -100,8 +100,8 @@ export class EpochVerifier {
     const start = Math.max(logStartOffset, this.#startOffset);
     const end = Math.min(segments.findLast((base) => base < recoveryPoint) ?? 0, this.#endOffset);
     if (end <= start) return undefined;
-    const inLog = cut(this.#epochs, start, end);
-    const inFile = cut(new LeaderEpochs(entries), start, end);
+    const inLog = clip(this.#epochs, start, end);
+    const inFile = clip(new LeaderEpochs(entries), start, end);
     const missing = inLog.find((entry) => !has(inFile, entry));
     const extra = inFile.find((entry) => !has(inLog, entry));
     if (missing) return `it lacks epoch ${missing.epoch}, which begins at offset ${missing.startOffset}`;
@@ -114,7 +114,7 @@ export class EpochVerifier {
  * Clips the epochs to an offset range. The batches do not show where the first epoch began, or whether
  * another epoch begins after the last record.
  */
-function cut(epochs: LeaderEpochs, start: number, end: number): readonly EpochStart[] {
+function clip(epochs: LeaderEpochs, start: number, end: number): readonly EpochStart[] {
   epochs.truncateFromStart(start + 1);
   return epochs.entries
     .filter(({ startOffset }) => startOffset < end)

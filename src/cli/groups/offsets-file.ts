@@ -82,9 +82,11 @@ const columnsOf = (cells: readonly string[]): string[] =>
 /** Returns the non-empty rows, split at the separator that yields the most complete rows. */
 function rowsOf(text: string): Row[] {
   const lines = text.split(/\r\n|\n|\r/);
-  const cut = SEPARATORS.map((separator) => lines.map((line) => cellsOf(line, separator)));
-  const filled = cut.map((rows) => rows.filter((cells) => cells.length >= WITHOUT_GROUP.length).length);
-  const best = cut[filled.indexOf(Math.max(...filled))] ?? [];
+  const candidates = SEPARATORS.map((separator) => lines.map((line) => cellsOf(line, separator)));
+  const filled = candidates.map(
+    (rows) => rows.filter((cells) => cells.length >= WITHOUT_GROUP.length).length,
+  );
+  const best = candidates[filled.indexOf(Math.max(...filled))] ?? [];
   return best.map((cells, index) => ({ cells, line: index + 1 })).filter(({ cells }) => cells.length > 0);
 }
 

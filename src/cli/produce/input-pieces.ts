@@ -31,11 +31,11 @@ export function piecesOf(options: PiecesOptions, bytesMax: number): (stream: Str
     throw new UsageError(`--delimiter is for lines, and --input ${input} has none`);
   const end = delimiter === undefined ? undefined : unescaped(delimiter, '--delimiter');
   if (end?.length === 0) throw new UsageError('--delimiter is empty');
-  const cut = (stream: Stream) =>
+  const split = (stream: Stream) =>
     input === 'whole' ? wholeOf(stream, bytesMax) : linesOf(stream, bytesMax, end);
-  if (encoding === 'bytes') return cut;
-  if (isVerbatim(options)) return input === 'whole' ? cut : (stream) => withoutMark(cut(stream));
-  return (stream) => checked(cut(utf8Of(stream, textEncodingOf(encoding))));
+  if (encoding === 'bytes') return split;
+  if (isVerbatim(options)) return input === 'whole' ? split : (stream) => withoutMark(split(stream));
+  return (stream) => checked(split(utf8Of(stream, textEncodingOf(encoding))));
 }
 
 /** Returns whether the input is sent as raw bytes, without decoding or decompression. */

@@ -65,11 +65,11 @@ export class LineSender {
    * @throws Error that gives the line from which to resume
    */
   async sendAll(input: Batches<LineRecord>): Promise<void> {
-    let mistake: unknown;
+    let inputError: unknown;
     try {
       for await (const batch of input) await this.#sendBatch(batch);
     } catch (error) {
-      if (!isAbort(error)) mistake = error;
+      if (!isAbort(error)) inputError = error;
     } finally {
       await this.#producer.flush();
       // Lets the promises of the flushed records settle first.
@@ -80,8 +80,8 @@ export class LineSender {
       const message = `records from ${describePosition(position)} onward were not all acknowledged: ${error.message}`;
       throw new Error(message, { cause: error });
     }
-    if (mistake)
-      throw new Error(`${asError(mistake).message}; ${sentUpTo(this.#lastSent)}`, { cause: mistake });
+    if (inputError)
+      throw new Error(`${asError(inputError).message}; ${sentUpTo(this.#lastSent)}`, { cause: inputError });
   }
 
   get summary(): ProduceSummary {

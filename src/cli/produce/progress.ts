@@ -27,9 +27,9 @@ export function showWaits(producer: Pick<Producer, 'on'>): void {
   let waits: ClientEvents['waiting'][] = [];
   producer.on('waiting', (wait) => {
     waits.push(wait);
-    if (waits.length === 1) setImmediate(tell);
+    if (waits.length === 1) setImmediate(report);
   });
-  const tell = () => {
+  const report = () => {
     const records = waits.reduce((sum, wait) => sum + wait.records, 0);
     const seconds = Math.round(Math.max(...waits.map(({ waitedMs }) => waitedMs)) / 1000);
     const reason = waits[0]?.error.message;

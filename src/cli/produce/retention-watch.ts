@@ -15,10 +15,10 @@ export class RetentionWatch {
   constructor(topic: string, configs: readonly Pick<ConfigDescription, 'name' | 'value'>[], nowMs: number) {
     const configured = (name: string) => configs.find((config) => config.name === name)?.value;
     this.#topic = topic;
-    const goesByTheirTime =
+    const expiresByCreateTime =
       configured('message.timestamp.type') !== 'LogAppendTime' &&
       (configured('cleanup.policy') ?? 'delete') === 'delete';
-    this.#retentionMs = goesByTheirTime ? Number(configured('retention.ms') ?? -1) : -1;
+    this.#retentionMs = expiresByCreateTime ? Number(configured('retention.ms') ?? -1) : -1;
     this.#nowMs = nowMs;
   }
 

@@ -60,9 +60,9 @@ function filterOf(wanted: Partial<AclEntry>) {
 }
 
 export async function listAcls(cluster: Cluster, wanted: Partial<AclEntry>): Promise<AclEntry[]> {
-  const answer = await cluster.askAny(DescribeAcls, filterOf(wanted));
-  check(answer);
-  return answer.resources.flatMap(({ acls, ...resource }) =>
+  const response = await cluster.askAny(DescribeAcls, filterOf(wanted));
+  check(response);
+  return response.resources.flatMap(({ acls, ...resource }) =>
     acls.map((acl) => entryOf({ ...resource, ...acl })),
   );
 }

@@ -131,7 +131,7 @@ export class Admin {
 
   /** Lists all non-internal topics, sorted by name. */
   listTopics(): Promise<TopicListing[]> {
-    return this.#calls.ask(() => listTopics(this.#cluster));
+    return this.#calls.retry(() => listTopics(this.#cluster));
   }
 
   /**
@@ -165,7 +165,7 @@ export class Admin {
 
   /** Returns all configs of a topic or a broker. `{ broker: 'all' }` returns the configs set cluster-wide. */
   describeConfigs(of: TopicConfigResource | BrokerConfigResource): Promise<ConfigDescription[]> {
-    return this.#calls.ask(() => describeConfigs(this.#cluster, of));
+    return this.#calls.retry(() => describeConfigs(this.#cluster, of));
   }
 
   /**
@@ -182,7 +182,7 @@ export class Admin {
 
   /** Lists all configured client quotas. */
   describeQuotas(): Promise<QuotaDescription[]> {
-    return this.#calls.ask(() => describeQuotas(this.#cluster));
+    return this.#calls.retry(() => describeQuotas(this.#cluster));
   }
 
   /** Returns the cluster id, the brokers and the active controller. */
@@ -194,7 +194,7 @@ export class Admin {
       includeFencedBrokers: includeFenced,
       ...(includeAuthorizedOperations && { includeClusterAuthorizedOperations: true }),
     };
-    return this.#calls.ask(async () => {
+    return this.#calls.retry(async () => {
       const response = await this.#cluster.askAny(DescribeCluster, request);
       check(response);
       return clusterDescription(response);
@@ -211,7 +211,7 @@ export class Admin {
 
   /** Returns the leader, voters and observers of the metadata quorum, and the cluster's feature level. */
   async describeQuorum(): Promise<QuorumDescription> {
-    return this.#calls.ask(async (attempt) => {
+    return this.#calls.retry(async (attempt) => {
       const response = await this.#cluster.sendAny(DescribeQuorum, {}, attempt);
       const { errorCode, errorMessage, topics, nodes, ...quorum } = response;
       check({ errorCode });
@@ -240,7 +240,7 @@ export class Admin {
 
   /** Lists all groups, sorted by name. */
   listGroups(): Promise<GroupListing[]> {
-    return this.#calls.ask(() => listGroups(this.#cluster));
+    return this.#calls.retry(() => listGroups(this.#cluster));
   }
 
   /**
@@ -253,7 +253,7 @@ export class Admin {
   ): Promise<GroupDescription[]> {
     const wanted = listOf(groupIds, 'groupId');
     return Promise.all(
-      wanted.map((groupId) => this.#calls.ask(() => describeGroup(this.#cluster, groupId, options))),
+      wanted.map((groupId) => this.#calls.retry(() => describeGroup(this.#cluster, groupId, options))),
     );
   }
 
@@ -263,7 +263,7 @@ export class Admin {
    */
   async describeGroupLag(groupId: string, options: DescribeOptions = {}): Promise<GroupLag> {
     const { groupLag } = await operations();
-    const group = await this.#calls.ask(() => describeGroup(this.#cluster, groupId, options));
+    const group = await this.#calls.retry(() => describeGroup(this.#cluster, groupId, options));
     return { ...group, ...(await groupLag(this, group)) };
   }
 
@@ -280,7 +280,7 @@ export class Admin {
     { isolationLevel = 'read_uncommitted' }: ListOffsetsOptions = {},
   ): Promise<ListedOffset[]> {
     const timestamp = typeof spec === 'string' ? TIMESTAMP_OF[spec] : spec.timestamp;
-    return this.#calls.askLeaders(partitions, async ({ topic, partition }, metadata) => {
+    return this.#calls.sendToLeaders(partitions, async ({ topic, partition }, metadata) => {
       const listed = await listOffset(this.#cluster, topic, metadata, timestamp, ISOLATION[isolationLevel]);
       return { topic, partition, ...listed };
     });
@@ -300,15 +300,15 @@ export class Admin {
       const message = `deleteRecords: the offset must be a non-negative integer, not ${wrong.offset}`;
       throw new ClientError('INVALID_CONFIG', message);
     }
-    return this.#calls.askLeaders(wanted, async (asked, metadata) => {
-      const offset = await deleteRecords(this.#cluster, asked, metadata);
-      return { topic: asked.topic, partition: asked.partition, offset };
+    return this.#calls.sendToLeaders(wanted, async (requested, metadata) => {
+      const offset = await deleteRecords(this.#cluster, requested, metadata);
+      return { topic: requested.topic, partition: requested.partition, offset };
     });
   }
 
   /** Returns a group's committed offsets, sorted by topic and partition. */
   fetchOffsets(groupId: string): Promise<CommittedOffset[]> {
-    return this.#calls.ask(() => committedOffsets(this.#cluster, groupId));
+    return this.#calls.retry(() => committedOffsets(this.#cluster, groupId));
   }
 
   /** Sets a group's committed offsets. A group with members fails with `NON_EMPTY_GROUP`. */
@@ -354,7 +354,7 @@ export class Admin {
 
   /** Lists transactional ids with the state of their latest transaction. */
   listTransactions({ open = false }: ListTransactionsOptions = {}): Promise<TransactionListing[]> {
-    return this.#calls.ask(() => listTransactions(this.#cluster, open));
+    return this.#calls.retry(() => listTransactions(this.#cluster, open));
   }
 
   /**
@@ -362,12 +362,12 @@ export class Admin {
    * `TRANSACTIONAL_ID_NOT_FOUND`.
    */
   describeTransaction(transactionalId: string): Promise<TransactionDescription> {
-    return this.#calls.ask(() => describeTransaction(this.#cluster, transactionalId));
+    return this.#calls.retry(() => describeTransaction(this.#cluster, transactionalId));
   }
 
   /** Aborts the open transaction of a transactional id, if there is one, and fences its producer. */
   abortTransaction(transactionalId: string): Promise<void> {
-    return this.#calls.ask(() => abortTransaction(this.#cluster, transactionalId));
+    return this.#calls.retry(() => abortTransaction(this.#cluster, transactionalId));
   }
 
   /**
@@ -375,7 +375,7 @@ export class Admin {
    * @param of The partitions to include. Defaults to all.
    */
   describeLogDirs(broker: number, of: readonly TopicPartition[] | null = null): Promise<LogDirDescription[]> {
-    return this.#calls.ask(() => describeLogDirs(this.#cluster, broker, of));
+    return this.#calls.retry(() => describeLogDirs(this.#cluster, broker, of));
   }
 
   /**
@@ -391,7 +391,7 @@ export class Admin {
       electLeaders(this.#cluster, partitions, { unclean, timeoutMs: this.#calls.timeoutMs }, number);
     // Never retry an unclean election blindly. If the newly elected leader is briefly down, a second election
     // would lose the records written to it.
-    return unclean ? this.#calls.changeOnce(attempt) : this.#calls.ask(attempt);
+    return unclean ? this.#calls.changeOnce(attempt) : this.#calls.retry(attempt);
   }
 
   /**
@@ -401,7 +401,7 @@ export class Admin {
    */
   alterPartitionReassignments(reassignments: readonly NewReassignment[]): Promise<ReassignmentResult[]> {
     const wanted = listOf(reassignments, '{ topic, partition, replicas }');
-    return this.#calls.ask((attempt) =>
+    return this.#calls.retry((attempt) =>
       alterReassignments(this.#cluster, wanted, this.#calls.timeoutMs, attempt),
     );
   }
@@ -426,33 +426,37 @@ export class Admin {
 
   /** Lists the partition reassignments in progress. */
   listPartitionReassignments(): Promise<OngoingReassignment[]> {
-    return this.#calls.ask((attempt) => listReassignments(this.#cluster, this.#calls.timeoutMs, attempt));
+    return this.#calls.retry((attempt) => listReassignments(this.#cluster, this.#calls.timeoutMs, attempt));
   }
 
   /** Lists the ACL entries that match all given fields. By default, lists all entries. */
   listAcls(wanted: Partial<AclEntry> = {}): Promise<AclEntry[]> {
-    return this.#calls.ask(async () => (await security()).listAcls(this.#cluster, wanted));
+    return this.#calls.retry(async () => (await security()).listAcls(this.#cluster, wanted));
   }
 
   /** Creates ACL entries. Creating an entry that already exists has no effect. */
   createAcls(entries: readonly NewAclEntry[]): Promise<void> {
     const wanted = listOf(entries, '{ permission, principal, operation, resource, name }');
-    return this.#calls.ask(async (attempt) => (await security()).createAcls(this.#cluster, wanted, attempt));
+    return this.#calls.retry(async (attempt) =>
+      (await security()).createAcls(this.#cluster, wanted, attempt),
+    );
   }
 
   /** Deletes the ACL entries that match all given fields, and returns them. `{}` matches every entry. */
   deleteAcls(wanted: Partial<AclEntry>): Promise<AclEntry[]> {
-    return this.#calls.ask(async (attempt) => (await security()).deleteAcls(this.#cluster, wanted, attempt));
+    return this.#calls.retry(async (attempt) =>
+      (await security()).deleteAcls(this.#cluster, wanted, attempt),
+    );
   }
 
   /** Lists the users that have SCRAM credentials. */
   listUsers(): Promise<UserListing[]> {
-    return this.#calls.ask(async () => (await security()).listUsers(this.#cluster));
+    return this.#calls.retry(async () => (await security()).listUsers(this.#cluster));
   }
 
   /** Creates a SCRAM-SHA-256 user or changes its password. Only a salted hash of the password is sent. */
   setPassword(user: string, password: string): Promise<void> {
-    return this.#calls.ask(async (attempt) =>
+    return this.#calls.retry(async (attempt) =>
       (await security()).setPassword(this.#cluster, user, password, attempt),
     );
   }

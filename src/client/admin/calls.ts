@@ -19,7 +19,7 @@ import type { PartitionMetadata } from '../cluster/metadata-cache.ts';
 import type { TopicPartition } from '../consumer/options.ts';
 import { ClientError } from '../errors.ts';
 import { atMostUntil } from '../waiting.ts';
-import { retryChange, retryUndone } from './retry.ts';
+import { retryAtMostOnce, retryChange } from './retry.ts';
 import type { AdminOptions } from './types.ts';
 
 export class AdminCalls {
@@ -55,7 +55,7 @@ export class AdminCalls {
   }
 
   /** Retries an idempotent request. */
-  ask<T>(attempt: (number: number) => Promise<T>): Promise<T> {
+  retry<T>(attempt: (number: number) => Promise<T>): Promise<T> {
     return this.cluster.retry(this.limits().deadlineMs, attempt, this.signal);
   }
 
@@ -69,13 +69,13 @@ export class AdminCalls {
 
   /** Retries a change only while it is certain that no earlier attempt took effect. */
   changeOnce<T>(attempt: (number: number) => Promise<T>): Promise<T> {
-    return retryUndone(this.cluster, this.limits().deadlineMs, attempt, this.signal);
+    return retryAtMostOnce(this.cluster, this.limits().deadlineMs, attempt, this.signal);
   }
 
   /** Sends a request to the leader of each partition, retrying with fresh metadata after a failure. */
-  askLeaders<P extends TopicPartition, T>(
+  sendToLeaders<P extends TopicPartition, T>(
     partitions: readonly P[],
-    ask: (of: P, metadata: PartitionMetadata) => Promise<T>,
+    send: (of: P, metadata: PartitionMetadata) => Promise<T>,
   ): Promise<T[]> {
     const { deadlineMs } = this.limits();
     const attempt = async (of: P) => {
@@ -84,12 +84,12 @@ export class AdminCalls {
         throw new KafkaError('UNKNOWN_TOPIC_OR_PARTITION', `there is no ${of.topic}-${of.partition}`);
       try {
         if (metadata.leaderId === undefined) throw new KafkaError('LEADER_NOT_AVAILABLE');
-        return await ask(of, metadata);
+        return await send(of, metadata);
       } catch (error) {
         this.cluster.requestUpdate();
         throw error;
       }
     };
-    return Promise.all(partitions.map((of) => this.ask(() => attempt(of))));
+    return Promise.all(partitions.map((of) => this.retry(() => attempt(of))));
   }
 }

@@ -60,7 +60,7 @@ export async function describeConfigs(
   const response = await (isTopic || of.broker === 'all'
     ? cluster.askAny(DescribeConfigs, request)
     : cluster.send(of.broker, DescribeConfigs, request));
-  const answer = only(response.results);
-  check(answer);
-  return answer.configs.map(configDescription);
+  const result = only(response.results);
+  check(result);
+  return result.configs.map(configDescription);
 }

@@ -7,7 +7,7 @@ import type { ListedOffset } from './types.ts';
  * A position to resolve in each partition: the start or end of the log, an offset, the last N records, or the
  * first record at or after a timestamp.
  */
-export type Place =
+export type LogPosition =
   | 'earliest'
   | 'latest'
   | { readonly offset: number }
@@ -26,18 +26,18 @@ export interface LogEnds {
  */
 export async function offsetsOf(
   admin: Pick<AdminRequests, 'listOffsets'>,
-  place: Place,
+  position: LogPosition,
   { starts, ends }: LogEnds,
 ): Promise<Map<number, number>> {
-  const isTime = typeof place === 'object' && 'timestamp' in place;
-  const listed = isTime ? await admin.listOffsets(starts, place) : [];
+  const isTime = typeof position === 'object' && 'timestamp' in position;
+  const listed = isTime ? await admin.listOffsets(starts, position) : [];
   return new Map(
     starts.map(({ partition, offset: start }, i) => {
       const end = ends[i]?.offset ?? start;
-      if (place === 'earliest') return [partition, start];
-      if (place === 'latest') return [partition, end];
-      if ('last' in place) return [partition, Math.max(start, end - place.last)];
-      const found = 'offset' in place ? place.offset : (listed[i]?.offset ?? -1);
+      if (position === 'earliest') return [partition, start];
+      if (position === 'latest') return [partition, end];
+      if ('last' in position) return [partition, Math.max(start, end - position.last)];
+      const found = 'offset' in position ? position.offset : (listed[i]?.offset ?? -1);
       // A negative offset means that the partition has no record at or after the time.
       return [partition, found < 0 ? end : Math.min(Math.max(found, start), end)];
     }),

@@ -50,7 +50,7 @@ export async function deleteRecords(
     topics: [{ name: topic, partitions: [{ partitionIndex: partition, offset }] }],
     timeoutMs: cluster.limits.requestTimeoutMs,
   });
-  const answer = only(only(response.topics).partitions);
-  check(answer);
-  return answer.lowWatermark;
+  const result = only(only(response.topics).partitions);
+  check(result);
+  return result.lowWatermark;
 }

@@ -55,8 +55,8 @@ function isValid(target: OffsetResetTarget | undefined): boolean {
   }
 }
 
-const isOf = (place: TopicPartition) => (each: TopicPartition) =>
-  each.topic === place.topic && each.partition === place.partition;
+const isOf = (position: TopicPartition) => (each: TopicPartition) =>
+  each.topic === position.topic && each.partition === position.partition;
 
 function wantedOffset(
   target: OffsetResetTarget,

@@ -49,7 +49,7 @@ export const isUnknownTopic = (error: unknown): boolean =>
  * Retries a non-idempotent change until the monotonic deadline, but stops after any attempt that may have
  * taken effect.
  */
-export function retryUndone<T>(
+export function retryAtMostOnce<T>(
   cluster: Cluster,
   deadlineMs: number,
   attempt: (number: number) => Promise<T>,
@@ -89,14 +89,14 @@ class FinalError extends Error {
 }
 
 /** Throws if a response has an error code. */
-export function check(answer: { readonly errorCode: number; readonly errorMessage?: string | null }): void {
-  if (answer.errorCode !== ERROR_CODE.NONE) throw errorFor(answer.errorCode, answer.errorMessage);
+export function check(response: { readonly errorCode: number; readonly errorMessage?: string | null }): void {
+  if (response.errorCode !== ERROR_CODE.NONE) throw errorFor(response.errorCode, response.errorMessage);
 }
 
 /** Returns the single result of a request for a single resource. */
-export function only<T>(answers: readonly T[]): T {
-  const [answer] = answers;
-  if (answer === undefined)
+export function only<T>(responses: readonly T[]): T {
+  const [response] = responses;
+  if (response === undefined)
     throw new KafkaError('UNKNOWN_SERVER_ERROR', 'the response has no result for the requested resource');
-  return answer;
+  return response;
 }

@@ -27,7 +27,7 @@ export async function createTopic(
   } catch (error) {
     if (!ifNotExists || !(error instanceof KafkaError) || error.code !== 'TOPIC_ALREADY_EXISTS') throw error;
     // Retry the lookup, because a node may not yet know a topic that another client has just created.
-    return calls.ask(() => topicIdOf(calls, topic.name));
+    return calls.retry(() => topicIdOf(calls, topic.name));
   }
 }
 
@@ -44,10 +44,10 @@ function create(
   };
   const request = { topics: [topic], timeoutMs: calls.timeoutMs, validateOnly: false };
   return calls.change('TOPIC_ALREADY_EXISTS', async (attempt, maybeDone) => {
-    const answer = only((await calls.cluster.sendAny(CreateTopics, request, attempt)).topics);
+    const result = only((await calls.cluster.sendAny(CreateTopics, request, attempt)).topics);
     // An earlier attempt may have created the topic.
-    if (!maybeDone || answer.errorCode !== ERROR_CODE.TOPIC_ALREADY_EXISTS) check(answer);
-    return answer.topicId;
+    if (!maybeDone || result.errorCode !== ERROR_CODE.TOPIC_ALREADY_EXISTS) check(result);
+    return result.topicId;
   });
 }
 

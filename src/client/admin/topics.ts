@@ -16,14 +16,14 @@ export async function listTopics(cluster: Cluster): Promise<TopicListing[]> {
     .sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-type AskedTopics = MetadataResponse['topics'];
+type TopicResults = MetadataResponse['topics'];
 
 /** Requests metadata for the named topics, or for all. An unknown topic has an error code in the response. */
-async function askForTopics(
+async function requestTopics(
   cluster: Cluster,
   names: readonly string[] | null,
   { includeAuthorizedOperations = false },
-): Promise<AskedTopics> {
+): Promise<TopicResults> {
   const request = {
     topics: names === null ? null : names.map((name) => ({ topicId: ZERO_UUID, name })),
     allowAutoTopicCreation: false,
@@ -38,7 +38,7 @@ export async function describeTopics(
   names: readonly string[] | null,
   options: DescribeOptions = {},
 ): Promise<TopicDescription[]> {
-  const topics = await calls.ask(() => askForTopics(calls.cluster, names, options));
+  const topics = await calls.retry(() => requestTopics(calls.cluster, names, options));
   if (names === null) {
     const known = topics.filter(({ errorCode }) => errorCode === ERROR_CODE.NONE);
     return known.map((topic) => topicDescription(topic.name ?? '', topic));

@@ -20,14 +20,14 @@ export async function listTransactions(cluster: Cluster, onlyOpen: boolean): Pro
     durationFilter: -1,
     transactionalIdPattern: null,
   };
-  const answer = await cluster.coordinators.send(
+  const response = await cluster.coordinators.send(
     ANY,
     ListTransactions,
     request,
     ({ errorCode }) => errorCode,
   );
-  check(answer);
-  return answer.transactionStates.map(({ transactionState: state, ...listed }) => ({ ...listed, state }));
+  check(response);
+  return response.transactionStates.map(({ transactionState: state, ...listed }) => ({ ...listed, state }));
 }
 
 export async function describeTransaction(
@@ -38,7 +38,7 @@ export async function describeTransaction(
     ANY,
     DescribeTransactions,
     { transactionalIds: [transactionalId] },
-    (answer) => answer.transactionStates[0]?.errorCode ?? ERROR_CODE.NONE,
+    (response) => response.transactionStates[0]?.errorCode ?? ERROR_CODE.NONE,
   );
   const found = only(transactionStates);
   check(found);

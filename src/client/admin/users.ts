@@ -14,11 +14,11 @@ const SALT_BYTES = 16;
 const { number: MECHANISM, hash: HASH } = SCRAM_MECHANISMS['SCRAM-SHA-256'];
 
 export async function listUsers(cluster: Cluster): Promise<UserListing[]> {
-  const answer = await cluster.askAny(DescribeUserScramCredentials, { users: null });
-  check(answer);
+  const response = await cluster.askAny(DescribeUserScramCredentials, { users: null });
+  check(response);
   const nameOf = (wanted: number) =>
     Object.entries(SCRAM_MECHANISMS).find(([, { number }]) => number === wanted)?.[0] ?? String(wanted);
-  return answer.results.map(({ user, credentialInfos }) => ({
+  return response.results.map(({ user, credentialInfos }) => ({
     user,
     mechanisms: credentialInfos.map(({ mechanism }) => nameOf(mechanism)),
   }));
@@ -45,7 +45,7 @@ export async function deleteUser(cluster: Cluster, user: string, attempt: number
   check(found);
   const deletions = found.credentialInfos.map(({ mechanism }) => ({ name: user, mechanism }));
   const request = { deletions, upsertions: [] };
-  const answer = only((await cluster.sendAny(AlterUserScramCredentials, request, attempt)).results);
+  const response = only((await cluster.sendAny(AlterUserScramCredentials, request, attempt)).results);
   // RESOURCE_NOT_FOUND means that another client has just deleted the user.
-  if (answer.errorCode !== ERROR_CODE.RESOURCE_NOT_FOUND) check(answer);
+  if (response.errorCode !== ERROR_CODE.RESOURCE_NOT_FOUND) check(response);
 }

@@ -1,11 +1,11 @@
 import { useState } from 'preact/hooks';
 import type { AclEntry, KafkaError, UserListing } from '../../client/index.ts';
 import { Feed, useFeeds } from '../feed.ts';
-import { may } from '../rights.ts';
+import { may } from '../permissions.ts';
 import { admin } from '../session.ts';
 import { Failure } from '../ui/failure.tsx';
 import { Icon } from '../ui/icons.tsx';
-import { tell } from '../ui/notice.tsx';
+import { notify } from '../ui/notice.tsx';
 import { type Column, Table } from '../ui/table.tsx';
 import { NewEntry } from './new-entry.tsx';
 import { NewUser } from './new-user.tsx';
@@ -88,13 +88,13 @@ export function AccessPage() {
 async function removeUser(user: string): Promise<void> {
   await admin().deleteUser(user);
   await users.refresh();
-  tell(`Removed user ${user}`);
+  notify(`Removed user ${user}`);
 }
 
 async function removeEntry(entry: AclEntry): Promise<void> {
   await admin().deleteAcls(entry);
   await entries.refresh();
-  tell('Removed the entry');
+  notify('Removed the entry');
 }
 
 /** A remove button that requires a second click to confirm. */
@@ -106,7 +106,7 @@ function Remove({ what, remove }: { readonly what: string; readonly remove: () =
       class={isSure ? 'danger small' : 'quiet small'}
       aria-label={isSure ? `Confirm removal of ${what}` : `Remove ${what}`}
       onBlur={() => setSure(false)}
-      onClick={() => (isSure ? void remove().catch((error: Error) => tell(error.message)) : setSure(true))}
+      onClick={() => (isSure ? void remove().catch((error: Error) => notify(error.message)) : setSure(true))}
     >
       {isSure ? 'Confirm' : <Icon name="close" />}
     </button>

@@ -3,7 +3,7 @@ import type { AclEntry } from '../../client/index.ts';
 import { OPERATION, RESOURCE } from '../../protocol/access.ts';
 import { admin } from '../session.ts';
 import { Dialog, Field, Form } from '../ui/dialog.tsx';
-import { tell } from '../ui/notice.tsx';
+import { notify } from '../ui/notice.tsx';
 
 const CLUSTER = 'kafka-cluster';
 const EMPTY: AclEntry = {
@@ -23,7 +23,7 @@ export function NewEntry({ close }: { readonly close: () => void }) {
   const isCluster = entry.resource === 'cluster';
   const add = async () => {
     await admin().createAcls([{ ...entry, ...(isCluster && { name: CLUSTER, pattern: 'literal' }) }]);
-    tell('Added the entry');
+    notify('Added the entry');
     close();
   };
   const choice = (name: 'permission' | 'operation' | 'resource' | 'pattern', options: readonly string[]) => (

@@ -1,7 +1,7 @@
 import { useState } from 'preact/hooks';
 import { admin } from '../session.ts';
 import { Dialog, Field, Form } from '../ui/dialog.tsx';
-import { tell } from '../ui/notice.tsx';
+import { notify } from '../ui/notice.tsx';
 
 /** Creates a user, or changes the password of an existing user. */
 export function NewUser({ close }: { readonly close: () => void }) {
@@ -9,7 +9,7 @@ export function NewUser({ close }: { readonly close: () => void }) {
   const [password, setPassword] = useState('');
   const save = async () => {
     await admin().setPassword(user, password);
-    tell(`Saved user ${user}`);
+    notify(`Saved user ${user}`);
     close();
   };
   return (

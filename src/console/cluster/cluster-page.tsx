@@ -1,13 +1,13 @@
 import { useComputed } from '@preact/signals';
 import { useFeeds } from '../feed.ts';
 import { logs, nodes, quorum, topics } from '../feeds.ts';
-import { may } from '../rights.ts';
+import { may } from '../permissions.ts';
 import { linkTo } from '../route.ts';
 import { bytes, counted, shortCount } from '../text/format.ts';
 import { Chart } from '../ui/chart.tsx';
 import { NodeMark } from '../ui/node-mark.tsx';
 import { type Column, Table } from '../ui/table.tsx';
-import { moments, rates } from './history.ts';
+import { rates, samples } from './history.ts';
 import { type NodeRow, nodeRows } from './node-rows.ts';
 import { type Problem, problemsOf } from './problems.ts';
 import { totalOf } from './throughput.ts';
@@ -29,7 +29,7 @@ export function ClusterPage() {
       <header class="page-head">
         <h1>Cluster</h1>
       </header>
-      <Verdict problems={problems} topics={known.topics} nodes={cluster.brokers.length} />
+      <HealthSummary problems={problems} topics={known.topics} nodes={cluster.brokers.length} />
       {may('describe') && <Throughput />}
       <section class="panel">
         <Table
@@ -43,13 +43,13 @@ export function ClusterPage() {
   );
 }
 
-interface VerdictProps {
+interface HealthSummaryProps {
   readonly problems: readonly Problem[];
   readonly topics: readonly { readonly partitions: readonly unknown[] }[];
   readonly nodes: number;
 }
 
-function Verdict({ problems, topics, nodes }: VerdictProps) {
+function HealthSummary({ problems, topics, nodes }: HealthSummaryProps) {
   if (problems.length === 0) {
     if (!may('describe'))
       return (
@@ -82,8 +82,8 @@ function Verdict({ problems, topics, nodes }: VerdictProps) {
 function Throughput() {
   const ids = useComputed(() => (nodes.value.value?.brokers ?? []).map(({ id }) => id).sort((a, b) => a - b));
   const data = useComputed(() => [
-    moments.value.map(({ seconds }) => seconds),
-    ...ids.value.map((id) => moments.value.map(({ byNode }) => byNode.get(id)?.records ?? 0)),
+    samples.value.map(({ seconds }) => seconds),
+    ...ids.value.map((id) => samples.value.map(({ byNode }) => byNode.get(id)?.records ?? 0)),
   ]);
   const total = totalOf(rates.value.byNode.values());
   return (

@@ -3,21 +3,21 @@ import { effect, signal, untracked } from '@preact/signals';
 import { logs, topics } from '../feeds.ts';
 import { type LogEnds, logEnds, type Rate, type Rates, ratesBetween } from './throughput.ts';
 
-interface Moment {
+interface ThroughputSample {
   readonly seconds: number;
   readonly byNode: ReadonlyMap<number, Rate>;
 }
 
-const MOMENTS_MAX = 300;
+const SAMPLES_MAX = 300;
 
 /** The offset ranges and sizes of all partitions at the last poll. */
 export const ends = signal<LogEnds | undefined>(undefined);
 export const rates = signal<Rates>({ byTopic: new Map(), byNode: new Map() });
-export const moments = signal<readonly Moment[]>([]);
+export const samples = signal<readonly ThroughputSample[]>([]);
 
 effect(() => {
-  const look = logs.value.value;
-  if (look) untracked(() => add(logEnds(look)));
+  const sample = logs.value.value;
+  if (sample) untracked(() => add(logEnds(sample)));
 });
 
 function add(after: LogEnds): void {
@@ -28,5 +28,5 @@ function add(after: LogEnds): void {
   const leaderOf = (topic: string, partition: number) => partitions.get(topic)?.[partition]?.leader;
   rates.value = ratesBetween(before, after, leaderOf);
   const moment = { seconds: Date.now() / 1000, byNode: rates.value.byNode };
-  moments.value = [...moments.value.slice(1 - MOMENTS_MAX), moment];
+  samples.value = [...samples.value.slice(1 - SAMPLES_MAX), moment];
 }

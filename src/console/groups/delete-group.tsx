@@ -3,7 +3,7 @@ import type { GroupDescription } from '../../client/index.ts';
 import { go } from '../navigation.ts';
 import { admin } from '../session.ts';
 import { Dialog, Form, TypedName } from '../ui/dialog.tsx';
-import { tell } from '../ui/notice.tsx';
+import { notify } from '../ui/notice.tsx';
 import { groups } from './group-feed.ts';
 
 interface Props {
@@ -16,7 +16,7 @@ export function DeleteGroup({ group: { groupId }, close }: Props) {
   const remove = async () => {
     await admin().deleteGroups([groupId]);
     await groups.refresh();
-    tell(`Deleted ${groupId}`);
+    notify(`Deleted ${groupId}`);
     go(['groups'], {}, { replace: true });
   };
   return (

@@ -1,6 +1,6 @@
 import { groupLag } from '../../client/admin/group-lag.ts';
 import { ends } from '../cluster/history.ts';
-import { Feed, restFor } from '../feed.ts';
+import { Feed, pollIntervalFor } from '../feed.ts';
 import { admin } from '../session.ts';
 import { type LagSample, lagOf } from './lag.ts';
 
@@ -16,7 +16,7 @@ export interface GroupRow {
 
 const SAMPLES_MAX = 150;
 /** The maximum number of groups whose offsets are fetched concurrently. */
-const AT_ONCE = 20;
+const CONCURRENCY = 20;
 
 const history = new Map<string, readonly LagSample[]>();
 
@@ -25,12 +25,12 @@ export const groups = new Feed(
   async () => {
     const listed = await admin().listGroups();
     const rows: GroupRow[] = [];
-    for (let at = 0; at < listed.length; at += AT_ONCE)
-      rows.push(...(await Promise.all(listed.slice(at, at + AT_ONCE).map(withLag))));
+    for (let at = 0; at < listed.length; at += CONCURRENCY)
+      rows.push(...(await Promise.all(listed.slice(at, at + CONCURRENCY).map(withLag))));
     return rows;
   },
   // Each group needs its own request, so it counts as 20 items.
-  (known = []) => restFor(20 * known.length),
+  (known = []) => pollIntervalFor(20 * known.length),
 );
 
 async function withLag(group: Pick<GroupRow, 'groupId' | 'state' | 'type'>): Promise<GroupRow> {

@@ -1,9 +1,9 @@
 import { useMemo, useState } from 'preact/hooks';
 import type { PartitionLag } from '../../client/admin/operation-types.ts';
 import type { GroupDescription } from '../../client/index.ts';
-import { Feed, restFor, useFeeds } from '../feed.ts';
-import { place } from '../navigation.ts';
-import { allows } from '../rights.ts';
+import { Feed, pollIntervalFor, useFeeds } from '../feed.ts';
+import { route } from '../navigation.ts';
+import { allows } from '../permissions.ts';
 import { linkTo } from '../route.ts';
 import { admin } from '../session.ts';
 import { count, counted } from '../text/format.ts';
@@ -12,13 +12,13 @@ import { Icon } from '../ui/icons.tsx';
 import { type Column, Table } from '../ui/table.tsx';
 import { DeleteGroup } from './delete-group.tsx';
 import { remember } from './group-feed.ts';
-import { Outlook, stateClass } from './groups-page.tsx';
+import { LagTrend, stateClass } from './groups-page.tsx';
 import { ResetOffsets } from './reset-offsets.tsx';
 
 type Member = GroupDescription['members'][number];
 
 export function GroupPage() {
-  const [, groupId = ''] = place.value.path;
+  const [, groupId = ''] = route.value.path;
   const feed = useMemo(() => groupFeed(groupId), [groupId]);
   useFeeds(feed);
   const [dialog, show] = useState<'reset' | 'delete' | undefined>(undefined);
@@ -40,7 +40,7 @@ export function GroupPage() {
         {known && (
           <span class="facts">
             {counted(known.group.members.length, 'member')} · {counted(known.lag, 'record')} behind ·{' '}
-            <Outlook samples={known.samples} />
+            <LagTrend samples={known.samples} />
           </span>
         )}
         <span class="actions end">
@@ -100,7 +100,7 @@ const groupFeed = (groupId: string) =>
       const { partitions, totalLag: lag } = group;
       return { group, partitions, lag, samples: remember(groupId, lag) };
     },
-    (known) => restFor(20 * (known?.partitions.length ?? 0)),
+    (known) => pollIntervalFor(20 * (known?.partitions.length ?? 0)),
   );
 
 const offset = (value: number | null) => (value === null ? '–' : count(value));

@@ -1,6 +1,6 @@
 import { useFeeds } from '../feed.ts';
-import { go, place } from '../navigation.ts';
-import { may } from '../rights.ts';
+import { go, route } from '../navigation.ts';
+import { may } from '../permissions.ts';
 import { linkTo } from '../route.ts';
 import { count, duration, shortCount } from '../text/format.ts';
 import { Failure } from '../ui/failure.tsx';
@@ -12,7 +12,7 @@ import { type LagSample, trendOf } from './lag.ts';
 
 export function GroupsPage() {
   useFeeds(groups);
-  const { q = '' } = place.value.query;
+  const { q = '' } = route.value.query;
   const words = q.toLowerCase();
   const known = groups.value.value;
   const rows = (known ?? []).filter(({ groupId, topics }) =>
@@ -80,11 +80,11 @@ const COLUMNS: readonly Column<GroupRow>[] = [
       <Spark label="Lag since the page was opened" values={samples.map(({ lag }) => lag)} />
     ),
   },
-  { title: 'Trend', width: 1.9, cell: ({ samples }) => <Outlook samples={samples} /> },
+  { title: 'Trend', width: 1.9, cell: ({ samples }) => <LagTrend samples={samples} /> },
 ];
 
 /** Shows the lag trend, with the estimated time to catch up at the current rate. */
-export function Outlook({ samples }: { readonly samples: readonly LagSample[] }) {
+export function LagTrend({ samples }: { readonly samples: readonly LagSample[] }) {
   if (samples.at(-1)?.lag === 0) return <span class="good">caught up</span>;
   const trend = trendOf(samples);
   if (!trend) return <small>…</small>;

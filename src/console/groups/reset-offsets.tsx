@@ -5,7 +5,7 @@ import { inputTime } from '../records/start.ts';
 import { admin } from '../session.ts';
 import { count, counted } from '../text/format.ts';
 import { Dialog, Field, Form } from '../ui/dialog.tsx';
-import { tell } from '../ui/notice.tsx';
+import { notify } from '../ui/notice.tsx';
 import { SettledInput } from '../ui/settled-input.tsx';
 
 interface Props {
@@ -38,9 +38,9 @@ export function ResetOffsets({ group, partitions, close }: Props) {
   const move = async () => {
     await admin().alterOffsets(
       group.groupId,
-      (moves ?? []).map(({ newOffset, ...place }) => ({ ...place, offset: newOffset })),
+      (moves ?? []).map(({ newOffset, ...position }) => ({ ...position, offset: newOffset })),
     );
-    tell(`Reset the offsets of ${group.groupId}`);
+    notify(`Reset the offsets of ${group.groupId}`);
     close();
   };
   const title = `Reset the offsets of ${group.groupId}`;

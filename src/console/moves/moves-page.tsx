@@ -1,13 +1,13 @@
 import { useState } from 'preact/hooks';
 import { Feed, useFeeds } from '../feed.ts';
 import { logs } from '../feeds.ts';
-import { may } from '../rights.ts';
+import { may } from '../permissions.ts';
 import { linkTo } from '../route.ts';
 import { admin } from '../session.ts';
 import { counted } from '../text/format.ts';
 import { Failure } from '../ui/failure.tsx';
 import { NodeMark } from '../ui/node-mark.tsx';
-import { tell } from '../ui/notice.tsx';
+import { notify } from '../ui/notice.tsx';
 import { type Column, Table } from '../ui/table.tsx';
 import { type MoveRow, moveRows } from './move-rows.ts';
 import { PlanDialog } from './plan-dialog.tsx';
@@ -26,7 +26,7 @@ export function MovesPage() {
     const all = (ongoing ?? []).map(({ topic, partition }) => ({ topic, partition, replicas: null }));
     await admin().alterPartitionReassignments(all);
     await moves.refresh();
-    tell(`Cancelled the reassignment of ${counted(all.length, 'partition')}`);
+    notify(`Cancelled the reassignment of ${counted(all.length, 'partition')}`);
   };
   return (
     <>
@@ -38,7 +38,7 @@ export function MovesPage() {
               <button
                 type="button"
                 class="danger"
-                onClick={() => void cancel().catch((error: Error) => tell(error.message))}
+                onClick={() => void cancel().catch((error: Error) => notify(error.message))}
               >
                 Cancel all
               </button>

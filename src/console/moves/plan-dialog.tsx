@@ -1,11 +1,11 @@
 import { useState } from 'preact/hooks';
 import type { PlannedReassignment } from '../../client/admin/operation-types.ts';
 import { nodes } from '../feeds.ts';
-import { may } from '../rights.ts';
+import { may } from '../permissions.ts';
 import { admin } from '../session.ts';
 import { bytes, counted } from '../text/format.ts';
 import { Dialog, Field, Form } from '../ui/dialog.tsx';
-import { tell } from '../ui/notice.tsx';
+import { notify } from '../ui/notice.tsx';
 
 /** The broker config that prevents new replicas from being placed on a node during a drain. */
 const CORDONED = 'cordoned.log.dirs';
@@ -21,9 +21,9 @@ export function PlanDialog({ close }: { readonly close: () => void }) {
     if (leaving !== '') await admin().alterConfigs({ broker: Number(leaving) }, { [CORDONED]: '*' });
     const wanted = moves ?? [];
     const results = await admin().alterPartitionReassignments(wanted);
-    const refused = results.find(({ error }) => error !== undefined);
-    if (refused?.error) throw refused.error;
-    tell(`Reassigning ${counted(wanted.length, 'partition')}`);
+    const rejected = results.find(({ error }) => error !== undefined);
+    if (rejected?.error) throw rejected.error;
+    notify(`Reassigning ${counted(wanted.length, 'partition')}`);
     close();
   };
   if (moves)

@@ -1,8 +1,8 @@
 import type { ReadonlySignal } from '@preact/signals';
 import { useState } from 'preact/hooks';
-import { tell } from '../ui/notice.tsx';
+import { notify } from '../ui/notice.tsx';
 import { csv, type ExportedRecord, exported, jsonLines } from './export.ts';
-import { readOne } from './reading.ts';
+import { readOne } from './record-reader.ts';
 import type { Row } from './row.ts';
 import { decodePart } from './schema-values.ts';
 
@@ -34,7 +34,7 @@ export function Download({ rows, topic }: Props) {
       onChange={({ currentTarget }) => {
         void download(currentTarget.value).catch((error: Error) => {
           setBusy(false);
-          tell(`Download failed: ${error.message}`);
+          notify(`Download failed: ${error.message}`);
         });
         currentTarget.value = '';
       }}

@@ -6,7 +6,7 @@ import { LANGUAGES, schemas, subjectNames } from '../schemas/schemas.ts';
 import { admin, theClient } from '../session.ts';
 import { count } from '../text/format.ts';
 import { Dialog, Field, Form } from '../ui/dialog.tsx';
-import { tell } from '../ui/notice.tsx';
+import { notify } from '../ui/notice.tsx';
 import { draftOf, encodePart, isUnchanged, type PartDraft } from './draft.ts';
 import { headersIn, headersText, type Kind } from './produced.ts';
 import { hasSubject, PARTS, type Part, type RecordBytes, subjectOf } from './schema-values.ts';
@@ -60,7 +60,7 @@ export function ProduceDialog({ topic: from, close, like }: Props) {
       ...(partition !== '' && { partition: Number(partition) }),
     });
     const where = topic === from ? '' : ` of ${topic}`;
-    tell(`Written to partition ${sent.partition}${where} at offset ${count(sent.offset)}`);
+    notify(`Written to partition ${sent.partition}${where} at offset ${count(sent.offset)}`);
     close();
   };
   const { key, value } = editors;

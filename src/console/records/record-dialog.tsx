@@ -2,7 +2,7 @@ import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { ConsumerRecord } from '../../client/index.ts';
 import { useFeeds } from '../feed.ts';
-import { mayWriteToSomeTopic, onSomeTopic } from '../rights.ts';
+import { mayWriteToSomeTopic, onSomeTopic } from '../permissions.ts';
 import { bytes, count, time } from '../text/format.ts';
 import { Dialog } from '../ui/dialog.tsx';
 import { Failure } from '../ui/failure.tsx';
@@ -12,27 +12,27 @@ import { decode, FORMATS, type Format, hexRows } from './decode.ts';
 import { save } from './download.tsx';
 import { prettyJson } from './pretty-json.ts';
 import { ProduceDialog } from './produce-dialog.tsx';
-import { readOne } from './reading.ts';
+import { readOne } from './record-reader.ts';
 import { SchemaName } from './schema-name.tsx';
 import { decodePart, type Part, subjectOf } from './schema-values.ts';
 
 type Fetched = ConsumerRecord<Uint8Array, Uint8Array>;
 
 interface Props {
-  readonly place: { readonly topic: string; readonly partition: number; readonly offset: number };
+  readonly position: { readonly topic: string; readonly partition: number; readonly offset: number };
   /** The user may write to the topic of the record. */
   readonly mayWrite: boolean;
   readonly close: () => void;
 }
 
 /** Shows one complete record. The dialog fetches the record itself, so its URL can be shared. */
-export function RecordDialog({ place, mayWrite, close }: Props) {
-  const { topic, partition, offset } = place;
+export function RecordDialog({ position, mayWrite, close }: Props) {
+  const { topic, partition, offset } = position;
   const [found, setFound] = useState<{ readonly record: Fetched | undefined }>();
   const [error, setError] = useState<unknown>(undefined);
   const [isAgain, setAgain] = useState(false);
   useEffect(() => {
-    readOne(place).then((record) => setFound({ record }), setError);
+    readOne(position).then((record) => setFound({ record }), setError);
   }, []);
   if (isAgain && found?.record) return <ProduceDialog topic={topic} like={found.record} close={close} />;
   const again = (

@@ -1,6 +1,6 @@
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { useFeeds } from '../feed.ts';
-import { go, place } from '../navigation.ts';
+import { go, route } from '../navigation.ts';
 import { linkTo } from '../route.ts';
 import { subjectNames } from '../schemas/schemas.ts';
 import { bytes, count, shortCount } from '../text/format.ts';
@@ -13,9 +13,9 @@ import { Table } from '../ui/table.tsx';
 import { FORMATS } from './decode.ts';
 import { Download } from './download.tsx';
 import { ProduceDialog } from './produce-dialog.tsx';
-import { Reading } from './reading.ts';
 import { recordColumns } from './record-columns.tsx';
 import { RecordDialog } from './record-dialog.tsx';
+import { RecordReader } from './record-reader.ts';
 import { searchFor } from './search-expression.ts';
 import { inputTime, numberIn, readingFrom, STARTS, type Start } from './start.ts';
 
@@ -37,7 +37,7 @@ const FORMAT_TITLES = {
 const TYPING_MS = 350;
 
 export function RecordsTab({ topic, may }: TabProps) {
-  const { query } = place.value;
+  const { query } = route.value;
   const { from = 'live', n, partition, q = '', as = 'auto', record } = query;
   const start = STARTS.find((each) => each === from) ?? 'live';
   const format = FORMATS.find((each) => each === as) ?? 'auto';
@@ -51,13 +51,13 @@ export function RecordsTab({ topic, may }: TabProps) {
   }, [typed]);
 
   const number = numberIn(n);
-  const reading = useMemo(() => {
+  const reader = useMemo(() => {
     const numbers = topic.partitions.map((each) => each.partition);
     const chosen = numbers.filter((each) => partition === undefined || each === Number(partition));
     const partitions = chosen.map((each) => ({ topic: topic.name, partition: each }));
-    return new Reading({ partitions, matches: searchFor(q), ...readingFrom(start, number) });
+    return new RecordReader({ partitions, matches: searchFor(q), ...readingFrom(start, number) });
   }, [topic.name, topic.partitions.length, start, number, partition, q]);
-  useEffect(() => () => reading.stop(), [reading]);
+  useEffect(() => () => reader.stop(), [reader]);
   const columns = useMemo(() => recordColumns(format), [format]);
   useFeeds(subjectNames);
   const [shownPartition, shownOffset] = record?.split('-').map(Number) ?? [];
@@ -127,22 +127,22 @@ export function RecordsTab({ topic, may }: TabProps) {
           </button>
         )}
       </div>
-      <Status reading={reading} topic={topic.name} />
-      {reading.error.value !== undefined && <Failure error={reading.error.value} />}
+      <Status reader={reader} topic={topic.name} />
+      {reader.error.value !== undefined && <Failure error={reader.error.value} />}
       <Table
         label="Records"
         columns={columns}
-        rows={reading.rows.value}
+        rows={reader.rows.value}
         keyOf={({ partition, offset }) => `${partition}-${offset}`}
         linkOf={({ partition, offset }) =>
           linkTo(['topics', topic.name, 'records'], { ...query, record: `${partition}-${offset}` })
         }
       >
-        <Nothing reading={reading} isSearch={q !== ''} all={() => change({ from: 'earliest', n: '' })} />
+        <Nothing reader={reader} isSearch={q !== ''} all={() => change({ from: 'earliest', n: '' })} />
       </Table>
-      {reading.progress.value.state === 'paused' && (
+      {reader.progress.value.state === 'paused' && (
         <p class="more">
-          <button type="button" onClick={() => reading.more()}>
+          <button type="button" onClick={() => reader.more()}>
             Load more
           </button>
         </p>
@@ -151,7 +151,7 @@ export function RecordsTab({ topic, may }: TabProps) {
         <RecordDialog
           key={record}
           mayWrite={may('write')}
-          place={{ topic: topic.name, partition: shownPartition, offset: shownOffset }}
+          position={{ topic: topic.name, partition: shownPartition, offset: shownOffset }}
           close={() => change({ record: undefined })}
         />
       )}
@@ -169,10 +169,10 @@ const STATES = {
 } as const;
 
 /** Shows the read progress, with the stop and download controls. */
-function Status({ reading, topic }: { readonly reading: Reading; readonly topic: string }) {
-  const { state, read, bytes: size, share, perSecond } = reading.progress.value;
+function Status({ reader, topic }: { readonly reader: RecordReader; readonly topic: string }) {
+  const { state, read, bytes: size, share, perSecond } = reader.progress.value;
   const isActive = state === 'reading' || state === 'following';
-  const found = reading.rows.value.length;
+  const found = reader.rows.value.length;
   const parts = [`${count(read)} read`, bytes(size), `${count(found)} shown`];
   return (
     <div class="reading">
@@ -180,24 +180,24 @@ function Status({ reading, topic }: { readonly reading: Reading; readonly topic:
       <span role="status">{STATES[state]}</span>
       <small>{[...parts, ...(state === 'reading' ? [`${shortCount(perSecond)}/s`] : [])].join(' · ')}</small>
       {isActive && (
-        <button type="button" class="quiet" onClick={() => reading.stop()}>
+        <button type="button" class="quiet" onClick={() => reader.stop()}>
           <Icon name="stop" />
           Stop
         </button>
       )}
-      <Download rows={reading.rows} topic={topic} />
+      <Download rows={reader.rows} topic={topic} />
     </div>
   );
 }
 
 interface NothingProps {
-  readonly reading: Reading;
+  readonly reader: RecordReader;
   readonly isSearch: boolean;
   readonly all: () => void;
 }
 
-function Nothing({ reading, isSearch, all }: NothingProps) {
-  const { state } = reading.progress.value;
+function Nothing({ reader, isSearch, all }: NothingProps) {
+  const { state } = reader.progress.value;
   if (state === 'reading') return <p>Reading…</p>;
   if (isSearch)
     return (

@@ -1,4 +1,4 @@
-import type { Place } from '../../client/admin/log-position.ts';
+import type { LogPosition } from '../../client/admin/log-position.ts';
 
 /** The start positions, as they appear in the URL. */
 export const STARTS = ['live', 'last', 'earliest', 'offset', 'time'] as const;
@@ -10,26 +10,26 @@ const LAST_DEFAULT = 100;
 const LAST_MAX = 10_000;
 const LIVE_ROWS_MAX = 1_000;
 
-interface Reading {
-  readonly start: Place;
+interface ReadRange {
+  readonly start: LogPosition;
   readonly isLive: boolean;
   readonly newestMax: number | undefined;
 }
 
 /** `number` is the record count for `last`, the offset for `offset`, and epoch milliseconds for `time`. */
-export function readingFrom(start: Start, number: number | undefined): Reading {
+export function readingFrom(start: Start, number: number | undefined): ReadRange {
   if (start === 'live') return { start: { last: LIVE_BEFORE }, isLive: true, newestMax: LIVE_ROWS_MAX };
   if (start === 'last') {
     const last = Math.min(Math.max(number ?? LAST_DEFAULT, 1), LAST_MAX);
     return { start: { last }, isLive: false, newestMax: last };
   }
-  const place: Place =
+  const position: LogPosition =
     start === 'earliest'
       ? 'earliest'
       : start === 'offset'
         ? { offset: number ?? 0 }
         : { timestamp: number ?? 0 };
-  return { start: place, isLive: false, newestMax: undefined };
+  return { start: position, isLive: false, newestMax: undefined };
 }
 
 /** Parses a URL parameter as a non-negative integer, or returns undefined. */

@@ -1,7 +1,7 @@
 import { useState } from 'preact/hooks';
 import type { SchemaText } from '../../schema/registry-client.ts';
 import { Dialog, Field, Form } from '../ui/dialog.tsx';
-import { tell } from '../ui/notice.tsx';
+import { notify } from '../ui/notice.tsx';
 import { schemas, subjects } from './schemas.ts';
 import { schemaLines } from './side-by-side.ts';
 
@@ -38,7 +38,7 @@ export function RegisterSchema({ close, subject: given, like }: Props) {
   const register = async () => {
     const id = await (await schemas()).register(subject, schema);
     await subjects.refresh();
-    tell(`Registered ${subject} with id ${id}`);
+    notify(`Registered ${subject} with id ${id}`);
     close();
   };
   return (

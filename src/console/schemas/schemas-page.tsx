@@ -1,7 +1,7 @@
 import { useState } from 'preact/hooks';
 import { useFeeds } from '../feed.ts';
-import { go, place } from '../navigation.ts';
-import { allows } from '../rights.ts';
+import { go, route } from '../navigation.ts';
+import { allows } from '../permissions.ts';
 import { linkTo } from '../route.ts';
 import { Failure } from '../ui/failure.tsx';
 import { Icon } from '../ui/icons.tsx';
@@ -13,7 +13,7 @@ import { type SubjectRow, schemasTopic, subjects } from './schemas.ts';
 export function SchemasPage() {
   useFeeds(subjects, schemasTopic);
   const [isNew, setNew] = useState(false);
-  const { q = '' } = place.value.query;
+  const { q = '' } = route.value.query;
   const known = subjects.value.value;
   const rows = (known ?? []).filter(({ subject }) => subject.toLowerCase().includes(q.toLowerCase()));
   return (

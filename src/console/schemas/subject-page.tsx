@@ -1,11 +1,11 @@
 import { useMemo, useState } from 'preact/hooks';
 import { Feed, useFeeds } from '../feed.ts';
-import { go, place } from '../navigation.ts';
-import { allows } from '../rights.ts';
+import { go, route } from '../navigation.ts';
+import { allows } from '../permissions.ts';
 import { linkTo } from '../route.ts';
 import { Failure } from '../ui/failure.tsx';
 import { Icon } from '../ui/icons.tsx';
-import { tell } from '../ui/notice.tsx';
+import { notify } from '../ui/notice.tsx';
 import { RegisterSchema } from './register-schema.tsx';
 import { schemas, schemasTopic } from './schemas.ts';
 import { schemaLines, sideBySide } from './side-by-side.ts';
@@ -16,7 +16,7 @@ const LEVELS = [
 
 /** Shows a subject, with a side-by-side comparison of two versions. */
 export function SubjectPage() {
-  const { path, query } = place.value;
+  const { path, query } = route.value;
   const [, subject = ''] = path;
   const [isNew, setNew] = useState(false);
   const feed = useMemo(() => subjectFeed(subject), [subject]);
@@ -33,7 +33,7 @@ export function SubjectPage() {
   const setLevel = async (level: string) => {
     await (await schemas()).setCompatibility(level, subject);
     await feed.refresh();
-    tell(`Set the compatibility level to ${level}`);
+    notify(`Set the compatibility level to ${level}`);
   };
   const pairs = chosen ? sideBySide(other ? schemaLines(other) : '', schemaLines(chosen)) : [];
   return (
@@ -89,7 +89,7 @@ export function SubjectPage() {
               disabled={!mayChange}
               value={known.level}
               onChange={({ currentTarget }) =>
-                void setLevel(currentTarget.value).catch((error: Error) => tell(error.message))
+                void setLevel(currentTarget.value).catch((error: Error) => notify(error.message))
               }
             >
               {LEVELS.map((each) => (

@@ -5,7 +5,7 @@ import { go } from '../navigation.ts';
 import { admin } from '../session.ts';
 import { count, counted } from '../text/format.ts';
 import { Dialog, Field, Form, NumberInput, TypedName } from '../ui/dialog.tsx';
-import { tell } from '../ui/notice.tsx';
+import { notify } from '../ui/notice.tsx';
 
 interface Props {
   readonly topic: string;
@@ -21,7 +21,7 @@ export function AddPartitions({ topic, close }: Props) {
   const add = async () => {
     await admin().createPartitions(topic, total);
     await topics.refresh();
-    tell(`${topic} has ${counted(total, 'partition')} now`);
+    notify(`${topic} has ${counted(total, 'partition')} now`);
     close();
   };
   return (
@@ -45,10 +45,10 @@ export function DeleteRecords({ topic, close }: Props) {
   const known = ends.value?.topics.get(topic) ?? [];
   const records = known.reduce((sum, { startOffset, endOffset }) => sum + endOffset - startOffset, 0);
   const remove = async () => {
-    const places = partitionsOf(topic).map(({ partition }) => ({ topic, partition }));
-    await admin().deleteRecords(await admin().listOffsets(places, 'latest'));
+    const partitions = partitionsOf(topic).map(({ partition }) => ({ topic, partition }));
+    await admin().deleteRecords(await admin().listOffsets(partitions, 'latest'));
     await logs.refresh();
-    tell(`Deleted the records of ${topic}`);
+    notify(`Deleted the records of ${topic}`);
     close();
   };
   return (
@@ -68,7 +68,7 @@ export function DeleteTopic({ topic, close }: Props) {
   const remove = async () => {
     await admin().deleteTopics([topic]);
     await topics.refresh();
-    tell(`Deleted ${topic}`);
+    notify(`Deleted ${topic}`);
     go(['topics'], {}, { replace: true });
   };
   return (

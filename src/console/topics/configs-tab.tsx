@@ -4,7 +4,7 @@ import { Feed, useFeeds } from '../feed.ts';
 import { admin } from '../session.ts';
 import { Failure } from '../ui/failure.tsx';
 import { Icon } from '../ui/icons.tsx';
-import { tell } from '../ui/notice.tsx';
+import { notify } from '../ui/notice.tsx';
 import { SearchBox } from '../ui/search-box.tsx';
 import type { TabProps } from './tab-props.ts';
 import { meaningOf } from './topic-rows.ts';
@@ -33,7 +33,7 @@ export function ConfigsTab({ topic: { name: topic }, may }: TabProps) {
     await admin().alterConfigs(topic, { [name]: value });
     await configs.refresh();
     edit(undefined);
-    tell(value === null ? `Reset ${name} to its default` : `Set ${name} to ${value}`);
+    notify(value === null ? `Reset ${name} to its default` : `Set ${name} to ${value}`);
   };
   return (
     <section class="panel">

@@ -3,7 +3,7 @@ import { nodes, topics } from '../feeds.ts';
 import { go } from '../navigation.ts';
 import { admin } from '../session.ts';
 import { Dialog, Field, Form, NumberInput } from '../ui/dialog.tsx';
-import { tell } from '../ui/notice.tsx';
+import { notify } from '../ui/notice.tsx';
 import { configsOf, nameProblem } from './topic-rows.ts';
 
 interface Props {
@@ -28,7 +28,7 @@ export function NewTopic({ close, like }: Props) {
     const wanted = { partitions, replicationFactor: replicas, configs: configsOf(configs) };
     await admin().createTopic({ name, ...wanted });
     await topics.refresh();
-    tell(`Created ${name}`);
+    notify(`Created ${name}`);
     close();
     go(['topics', name]);
   };

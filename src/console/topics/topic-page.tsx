@@ -4,9 +4,9 @@ import type { Operation } from '../../protocol/access.ts';
 import { ends, rates } from '../cluster/history.ts';
 import { Feed, useFeeds } from '../feed.ts';
 import { topics } from '../feeds.ts';
-import { place } from '../navigation.ts';
+import { route } from '../navigation.ts';
+import { allows, mayCreateTopics, onSomeTopic } from '../permissions.ts';
 import { RecordsTab } from '../records/records-tab.tsx';
-import { allows, mayCreateTopics, onSomeTopic } from '../rights.ts';
 import { linkTo } from '../route.ts';
 import { admin } from '../session.ts';
 import { bytes, counted, shortCount } from '../text/format.ts';
@@ -48,13 +48,13 @@ interface ChangeProps {
 }
 
 export function TopicPage() {
-  const [, name = '', tab] = place.value.path;
-  const rights = useMemo(() => rightsFeed(name), [name]);
-  useFeeds(rights, onSomeTopic);
-  const may = (operation: Operation) => allows(rights.value.value, operation);
+  const [, name = '', tab] = route.value.path;
+  const permissions = useMemo(() => permissionsFeed(name), [name]);
+  useFeeds(permissions, onSomeTopic);
+  const may = (operation: Operation) => allows(permissions.value.value, operation);
   const known = topics.value.value;
   const described = known?.find((each) => each.name === name);
-  if (!known || (described && !rights.value.value)) return <p class="waiting">Loading…</p>;
+  if (!known || (described && !permissions.value.value)) return <p class="waiting">Loading…</p>;
   if (!described)
     return (
       <div class="empty">
@@ -88,7 +88,7 @@ export function TopicPage() {
   );
 }
 
-const rightsFeed = (topic: string) =>
+const permissionsFeed = (topic: string) =>
   new Feed(async () => {
     const [described] = await admin().describeTopics([topic], { includeAuthorizedOperations: true });
     return described;

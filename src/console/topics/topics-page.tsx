@@ -2,12 +2,12 @@ import { useState } from 'preact/hooks';
 import { ends, rates } from '../cluster/history.ts';
 import { useFeeds } from '../feed.ts';
 import { topics } from '../feeds.ts';
-import { go, place } from '../navigation.ts';
-import { mayCreateTopics, onSomeTopic } from '../rights.ts';
+import { go, route } from '../navigation.ts';
+import { mayCreateTopics, onSomeTopic } from '../permissions.ts';
 import { linkTo } from '../route.ts';
 import { bytes, shortCount } from '../text/format.ts';
 import { Icon } from '../ui/icons.tsx';
-import { Threads } from '../ui/node-mark.tsx';
+import { LeaderBar } from '../ui/node-mark.tsx';
 import { SearchBox } from '../ui/search-box.tsx';
 import { type Column, Table } from '../ui/table.tsx';
 import { NewTopic } from './new-topic.tsx';
@@ -22,7 +22,7 @@ const TITLES: Readonly<Record<Shown, string>> = {
 export function TopicsPage() {
   useFeeds(onSomeTopic);
   const [isCreating, setCreating] = useState(false);
-  const { q = '', show = 'all' } = place.value.query;
+  const { q = '', show = 'all' } = route.value.query;
   const shown = SHOWN.find((each) => each === show) ?? 'all';
   const known = topics.value.value;
   const rows = filterTopics(topicRows(known ?? [], ends.value, rates.value), q, shown);
@@ -105,7 +105,7 @@ const COLUMNS: readonly Column<TopicRow>[] = [
     title: 'Leaders',
     width: 1.5,
     isExtra: true,
-    cell: ({ leaders }) => <Threads leaders={leaders} />,
+    cell: ({ leaders }) => <LeaderBar leaders={leaders} />,
   },
   {
     title: 'Partitions',

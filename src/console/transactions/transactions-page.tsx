@@ -1,25 +1,25 @@
 import { useEffect, useState } from 'preact/hooks';
 import type { TransactionDescription, TransactionListing } from '../../client/index.ts';
-import { Feed, restFor, useFeeds } from '../feed.ts';
-import { go, place } from '../navigation.ts';
-import { may, mayWriteToSomeTopic, onSomeTopic } from '../rights.ts';
+import { Feed, pollIntervalFor, useFeeds } from '../feed.ts';
+import { go, route } from '../navigation.ts';
+import { may, mayWriteToSomeTopic, onSomeTopic } from '../permissions.ts';
 import { linkTo } from '../route.ts';
 import { admin } from '../session.ts';
 import { duration, time } from '../text/format.ts';
 import { Dialog, Form } from '../ui/dialog.tsx';
 import { Failure } from '../ui/failure.tsx';
-import { tell } from '../ui/notice.tsx';
+import { notify } from '../ui/notice.tsx';
 import { SearchBox } from '../ui/search-box.tsx';
 import { type Column, Table } from '../ui/table.tsx';
 
 const transactions = new Feed(
   () => admin().listTransactions(),
-  (known = []) => restFor(known.length),
+  (known = []) => pollIntervalFor(known.length),
 );
 
 export function TransactionsPage() {
   useFeeds(transactions, onSomeTopic);
-  const { path, query } = place.value;
+  const { path, query } = route.value;
   const { q = '' } = query;
   const [, id] = path;
   const known = transactions.value.value;
@@ -95,7 +95,7 @@ function Transaction({ id, close }: { readonly id: string; readonly close: () =>
   const abort = async () => {
     await admin().abortTransaction(id);
     await transactions.refresh();
-    tell(`Aborted the transaction of ${id}`);
+    notify(`Aborted the transaction of ${id}`);
     close();
   };
   return (

@@ -18,7 +18,7 @@ export function NodeMark({ id }: { readonly id: number | undefined }) {
  * Shows partition leadership as a bar in the nodes' colours, with one stripe per partition or, for large
  * topics, per node.
  */
-export function Threads({ leaders }: { readonly leaders: readonly (number | undefined)[] }) {
+export function LeaderBar({ leaders }: { readonly leaders: readonly (number | undefined)[] }) {
   const counts = new Map<number | undefined, number>();
   for (const leader of leaders) counts.set(leader, (counts.get(leader) ?? 0) + 1);
   const shares = [...counts].sort(([a = -1], [b = -1]) => a - b);

@@ -4,11 +4,11 @@ const SHOWN_MS = 5_000;
 const notice = signal<{ readonly text: string } | undefined>(undefined);
 
 /** Shows a notification for a few seconds. */
-export function tell(text: string): void {
-  const told = { text };
-  notice.value = told;
+export function notify(text: string): void {
+  const shown = { text };
+  notice.value = shown;
   setTimeout(() => {
-    if (notice.value === told) notice.value = undefined;
+    if (notice.value === shown) notice.value = undefined;
   }, SHOWN_MS);
 }
 
@@ -24,8 +24,8 @@ export function Notice() {
 export async function copy(text: string, what: string): Promise<void> {
   try {
     await navigator.clipboard.writeText(text);
-    tell(`Copied ${what}`);
+    notify(`Copied ${what}`);
   } catch {
-    tell('Copying to the clipboard requires HTTPS or localhost');
+    notify('Copying to the clipboard requires HTTPS or localhost');
   }
 }

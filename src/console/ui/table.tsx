@@ -2,7 +2,6 @@ import { signal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { count } from '../text/format.ts';
-import { type Order, sorted } from './order.ts';
 
 export interface Column<Row> {
   readonly title: string;
@@ -126,17 +125,17 @@ function Gap({ rows, columns }: { readonly rows: number; readonly columns: numbe
 function useVisible(body: { readonly current: HTMLElement | null }, length: number) {
   const [first, setFirst] = useState(0);
   useLayoutEffect(() => {
-    const look = () => {
+    const update = () => {
       const top = body.current?.getBoundingClientRect().top ?? 0;
       // Round to ten rows, so that most scroll events do not cause a render.
       setFirst(Math.max(0, Math.floor(-top / ROW_PX / 10) * 10 - ROWS_AHEAD));
     };
-    look();
-    addEventListener('scroll', look, { passive: true });
-    addEventListener('resize', look);
+    update();
+    addEventListener('scroll', update, { passive: true });
+    addEventListener('resize', update);
     return () => {
-      removeEventListener('scroll', look);
-      removeEventListener('resize', look);
+      removeEventListener('scroll', update);
+      removeEventListener('resize', update);
     };
   }, []);
   const shown = Math.ceil(innerHeight / ROW_PX) + 2 * ROWS_AHEAD + 10;
@@ -149,8 +148,8 @@ function showWhole({ target }: PointerEvent): void {
   const cell = (target as HTMLElement).closest('td');
   if (!cell) return;
   const link = cell.querySelector('a') ?? cell;
-  const isCut = cell.scrollWidth > cell.clientWidth || link.scrollHeight > link.clientHeight;
-  cell.title = isCut ? (cell.textContent ?? '') : '';
+  const isTruncated = cell.scrollWidth > cell.clientWidth || link.scrollHeight > link.clientHeight;
+  cell.title = isTruncated ? (cell.textContent ?? '') : '';
 }
 
 /** The arrow keys move from row to row. */
@@ -164,4 +163,22 @@ function onArrow(event: KeyboardEvent & { readonly currentTarget: HTMLElement })
   if (!next) return;
   event.preventDefault();
   next.focus();
+}
+
+/** The column that a table is sorted by. */
+interface Order {
+  readonly column: number;
+  readonly isDown: boolean;
+}
+
+/** Sorts rows stably, computing each sort key once. */
+function sorted<Row>(
+  rows: readonly Row[],
+  by: (row: Row) => number | string,
+  isDown: boolean,
+): readonly Row[] {
+  const keyed = rows.map((row) => ({ row, key: by(row) }));
+  const sign = isDown ? -1 : 1;
+  keyed.sort((a, b) => (a.key === b.key ? 0 : a.key < b.key ? -sign : sign));
+  return keyed.map(({ row }) => row);
 }

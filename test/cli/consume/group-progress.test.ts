@@ -33,7 +33,9 @@ test.each([
   'a member with --from uses committed offsets only once the group is stable: %s %j',
   async (state, members, size) => {
     const { progress } = setUp({ state, members });
-    expect((await progress.committedBeside({ groupMetadata: () => ({ memberId: 'me' }) })).size).toBe(size);
+    expect((await progress.committedOnceStable({ groupMetadata: () => ({ memberId: 'me' }) })).size).toBe(
+      size,
+    );
   },
 );
 

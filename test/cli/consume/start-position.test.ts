@@ -1,13 +1,13 @@
 import { expect, test } from 'vitest';
 import {
   checkOffset,
+  InitialSeek,
   parseBefore,
   parseEnd,
   parseStart,
   type Start,
-  StartOnce,
 } from '../../../src/cli/consume/start-position.ts';
-import { offsetsOf, type Place } from '../../../src/client/admin/log-position.ts';
+import { type LogPosition, offsetsOf } from '../../../src/client/admin/log-position.ts';
 
 const at = (partition: number, offset: number) => ({
   topic: 't',
@@ -25,7 +25,7 @@ const admin = {
       at(partition, partition === 1 ? -1 : (spec as { timestamp: number }).timestamp - 1000),
     ),
 };
-const offsets = async (place: Place) => [...(await offsetsOf(admin, place, ends))];
+const offsets = async (place: LogPosition) => [...(await offsetsOf(admin, place, ends))];
 
 test('a start is one of three words, an offset, the last N or a time', () => {
   expect(['earliest', 'latest', 'committed', '0', '42', '-10', '@5', '@1970-01-02'].map(parseStart)).toEqual([
@@ -103,16 +103,16 @@ test('the consumer seeks only on the first assignment of each partition', () => 
     seek: ({ partition, offset }: { partition: number; offset: number }) =>
       void seeks.push(`${partition}@${offset}`),
   };
-  const once = new StartOnce(
+  const once = new InitialSeek(
     consumer,
     new Map([
       [0, 12],
       [1, 5],
     ]),
   );
-  for (const turn of [[0], [1], [0], [2]]) once.place(turn.map((partition) => ({ topic: 't', partition })));
+  for (const turn of [[0], [1], [0], [2]]) once.apply(turn.map((partition) => ({ topic: 't', partition })));
   expect(seeks).toEqual(['0@12', '1@5', '2@0']);
-  new StartOnce(consumer, undefined).place([{ topic: 't', partition: 0 }]);
+  new InitialSeek(consumer, undefined).apply([{ topic: 't', partition: 0 }]);
   expect(seeks).toHaveLength(3);
 });
 

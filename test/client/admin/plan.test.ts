@@ -37,7 +37,7 @@ const scenes = (racks: number, perMachine = 1): fc.Arbitrary<Scene> =>
       hosts: Array.from({ length: old + added }, (_, i) => ({
         id: i + 1,
         rack: `r${i % racks}`,
-        takes: true,
+        acceptsReplicas: true,
         machine: perMachine === 1 ? null : `m${Math.floor(i / racks / perMachine)}`,
       })),
       partitions: topics.flatMap(({ partitions, factor, first, step }, topic) =>
@@ -153,7 +153,7 @@ describe('rebalance', () => {
   test('moves no replicas to or from a node that is down', () => {
     fc.assert(
       fc.property(scenes(1), (scene) => {
-        const hosts = scene.hosts.map((host) => (host.id === 1 ? { ...host, takes: false } : host));
+        const hosts = scene.hosts.map((host) => (host.id === 1 ? { ...host, acceptsReplicas: false } : host));
         const all = replicasAfter(scene, rebalance(scene.partitions, hosts));
         scene.partitions.forEach(({ replicas }, i) => {
           expect(all[i]?.includes(1)).toBe(replicas.includes(1));
@@ -163,7 +163,7 @@ describe('rebalance', () => {
   });
 
   test('lets a new node lead its share', () => {
-    const hosts = [1, 2, 3, 4].map((id) => ({ id, rack: null, machine: null, takes: true }));
+    const hosts = [1, 2, 3, 4].map((id) => ({ id, rack: null, machine: null, acceptsReplicas: true }));
     const partitions = Array.from({ length: 12 }, (_, partition) => ({
       topic: 't',
       partition,
@@ -200,7 +200,7 @@ describe('drain', () => {
   });
 
   test('is rejected if too few nodes would remain', () => {
-    const hosts = [1, 2, 3].map((id) => ({ id, rack: null, machine: null, takes: true }));
+    const hosts = [1, 2, 3].map((id) => ({ id, rack: null, machine: null, acceptsReplicas: true }));
     const partitions = [{ topic: 't', partition: 0, replicas: [1, 2, 3], sizeBytes: 1 }];
     expect(() => drain(partitions, hosts, 2)).toThrow('too few nodes are up for 3 replicas of t-0');
   });

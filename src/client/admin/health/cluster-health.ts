@@ -9,7 +9,7 @@ import type { ClusterDescription, QuorumDescription } from '../types.ts';
 import {
   type BrokerLogs,
   countStates,
-  type Moving,
+  type ReassignmentsByPartition,
   ReplicaLogs,
   topicHealth,
   worstFirst,
@@ -20,8 +20,8 @@ export async function describeHealth(admin: AdminRequests): Promise<ClusterHealt
   const [quorum = null, topics, logs, moving, configs] = await Promise.all([
     admin.bestEffort((quick) => quick.describeQuorum()),
     admin.listTopics().then((listed) => admin.describeTopics(listed.map(({ name }) => name))),
-    gatherLogs(admin, cluster),
-    gatherMoving(admin),
+    fetchBrokerLogs(admin, cluster),
+    fetchReassignments(admin),
     queryBrokers(admin, cluster, (quick, broker) => quick.describeConfigs({ broker })),
   ]);
   const replicaLogs = new ReplicaLogs(logs);
@@ -68,7 +68,7 @@ async function queryBrokers<T>(
 }
 
 /** Describes the log directories of every broker that responds, for the given partitions or for all. */
-export function gatherLogs(
+export function fetchBrokerLogs(
   admin: AdminRequests,
   cluster: ClusterDescription,
   of: readonly TopicPartition[] | null = null,
@@ -77,7 +77,7 @@ export function gatherLogs(
 }
 
 /** Returns the reassignments in progress, or none if the controller does not respond. */
-export async function gatherMoving(admin: AdminRequests): Promise<Moving> {
+export async function fetchReassignments(admin: AdminRequests): Promise<ReassignmentsByPartition> {
   const listed = await admin.bestEffort((quick) => quick.listPartitionReassignments());
   return new Map(listed?.map((each) => [partitionName(each), each]));
 }

@@ -33,16 +33,16 @@ export class ReplicaLogs {
 }
 
 /** The reassignments in progress, by partition name. */
-export type Moving = ReadonlyMap<string, OngoingReassignment>;
+export type ReassignmentsByPartition = ReadonlyMap<string, OngoingReassignment>;
 
-const NOTHING_MOVES: Moving = new Map();
+const NOTHING_MOVES: ReassignmentsByPartition = new Map();
 
 /** Returns the health of each partition of a topic, worst first. */
 export function topicHealth(
   topic: TopicDescription,
   logs: ReplicaLogs,
   minInSyncReplicas = 1,
-  moving: Moving = NOTHING_MOVES,
+  moving: ReassignmentsByPartition = NOTHING_MOVES,
 ): PartitionHealth[] {
   return topic.partitions
     .map((partition) => partitionHealth(topic.name, partition, logs, minInSyncReplicas, moving))
@@ -60,7 +60,7 @@ function partitionHealth(
   { partition, leader, leaderEpoch, replicas, isr }: PartitionDescription,
   logs: ReplicaLogs,
   minInSyncReplicas: number,
-  moving: Moving,
+  moving: ReassignmentsByPartition,
 ): PartitionHealth {
   const added = moving.get(partitionName({ topic, partition }))?.addingReplicas;
   const isOwn = (id: number) => !added?.includes(id);

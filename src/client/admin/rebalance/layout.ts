@@ -5,7 +5,7 @@ export interface Host {
   /** The machine's name within the rack, or null if the node has a machine to itself. */
   readonly machine: string | null;
   /** False if the node is down or drained. */
-  readonly takes: boolean;
+  readonly acceptsReplicas: boolean;
 }
 
 /** A partition with its replicas, preferred leader first, and the size of one replica. */
@@ -23,7 +23,7 @@ export interface Planned {
 }
 
 /** The failure domains of a node. */
-interface Place {
+interface FailureDomain {
   readonly rack: string | null;
   /** A machine identifier that is unique across racks. */
   readonly machine: string;
@@ -32,7 +32,7 @@ interface Place {
 /** The penalty for sharing a machine. It outweighs any number of replicas that share a rack. */
 const SAME_MACHINE = 1000;
 
-function placeOf({ id, rack, machine }: Pick<Host, 'id' | 'rack' | 'machine'>): Place {
+function domainOf({ id, rack, machine }: Pick<Host, 'id' | 'rack' | 'machine'>): FailureDomain {
   return { rack, machine: JSON.stringify(machine === null ? id : [rack, machine]) };
 }
 
@@ -40,22 +40,22 @@ function placeOf({ id, rack, machine }: Pick<Host, 'id' | 'rack' | 'machine'>): 
 export class Layout {
   readonly planned: readonly Planned[];
   readonly #hosts: readonly Host[];
-  readonly #places: ReadonlyMap<number, Place>;
+  readonly #domains: ReadonlyMap<number, FailureDomain>;
   /** Partitions indexed by node and then by topic, because a cluster may have tens of thousands of them. */
   readonly #held = new Map<number, Map<string, Set<Planned>>>();
   readonly #loads = new Map<number, number>();
 
   constructor(partitions: readonly PlacedPartition[], hosts: readonly Host[]) {
     this.#hosts = hosts;
-    this.#places = new Map(hosts.map((host) => [host.id, placeOf(host)]));
+    this.#domains = new Map(hosts.map((host) => [host.id, domainOf(host)]));
     this.planned = partitions.map((from) => ({ from, replicas: [...from.replicas] }));
     for (const each of this.planned) for (const id of each.replicas) this.#count(each, id, 1);
   }
 
   /** Returns the nodes that accept new replicas, least loaded first. */
-  takers(): Host[] {
+  eligibleHosts(): Host[] {
     return this.#hosts
-      .filter(({ takes }) => takes)
+      .filter(({ acceptsReplicas }) => acceptsReplicas)
       .sort((a, b) => this.load(a.id) - this.load(b.id) || a.id - b.id);
   }
 
@@ -75,28 +75,30 @@ export class Layout {
 
   /** Counts the distinct racks and machines of the replicas. A higher count means better fault isolation. */
   spread(replicas: readonly number[]): number {
-    const places = replicas.map((id) => this.#placeOf(id));
-    return new Set(places.map(({ rack }) => rack)).size + new Set(places.map(({ machine }) => machine)).size;
+    const domains = replicas.map((id) => this.#domainOf(id));
+    return (
+      new Set(domains.map(({ rack }) => rack)).size + new Set(domains.map(({ machine }) => machine)).size
+    );
   }
 
   /**
    * Returns the co-location penalty of a node: 1 per other replica in its rack, or `SAME_MACHINE` on its
    * machine.
    */
-  neighbours({ replicas }: Planned, id: number, except?: number): number {
-    const place = this.#placeOf(id);
+  colocationPenalty({ replicas }: Planned, id: number, except?: number): number {
+    const domain = this.#domainOf(id);
     let count = 0;
     for (const other of replicas) {
       if (other === id || other === except) continue;
-      const { rack, machine } = this.#placeOf(other);
-      if (machine === place.machine) count += SAME_MACHINE;
-      else if (rack === place.rack) count += 1;
+      const { rack, machine } = this.#domainOf(other);
+      if (machine === domain.machine) count += SAME_MACHINE;
+      else if (rack === domain.rack) count += 1;
     }
     return count;
   }
 
-  #placeOf(id: number): Place {
-    return this.#places.get(id) ?? placeOf({ id, rack: null, machine: null });
+  #domainOf(id: number): FailureDomain {
+    return this.#domains.get(id) ?? domainOf({ id, rack: null, machine: null });
   }
 
   /**
@@ -106,10 +108,10 @@ export class Layout {
    */
   bestHost(planned: Planned, instead?: number): number | undefined {
     let best: { readonly id: number; readonly costs: readonly number[] } | undefined;
-    for (const { id, takes } of this.#hosts) {
-      if (!takes || planned.replicas.includes(id)) continue;
-      const neighbours = this.neighbours(planned, id, instead);
-      const costs = [neighbours, this.load(id), this.topicLoad(planned.from.topic, id), id];
+    for (const { id, acceptsReplicas } of this.#hosts) {
+      if (!acceptsReplicas || planned.replicas.includes(id)) continue;
+      const colocationPenalty = this.colocationPenalty(planned, id, instead);
+      const costs = [colocationPenalty, this.load(id), this.topicLoad(planned.from.topic, id), id];
       if (!best || compare(costs, best.costs) < 0) best = { id, costs };
     }
     return best?.id;

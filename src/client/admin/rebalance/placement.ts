@@ -2,7 +2,7 @@
 
 import { ClientError } from '../../errors.ts';
 import { partitionName } from '../../topic-partition.ts';
-import { gatherLogs } from '../health/cluster-health.ts';
+import { fetchBrokerLogs } from '../health/cluster-health.ts';
 import { ReplicaLogs } from '../health/partition-health.ts';
 import type { PlannedReassignment } from '../operation-types.ts';
 import type { AdminRequests } from '../requests.ts';
@@ -10,18 +10,18 @@ import type { OngoingReassignment } from '../types.ts';
 import type { Host, PlacedPartition } from './layout.ts';
 import { drain, type Move, rebalance } from './plan.ts';
 
-export interface Places {
+export interface Placement {
   readonly hosts: readonly Host[];
   readonly partitions: readonly PlacedPartition[];
 }
 
 export async function planRebalance(admin: AdminRequests): Promise<PlannedReassignment[]> {
-  const { hosts, partitions } = await findPlaces(admin);
+  const { hosts, partitions } = await readPlacement(admin);
   return rebalance(partitions, hosts).map(toReassignment);
 }
 
 export async function planDrain(admin: AdminRequests, broker: number): Promise<PlannedReassignment[]> {
-  const { hosts, partitions } = await findPlaces(admin);
+  const { hosts, partitions } = await readPlacement(admin);
   if (!hosts.some(({ id }) => id === broker))
     throw new ClientError('INVALID_CONFIG', `planDrain: there is no broker ${JSON.stringify(broker)}`);
   return drain(partitions, hosts, broker).map(toReassignment);
@@ -34,7 +34,7 @@ export function toReassignment({ from, replicas }: Move): PlannedReassignment {
 }
 
 /** Treats reassignments in progress as complete, so that a plan does not move the same partition twice. */
-export async function findPlaces(admin: AdminRequests): Promise<Places> {
+export async function readPlacement(admin: AdminRequests): Promise<Placement> {
   const [cluster, listed, ongoing] = await Promise.all([
     admin.describeCluster(),
     admin.listTopics(),
@@ -42,24 +42,24 @@ export async function findPlaces(admin: AdminRequests): Promise<Places> {
   ]);
   const [topics, sizes] = await Promise.all([
     admin.describeTopics(listed.map(({ name }) => name)),
-    gatherLogs(admin, cluster),
+    fetchBrokerLogs(admin, cluster),
   ]);
   const logs = new ReplicaLogs(sizes);
   const isCordoned = (id: number) => sizes.get(id)?.some((dir) => dir.isCordoned) ?? false;
-  const underWay = new Map(ongoing.map((each) => [partitionName(each), each]));
+  const inProgress = new Map(ongoing.map((each) => [partitionName(each), each]));
   return {
     hosts: cluster.brokers.map(({ id, rack, machine, isFenced }) => ({
       id,
       rack,
       machine,
-      takes: !isFenced && !isCordoned(id),
+      acceptsReplicas: !isFenced && !isCordoned(id),
     })),
     partitions: topics.flatMap(({ name: topic, partitions }) =>
       partitions.map(({ partition, replicas, leader }) => ({
         topic,
         partition,
         sizeBytes: logs.find(topic, partition, leader)?.sizeBytes ?? 0,
-        replicas: withoutLeaving(replicas, underWay.get(partitionName({ topic, partition }))),
+        replicas: withoutLeaving(replicas, inProgress.get(partitionName({ topic, partition }))),
       })),
     ),
   };

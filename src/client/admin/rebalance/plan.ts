@@ -29,7 +29,7 @@ export function drain(
 ): Move[] {
   const layout = new Layout(
     partitions,
-    hosts.map((host) => (host.id === leaving ? { ...host, takes: false } : host)),
+    hosts.map((host) => (host.id === leaving ? { ...host, acceptsReplicas: false } : host)),
   );
   // Place the largest partitions first, so that the smaller ones can even out the result.
   const held = [...layout.heldBy(leaving).values()].flatMap((ofTopic) => [...ofTopic]);
@@ -51,7 +51,7 @@ export function changeFactor(
   factor: number,
 ): Move[] {
   const layout = new Layout(partitions, hosts);
-  const isDown = (id: number) => !hosts.some((host) => host.id === id && host.takes);
+  const isDown = (id: number) => !hosts.some((host) => host.id === id && host.acceptsReplicas);
   for (const planned of layout.planned) {
     if (!isChosen(planned.from)) continue;
     while (planned.replicas.length < factor) {
@@ -60,7 +60,11 @@ export function changeFactor(
       layout.add(planned, host);
     }
     while (planned.replicas.length > factor) {
-      const worth = (id: number) => [isDown(id) ? 0 : 1, -layout.neighbours(planned, id), -layout.load(id)];
+      const worth = (id: number) => [
+        isDown(id) ? 0 : 1,
+        -layout.colocationPenalty(planned, id),
+        -layout.load(id),
+      ];
       const [least] = [...planned.replicas].reverse().sort((a, b) => compare(worth(a), worth(b)));
       layout.remove(planned, least ?? -1);
     }
@@ -81,7 +85,7 @@ export function assign(partitions: readonly PlacedPartition[], replicas: readonl
 /** Moves replicas that share a rack or machine to one that the partition does not use yet. */
 function spreadOut(layout: Layout, planned: Planned): void {
   for (const id of [...planned.replicas].reverse()) {
-    if (layout.neighbours(planned, id) === 0) continue;
+    if (layout.colocationPenalty(planned, id) === 0) continue;
     const host = layout.bestHost(planned, id);
     if (host === undefined) return;
     const replicas = planned.replicas.map((each) => (each === id ? host : each));
@@ -100,9 +104,9 @@ function evenOut(layout: Layout): boolean {
 }
 
 function moveOne(layout: Layout, stuck: Set<string>): boolean {
-  const takers = layout.takers();
-  for (const { id: to } of takers) {
-    for (const { id: from } of takers.toReversed()) {
+  const eligibleHosts = layout.eligibleHosts();
+  for (const { id: to } of eligibleHosts) {
+    for (const { id: from } of eligibleHosts.toReversed()) {
       if (layout.load(from) - layout.load(to) < 2) break;
       const pair = `${from} ${to}`;
       if (stuck.has(pair)) continue;
@@ -142,14 +146,15 @@ function smallestToMove(
   for (const planned of held) {
     if (smallest && planned.from.sizeBytes >= smallest.from.sizeBytes) continue;
     if (planned.replicas.includes(to)) continue;
-    if (layout.neighbours(planned, to, from) <= layout.neighbours(planned, from)) smallest = planned;
+    if (layout.colocationPenalty(planned, to, from) <= layout.colocationPenalty(planned, from))
+      smallest = planned;
   }
   return smallest;
 }
 
 /** Balances preferred leadership by reordering replicas, which copies no data. */
 function evenLeaders(planned: readonly Planned[], hosts: readonly Host[]): void {
-  const leads = new Map(hosts.filter(({ takes }) => takes).map(({ id }) => [id, 0]));
+  const leads = new Map(hosts.filter(({ acceptsReplicas }) => acceptsReplicas).map(({ id }) => [id, 0]));
   const count = (id: number | undefined) => (id === undefined ? 0 : (leads.get(id) ?? 0));
   const add = (id: number, change: number) => {
     if (leads.has(id)) leads.set(id, count(id) + change);

@@ -1,10 +1,10 @@
 import { nodes } from './feeds.ts';
-import { nodeBehind } from './origins.ts';
+import { servingNode } from './origins.ts';
 import { origin } from './session.ts';
 
 /** A banner shown when the node that served the page is down, or when no node responds. */
-export function Lost() {
-  const own = nodeBehind(origin, nodes.value.value?.brokers ?? []);
+export function ConnectionBanner() {
+  const own = servingNode(origin, nodes.value.value?.brokers ?? []);
   const isLost = nodes.error.value !== undefined;
   if (!isLost && !own?.isFenced) return null;
   return (

@@ -1,7 +1,7 @@
 /** The commands that move partitions, on four node processes. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { type CompatCluster, startCluster } from '../../compat/support.ts';
-import { runBin } from '../support/bin.ts';
+import { type CompatCluster, startCluster } from '../compat/support.ts';
+import { runBin } from './support/bin.ts';
 
 let cluster: CompatCluster;
 
@@ -56,7 +56,7 @@ test('drain, rebalance and a higher replication factor lose no records', async (
 }, 60_000);
 
 test('usage errors and impossible moves have different exit statuses', async () => {
-  const refused = async (line: string) => {
+  const rejected = async (line: string) => {
     const { status, stderr } = await runBin('odradek', [
       ...line.split(' '),
       '--bootstrap',
@@ -64,12 +64,12 @@ test('usage errors and impossible moves have different exit statuses', async () 
     ]);
     return `${status} ${stderr}`;
   };
-  expect(await refused('topics move a')).toContain('2 odradek: specify exactly one of: --to NODES');
-  expect(await refused('topics move a --to 1,1')).toContain(
+  expect(await rejected('topics move a')).toContain('2 odradek: specify exactly one of: --to NODES');
+  expect(await rejected('topics move a --to 1,1')).toContain(
     '2 odradek: --to must be a list of distinct node ids',
   );
-  expect(await refused('topics move a:9 --to 1')).toContain('1 odradek: no partition matches "a:9"');
-  expect(await refused('topics move a --to 9')).toContain('broker 9, which is not registered');
-  expect(await refused('cluster drain 9')).toContain('2 odradek: there is no node 9');
-  expect(await refused('topics move a --replication-factor 5')).toContain('1 odradek: too few nodes');
+  expect(await rejected('topics move a:9 --to 1')).toContain('1 odradek: no partition matches "a:9"');
+  expect(await rejected('topics move a --to 9')).toContain('broker 9, which is not registered');
+  expect(await rejected('cluster drain 9')).toContain('2 odradek: there is no node 9');
+  expect(await rejected('topics move a --replication-factor 5')).toContain('1 odradek: too few nodes');
 });

@@ -1,5 +1,5 @@
 import { signal } from '@preact/signals';
-import { offsetsOf, type Place } from '../../client/admin/log-position.ts';
+import { type LogPosition, offsetsOf } from '../../client/admin/log-position.ts';
 import { EndWatch } from '../../client/consumer/end-watch.ts';
 import type { ConsumerRecord, KafkaError, TopicPartition } from '../../client/index.ts';
 import { admin, theClient } from '../session.ts';
@@ -7,9 +7,9 @@ import { type Row, rowOf, SearchedRecord } from './row.ts';
 import { loadSchemas } from './schema-values.ts';
 import type { Matches } from './search-expression.ts';
 
-export interface Wanted {
+export interface ReadOptions {
   readonly partitions: readonly TopicPartition[];
-  readonly start: Place;
+  readonly start: LogPosition;
   /** Keeps following new records after reaching the end. */
   readonly isLive: boolean;
   readonly matches: Matches | undefined;
@@ -44,28 +44,28 @@ const FETCH_BYTES_MAX = 2 * 1024 * 1024;
  * records.
  */
 const WORK_MS_MAX = 10;
-const RECORDS_PER_LOOK = 100;
+const RECORDS_PER_CLOCK_CHECK = 100;
 
 /**
  * Reads a topic for the records tab, without a consumer group. Memory use does not depend on the topic's
  * size.
  */
-export class Reading {
+export class RecordReader {
   readonly rows = signal<readonly Row[]>([]);
   readonly progress = signal<Progress>({ state: 'reading', read: 0, bytes: 0, share: 0, perSecond: 0 });
   readonly error = signal<unknown>(undefined);
-  readonly #wanted: Wanted;
+  readonly #wanted: ReadOptions;
   readonly #stopping = new AbortController();
   #found: Row[] = [];
   #rowsMax = PAGE;
-  #goOn: (() => void) | undefined;
+  #resume: (() => void) | undefined;
   #read = 0;
   #bytes = 0;
   #startedMs = 0;
   #shownMs = 0;
-  #restedMs = 0;
+  #yieldedMs = 0;
 
-  constructor(wanted: Wanted) {
+  constructor(wanted: ReadOptions) {
     this.#wanted = wanted;
     void this.#start();
   }
@@ -73,14 +73,14 @@ export class Reading {
   stop(): void {
     if (this.#stopping.signal.aborted) return;
     this.#stopping.abort();
-    this.#goOn?.();
+    this.#resume?.();
     this.#show(this.progress.peek().state === 'done' ? 'done' : 'stopped');
   }
 
   /** Resumes reading for one more page. */
   more(): void {
     this.#rowsMax += PAGE;
-    this.#goOn?.();
+    this.#resume?.();
   }
 
   /** Starts reading, and retries after retriable errors such as a leader election. */
@@ -119,7 +119,8 @@ export class Reading {
       fetchBytesMax: FETCH_BYTES_MAX,
     });
     await consumer.assign(partitions, { signal });
-    for (const place of partitions) consumer.seek({ ...place, offset: begins.get(place.partition) ?? 0 });
+    for (const position of partitions)
+      consumer.seek({ ...position, offset: begins.get(position.partition) ?? 0 });
     const end = new EndWatch(consumer, { offsets: endOf, check: async () => {} });
     const reached = new Map(begins);
     this.#startedMs = performance.now();
@@ -128,7 +129,7 @@ export class Reading {
       const records = await consumer.poll(POLL_MS, { signal });
       await loadSchemas(records);
       for (const [at, record] of records.entries()) {
-        if (at % RECORDS_PER_LOOK === 0) await this.#letOthersWork();
+        if (at % RECORDS_PER_CLOCK_CHECK === 0) await this.#yieldIfDue();
         if (signal.aborted) return;
         reached.set(record.partition, record.offset + 1);
         if (isLive || end.includes(record)) this.#take(record);
@@ -147,10 +148,10 @@ export class Reading {
     if (!signal.aborted) this.#show('done', 1);
   }
 
-  async #letOthersWork(): Promise<void> {
-    if (performance.now() - this.#restedMs < WORK_MS_MAX) return;
-    await otherWork();
-    this.#restedMs = performance.now();
+  async #yieldIfDue(): Promise<void> {
+    if (performance.now() - this.#yieldedMs < WORK_MS_MAX) return;
+    await yieldToBrowser();
+    this.#yieldedMs = performance.now();
   }
 
   #take(record: ConsumerRecord<Uint8Array, Uint8Array>): void {
@@ -172,9 +173,9 @@ export class Reading {
   async #pause(): Promise<void> {
     this.#show('paused');
     await new Promise<void>((resolve) => {
-      this.#goOn = resolve;
+      this.#resume = resolve;
     });
-    this.#goOn = undefined;
+    this.#resume = undefined;
   }
 
   #show(state: Progress['state'], share = this.progress.peek().share): void {
@@ -189,7 +190,7 @@ export class Reading {
 }
 
 /** Yields to the browser's event loop. A MessageChannel avoids the minimum delay of `setTimeout`. */
-const otherWork = (): Promise<void> =>
+const yieldToBrowser = (): Promise<void> =>
   new Promise((resolve) => {
     const { port1, port2 } = new MessageChannel();
     port1.onmessage = () => {
@@ -203,18 +204,18 @@ const ONE_TIMEOUT_MS = 8_000;
 
 /** Reads the record at an offset. Returns undefined if it was deleted or compacted away. */
 export async function readOne(
-  place: TopicPartition & { readonly offset: number },
+  position: TopicPartition & { readonly offset: number },
 ): Promise<ConsumerRecord<Uint8Array, Uint8Array> | undefined> {
   const [[start], [end]] = await Promise.all([
-    admin().listOffsets([place], 'earliest'),
-    admin().listOffsets([place], 'latest'),
+    admin().listOffsets([position], 'earliest'),
+    admin().listOffsets([position], 'latest'),
   ]);
-  if (!start || !end || place.offset < start.offset || place.offset >= end.offset) return undefined;
+  if (!start || !end || position.offset < start.offset || position.offset >= end.offset) return undefined;
   await using consumer = theClient().consumer({ autoOffsetReset: 'earliest', pollRecordsMax: 1 });
-  await consumer.assign([place]);
-  consumer.seek(place);
+  await consumer.assign([position]);
+  consumer.seek(position);
   const [record] = await consumer.poll(ONE_TIMEOUT_MS);
-  if (!record || record.offset !== place.offset) return undefined;
+  if (!record || record.offset !== position.offset) return undefined;
   await loadSchemas([record]);
   return record;
 }

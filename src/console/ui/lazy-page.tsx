@@ -10,7 +10,7 @@ const SOON_MS = 3_000;
  * Wraps a lazily loaded page. Its code loads on first use or shortly after startup, because the node that
  * serves it may be down later.
  */
-export function later(load: () => Promise<ComponentType>): ComponentType {
+export function lazyPage(load: () => Promise<ComponentType>): ComponentType {
   const loaded = signal<{ readonly Page: ComponentType } | undefined>(undefined);
   const error = signal<unknown>(undefined);
   const begin = () =>

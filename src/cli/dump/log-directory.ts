@@ -6,34 +6,34 @@ import { FilePool } from '../../log/file-pool.ts';
 import { LogFiles } from '../../log/log-files.ts';
 import type { Disk } from '../../platform/ports.ts';
 
-export interface PartitionFolder {
+export interface PartitionDirectory {
   readonly topicId: string;
   readonly partition: number;
   readonly path: string;
   readonly checkpoint: OffsetsCheckpoint | undefined;
 }
 
-export interface LogFolder {
+export interface LogDirectory {
   /** Sorted by topic id and partition. */
-  readonly partitions: readonly PartitionFolder[];
+  readonly partitions: readonly PartitionDirectory[];
   /** The offsets checkpoint cannot be read: the next start will scan every log. */
-  readonly isCheckpointDamaged: boolean;
+  readonly isCheckpointCorrupt: boolean;
   /** The machine has rebooted since the log was opened, so unsynced writes may be incomplete. */
   readonly pageCacheLost: boolean;
 }
 
-const FOLDER_NAME = /^([\w-]{22})-(\d+)$/;
+const DIRECTORY_NAME = /^([\w-]{22})-(\d+)$/;
 const SEGMENT_NAME = /^(\d{20})\.log$/;
 const SNAPSHOT_NAME = /^(\d{20})\.snapshot$/;
 const OPEN_FILES_MAX = 4;
 
-export async function readLogFolder(disk: Disk, dir: string): Promise<LogFolder> {
+export async function readLogDirectory(disk: Disk, dir: string): Promise<LogDirectory> {
   const checkpointBytes = await readIfExists(disk, `${dir}/offsets-checkpoint`);
   const entries = checkpointBytes && decodeOffsets(checkpointBytes);
   const checkpoints = new Map(entries?.map((entry) => [entry.name, entry]));
   const bootId = await readIfExists(disk, `${dir}/.boot`);
-  const partitions = (await disk.readDir(dir)).flatMap((name): PartitionFolder[] => {
-    const [, topicId, partition] = FOLDER_NAME.exec(name) ?? [];
+  const partitions = (await disk.readDir(dir)).flatMap((name): PartitionDirectory[] => {
+    const [, topicId, partition] = DIRECTORY_NAME.exec(name) ?? [];
     if (topicId === undefined) return [];
     const path = `${dir}/${name}`;
     return [{ topicId, partition: Number(partition), path, checkpoint: checkpoints.get(name) }];
@@ -42,7 +42,7 @@ export async function readLogFolder(disk: Disk, dir: string): Promise<LogFolder>
     partitions: partitions.sort((a, b) =>
       a.topicId === b.topicId ? a.partition - b.partition : a.topicId < b.topicId ? -1 : 1,
     ),
-    isCheckpointDamaged: checkpointBytes !== undefined && entries === undefined,
+    isCheckpointCorrupt: checkpointBytes !== undefined && entries === undefined,
     pageCacheLost: bootId === undefined || new TextDecoder().decode(bootId) !== (await disk.bootId()),
   };
 }

@@ -8,9 +8,9 @@ import { asError } from '../../platform/as-error.ts';
 import type { Disk } from '../../platform/ports.ts';
 import { listSnapshots, readSnapshot, type SnapshotHeader, snapshotName } from '../../raft/snapshot-file.ts';
 import type { Entry } from '../../raft/types.ts';
+import { decodeFrame, type WalRecord } from '../../raft/wal-format.ts';
 import { walName, walSequences } from '../../raft/wal-recovery.ts';
 import { isMissing } from './read-only-disk.ts';
-import { type WalStretch, walkWal } from './wal-walk.ts';
 
 export interface ReadSnapshot {
   readonly path: string;
@@ -23,17 +23,17 @@ export interface ReadSnapshot {
 export interface ReadWal {
   readonly path: string;
   readonly sizeBytes: number;
-  readonly stretches: readonly WalStretch[];
+  readonly ranges: readonly WalRange[];
 }
 
-export interface RaftFolder {
+export interface RaftDirectory {
   /** Oldest first. */
   readonly snapshots: readonly ReadSnapshot[];
   readonly wal: readonly ReadWal[];
 }
 
 /** Reads all snapshots and WAL files into memory. The metadata log is at most a few dozen megabytes. */
-export async function readRaftFolder(disk: Disk, dir: string): Promise<RaftFolder> {
+export async function readRaftDirectory(disk: Disk, dir: string): Promise<RaftDirectory> {
   const snapshots: ReadSnapshot[] = [];
   for (const index of await listSnapshots(disk, dir)) {
     const path = `${dir}/${snapshotName(index)}`;
@@ -49,13 +49,13 @@ export async function readRaftFolder(disk: Disk, dir: string): Promise<RaftFolde
     const path = `${dir}/${walName(sequence)}`;
     const bytes = await readIfExists(disk, path);
     // A running node deletes files that a snapshot covers.
-    if (bytes) wal.push({ path, sizeBytes: bytes.length, stretches: [...walkWal(bytes, sequence)] });
+    if (bytes) wal.push({ path, sizeBytes: bytes.length, ranges: [...walkWal(bytes, sequence)] });
   }
   return { snapshots, wal };
 }
 
 /** Replays the metadata log up to its last entry, which may be uncommitted, or up to the first corruption. */
-export function imageOf({ snapshots, wal }: RaftFolder): MetadataImage {
+export function imageOf({ snapshots, wal }: RaftDirectory): MetadataImage {
   const content = snapshots.at(-1)?.content;
   let image = MetadataImage.EMPTY;
   let index = 0;
@@ -77,8 +77,8 @@ export function imageOf({ snapshots, wal }: RaftFolder): MetadataImage {
 function entriesOf(wal: readonly ReadWal[]): Map<number, Entry> {
   const entries = new Map<number, Entry>();
   let last = 0;
-  for (const { stretches } of wal) {
-    for (const record of stretches.flatMap(({ records }) => records ?? [])) {
+  for (const { ranges } of wal) {
+    for (const record of ranges.flatMap(({ records }) => records ?? [])) {
       if (record.kind === 'reset') {
         entries.clear();
         last = record.index;
@@ -90,4 +90,26 @@ function entriesOf(wal: readonly ReadWal[]): Map<number, Entry> {
     }
   }
   return entries;
+}
+
+/** A frame written by one group commit, or a byte range that holds no valid frame. */
+type WalRange =
+  | { readonly position: number; readonly endPosition: number; readonly records: readonly WalRecord[] }
+  | { readonly position: number; readonly endPosition: number; readonly records?: never };
+
+/** Scans one file of the Raft write-ahead log, continuing after corrupt ranges. */
+function* walkWal(bytes: Uint8Array, sequence: number): Generator<WalRange> {
+  let position = 0;
+  while (position < bytes.length) {
+    const frame = decodeFrame(bytes, sequence, position);
+    if (frame) {
+      yield { position, endPosition: frame.end, records: frame.records };
+      position = frame.end;
+      continue;
+    }
+    let next = position + 1;
+    while (next < bytes.length && !decodeFrame(bytes, sequence, next)) next++;
+    yield { position, endPosition: next };
+    position = next;
+  }
 }

@@ -1,10 +1,10 @@
 /** The commands that move partitions between nodes. */
 
 import type { Argv } from 'yargs';
-import { findPlaces, toReassignment } from '../../client/admin/rebalance/placement.ts';
+import { readPlacement, toReassignment } from '../../client/admin/rebalance/placement.ts';
 import { assign, changeFactor } from '../../client/admin/rebalance/plan.ts';
 import { type Connection, withConnection } from '../connection.ts';
-import { cancelMoves, carryOut, type MovingOptions } from '../execute-reassignments.ts';
+import { cancelMoves, executePlan, type ReassignmentOptions } from '../execute-reassignments.ts';
 import { example, integer, NUMERIC, optional } from '../options.ts';
 import { say, sayJson } from '../output.ts';
 import { UsageError } from '../run.ts';
@@ -14,7 +14,7 @@ interface Common {
   readonly json: boolean;
 }
 
-interface Options extends Common, MovingOptions {
+interface Options extends Common, ReassignmentOptions {
   readonly cancel: boolean;
 }
 
@@ -30,7 +30,7 @@ interface DrainOptions extends Options {
 
 const REPLICAS_MAX = 100;
 
-const withMoving = <T>(command: Argv<T>) =>
+const withReassignmentOptions = <T>(command: Argv<T>) =>
   command
     .option('dry-run', {
       type: 'boolean',
@@ -55,7 +55,7 @@ export function moveCommand(topics: Argv<Common>): Argv<Common> {
     'move <names..>',
     'Reassign partitions or change their replication factor, without downtime',
     (command: Argv<Common>) =>
-      withMoving(command)
+      withReassignmentOptions(command)
         .positional('names', {
           type: 'string',
           array: true,
@@ -95,22 +95,22 @@ export function moveCommand(topics: Argv<Common>): Argv<Common> {
 const CORDONED = 'cordoned.log.dirs';
 
 /** `odradek cluster rebalance|drain|add`. */
-export function movingCommands(cluster: Argv<Common>): Argv<Common> {
+export function reassignmentCommands(cluster: Argv<Common>): Argv<Common> {
   return cluster
     .command(
       'rebalance',
       'Spread partitions evenly over all nodes and racks, for example after adding a node',
       (command: Argv<Common>) =>
-        withMoving(command)
+        withReassignmentOptions(command)
           .example(example('$0 cluster rebalance --dry-run', 'Preview the plan'))
           .example(example('$0 cluster rebalance --throttle 50', 'Rebalance at up to 50 MiB/s per node')),
-      spread,
+      rebalanceCluster,
     )
     .command(
       'drain <node>',
       'Move all replicas off a node and stop placing new replicas on it',
       (command: Argv<Common>) =>
-        withMoving(command)
+        withReassignmentOptions(command)
           .string('node')
           .positional('node', {
             ...NUMERIC,
@@ -119,7 +119,7 @@ export function movingCommands(cluster: Argv<Common>): Argv<Common> {
             describe: 'Node id',
           })
           .example(example('$0 cluster drain 3', 'Prepare node 3 for decommissioning')),
-      empty,
+      drainNode,
     )
     .command(
       'add <node>',
@@ -139,7 +139,7 @@ export function movingCommands(cluster: Argv<Common>): Argv<Common> {
               'Undo the drain of node 3 (run "cluster rebalance" to move replicas back)',
             ),
           ),
-      add,
+      undoDrain,
     );
 }
 
@@ -176,25 +176,25 @@ function move(options: MoveOptions): Promise<void> {
   if ([to !== undefined, factor !== undefined, options.cancel].filter(Boolean).length !== 1)
     throw new UsageError('specify exactly one of: --to NODES, --replication-factor N, --cancel');
   return withConnection(options.bootstrap, async (connection) => {
-    const { hosts, partitions } = await findPlaces(connection.admin);
+    const { hosts, partitions } = await readPlacement(connection.admin);
     for (const name of names)
       if (!partitions.some(chosenBy([name]))) throw new Error(`no partition matches "${name}"`);
     if (options.cancel) return await cancelMoves(connection, options.json, isChosen);
     const moves = to
       ? assign(partitions.filter(isChosen), to)
       : changeFactor(partitions, hosts, isChosen, factor ?? 0);
-    return await carryOut(connection, moves.map(toReassignment), options);
+    return await executePlan(connection, moves.map(toReassignment), options);
   });
 }
 
-function spread(options: Options): Promise<void> {
+function rebalanceCluster(options: Options): Promise<void> {
   return withConnection(options.bootstrap, async (connection) => {
     if (options.cancel) return await cancelMoves(connection, options.json, () => true);
-    return await carryOut(connection, await connection.admin.planRebalance(), options);
+    return await executePlan(connection, await connection.admin.planRebalance(), options);
   });
 }
 
-function empty(options: DrainOptions): Promise<void> {
+function drainNode(options: DrainOptions): Promise<void> {
   const { node, json } = options;
   return withConnection(options.bootstrap, async (connection) => {
     const { admin } = connection;
@@ -205,15 +205,15 @@ function empty(options: DrainOptions): Promise<void> {
     if (!connection.cluster.brokers.some(({ id }) => id === node))
       throw new UsageError(`there is no node ${node}`);
     const planned = await admin.planDrain(node);
-    if (options['dry-run']) return await carryOut(connection, planned, options);
+    if (options['dry-run']) return await executePlan(connection, planned, options);
     // Cordon the node and plan again, so that the plan includes any replica placed there in the meantime.
     await admin.alterConfigs({ broker: node }, { [CORDONED]: '*' });
-    await carryOut(connection, await admin.planDrain(node), options);
-    if (!json) await tellVoter(connection, node);
+    await executePlan(connection, await admin.planDrain(node), options);
+    if (!json) await printNextStep(connection, node);
   });
 }
 
-function add({ bootstrap, json, node }: Common & { readonly node: number }): Promise<void> {
+function undoDrain({ bootstrap, json, node }: Common & { readonly node: number }): Promise<void> {
   return withConnection(bootstrap, async ({ admin }) => {
     const { brokers } = await admin.describeCluster();
     if (!brokers.some(({ id }) => id === node)) throw new UsageError(`there is no node ${node}`);
@@ -226,7 +226,7 @@ function add({ bootstrap, json, node }: Common & { readonly node: number }): Pro
   });
 }
 
-async function tellVoter({ admin }: Connection, node: number): Promise<void> {
+async function printNextStep({ admin }: Connection, node: number): Promise<void> {
   const { currentVoters } = await admin.describeQuorum();
   const isVoter = currentVoters.some(({ replicaId }) => replicaId === node);
   say(
