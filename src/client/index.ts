@@ -289,9 +289,9 @@ function authenticatorOf(sasl: ClientOptions['sasl'], { random, digests }: Clien
     const scram = new ScramClient(user, digests ?? javascriptDigests, random);
     return saslLogin({ mechanism, messages: () => scram.messages() });
   };
-  return async (ask, serves) => {
+  return async (send, serves) => {
     login ??= load();
-    return (await login)(ask, serves);
+    return (await login)(send, serves);
   };
 }
 

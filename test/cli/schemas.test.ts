@@ -60,7 +60,9 @@ test('a schema is registered, used, compared and deleted', async () => {
     said: expect.stringMatching(/^odradek: .*'order-value' not found/m),
   });
 
-  expect((await odradek(['schemas', 'delete', subject])).said).toBe('Hid versions 1, 2 of orders-value.');
+  expect((await odradek(['schemas', 'delete', subject])).said).toBe(
+    'Soft-deleted versions 1, 2 of orders-value.',
+  );
   expect(await odradek(['schemas', 'show', subject])).toMatchObject({ status: 1 });
 }, 90_000);
 

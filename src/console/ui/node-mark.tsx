@@ -30,7 +30,7 @@ export function LeaderBar({ leaders }: { readonly leaders: readonly (number | un
   return (
     <span class={isFew ? 'threads few' : 'threads'} role="img" aria-label={text} title={text}>
       {strokes.map(([id, share], at) => (
-        <i key={at} class={id === undefined ? 'nobody' : colourOf(id)} style={{ flexGrow: share }} />
+        <i key={at} class={id === undefined ? 'no-leader' : colourOf(id)} style={{ flexGrow: share }} />
       ))}
     </span>
   );

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { type GrepPlace, recordFilter } from '../../../src/cli/consume/record-filter.ts';
+import { type GrepPart, recordFilter } from '../../../src/cli/consume/record-filter.ts';
 
 const record = {
   topic: 't',
@@ -11,7 +11,7 @@ const record = {
   headers: [{ key: 'source', value: Buffer.from('faa') }],
   leaderEpoch: 0,
 };
-const finds = (pattern: string, ...places: GrepPlace[]) =>
+const finds = (pattern: string, ...places: GrepPart[]) =>
   recordFilter(pattern, places.length > 0 ? places : undefined)(record);
 
 test('text is searched in the key, value and headers, or only in the selected parts', () => {
