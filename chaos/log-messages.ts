@@ -12,7 +12,7 @@ export const LOG_MESSAGE = {
   featureLevelRaised: 'Raised the catalogue level: every node can read it',
   truncatingToLeader: 'Truncating to the log of the leader',
   diskErrorExit: 'The node ends on an error of its disk',
-  authenticated: 'A caller logged in',
+  authenticated: 'A caller authenticated',
   elected: 'Elected leader of the metadata quorum',
   raftTruncated: 'Truncating a branch that was never committed',
   raftTornTail: 'Cut a torn tail off the quorum log',

@@ -78,7 +78,7 @@ describe.skipIf(!hasJava)("Apache Kafka's tools for administrators (need java an
     expect(await configs('--describe', ...broker)).toContain('DYNAMIC_BROKER_CONFIG:max.connections=400');
     expect(await configs('--describe', ...broker, '--all')).toContain('default.replication.factor=3');
     await expect(configs('--alter', ...broker, '--add-config', 'num.partitions=2')).rejects.toThrow(
-      'brokers read theirs at start',
+      'it is not a dynamic config',
     );
   });
 
@@ -116,7 +116,7 @@ describe.skipIf(!hasJava)("Apache Kafka's tools for administrators (need java an
     const create = (topic: string) =>
       topics('--create', '--topic', topic, '--partitions', '50', '--replication-factor', '1');
     await create('hasty-1');
-    await expect(create('hasty-2')).rejects.toThrow('the quota controller_mutation_rate=4 is used up');
+    await expect(create('hasty-2')).rejects.toThrow('the quota controller_mutation_rate=4 is exhausted');
     await configs('--alter', ...all, '--delete-config', 'controller_mutation_rate');
     await create('hasty-2');
   });

@@ -39,7 +39,7 @@ test.skipIf(!hasKcat)('kcat authenticates with SCRAM and PLAIN (needs kcat)', as
   const read = await kcat(['-C', '-t', 'orders', '-e', '-q'], 'PLAIN', 'admin-secret');
   expect(read).toMatchObject({ status: 0, stdout: 'one\n' });
   const refused = await kcat(['-L', '-m', '2'], 'SCRAM-SHA-256', 'wrong');
-  expect(refused.stderr).toMatch(/the name or the password is wrong/);
+  expect(refused.stderr).toMatch(/invalid username or password/);
 });
 
 test.skipIf(!hasJava)(

@@ -77,7 +77,7 @@ test.skipIf(!hasKcat).each(BY_PASSWORD)('kcat authenticates with %s (needs kcat)
   expect(await kcat(PASSWORD, ['-P', '-t', 'orders'], mechanism)).toMatchObject({ status: 0, stderr: '' });
   const read = await kcat(PASSWORD, ['-C', '-t', 'orders', '-e', '-q']);
   expect(read.stdout).toContain(mechanism);
-  expect((await kcat('wrong', ['-L', '-m', '2'])).stderr).toMatch(/the name or the password is wrong/);
+  expect((await kcat('wrong', ['-L', '-m', '2'])).stderr).toMatch(/invalid username or password/);
 });
 
 test.skipIf(!python)(
