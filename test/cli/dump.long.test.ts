@@ -145,7 +145,7 @@ test('a range, a partition, and other ways to show bytes', async () => {
   expect(await dump('log dump --offset 5:2')).toMatchObject({ status: 2 });
   expect(await dump('log dump', join(dir, 'nowhere'))).toMatchObject({
     status: 1,
-    stderr: expect.stringContaining("no node's data folder"),
+    stderr: expect.stringContaining('is not a data directory'),
   });
   expect(await runBin('odradek', ['log', 'dump'])).toMatchObject({ status: 2 });
 });

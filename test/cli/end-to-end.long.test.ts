@@ -93,7 +93,7 @@ test('lines produced with keys are consumed in order, with all their fields', as
     stderr: 'odradek: line 2 has no key separator ":"; nothing was sent\n',
   });
   expect(JSON.parse(failed.stdout)).toMatchObject({ records: 0 });
-  expect((await odradek('consume keyed --partition 1')).stderr).toContain('and no 1');
+  expect((await odradek('consume keyed --partition 1')).stderr).toContain('has no partition 1');
   expect((await odradek('consume keyed --partition 0 --from 9')).stderr).toContain('holds 0 to 2');
 });
 

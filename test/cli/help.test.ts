@@ -36,7 +36,7 @@ const parametersOf = (type: string) =>
       const required = path.includes('delete-records') ? ['--before', '1'] : [];
       return text
         .split(/\n(?= {0,6}\S)/)
-        .filter((entry) => entry.includes(`[${type}]`))
+        .filter((entry) => entry.startsWith(' ') && entry.includes(`[${type}]`))
         .map((entry) => {
           const name = /^ +(?:-\w, )?([\w-]+)/.exec(entry)?.[1] ?? '';
           const parseWith = (value: string) =>

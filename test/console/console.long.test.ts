@@ -24,9 +24,9 @@ async function firstPageBytes(url: string): Promise<number> {
   const files = new Set(['', 'console/style.css', 'console/main.js']);
   let bytes = 0;
   for (const file of files) {
-    const answer = await fetch(url + file);
-    bytes += Number(answer.headers.get('content-length'));
-    for (const [, name] of (await answer.text()).matchAll(/(?:from|import)"\.\/([^"]+\.js)"/g))
+    const response = await fetch(url + file);
+    bytes += Number(response.headers.get('content-length'));
+    for (const [, name] of (await response.text()).matchAll(/(?:from|import)"\.\/([^"]+\.js)"/g))
       files.add(`console/${name}`);
   }
   expect(files.size).toBeGreaterThan(3);

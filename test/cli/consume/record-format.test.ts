@@ -66,8 +66,8 @@ test('a format string: tokens, escapes, and nothing added', () => {
 
 test('an unknown token, escape or format is rejected with the valid choices', () => {
   expect(() => parseFormat('%k %z')).toThrow('unknown token %z; the tokens are %t topic');
-  expect(() => parseFormat('%k%')).toThrow('there is no %;');
+  expect(() => parseFormat('%k%')).toThrow('unknown token %;');
   expect(() => parseFormat('%k\\q')).toThrow('unknown escape \\q; the escapes are \\n');
-  expect(() => parseFormat('%k\\x4')).toThrow('there is no \\x');
+  expect(() => parseFormat('%k\\x4')).toThrow('unknown escape \\x');
   expect(() => parseFormat('xml')).toThrow('--format must be value, json, csv or a format string');
 });

@@ -76,7 +76,7 @@ test('headers before a separator', () => {
   });
   expect(whole(options, '\tk\tv').headers).toEqual([]);
   expect(() => whole(options, 'none')).toThrow('line 7 has no header separator');
-  expect(() => lineParser({ headerSeparator: '\\q' })({} as Uint8Array, 1)).toThrow('there is no \\q');
+  expect(() => lineParser({ headerSeparator: '\\q' })({} as Uint8Array, 1)).toThrow('unknown escape \\q');
 });
 
 test('base64 and hex are decoded', () => {
@@ -115,9 +115,9 @@ test('JSON rows as consume prints them', () => {
     ['nonsense', 'line 7 is not JSON'],
     ['[1]', 'line 7 is not a JSON object'],
     ['{"key":"k"}', 'line 7 has no "value"'],
-    ['{"value":5}', 'line 7: "value" is neither'],
-    ['{"value":{"base64":"!"}}', 'line 7: "value" is neither'],
-    ['{"value":{"base64":"","hex":"ff"}}', 'line 7: "value" is neither'],
+    ['{"value":5}', 'line 7: "value" must be a string'],
+    ['{"value":{"base64":"!"}}', 'line 7: "value" must be a string'],
+    ['{"value":{"base64":"","hex":"ff"}}', 'line 7: "value" must be a string'],
     ['{"value":"\\udc00"}', 'line 7: "value" has a lone surrogate'],
     ['{"value":"","timestamp":"now"}', 'line 7: "timestamp" must be a non-negative integer'],
     ['{"value":"","headers":[{}]}', 'line 7: a header has no "key"'],
