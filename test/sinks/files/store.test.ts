@@ -161,7 +161,7 @@ test("another group's directory is rejected", async () => {
   await write('ärchive');
   await expect(write('another')).rejects.toMatchObject({
     code: 'STORE_REFUSES',
-    message: expect.stringContaining('of the group ärchive'),
+    message: expect.stringContaining('written by the group ärchive'),
   });
 });
 

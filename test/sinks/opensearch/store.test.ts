@@ -123,7 +123,7 @@ describe('documents', () => {
     const records = Array.from({ length: 100 }, (_, offset) => recordAt(offset, `{"n":${offset}}`));
     records.push(recordAt(100, `{"text":"${'long '.repeat(300)}"}`));
     const { rejected } = await store.write(partition, records);
-    expect(rejected).toMatchObject([{ source: { offset: 100 }, reason: expect.stringContaining('larger') }]);
+    expect(rejected).toMatchObject([{ source: { offset: 100 }, reason: expect.stringContaining('exceeds') }]);
     expect(server.documents.size).toBe(100);
     expect(server.requests.length).toBeLessThan(20);
   });
@@ -164,7 +164,7 @@ describe('documents', () => {
       code: 'STORE_REFUSES',
     });
     server.status = 503;
-    await expect(store.write(partition, [recordAt(0, '{}')])).rejects.toThrow(/not taken.* 503/);
+    await expect(store.write(partition, [recordAt(0, '{}')])).rejects.toThrow(/not written.* 503/);
   });
 
   test.each([
