@@ -1,4 +1,4 @@
-/** Turns what was caught into an Error, since JavaScript may throw anything. */
+/** Converts a caught value to an Error, since JavaScript can throw any value. */
 export function asError(thrown: unknown): Error {
   return thrown instanceof Error ? thrown : new Error(String(thrown));
 }

@@ -1,9 +1,9 @@
-/** Clock, Timers and Random of a browser's page or worker. */
+/** The Clock, Timers and Random ports for a browser page or worker. */
 
 import type { Clock, Random, Timers } from './ports.ts';
 import { genuine } from './time/genuine.ts';
 
-/** Browsers fire a timer with a longer delay at once. */
+/** The largest delay that browsers support. A timer with a longer delay fires immediately. */
 const DELAY_MS_MAX = 2 ** 31 - 1;
 
 const wallMs = genuine('Date', Date).now;
@@ -18,13 +18,13 @@ export const browserRandom: Random = {
   bytes: (length) => crypto.getRandomValues(new Uint8Array(length)),
 };
 
-/** The DOM's MessageChannel, of which Node.js declares another kind. */
+/** The DOM's MessageChannel type. Node.js declares a different type under that name. */
 interface Channel {
   readonly port1: { onmessage: (() => void) | null };
   readonly port2: { postMessage(message: null): void };
 }
 
-/** The functions that wait for their turn. The channel carries one message for each. */
+/** Callbacks queued by `soon`. Each message on the channel runs one of them. */
 const turns: (() => void)[] = [];
 let channel: Channel | undefined;
 
@@ -37,7 +37,7 @@ function openChannel(): Channel {
 export const browserTimers: Timers = {
   set: (delayMs, fn) => ({ timer: set(fn, Math.min(delayMs, DELAY_MS_MAX)) }),
   clear: ({ timer }) => clear(timer as ReturnType<typeof setTimeout>),
-  // This uses no timer, since browsers delay nested timers by 4 ms, and those of hidden pages by a second.
+  // Avoids setTimeout, which browsers delay by 4 ms when nested and by a second in hidden pages.
   soon: (fn) => {
     turns.push(fn);
     channel ??= openChannel();

@@ -1,6 +1,6 @@
 /**
- * Compression in native code, as far as this machine offers it: Node's own zlib, and prebuilt addons. A codec
- * that is missing is undefined; the protocol layer has a JavaScript twin of each.
+ * Native compression codecs, from Node's zlib and from prebuilt addons. A loader returns undefined if its
+ * codec is unavailable, and the protocol layer then falls back to JavaScript.
  */
 
 import type { Logger } from './ports.ts';
@@ -14,11 +14,11 @@ export interface BoundedCompressor extends Compressor {
 }
 
 export interface PlainCompressor extends Compressor {
-  /** Decompresses bytes whose size was checked before. */
+  /** The caller must have checked the decompressed size. */
   uncompress(bytes: Uint8Array): Uint8Array;
 }
 
-/** Node's zlib since 22.15. */
+/** The zstd functions that `node:zlib` has since Node.js 22.15. */
 interface ZstdOfZlib {
   readonly constants: { readonly ZSTD_c_compressionLevel: number };
   zstdCompressSync(bytes: Uint8Array, options: { params?: { [parameter: number]: number } }): Uint8Array;
@@ -53,7 +53,7 @@ export async function nativeZstd(): Promise<BoundedCompressor | undefined> {
 
 const hasZstd = (zlib: object): zlib is ZstdOfZlib => 'zstdCompressSync' in zlib;
 
-/** Bare snappy blocks. */
+/** Loads a codec for raw Snappy blocks, without framing. */
 export async function nativeSnappy(logger: Logger): Promise<PlainCompressor | undefined> {
   try {
     const { compressSync, uncompressSync } = await import('snappy');
@@ -62,12 +62,12 @@ export async function nativeSnappy(logger: Logger): Promise<PlainCompressor | un
       uncompress: (bytes) => plain(uncompressSync(bytes) as Buffer),
     });
   } catch (err) {
-    logger.debug({ err }, 'Snappy is done in JavaScript, which is slower');
+    logger.debug({ err }, 'Native Snappy is unavailable; using the slower JavaScript codec');
     return undefined;
   }
 }
 
-/** Whole LZ4 frames. */
+/** Loads a codec for complete LZ4 frames. */
 export async function nativeLz4(logger: Logger): Promise<PlainCompressor | undefined> {
   try {
     const { compressFrameSync, decompressFrameSync } = await import('lz4-napi');
@@ -76,17 +76,17 @@ export async function nativeLz4(logger: Logger): Promise<PlainCompressor | undef
       uncompress: (bytes) => plain(decompressFrameSync(asBuffer(bytes))),
     });
   } catch (err) {
-    logger.debug({ err }, 'LZ4 is done in JavaScript, which is slower');
+    logger.debug({ err }, 'Native LZ4 is unavailable; using the slower JavaScript codec');
     return undefined;
   }
 }
 
-/** Tries a codec out, since an addon that does not give back what it was given is worse than none. */
+/** Returns the codec after a round-trip test, so that a broken addon cannot corrupt records. */
 function proven(codec: PlainCompressor): PlainCompressor {
   const text = new TextEncoder().encode('what goes in comes out, what goes in comes out');
   const back = codec.uncompress(codec.compress(text));
   if (back.length !== text.length || back.some((byte, i) => byte !== text[i])) {
-    throw new Error('the native codec does not give back what it was given');
+    throw new Error('the native codec failed its round-trip test');
   }
   return codec;
 }

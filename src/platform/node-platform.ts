@@ -1,7 +1,7 @@
 /**
- * The ports (`ports.ts`) and their Node.js implementations, one file each. This is the lowest layer: it
- * imports nothing else of `src/`. Clocks, timers, chance, files and sockets appear only here and in
- * `transport/`, and in the programs on top (`cli/`, `testing/`).
+ * The platform layer holds the ports (`ports.ts`) and their Node.js implementations. It is the lowest layer
+ * and imports nothing else from `src/`. Only this layer, `transport/` and the top-level programs (`cli/`,
+ * `testing/`) use clocks, timers, randomness, files and sockets directly.
  */
 
 import { backgroundPbkdf2 } from './crypto/digests.ts';
@@ -14,8 +14,10 @@ import { openFilesMax } from './process/environment.ts';
 import { nodeClock } from './time/clock.ts';
 import { nodeTimers } from './time/timers.ts';
 
-/** Everything a node asks of the world. The network comes from the transport layer (`WsNetwork`,
- * `KafkaNetwork`). */
+/**
+ * Assembles the Node.js implementations of all ports. The transport layer supplies the networks (`WsNetwork`,
+ * `KafkaNetwork`).
+ */
 export function nodePlatform({
   logger,
   network,

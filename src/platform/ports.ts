@@ -1,16 +1,19 @@
 /**
- * The ports: everything a node or a client asks of the world outside it. Each has a Node.js implementation in
- * this folder (or, for the network, in `transport/`) and a simulated twin in `chaos/sim/`. Except for the
- * programs on top (`cli/`, `testing/`), nothing else in `src/` reads a clock, sets a timer, draws a random
- * number, or opens a file or a socket.
+ * Ports are the interfaces through which nodes and clients access their environment. Each has a Node.js
+ * implementation in this directory (for the network, in `transport/`) and a simulated one in `chaos/sim/`.
+ * Apart from the top-level programs (`cli/`, `testing/`), no other code in `src/` reads a clock, sets a
+ * timer, draws a random number, or opens a file or socket.
  */
 
 import type { Slabs } from './slabs.ts';
 
 export interface Clock {
-  /** Milliseconds since the Unix epoch. May jump; use it for record timestamps and logs alone. */
+  /** Milliseconds since the Unix epoch. The value can jump, so use it only for record timestamps and logs. */
   wallMs(): number;
-  /** Milliseconds since an arbitrary start. Never goes back; use it for every timeout and interval. */
+  /**
+   * Milliseconds since an arbitrary origin. The value never decreases, so use it for all timeouts and
+   * intervals.
+   */
   monotonicMs(): number;
 }
 
@@ -22,30 +25,30 @@ export interface Timers {
   set(delayMs: number, fn: () => void): Timer;
   /** Cancels a timer; a timer that already fired is ignored. */
   clear(timer: Timer): void;
-  /** Runs `fn` in a later turn of the event loop, after pending I/O had its chance (`setImmediate`). */
+  /** Runs `fn` in a later event loop iteration, after pending I/O (`setImmediate`). */
   soon(fn: () => void): void;
 }
 
 export interface Random {
   /** A float in [0, 1). */
   float(): number;
-  /** `length` random bytes, fit for identifiers. */
+  /** Returns `length` random bytes, suitable for identifiers. */
   bytes(length: number): Uint8Array;
 }
 
 export type HashName = 'sha256' | 'sha512';
 
-/** Cryptographic hashes. Browsers have `sha256` alone. */
+/** Cryptographic hash functions. The browser implementation supports only `sha256`. */
 export interface Digests {
   hash(hash: HashName, data: Uint8Array): Uint8Array;
   hmac(hash: HashName, key: Uint8Array, data: Uint8Array): Uint8Array;
-  /** As many bytes as the hash has. */
+  /** Derives a key of the same length as the hash's output. */
   pbkdf2(hash: HashName, password: Uint8Array, salt: Uint8Array, iterations: number): Uint8Array;
 }
 
 /**
- * The reason why a connection ended. `code` is stable: `refused`, `timeout`, `closed`, `reset`, `protocol`,
- * `unreachable`, or `oversized`, if the other side was sent a larger message than it takes.
+ * The reason why a connection closed. The values of `code` are stable. `oversized` means that a sent message
+ * exceeded the peer's size limit.
  */
 export interface CloseReason {
   readonly code: 'refused' | 'timeout' | 'closed' | 'reset' | 'protocol' | 'unreachable' | 'oversized';
@@ -54,57 +57,63 @@ export interface CloseReason {
   readonly isOverLimit?: boolean;
 }
 
-/** The facts that TLS tells of the other side of a connection. */
+/** The TLS identity of the peer. */
 export interface ConnectionTls {
-  /** The name in its certificate, if it showed one that an authority vouches for. */
+  /** The subject of the peer's certificate, if it presented one signed by a trusted CA. */
   readonly subject: string | undefined;
 }
 
 /** A limit on the size of the messages that a connection receives. */
 export interface MessageLimit {
   readonly bytesMax: number;
-  /** A larger message may be read and discarded, in order to respond to it. Otherwise it ends the connection. */
+  /**
+   * Whether an oversized message may be read and discarded so that it gets an error response. Otherwise the
+   * connection is closed.
+   */
   readonly mayDrain: boolean;
-  /** Called for a message that announces a larger size. Returns the reason to give to its sender. */
+  /** Called when a message declares a size above the limit. Returns the reason to report to the sender. */
   onExceeded(): string;
 }
 
 /**
- * One message-oriented, ordered, reliable connection (a WebSocket). A message is a list of parts; the
- * receiver may see other part boundaries than the sender wrote, so decode by lengths, never by part.
+ * A message-oriented, ordered, reliable connection, such as a WebSocket. A message is a list of byte arrays
+ * (parts). Part boundaries are not preserved in transit, so decoders must not rely on them.
  */
 export interface Connection {
-  /** The address of the other side, for logs. */
+  /** The peer's address, for logs. */
   readonly remote: string;
   /** Undefined on a connection without TLS. */
   readonly tls?: ConnectionTls | undefined;
-  /** The node that the caller asked for by its address; undefined if any will do. */
+  /** The node that the client requested in its URL (`?node=`), or undefined for any node. */
   readonly askedNodeId?: number | undefined;
-  /** Bytes accepted by `send` that the kernel has not taken yet. */
+  /** Bytes queued by `send` and not yet written to the kernel. */
   readonly bufferedBytes: number;
   /**
-   * Queues one message. The parts are not copied: do not change them afterwards. A closed connection drops
-   * it. `onSent` tells that the parts are no longer used; it may never be called.
+   * Queues a message, or drops it if the connection is closed. The parts are not copied and must not be
+   * modified. `onSent` signals that they can be reused, but is not guaranteed to be called.
    */
   send(parts: readonly Uint8Array[], onSent?: () => void): void;
-  /** Stops (or resumes) delivering messages, so that the kernel pushes back on the sender. */
+  /** Pauses or resumes message delivery. Pausing applies TCP backpressure to the sender. */
   setReading(reading: boolean): void;
-  /** Rejects larger messages from now on, before they are buffered. Left out where nothing is buffered. */
+  /**
+   * Rejects messages above the limit before they are buffered. Implementations that do not buffer omit this
+   * method.
+   */
   limitMessages?(limit: MessageLimit): void;
   close(reason?: string): void;
 }
 
-/**
- * Callbacks of one connection. `onClose` is called exactly once, also when connecting failed; nothing follows
- * it.
- */
+/** Callbacks of a connection. `onClose` is called last and exactly once, even if connecting failed. */
 export interface ConnectionHandlers {
-  /** The dialed connection stands. Not called on the accepting side, where it stands from the start. */
+  /** Called when an outgoing connection is established. Not called for accepted connections. */
   onOpen?(): void;
   onMessage(parts: Uint8Array[]): void;
-  /** A request exceeded the `MessageLimit`. `parts` hold it without its records, so that it can be rejected. */
+  /**
+   * Called for a request that exceeded the `MessageLimit`. `parts` holds the request without its records, for
+   * building an error response.
+   */
   onOversized?(parts: Uint8Array[], reason: string): void;
-  /** `bufferedBytes` fell back to (almost) nothing after it had been above it. */
+  /** Called when a backlog in `bufferedBytes` has drained to almost zero. */
   onDrain?(): void;
   onClose(reason: CloseReason): void;
 }
@@ -116,13 +125,13 @@ export interface HttpRequest {
   readonly url: string;
   /** The address of the caller. */
   readonly remote: string;
-  /** Nobody can listen on the way. */
+  /** Whether the request is protected against eavesdropping. */
   readonly isEncrypted: boolean;
-  /** By name, in lower case. */
+  /** Keyed by lower-case header name. */
   readonly headers: Readonly<Record<string, string>>;
   /**
-   * Reads the body. Resolves with a status instead when it is larger than `bytesMax` (413), or when it does
-   * not arrive whole in time (408). To be called once.
+   * Reads the body; call it at most once. Resolves with an HTTP status instead if the body exceeds `bytesMax`
+   * (413) or times out (408).
    */
   readBody(bytesMax: number): Promise<Uint8Array | 408 | 413>;
 }
@@ -130,34 +139,40 @@ export interface HttpRequest {
 export interface HttpResponse {
   readonly status: number;
   readonly body: string | Uint8Array;
-  /** Plain text unless set. */
+  /** Defaults to plain text. */
   readonly contentType?: string;
   readonly headers?: Readonly<Record<string, string>>;
 }
 
 /** A socket that a listener has just accepted, before TLS, HTTP or any message. */
 interface AcceptedSocket {
-  /** The same as in the connection or the HTTP requests that follow. */
+  /** Equals `remote` of the connection or HTTP requests on this socket. */
   readonly remote: string;
   destroy(): void;
   onClose(fn: () => void): void;
 }
 
 export interface ListenOptions {
-  /** The name of the listener in the node's config; by default that of the one for nodes. */
+  /** The listener's name in the node's config. Defaults to the inter-node listener. */
   readonly name?: string;
   readonly host: string;
   /** 0 picks a free port; read it back from `Listener.port`. */
   readonly port: number;
   readonly messageBytesMax: number;
   readonly connectionsMax: number;
-  /** The addresses (`host:port`) of the whole cluster: pages that came from one of them may connect. */
+  /**
+   * Returns the addresses (`host:port`) of all nodes. Browser pages served from one of them pass the origin
+   * check.
+   */
   pagesAt?(): Iterable<string>;
-  /** Answers plain HTTP requests; without it, every path is 404. */
+  /** Handles plain HTTP requests. If omitted, every path returns 404. */
   onHttp?(request: HttpRequest): Promise<HttpResponse>;
-  /** Called for every socket, on networks that have them. With it, limiting their number is up to the callee. */
+  /**
+   * Called for every accepted socket, on networks that use sockets. If set, this callback is responsible for
+   * enforcing connection limits.
+   */
   onSocket?(socket: AcceptedSocket): void;
-  /** A connection was refused before it stood. */
+  /** Called when a connection is refused before it is established. */
   onRefused?(reason: 'connectionsMax' | 'origin'): void;
   /** A peer or client connected; returns the handlers of its connection. */
   onConnection(connection: Connection): ConnectionHandlers;
@@ -169,11 +184,11 @@ export interface Listener {
   close(): Promise<void>;
 }
 
-/** The client's part of a network: it opens connections (`ws://host:port`) and never accepts any. */
+/** The client side of a network, which opens connections to `ws://host:port`. */
 export interface Dialer {
   /**
-   * Set if connections cannot find out by themselves that their peer vanished (in browsers). A client that
-   * has waited for answers this long without any sign of life then asks for one.
+   * Set if connections cannot detect a dead peer themselves, as in browsers. A client that awaits a response
+   * and receives nothing for this long sends a liveness probe.
    */
   readonly silenceMsMax?: number;
   connect(
@@ -183,33 +198,36 @@ export interface Dialer {
   ): Connection;
 }
 
-/** The server's part of a network: it accepts connections. */
+/** The server side of a network, which accepts connections. */
 export interface Acceptor {
   listen(options: ListenOptions): Promise<Listener>;
 }
 
 export interface Network extends Dialer, Acceptor {}
 
-/** One open file. Concurrent reads are fine; writes and truncations of one file are the caller's to order. */
+/** An open file. Reads may run concurrently, but the caller must serialize writes and truncations. */
 export interface DiskFile {
-  /** Up to `length` bytes at `position`; shorter only at the end of the file. They may be put `into` so much memory. */
+  /**
+   * Reads `length` bytes at `position`, or fewer at the end of the file. The implementation may use `into`, a
+   * buffer of that length, for the result.
+   */
   read(position: number, length: number, into?: Uint8Array): Promise<Uint8Array>;
   /**
-   * Writes all parts one after the other at `position` (short writes are completed). Not durable until
+   * Writes all parts consecutively at `position`, retrying short writes. The data is not durable until
    * `sync`.
    */
   write(position: number, parts: readonly Uint8Array[]): Promise<void>;
   /**
-   * Writes like `write`, and resolves once these bytes are durable. What was written before and not synced need not
-   * be. After a failure, the state of these bytes is unknown, as after one of `sync`.
+   * Like `write`, but resolves when these bytes are durable. Earlier unsynced writes may remain volatile.
+   * After a failure the state of the bytes is unknown, as with `sync`.
    *
-   * A `direct` write goes past the page cache where the system can do that, and then leaves padding (`blocks.ts`). It must
-   * append: only padding may lie behind `position`, and nothing else may change the file meanwhile.
+   * A `direct` write bypasses the page cache where supported, and then leaves padding (`disk/blocks.ts`). It
+   * must be an append: only padding may follow `position`, and the file must not be modified concurrently.
    */
   writeDurably(position: number, parts: readonly Uint8Array[], way?: 'direct'): Promise<void>;
   /**
-   * fdatasync. After a failure the state of the file is unknown: the caller must end the process, never
-   * retry.
+   * Calls fdatasync. After a failure the state of the file is unknown, so the caller must treat it as fatal
+   * and never retry.
    */
   sync(): Promise<void>;
   truncate(length: number): Promise<void>;
@@ -217,7 +235,7 @@ export interface DiskFile {
   close(): Promise<void>;
 }
 
-/** The size of the volume that holds a folder, and the part of it that this process may still fill. */
+/** The total size of a volume and the free space available to this process. */
 export interface DiskSpace {
   readonly totalBytes: number;
   readonly usableBytes: number;
@@ -227,31 +245,37 @@ export interface DiskSpace {
 export interface OpenOptions {
   /** Creates an empty file when there is none. */
   readonly create?: boolean;
-  /** Most writes will be durable ones, which are then cheaper. */
+  /** A hint that most writes will use `writeDurably`, which makes those writes cheaper. */
   readonly durable?: boolean;
 }
 
-/** Paths are absolute or relative to the process, with `/`. Errors are `DiskError`. */
+/**
+ * A file system. Paths use `/` and are absolute or relative to the working directory. Operations fail with
+ * `DiskError`.
+ */
 export interface Disk {
   open(path: string, options?: OpenOptions): Promise<DiskFile>;
-  /** Creates the folder and its parents. */
+  /** Creates the directory and its parents. */
   mkdir(path: string): Promise<void>;
-  /** Names in a folder, sorted; a missing folder is a `DiskError` with code `ENOENT`. */
+  /** Lists a directory in sorted order. Fails with `ENOENT` if it does not exist. */
   readDir(path: string): Promise<string[]>;
   exists(path: string): Promise<boolean>;
   rename(from: string, to: string): Promise<void>;
-  /** Removes a file or a folder with all in it; a missing one is fine. Large files free their room little by little. */
+  /** Removes a file or a directory tree, if it exists. The space of large files is reclaimed gradually. */
   remove(path: string): Promise<void>;
-  /** Makes created, renamed and removed entries of a folder durable. */
+  /** Makes the creation, renaming and removal of a directory's entries durable. */
   syncDir(path: string): Promise<void>;
   space(path: string): Promise<DiskSpace>;
   /** Identifies this boot of the machine. While it stays the same, the page cache has lost nothing. */
   bootId(): Promise<string>;
 }
 
-/** Another thread of this process. It answers one question after the other. */
+/** A worker thread that handles one request at a time. */
 export interface BackgroundThread {
-  /** Questions and answers are plain data. Rejects if the thread could not answer, or has ended. */
+  /**
+   * Sends a request and returns the response. Both must be plain data. Rejects if the handler throws or the
+   * thread has exited.
+   */
   ask(question: unknown): Promise<unknown>;
   end(): void;
 }
@@ -268,7 +292,7 @@ export class DiskError extends Error {
   }
 }
 
-/** The structured log, shaped like pino's: an object of ids first, then one fixed sentence. */
+/** A structured logger with pino's signature: an object of fields, then a constant message. */
 export interface Logger {
   debug(fields: object, message: string): void;
   info(fields: object, message: string): void;
@@ -277,14 +301,14 @@ export interface Logger {
   child(fields: object): Logger;
 }
 
-/** One metric, as the layer that records it declares it: the data behind the table in docs/metrics.md. */
+/** The declaration of a metric. docs/reference/metrics.md is generated from these declarations. */
 export interface Metric {
   /** `odradek_..._<unit>`; counters end in `_total` (Prometheus' naming conventions). */
   readonly name: string;
   readonly type: 'counter' | 'gauge' | 'histogram';
   /** The meaning of the metric, in one line. */
   readonly help: string;
-  /** When an operator should look closer. */
+  /** The condition under which an operator should investigate. */
   readonly worry?: string;
   /** Label names; values are given in this order. */
   readonly labels?: readonly string[];
@@ -300,24 +324,23 @@ export interface Histogram {
   observe(value: number): void;
 }
 
-/** Reports one series at a scrape: a counter's total or a gauge's value, of these label values. */
+/** Reports the current value of a counter or gauge for the given label values during a scrape. */
 export type Sample = (metric: Metric, value: number, ...labels: readonly string[]) => void;
 
 /**
- * Counts what the shells do. Ask for a counter or histogram once and keep it: recording is then a few
- * additions. Values that can be read from state that exists anyway are read at each scrape, and cost nothing
- * between two of them.
+ * Records metrics. Get a counter or histogram once and keep it, so that recording costs only a few additions.
+ * Report values that derive from existing state with `onScrape`, which costs nothing between scrapes.
  */
 export interface Meter {
   counter(metric: Metric, ...labels: readonly string[]): Counter;
   histogram(metric: Metric, ...labels: readonly string[]): Histogram;
-  /** Calls `collect` at each scrape, to report the values of that moment. */
+  /** Registers a callback that reports current values at each scrape. */
   onScrape(collect: (sample: Sample) => void | Promise<void>): void;
-  /** All values of this moment, in Prometheus' text format. */
+  /** Returns all current values in Prometheus' text format. */
   scrape(): Promise<{ readonly contentType: string; readonly body: string }>;
   /**
-   * Seconds since an arbitrary start, for durations to observe. It is always 0 if nothing is measured, so
-   * never decide by it.
+   * Seconds since an arbitrary origin, for measuring durations. The no-op meter always returns 0, so no logic
+   * may depend on it.
    */
   now(): number;
 }
@@ -327,24 +350,29 @@ export interface Platform {
   readonly timers: Timers;
   readonly random: Random;
   readonly network: Network;
-  /** Accepts Kafka's own clients, over TCP; left out where nobody needs it (simulations). */
+  /** Accepts Kafka protocol connections over TCP. Omitted in simulations. */
   readonly kafkaNetwork?: Acceptor;
   readonly disk: Disk;
-  /** The same disk for many small reads, while nobody waits for this thread; `disk` by default. */
+  /**
+   * A variant of `disk` for the many small reads at startup, which may block this thread. Defaults to `disk`.
+   */
   readonly startDisk?: Disk;
-  /** Hashes a password like `Digests.pbkdf2`, on another thread; without it, that is done on this one. */
+  /** Runs `Digests.pbkdf2` off the event loop. If omitted, passwords are hashed on the event loop. */
   readonly pbkdf2?: (...args: Parameters<Digests['pbkdf2']>) => Promise<Uint8Array>;
-  /** Starts a thread that compacts logs; without it, that is done on this one. */
+  /** Starts a worker thread for log compaction. If omitted, compaction runs on the main thread. */
   readonly startCompactionThread?: () => BackgroundThread;
-  /** So many files and connections may be open at a time; left out where the system does not tell. */
+  /** The file descriptor limit of the process, if known. */
   readonly openFilesMax?: number | undefined;
-  /** Keeps a folder for this process; rejects if another has it. Left out if nobody starts a node twice. */
+  /**
+   * Locks a directory for this process, and rejects if another process holds the lock. Omitted where a node
+   * cannot be started twice.
+   */
   readonly lockDirectory?: (path: string) => Promise<void>;
-  /** Memory for records on their way from the disk to a socket; a node has its own by default. */
+  /** The buffer pool for records read from disk for fetch responses. By default each node has its own. */
   readonly slabs?: Slabs;
   readonly logger: Logger;
-  /** If it is left out, nothing is measured. */
+  /** If omitted, no metrics are recorded. */
   readonly meter?: Meter;
-  /** Reports a broken invariant or a disk that lies, and ends the process at once, not gracefully. */
+  /** Logs an invariant violation or a fatal disk error, and exits immediately without a graceful shutdown. */
   crash(error: Error): never;
 }

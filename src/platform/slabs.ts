@@ -1,9 +1,10 @@
 /**
- * Memory for records on their way from or to a disk. V8 begins a full garbage collection whenever 64 MB of buffers
- * have piled up, and a broker that serves old records makes too few other objects for the cheap collections to come first.
+ * A pool of reusable buffers (slabs) for disk reads and writes. V8 starts a full garbage collection for every
+ * 64 MB of accumulated buffers, and a broker that serves old records allocates too few other objects for
+ * minor collections to free them first.
  *
- * A slab belongs to one answer or write, and comes back once the kernel has taken that. One that never comes back is collected like any
- * other buffer, so only the usual path has to give it back.
+ * A slab belongs to one response or write and is released once the kernel has copied the data. An unreleased
+ * slab is garbage-collected normally, so error paths need not release it.
  */
 
 /** Enough for the fetches of several consumers that catch up at once. */
@@ -12,7 +13,7 @@ const FREE_SLABS_MAX = 64;
 const RUBBISH = 0xdb;
 
 interface SlabOptions {
-  /** Fills each slab with rubbish when it comes back, so that a test notices whoever still uses it. */
+  /** Overwrites released slabs, so that tests detect use after release. */
   readonly isSpoiling?: boolean;
   readonly allocate?: (bytes: number) => ArrayBuffer;
 }
@@ -21,7 +22,10 @@ export class Slabs {
   readonly #allocate: (bytes: number) => ArrayBuffer;
   readonly #isSpoiling: boolean;
   readonly #lent = new WeakSet<ArrayBufferLike>();
-  /** Their sizes are powers of two. The one that came back last is lent first, since the CPU may still have it cached. */
+  /**
+   * Free slabs, with power-of-two sizes. They are reused in LIFO order, since the latest may still be in the
+   * CPU cache.
+   */
   readonly #free: ArrayBufferLike[] = [];
   #freeBytes = 0;
 
@@ -30,7 +34,7 @@ export class Slabs {
     this.#isSpoiling = isSpoiling;
   }
 
-  /** Returns so many bytes, of any content. */
+  /** Returns an uninitialized buffer of the given size. */
   lend(bytes: number): Uint8Array {
     const slabBytes = 2 ** Math.ceil(Math.log2(Math.max(bytes, 1)));
     const slab = this.#take(this.#free.findLastIndex(({ byteLength }) => byteLength === slabBytes));
@@ -39,7 +43,7 @@ export class Slabs {
     return new Uint8Array(lent, 0, bytes);
   }
 
-  /** Takes back the whole slab that `view` is a part of, if it is of one. Nobody may use any of it afterwards. */
+  /** Releases the slab that backs the given view, if any. No view of that slab may be used afterwards. */
   giveBack({ buffer }: Uint8Array): void {
     if (!this.#lent.delete(buffer)) return;
     if (this.#isSpoiling) new Uint8Array(buffer).fill(RUBBISH);

@@ -1,6 +1,6 @@
 /**
- * Permissions in Kafka's terms. Each API declares the rights that it takes as rules, which are data: one place
- * checks them all (`broker/access-control.ts`), and the table in docs/security.md is made from them.
+ * Kafka's ACL model. Each API declares the permissions that it requires as data. The broker enforces these
+ * rules in one place, and the table in docs/operations/authorization.md is generated from them.
  */
 
 import type { Complete } from './schema.ts';
@@ -21,27 +21,27 @@ export const OPERATION = {
   idempotentWrite: 12,
 } as const;
 
-/** An operation that somebody carries out. */
+/** A concrete operation, excluding the wildcards `any` and `all`. */
 export type Operation = Exclude<keyof typeof OPERATION, 'any' | 'all'>;
 
-/** Kafka's ResourceType, but for delegation tokens and users, which have no permissions here. */
+/** Kafka's ResourceType, without delegation tokens and users, for which ACLs are not supported. */
 export const RESOURCE = { any: 1, topic: 2, group: 3, cluster: 4, transactionalId: 5 } as const;
 
 export type Resource = Exclude<keyof typeof RESOURCE, 'any'>;
 
-/** Kafka's PatternType. `match` finds, in a filter, every pattern that a name fits. */
+/** Kafka's PatternType. In a filter, `match` selects every pattern that matches the given name. */
 export const PATTERN = { any: 1, match: 2, literal: 3, prefixed: 4 } as const;
 
 /** Kafka's AclPermissionType. */
 export const PERMISSION = { any: 1, deny: 2, allow: 3 } as const;
 
-/** Stands for every name, host or user in an entry. */
+/** Matches any resource name, host or user in an ACL entry. */
 export const WILDCARD = '*';
 
 /** The name of the only resource of the type `cluster`. */
 export const CLUSTER_NAME = 'kafka-cluster';
 
-/** A field of a message, or (after a dot) one within it or within the items of its list. */
+/** A dotted path to a message field. A path through an array refers to that field in every element. */
 export type Path<T> = { [K in keyof T & string]: K | `${K}.${Inner<NonNullable<T[K]>>}` }[keyof T & string];
 type Inner<T> = T extends Uint8Array
   ? never
@@ -51,40 +51,40 @@ type Inner<T> = T extends Uint8Array
       ? Path<T>
       : never;
 
-/** A right that an API takes. The caller needs it for the cluster, or for each resource that a message names. */
+/** A permission that an API requires, either on the cluster or on each resource named in the message. */
 export interface Rule<Request = never, RequestPath = string, ResponsePath = string> {
   readonly operation: Operation;
-  /** `config` stands for the resource whose type each item names itself. */
+  /** The resource type. `config` means that each item specifies its own type, as in DescribeConfigs. */
   readonly on: Resource | 'config';
   /**
-   * The field of the request that names the resources. Items of a list that the caller has no right to are
-   * refused one by one. A null names nothing.
+   * The request field that names the resources. Unauthorized list items are rejected individually. A null
+   * value names no resource.
    */
   readonly named?: RequestPath;
   /**
-   * One item without the right refuses the whole request, since the answer has no place for its error. Only such a rule may
-   * name a field more than one dot away.
+   * Rejects the whole request if any item is unauthorized, for responses without per-item errors. Only such
+   * rules may use a path with more than one dot.
    */
   readonly isWhole?: boolean;
-  /** An empty list asks for all there are. */
+  /** Whether an empty list in the request means all resources. */
   readonly isAllIfEmpty?: boolean;
-  /** The field of the answer that lists resources: those that the caller has no right to are left out. */
+  /** The response field that lists resources. Unauthorized resources are filtered out of it. */
   readonly shown?: ResponsePath;
-  /** This right on the cluster does as well. */
+  /** An operation on the cluster that also satisfies the rule. */
   readonly orOnCluster?: Operation;
-  /** This right on any topic does as well. */
+  /** An operation on any one topic that also satisfies the rule. */
   readonly orOnAnyTopic?: Operation;
-  /** The rule holds only for such requests. */
+  /** Restricts the rule to requests for which this returns true. */
   when?(request: Request): boolean;
 }
 
 /** The rules of an API; each of them must be met. */
 export type Access = 'everybody' | readonly Rule[];
 
-/** The same, as a declaration states them: the fields are those of its messages. */
+/** `Access` with field paths type-checked against the API's request and response. */
 export type AccessTo<Request, Response> =
   | 'everybody'
   | readonly Rule<Complete<Request>, Path<Complete<Request>>, Path<Complete<Response>>>[];
 
-/** For what only nodes say to each other. */
+/** The access rule of inter-node APIs. */
 export const NODES_ONLY = [{ operation: 'clusterAction', on: 'cluster' }] as const satisfies Access;

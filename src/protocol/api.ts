@@ -1,10 +1,10 @@
-/** Declares an API of the message catalogue: its key, its versions, its request and its response. */
+/** Declares an API: its key, versions, request and response. */
 
 import type { Access, AccessTo, Path } from './access.ts';
 import type { Complete, Schema } from './schema.ts';
 import { type Compiled, compile } from './schema-compiler.ts';
 
-/** A range of versions, both included. */
+/** An inclusive version range. */
 export type Versions = readonly [min: number, max: number];
 
 /** The versions of an API in Kafka's protocol. */
@@ -13,17 +13,17 @@ interface KafkaVersions {
   readonly versions: Versions;
   /** The first version in the compact encoding, with tagged fields (KIP-482). */
   readonly flexible: number;
-  /** The versions whose requests are carried out; by default, all that are declared. */
+  /** The versions that the broker handles. Defaults to `versions`. */
   readonly served: Versions;
-  /** The versions that `ApiVersions` announces; by default, those that are served. */
+  /** The versions that `ApiVersions` advertises. Defaults to `served`. */
   readonly advertised: Versions;
 }
 
-/** The error that refuses a whole request. */
+/** The error with which a whole request is rejected. */
 export interface Rejection {
   /** Kafka's error code. */
   readonly code: number;
-  /** A text for people. */
+  /** A human-readable explanation. */
   readonly message: string;
 }
 
@@ -31,31 +31,34 @@ interface Declaration<Request, Response> {
   /** Kafka's key of the API. The keys of APIs that Kafka lacks start at 10,000. */
   readonly key: number;
   readonly name: string;
-  /** The first version of the catalogue with this API; left out if the API was always there. */
+  /** The protocol version that introduced this API. Omitted for APIs in the first version. */
   readonly since?: number;
-  /** The versions in msgpack. */
+  /** The API versions supported in the msgpack encoding. */
   readonly minVersion: number;
   readonly maxVersion: number;
   readonly request: Schema<Request>;
   readonly response: Schema<Response>;
 }
 
-/** The part of a declaration that is left out if only WebSockets carry the API. */
+/** The Kafka-specific part of a declaration. WebSocket-only APIs omit it. */
 interface InKafka<Request, Response> {
   readonly kafka: Pick<KafkaVersions, 'versions' | 'flexible'> & Partial<KafkaVersions>;
   /**
-   * Makes the response to a request that is refused as a whole. Kafka's responses have no form of refusal in
-   * common, so the error goes wherever this one has room for it: in the response itself, or in each of the
-   * parts that were asked for. `undefined` closes the connection instead.
+   * Builds the error response for a rejected request. Kafka has no common error format, so each API sets its
+   * top-level error code or the code of each requested item. Returning `undefined` closes the connection
+   * instead.
    */
   refusal(request: Complete<Request>, refusal: Rejection): Response | undefined;
 }
 
-/** The lists in which each name counts once (`broker/repeated-names.ts`). A path leads to the innermost list. */
+/** Lists from which the broker removes duplicate names. Each path refers to the innermost list. */
 interface Distinct<RequestPath = string, ResponsePath = string> {
-  /** The handler sees only the first mention. */
+  /** Lists deduplicated in the request, so the handler sees only the first occurrence. */
   readonly request?: readonly RequestPath[];
-  /** The handler sees every mention, since it rejects repetitions or lets the last one win, as Kafka does. */
+  /**
+   * Lists deduplicated in the response. The handler sees every occurrence, so it can reject duplicates or let
+   * the last one win, as Kafka does.
+   */
   readonly response?: readonly ResponsePath[];
 }
 
@@ -64,14 +67,14 @@ export interface Api<Request, Response>
   extends Declaration<Request, Response>,
     Partial<InKafka<Request, Response>> {
   readonly since: number;
-  /** The rights that a caller needs. */
+  /** The permissions that the caller needs. */
   readonly access: Access;
   readonly distinct?: Distinct;
   readonly kafka?: KafkaVersions;
   readonly msgpack: { readonly request: Compiled<Request>; readonly response: Compiled<Response> };
 }
 
-/** An API whose message types do not matter to the holder. */
+/** An API with its message types erased. */
 export type AnyApi = Api<unknown, unknown>;
 
 export function api<Request, Response>(

@@ -1,6 +1,6 @@
 /**
- * Big-endian integers at a position of a byte array, without a DataView per use. Callers have checked the
- * bounds. 64-bit integers are JS numbers: exact up to 2^53.
+ * Reads and writes big-endian integers without allocating a DataView. Callers must check bounds. 64-bit
+ * integers are JavaScript numbers, exact up to 2^53.
  */
 
 const TWO_32 = 0x1_0000_0000;
@@ -26,7 +26,7 @@ export function readUint32(bytes: Uint8Array, position: number): number {
   return readInt32(bytes, position) >>> 0;
 }
 
-/** The number nearest to the integer; the caller checks `Number.isSafeInteger`. */
+/** The result is rounded above 2^53, so the caller must check `Number.isSafeInteger`. */
 export function readInt64(bytes: Uint8Array, position: number): number {
   return readInt32(bytes, position) * TWO_32 + readUint32(bytes, position + 4);
 }
@@ -36,7 +36,7 @@ export function writeInt16(bytes: Uint8Array, position: number, value: number): 
   bytes[position + 1] = value;
 }
 
-/** Writes the low 32 bits: signed and unsigned alike. */
+/** Writes the low 32 bits, so it works for signed and unsigned values. */
 export function writeInt32(bytes: Uint8Array, position: number, value: number): void {
   bytes[position] = value >> 24;
   bytes[position + 1] = value >> 16;

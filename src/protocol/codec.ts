@@ -1,19 +1,18 @@
 /**
- * The protocol layer: messages, error codes, record batches and their encodings. It imports nothing from the
- * layers above, only from `platform/`, and runs in browsers as well as in Node.js. Begin with `schema.ts` and
- * one file of `messages/`, then read the two encodings, this file and `kafka-codec.ts`. The other half of the
- * layer is record batches; it begins with `record-batch.ts`.
+ * The protocol layer defines messages, error codes, record batches and their encodings. It imports only
+ * `platform/` and runs in browsers and Node.js. Start with `schema.ts` and a file in `messages/`, then read
+ * the two encodings: this file and `kafka-codec.ts`. For record batches, start with `record-batch.ts`.
  *
- * This file is the encoding on WebSockets. A message is
+ * This file implements the WebSocket encoding. A message has this layout:
  *
- *     [u32 headBytes][u32 checksum][head][raw record bytes...]
+ * `[u32 headBytes][u32 checksum][head][raw record bytes...]`
  *
- * where the head is `[header, body]` in msgpack, both of them positional arrays. The head carries only the
- * lengths of the record batches, which follow it as they are. The top bit of `headBytes` tells that there is
- * a checksum (see `checksumOf`); readers before catalogue version 3 know of none.
+ * The head is `[header, body]` in msgpack, both as positional arrays. It holds only the lengths of the record
+ * batches, which follow it unchanged. The top bit of `headBytes` is set if the checksum is present (see
+ * `checksumOf`), which requires protocol version 3.
  *
- * Decoding throws nothing but `ProtocolError`, whatever a peer sends. A message whose header can be read, but
- * not its body, can be answered with an error; one without a readable header cannot be answered at all.
+ * Decoding throws only `ProtocolError`, for any input. A request with a malformed body can get an error
+ * response, but one with a malformed header cannot.
  */
 
 import type { Api } from './api.ts';
@@ -31,9 +30,9 @@ import { type Compiled, compile } from './schema-compiler.ts';
 
 const PREFIX_BYTES = 4;
 const CHECKSUM_BYTES = 4;
-/** The bit of `headBytes` that tells that a checksum follows. */
+/** The flag in `headBytes` that indicates a checksum. */
 const HAS_CHECKSUM = 0x8000_0000;
-/** The place of a record batch's length, which does not count what comes before its own end. */
+/** The position of a record batch's length field, which counts the bytes after that field. */
 const BATCH_LENGTH_AT = 8;
 const BATCH_LENGTH_END = 12;
 const CLIENT_ID_BYTES_MAX = 256;
@@ -48,24 +47,21 @@ const responseHeader = struct({ correlationId: int32() });
 const requestHeaderCodec = compile(requestHeader, 'request header');
 const responseHeaderCodec = compile(responseHeader, 'response header');
 
-/** A request as far as it is read before its API is known. */
+/** A request with a decoded header and a body that is not yet decoded. */
 export type RequestFrame = Infer<typeof requestHeader> & Undecoded;
 export type ResponseFrame = Infer<typeof responseHeader> &
   Undecoded & {
-    /** The message came with a checksum, and its content agrees with it. */
+    /** Whether the message had a checksum, which has been verified. */
     readonly isChecked: boolean;
   };
 
-/** A body that waits for its schema. Decode it only once, since that takes its records from `raw`. */
+/** A body not yet decoded against its schema. Decode it only once, since decoding consumes `raw`. */
 interface Undecoded {
   readonly body: unknown;
   readonly raw: PartsReader;
 }
 
-/**
- * Encodes a request for a reader of `catalogueVersion`, as the parts of one message. Record batches are not
- * copied.
- */
+/** Encodes a request for a peer with the given protocol version. Record batches are not copied. */
 export function encodeRequest<Request>(
   api: Api<Request, unknown>,
   apiVersion: number,
@@ -79,8 +75,9 @@ export function encodeRequest<Request>(
 }
 
 /**
- * Encodes a response for a reader of `catalogueVersion`, as the parts of one message. Record batches are not
- * copied, and do not count against `bytesMax`. @throws MessageLimitError
+ * Encodes a response for a peer with the given protocol version. Record batches are not copied and do not
+ * count against `bytesMax`.
+ * @throws MessageLimitError
  */
 export function encodeResponse<Response>(
   api: Api<unknown, Response>,
@@ -121,8 +118,8 @@ function encodeMessage<Header, Body>(
 /** Reads the header of a request; `decodeRequestBody` reads the rest, once the API is looked up. */
 export function decodeRequestHeader(parts: readonly Uint8Array[]): RequestFrame {
   const { header, body, raw } = openMessage(parts);
-  // The fields are spelled out, here and in other places that every message passes: V8's runtime builds a
-  // literal behind a spread property by property, which took a tenth of a node's time.
+  // Hot paths list fields explicitly instead of using spread. V8 builds a literal with a spread one property
+  // at a time, which was measured at 10% of a node's CPU time.
   const { apiKey, apiVersion, correlationId, clientId } = requestHeaderCodec.decode(header, raw);
   return { apiKey, apiVersion, correlationId, clientId, body, raw };
 }
@@ -155,7 +152,7 @@ function openMessage(parts: readonly Uint8Array[]) {
     headBytes -= HAS_CHECKSUM;
     const expected = raw.uint32();
     if (checksumOf(parts, PREFIX_BYTES + CHECKSUM_BYTES, headBytes) !== expected)
-      throw new ProtocolError('the message was damaged on the way');
+      throw new ProtocolError('the message was corrupted in transit');
   }
   const head = readMsgpack(raw.take(headBytes));
   if (!Array.isArray(head) || head.length < 2)
@@ -165,18 +162,18 @@ function openMessage(parts: readonly Uint8Array[]) {
 
 function decodeBody<Body>(codec: Compiled<Body>, name: string, { body, raw }: Undecoded): Body {
   const value = codec.decode(body, raw);
-  if (raw.remaining > 0) throw new ProtocolError(`${raw.remaining} bytes remain behind the ${name}`);
+  if (raw.remaining > 0) throw new ProtocolError(`${raw.remaining} bytes remain after the ${name}`);
   return value;
 }
 
 /**
- * The checksum of the message that `parts` hold, without the first `prefixBytes`, behind which the head
- * begins. TCP's own checksum misses the damage that memory or a network card does on the way, and a metadata
- * entry, a vote or an offset with one wrong bit is worse than none.
+ * Computes the checksum of a message, skipping its first `prefixBytes`. TCP's checksum misses corruption
+ * caused by memory or network cards, and a metadata entry, vote or offset with a flipped bit is worse than a
+ * lost one.
  *
- * It is the CRC-32C of the head and of the header of each record batch behind it. A batch's own checksum
- * leaves out the first 21 bytes of that header, and readers use the rest of it before they check the batch.
- * The records are not summed again, since the batch's own checksum covers them.
+ * The CRC-32C covers the head and the header of each record batch. A batch's own CRC excludes the first 21
+ * header bytes, and readers use the other header fields before verifying it. Records are skipped, since the
+ * batch CRC covers them.
  *
  * @throws ProtocolError if the message is shorter than its head
  */
@@ -188,7 +185,7 @@ function checksumOf(parts: readonly Uint8Array[], prefixBytes: number, headBytes
     const header = reader.take(RECORD_BATCH_HEADER_BYTES);
     sum = crc32c(header, 0, RECORD_BATCH_HEADER_BYTES, sum);
     const recordBytes = readInt32(header, BATCH_LENGTH_AT) + BATCH_LENGTH_END - RECORD_BATCH_HEADER_BYTES;
-    // This is no record batch. Reporting that is left to others; here all the remaining bytes are summed.
+    // Not a valid batch. Checksum all remaining bytes and let batch validation report the error.
     if (recordBytes < 0 || recordBytes > reader.remaining) break;
     reader.skip(recordBytes);
   }

@@ -1,8 +1,7 @@
 /**
- * The registry of compression codecs, by Kafka's ids. A broker decompresses a batch to validate it, and
- * stores it as it came. Codecs are loaded on demand, since not every program needs
- * each, and used synchronously from then on: `codecs/native.ts` loads native ones, `codecs/javascript.ts`
- * those that run anywhere.
+ * The registry of compression codecs, keyed by Kafka's codec ids. A broker decompresses a batch to validate
+ * it but stores the original bytes. Codecs are loaded asynchronously on demand and used synchronously
+ * afterwards. `codecs/native.ts` loads the native ones and `codecs/javascript.ts` the portable ones.
  */
 
 import { KafkaError } from './errors.ts';
@@ -11,28 +10,31 @@ export const COMPRESSION = { none: 0, gzip: 1, snappy: 2, lz4: 3, zstd: 4 } as c
 export type CompressionName = keyof typeof COMPRESSION;
 export type CompressionId = (typeof COMPRESSION)[CompressionName];
 
-/** The most bytes that the records of a compressed batch may take once they are decompressed. */
+/** The maximum decompressed size of a batch. */
 export const OPENED_BYTES_MAX = 64 * 1024 * 1024;
 
-/** Receives a fixed cost, as the number of output bytes that take about as long to decode. It throws to stop the codec. */
+/**
+ * Charges the fixed cost of a frame or block, expressed as the number of output bytes that take as long to
+ * decode. Throws to abort decompression.
+ */
 export type ChargeOverhead = (bytes: number) => void;
 
 export interface Codec {
   /**
-   * `level` sets how hard a codec tries, if it has levels (gzip 1 to 9, zstd 1 to 22). Without it, the codec
-   * uses its own default.
+   * `level` is the compression level (gzip: 1 to 9, zstd: 1 to 22). If it is omitted, the codec's default
+   * applies.
    */
   compress(bytes: Uint8Array, level?: number): Uint8Array;
   /**
-   * Stops with an error as soon as the output grows beyond `bytesMax`: a small batch may be a bomb. Frames and blocks
-   * cost time even if they are empty, so each is reported to `charge` before it is decoded.
+   * Throws as soon as the output exceeds `bytesMax`, to stop decompression bombs. Even empty frames and
+   * blocks cost time, so each is reported to `charge` before it is decoded.
    */
   decompress(bytes: Uint8Array, bytesMax: number, charge?: ChargeOverhead): Uint8Array;
-  /** Returns the codec that compresses as well, where this one does not because that takes much more memory. */
+  /** Loads the full codec. Present only on a codec that was loaded without its compressor to save memory. */
   whole?(): Promise<Codec>;
 }
 
-/** Makes the codec of one id (never that of `none`). */
+/** Loads the codec with the given id. Never called for `none`. */
 export type CodecLoader = (id: CompressionId) => Promise<Codec>;
 
 const codecs = new Map<number, Codec>();
@@ -44,19 +46,18 @@ export function setCodec(id: CompressionId, codec: Codec): void {
 }
 
 /**
- * Sets the loader of codecs for this platform. Only the first call counts, since all clients of a process
- * share the codecs.
+ * Sets the platform's codec loader. Later calls are ignored, since all clients in a process share the codecs.
  */
 export function setCodecLoader(load: CodecLoader): void {
   loader ??= load;
 }
 
-/** True if batches of this compression can be read right now. */
+/** Returns whether this codec is loaded for decompression. */
 export function hasCodec(id: number): boolean {
   return id === COMPRESSION.none || codecs.has(id);
 }
 
-/** Loads a codec to read with. Rejects with `UNSUPPORTED_COMPRESSION_TYPE` if there is none. */
+/** Loads a codec for decompression. Rejects with `UNSUPPORTED_COMPRESSION_TYPE` if it is unavailable. */
 export async function loadCodec(id: number): Promise<void> {
   if (hasCodec(id)) return;
   if (loader === undefined || !isCompressionId(id)) throw unsupported(id);
@@ -74,12 +75,12 @@ export async function loadCodec(id: number): Promise<void> {
   }
 }
 
-/** True if batches of this compression can be written right now. */
+/** Returns whether this codec is loaded for compression. */
 export function hasCompressor(id: number): boolean {
   return hasCodec(id) && codecs.get(id)?.whole === undefined;
 }
 
-/** Loads a codec to read and write with. Rejects as `loadCodec` does. */
+/** Loads a codec for both compression and decompression. Rejects like `loadCodec`. */
 export async function loadCompressor(id: number): Promise<void> {
   await loadCodec(id);
   try {

@@ -1,10 +1,10 @@
 /**
- * The bytes by which consumers of a classic group agree on partitions: each tells its subscription when it
- * joins, and the leader gives each an assignment. Brokers pass them on; they look inside only where members
- * of both group protocols share a group (KIP-848).
+ * The embedded consumer protocol of classic groups: each member sends a subscription when it joins, and the
+ * group leader sends each an assignment. Brokers treat both as opaque bytes, except in groups that mix
+ * classic and KIP-848 members.
  *
- * Each message begins with its version. A newer version than we know only adds fields behind the known ones,
- * so it is read as the newest known one.
+ * Each message starts with a version. Newer versions only append fields, so an unknown version is read as the
+ * newest known one.
  */
 
 import { compileKafka, type KafkaCode } from './kafka-compiler.ts';
@@ -12,7 +12,7 @@ import { KafkaReader } from './kafka-reader.ts';
 import { KafkaWriter } from './kafka-writer.ts';
 import { array, bytes, type Infer, int32, type Schema, string, struct } from './schema.ts';
 
-/** The protocol type by which a classic group of consumers is known. */
+/** The `protocolType` of classic consumer groups. */
 export const CONSUMER_PROTOCOL_TYPE = 'consumer';
 const VERSION_MAX = 3;
 
@@ -21,9 +21,9 @@ const partitionsOfTopics = () => array(struct({ topic: string(), partitions: arr
 const subscription = struct({
   topics: array(string()),
   userData: bytes().nullable(),
-  /** The partitions that the member owned before, for assignors that leave them where they are (KIP-429). */
+  /** The member's previous partitions, for sticky and cooperative assignors (KIP-429). */
   ownedPartitions: partitionsOfTopics().since(1),
-  /** The generation in which it owned them. */
+  /** The generation in which the member owned `ownedPartitions`. */
   generationId: int32().since(2).default(-1),
   rackId: string().since(3).nullable(),
 });
@@ -44,13 +44,16 @@ export function readSubscription(metadata: Uint8Array): ConsumerSubscription {
   return read(subscriptionCodes, metadata) as ConsumerSubscription;
 }
 
-/** An empty assignment, as a member gets it that the leader left out, has no partitions. @throws ProtocolError */
+/**
+ * A member that the group leader omitted gets zero bytes, which decode to no partitions.
+ * @throws ProtocolError
+ */
 export function readAssignment(metadata: Uint8Array): ConsumerAssignment {
   if (metadata.length === 0) return { assignedPartitions: [], userData: null };
   return read(assignmentCodes, metadata) as ConsumerAssignment;
 }
 
-/** Writes an assignment in the version in which a member told its subscription. */
+/** Encodes an assignment in the same version as the member's subscription. */
 export function writeAssignment(value: ConsumerAssignment, subscribedBy: Uint8Array): Uint8Array {
   const version = versionOf(new KafkaReader(subscribedBy));
   return write(assignmentCodes, value, version);

@@ -1,11 +1,11 @@
 /**
- * CRC-32C (Castagnoli), the checksum of record batches. In JavaScript by slicing-by-8, unless the platform
- * installs a native one with `setCrc32c`.
+ * CRC-32C (Castagnoli), the checksum of record batches. It is computed in JavaScript with slicing-by-8,
+ * unless `setCrc32c` installs a native implementation.
  */
 
 /**
- * Computes the CRC-32C of `bytes[start, end)` as an unsigned 32-bit number. `before` is the sum of the bytes
- * that precede them, which the result then covers too, or 0.
+ * Computes the CRC-32C of `bytes[start, end)` as an unsigned 32-bit number. `before` is the checksum to
+ * continue from, or 0.
  */
 export type Crc32c = (bytes: Uint8Array, start: number, end: number, before: number) => number;
 
@@ -29,7 +29,7 @@ function buildTables(): Int32Array {
   return tables;
 }
 
-/** The implementation in JavaScript; exported to compare others with. */
+/** The JavaScript implementation. It is also the reference for testing native ones. */
 export function crc32cJs(bytes: Uint8Array, start: number, end: number, before = 0): number {
   const t = TABLES;
   let crc = ~before;
@@ -57,16 +57,14 @@ export function crc32cJs(bytes: Uint8Array, start: number, end: number, before =
 
 let implementation: Crc32c = crc32cJs;
 
-/**
- * Replaces the implementation, for the whole process. The caller has checked that it gives the same results.
- */
+/** Replaces the implementation for the whole process. The caller must have verified it. */
 export function setCrc32c(native: Crc32c): void {
   implementation = native;
 }
 
 /**
- * The CRC-32C of `bytes[start, end)`, unsigned. With the sum of the preceding bytes as `before`, the result
- * covers those too.
+ * Returns the unsigned CRC-32C of `bytes[start, end)`. Pass the checksum of preceding data as `before` to
+ * continue it.
  */
 export function crc32c(bytes: Uint8Array, start = 0, end = bytes.length, before = 0): number {
   return implementation(bytes, start, end, before);

@@ -17,11 +17,14 @@ export interface Decompressed {
 export const ORDINARY_RATIO_MAX = 64;
 const SMALL_OUTPUT_BYTES = 4 * 2 ** 20;
 
-/** The decompressor for readers that need the records. */
+/** Decompresses a batch up to the maximum decompressed size. */
 export const decompress: Decompressor = (compression, body) =>
   decompressWithin(compression, body, OPENED_BYTES_MAX).records;
 
-/** The decompressor for the event loop of a broker, where an approximate result is better than a stall. */
+/**
+ * Throws if a batch is unusually expensive to decompress. For code on a broker's event loop that prefers an
+ * approximate result to a stall.
+ */
 export const decompressIfCheap: Decompressor = (compression, body) => {
   const bytesMax = Math.max(SMALL_OUTPUT_BYTES, ORDINARY_RATIO_MAX * body.length);
   return decompressWithin(compression, body, Math.min(bytesMax, OPENED_BYTES_MAX)).records;

@@ -1,2 +1,2 @@
-/** An encoding of the message catalogue: our own, spoken over WebSockets, or Kafka's, spoken over TCP. */
+/** A wire encoding: msgpack over WebSocket, or Kafka's binary protocol over TCP. */
 export type Encoding = 'websocket' | 'kafka';

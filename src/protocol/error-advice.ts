@@ -1,59 +1,67 @@
 /**
- * Advice for people who meet an error. For most errors, the advice for their action is enough, and the client
- * follows it by itself; `SPECIFIC` has what only a person can do.
+ * The advice attached to each `KafkaError`. Most errors use the generic text for their action. `SPECIFIC`
+ * covers errors that need the user to intervene.
  */
 
 import type { ErrorAction, ErrorName } from './error-table.ts';
 
 const BY_ACTION: Readonly<Record<ErrorAction, string>> = {
-  none: 'Nothing: what was asked for is the case.',
+  none: 'No action is needed: the requested state already holds.',
   'refresh-metadata':
-    'The client looks for the right broker and tries again; where this lasts, see whether brokers are down or unreachable.',
-  rejoin: 'The consumer joins again by itself; what it had not committed is read again.',
+    'The client refreshes its metadata and retries. If the error persists, check whether brokers are down or unreachable.',
+  rejoin:
+    'The consumer rejoins the group automatically. Records after the last committed offset are delivered again.',
   retry:
-    "Try again later; the client does so within its time limits. Where this lasts, look at the broker's log.",
-  'give-up': "Correct the request; the message says what is wrong with it, the broker's log may say more.",
+    "Try again later. The client retries automatically until its timeout. If the error persists, check the broker's log.",
+  'give-up': "Correct the request as the error message describes. The broker's log may have details.",
 };
 
-const AUTHORIZE = 'Ask an administrator for the permission, or use another identity.';
+const AUTHORIZE =
+  'Ask an administrator for an ACL that grants the permission, or authenticate as another principal.';
 const TRANSACTION = 'Abort the transaction and begin a new one.';
-const FENCED = 'Close this producer: another took its place. Give each running instance an id of its own.';
-const ONE_MEMBER = 'Let each running member have a groupInstanceId of its own, or wait for the other to go.';
+const FENCED =
+  'Close this producer, because it has been fenced. Give each running instance a unique transactional id.';
+const ONE_MEMBER =
+  'Give each running member a unique groupInstanceId, or wait until the other member has left the group.';
 
 const SPECIFIC: { readonly [name in ErrorName]?: string } = {
-  UNKNOWN_SERVER_ERROR: "See the broker's log: this is a defect of the server or of its environment.",
+  UNKNOWN_SERVER_ERROR:
+    "Check the broker's log. This error indicates a server bug or a problem in the server's environment.",
   OFFSET_OUT_OF_RANGE: 'Seek to an offset that exists, or set autoOffsetReset to earliest or latest.',
-  END_OFFSET_CHANGED: 'Read what others wrote meanwhile, and decide anew.',
+  END_OFFSET_CHANGED:
+    'Read the records that other producers have appended, then retry with the new end offset if the write is still valid.',
   CORRUPT_MESSAGE:
-    'Try again: damage on the way heals. Where the same offset stays damaged, seek past it, and check the disk of the leader.',
-  UNKNOWN_TOPIC_OR_PARTITION: 'Check the name and the number of the partition, or create the topic.',
+    "Retry, since the data may have been corrupted in transit. If the same offset keeps failing, seek past it and check the leader's disk.",
+  UNKNOWN_TOPIC_OR_PARTITION: 'Check the topic name and the partition number, or create the topic.',
   MESSAGE_TOO_LARGE: 'Send smaller records, or raise max.message.bytes of the topic.',
   OFFSET_METADATA_TOO_LARGE: 'Commit with a shorter metadata string, or raise limits.offsetMetadataBytesMax.',
   NETWORK_EXCEPTION:
-    'Check that the broker is up and reachable; what was asked may or may not have been done.',
-  INVALID_TOPIC_EXCEPTION: 'Use letters, digits, dots, dashes and underscores, at most 249.',
+    'Check that the broker is up and reachable. The request may or may not have taken effect.',
+  INVALID_TOPIC_EXCEPTION: 'Use at most 249 letters, digits, dots, dashes and underscores.',
   RECORD_LIST_TOO_LARGE: 'Send smaller batches, or raise segment.bytes of the topic.',
   NOT_ENOUGH_REPLICAS: 'Bring replicas back into sync, or lower min.insync.replicas of the topic.',
   NOT_ENOUGH_REPLICAS_AFTER_APPEND:
-    'Bring replicas back into sync; the record is in the log, but not yet safe.',
-  INCONSISTENT_GROUP_PROTOCOL: 'Let all members of the group use the same protocol and a common assignor.',
+    'Bring replicas back into sync. The record was appended but is not yet sufficiently replicated.',
+  INCONSISTENT_GROUP_PROTOCOL:
+    'Configure all members of the group with the same protocol type and a common assignor.',
   INVALID_GROUP_ID: 'Give the group a name that is not empty and within limits.groupIdBytesMax.',
   TOPIC_AUTHORIZATION_FAILED: AUTHORIZE,
   GROUP_AUTHORIZATION_FAILED: AUTHORIZE,
   CLUSTER_AUTHORIZATION_FAILED: AUTHORIZE,
   TRANSACTIONAL_ID_AUTHORIZATION_FAILED: AUTHORIZE,
   DELEGATION_TOKEN_AUTHORIZATION_FAILED: AUTHORIZE,
-  SASL_AUTHENTICATION_FAILED: 'Check the name and the secret.',
+  SASL_AUTHENTICATION_FAILED: 'Check the username and the password or token.',
   INVALID_TIMESTAMP:
-    'Send milliseconds since 1970, and compare the clocks; or raise message.timestamp.after.max.ms or message.timestamp.before.max.ms of the topic.',
+    "Use milliseconds since the Unix epoch, and check the producer's and broker's clocks. To allow a larger difference, raise the topic's message.timestamp.after.max.ms or message.timestamp.before.max.ms.",
   UNSUPPORTED_VERSION: 'Upgrade the client or the cluster, whichever is older.',
-  TOPIC_ALREADY_EXISTS: 'Use the topic that is there, choose another name, or delete it first.',
+  TOPIC_ALREADY_EXISTS: 'Use the existing topic, choose another name, or delete it first.',
   INVALID_PARTITIONS:
-    'Ask for at least one partition, and for more than there are: their number never falls.',
-  INVALID_REPLICATION_FACTOR: 'Ask for no more replicas than there are brokers alive, or start more brokers.',
-  INVALID_CONFIG: 'Correct the name or the value; the message names it.',
+    'Request at least one partition. The partition count of an existing topic can only be increased.',
+  INVALID_REPLICATION_FACTOR:
+    'Use a replication factor between 1 and the number of live brokers, or start more brokers.',
+  INVALID_CONFIG: 'Correct the config key or value named in the error message.',
   OUT_OF_ORDER_SEQUENCE_NUMBER:
-    'The producer goes on with a new epoch by itself; records that failed may be sent again.',
+    'The producer continues with a new epoch automatically. You can resend the records that failed.',
   INVALID_PRODUCER_EPOCH: FENCED,
   PRODUCER_FENCED: FENCED,
   INVALID_TXN_STATE: TRANSACTION,
@@ -61,19 +69,21 @@ const SPECIFIC: { readonly [name in ErrorName]?: string } = {
   TRANSACTION_ABORTABLE: TRANSACTION,
   KAFKA_STORAGE_ERROR: "Check the broker's disk; its partitions move to other replicas meanwhile.",
   NON_EMPTY_GROUP: 'Stop the members of the group first.',
-  GROUP_ID_NOT_FOUND: 'Check the name of the group; groups without members and offsets are forgotten.',
-  UNSUPPORTED_COMPRESSION_TYPE: 'Use gzip, snappy, lz4 or zstd, and check that its codec can be loaded here.',
+  GROUP_ID_NOT_FOUND:
+    'Check the group id. A group with no members and no committed offsets is deleted automatically.',
+  UNSUPPORTED_COMPRESSION_TYPE:
+    'Use gzip, snappy, lz4 or zstd, and check that the codec can be loaded on this platform.',
   GROUP_MAX_SIZE_REACHED: 'Stop members, or raise limits.groupMembersMax.',
   POLICY_VIOLATION:
-    "See the message or the broker's log. If a new group or transactional id is rejected, delete unused groups or raise limits.groupsMax, limits.transactionalIdsMax or their limits per principal. If a listing of transactions is, filter it or raise limits.transactionsListedMax.",
+    "See the message or the broker's log. If a new group or transactional id is rejected, delete unused groups or raise limits.groupsMax, limits.transactionalIdsMax or their limits per principal. If ListTransactions is rejected, add a filter or raise limits.transactionsListedMax.",
   FENCED_INSTANCE_ID: ONE_MEMBER,
   UNRELEASED_INSTANCE_ID: ONE_MEMBER,
   GROUP_SUBSCRIBED_TO_TOPIC: 'Unsubscribe the group from the topic first.',
-  THROTTLING_QUOTA_EXCEEDED: 'Ask for fewer changes at once, and try again later.',
-  INCONSISTENT_CLUSTER_ID: 'Check the addresses: they lead to another cluster.',
-  DUPLICATE_BROKER_REGISTRATION: 'Give each broker an id of its own.',
-  UNSUPPORTED_ASSIGNOR: 'Use uniform or range.',
-  INVALID_REGULAR_EXPRESSION: 'Correct the regular expression; it is in the syntax of RE2.',
+  THROTTLING_QUOTA_EXCEEDED: 'Request fewer changes at a time, and try again later.',
+  INCONSISTENT_CLUSTER_ID: 'Check the configured addresses: they point to a different cluster.',
+  DUPLICATE_BROKER_REGISTRATION: 'Give each broker a unique id.',
+  UNSUPPORTED_ASSIGNOR: 'Use the uniform or range assignor.',
+  INVALID_REGULAR_EXPRESSION: 'Correct the regular expression, which must use RE2 syntax.',
 };
 
 export function adviceFor(name: ErrorName, action: ErrorAction): string {

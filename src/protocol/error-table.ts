@@ -1,11 +1,11 @@
 /**
- * Every error that goes over the wire: Kafka's numbers and names (and Kafka's word on which are retriable),
- * with what a client should do about it. The numbers are the protocol; never change or reuse one.
+ * All wire errors, with Kafka's codes, names and retriable flags, and the action that a client should take.
+ * The codes are part of the protocol: never change or reuse one.
  */
 
 /**
- * The client's reaction to an error, besides telling its caller: do nothing, look up the leader or
- * coordinator again and retry, join the group again, retry the same request after a pause, or give up.
+ * The client's reaction to an error: do nothing, look up the leader or coordinator and retry, rejoin the
+ * group, retry after a backoff, or fail the operation.
  */
 export type ErrorAction = 'none' | 'refresh-metadata' | 'rejoin' | 'retry' | 'give-up';
 
@@ -22,7 +22,7 @@ function row(code: number, retriable: boolean, action: ErrorAction, message: str
 }
 
 export const ERROR_TABLE = {
-  UNKNOWN_SERVER_ERROR: row(-1, false, 'give-up', 'the server met an unexpected error; its log says more'),
+  UNKNOWN_SERVER_ERROR: row(-1, false, 'give-up', 'the server encountered an unexpected error; see its log'),
   NONE: row(0, false, 'none', 'no error'),
   OFFSET_OUT_OF_RANGE: row(1, false, 'give-up', 'the offset is not within the log; reset the position'),
   CORRUPT_MESSAGE: row(
@@ -42,7 +42,7 @@ export const ERROR_TABLE = {
     5,
     true,
     'refresh-metadata',
-    'the partition has no leader yet; an election is under way',
+    'the partition has no leader yet; an election is in progress',
   ),
   NOT_LEADER_OR_FOLLOWER: row(
     6,
@@ -67,7 +67,7 @@ export const ERROR_TABLE = {
     'the metadata string of the committed offset is too large',
   ),
   NETWORK_EXCEPTION: row(13, true, 'refresh-metadata', 'the connection was lost before a response arrived'),
-  COORDINATOR_LOAD_IN_PROGRESS: row(14, true, 'retry', 'the coordinator is loading and cannot answer yet'),
+  COORDINATOR_LOAD_IN_PROGRESS: row(14, true, 'retry', 'the coordinator is still loading its state'),
   COORDINATOR_NOT_AVAILABLE: row(15, true, 'refresh-metadata', 'the coordinator is not available'),
   NOT_COORDINATOR: row(16, true, 'refresh-metadata', 'this broker is not the coordinator'),
   INVALID_TOPIC_EXCEPTION: row(17, false, 'give-up', 'the topic name is not allowed'),
@@ -81,16 +81,16 @@ export const ERROR_TABLE = {
     19,
     true,
     'retry',
-    'fewer replicas are in sync than min.insync.replicas asks for; nothing was written',
+    'fewer replicas are in sync than min.insync.replicas requires; nothing was written',
   ),
   NOT_ENOUGH_REPLICAS_AFTER_APPEND: row(
     20,
     true,
     'retry',
-    'written, but to fewer in-sync replicas than min.insync.replicas asks for',
+    'the records were written to fewer in-sync replicas than min.insync.replicas requires',
   ),
   INVALID_REQUIRED_ACKS: row(21, false, 'give-up', 'acks must be 0, 1 or -1 (all)'),
-  ILLEGAL_GENERATION: row(22, false, 'rejoin', 'the group moved on to another generation'),
+  ILLEGAL_GENERATION: row(22, false, 'rejoin', "the generation id is not the group's current generation"),
   INCONSISTENT_GROUP_PROTOCOL: row(
     23,
     false,
@@ -112,9 +112,9 @@ export const ERROR_TABLE = {
   CLUSTER_AUTHORIZATION_FAILED: row(31, false, 'give-up', 'not authorized for the cluster'),
   INVALID_TIMESTAMP: row(32, false, 'give-up', "a record's timestamp is outside the accepted range"),
   UNSUPPORTED_SASL_MECHANISM: row(33, false, 'give-up', 'the broker does not offer this SASL mechanism'),
-  ILLEGAL_SASL_STATE: row(34, false, 'give-up', 'the request does not fit the state of the authentication'),
+  ILLEGAL_SASL_STATE: row(34, false, 'give-up', 'the request is not valid in the current SASL state'),
   UNSUPPORTED_VERSION: row(35, false, 'give-up', 'this version of the API is not supported'),
-  TOPIC_ALREADY_EXISTS: row(36, false, 'give-up', 'a topic with this name exists already'),
+  TOPIC_ALREADY_EXISTS: row(36, false, 'give-up', 'a topic with this name already exists'),
   INVALID_PARTITIONS: row(37, false, 'give-up', 'the number of partitions is invalid'),
   INVALID_REPLICATION_FACTOR: row(
     38,
@@ -132,16 +132,16 @@ export const ERROR_TABLE = {
     45,
     false,
     'give-up',
-    "a record batch arrived out of its producer's sequence",
+    'a record batch has an out-of-order sequence number',
   ),
-  DUPLICATE_SEQUENCE_NUMBER: row(46, false, 'none', 'the record batch was written before'),
+  DUPLICATE_SEQUENCE_NUMBER: row(46, false, 'none', 'the record batch is a duplicate of one already written'),
   INVALID_PRODUCER_EPOCH: row(
     47,
     false,
     'give-up',
-    "the producer's epoch is old: a newer producer took its place",
+    'the producer epoch is stale: a newer producer has fenced this one',
   ),
-  INVALID_TXN_STATE: row(48, false, 'give-up', 'the operation does not fit the state of the transaction'),
+  INVALID_TXN_STATE: row(48, false, 'give-up', 'the operation is not valid in the current transaction state'),
   INVALID_PRODUCER_ID_MAPPING: row(
     49,
     false,
@@ -154,7 +154,12 @@ export const ERROR_TABLE = {
     'give-up',
     'the transaction timeout is above transaction.max.timeout.ms',
   ),
-  CONCURRENT_TRANSACTIONS: row(51, true, 'retry', 'another operation on this transaction is still under way'),
+  CONCURRENT_TRANSACTIONS: row(
+    51,
+    true,
+    'retry',
+    'another operation on this transaction is still in progress',
+  ),
   TRANSACTION_COORDINATOR_FENCED: row(
     52,
     false,
@@ -173,7 +178,7 @@ export const ERROR_TABLE = {
   LOG_DIR_NOT_FOUND: row(57, false, 'give-up', 'the broker has no such log directory'),
   SASL_AUTHENTICATION_FAILED: row(58, false, 'give-up', 'the authentication failed'),
   UNKNOWN_PRODUCER_ID: row(59, false, 'give-up', 'the broker no longer knows this producer id'),
-  REASSIGNMENT_IN_PROGRESS: row(60, false, 'retry', 'a reassignment of the partition is under way'),
+  REASSIGNMENT_IN_PROGRESS: row(60, false, 'retry', 'a reassignment of the partition is in progress'),
   DELEGATION_TOKEN_AUTH_DISABLED: row(61, false, 'give-up', 'delegation tokens are disabled'),
   DELEGATION_TOKEN_NOT_FOUND: row(62, false, 'give-up', 'the delegation token does not exist'),
   DELEGATION_TOKEN_OWNER_MISMATCH: row(
@@ -204,7 +209,7 @@ export const ERROR_TABLE = {
     72,
     true,
     'refresh-metadata',
-    'the leader has no listener of the name that this one has',
+    'the leader has no listener with the same name as the one that received the request',
   ),
   TOPIC_DELETION_DISABLED: row(73, false, 'give-up', 'topic deletion is disabled'),
   FENCED_LEADER_EPOCH: row(
@@ -215,7 +220,7 @@ export const ERROR_TABLE = {
   ),
   UNKNOWN_LEADER_EPOCH: row(75, true, 'retry', "the request's leader epoch is newer than the broker's"),
   UNSUPPORTED_COMPRESSION_TYPE: row(76, false, 'give-up', 'the compression type is not supported'),
-  STALE_BROKER_EPOCH: row(77, false, 'retry', 'the broker registered again since; its epoch is newer'),
+  STALE_BROKER_EPOCH: row(77, false, 'retry', 'the broker epoch is stale: the broker has registered again'),
   OFFSET_NOT_AVAILABLE: row(
     78,
     true,
@@ -224,23 +229,23 @@ export const ERROR_TABLE = {
   ),
   MEMBER_ID_REQUIRED: row(79, false, 'rejoin', 'a member id is required to join; the response carries one'),
   PREFERRED_LEADER_NOT_AVAILABLE: row(80, true, 'refresh-metadata', 'the preferred leader is not available'),
-  GROUP_MAX_SIZE_REACHED: row(81, false, 'give-up', 'the group has as many members as it may'),
+  GROUP_MAX_SIZE_REACHED: row(81, false, 'give-up', 'the group has reached its maximum size'),
   FENCED_INSTANCE_ID: row(82, false, 'give-up', 'another member took over this group.instance.id'),
   ELIGIBLE_LEADERS_NOT_AVAILABLE: row(
     83,
     true,
     'refresh-metadata',
-    'no replica of the partition is fit to lead',
+    'no replica of the partition is eligible to become leader',
   ),
-  ELECTION_NOT_NEEDED: row(84, true, 'none', 'the wanted replica leads the partition already'),
-  NO_REASSIGNMENT_IN_PROGRESS: row(85, false, 'none', 'no reassignment of the partition is under way'),
+  ELECTION_NOT_NEEDED: row(84, true, 'none', 'the requested replica is already the leader of the partition'),
+  NO_REASSIGNMENT_IN_PROGRESS: row(85, false, 'none', 'no reassignment of the partition is in progress'),
   GROUP_SUBSCRIBED_TO_TOPIC: row(
     86,
     false,
     'give-up',
     'the group is subscribed to the topic, so its offsets cannot be deleted',
   ),
-  INVALID_RECORD: row(87, false, 'give-up', 'the broker refused a record as invalid'),
+  INVALID_RECORD: row(87, false, 'give-up', 'the broker rejected an invalid record'),
   UNSTABLE_OFFSET_COMMIT: row(88, true, 'retry', 'offsets of an open transaction are pending'),
   THROTTLING_QUOTA_EXCEEDED: row(89, true, 'retry', 'a quota is exceeded'),
   PRODUCER_FENCED: row(90, false, 'give-up', 'a newer producer with the same transactional id took over'),
@@ -256,18 +261,18 @@ export const ERROR_TABLE = {
   ),
   FEATURE_UPDATE_FAILED: row(96, false, 'give-up', 'the features could not be updated'),
   PRINCIPAL_DESERIALIZATION_FAILURE: row(97, false, 'give-up', 'the forwarded principal could not be read'),
-  SNAPSHOT_NOT_FOUND: row(98, false, 'retry', 'the snapshot does not exist (any more)'),
+  SNAPSHOT_NOT_FOUND: row(98, false, 'retry', 'the snapshot does not exist'),
   POSITION_OUT_OF_RANGE: row(99, false, 'give-up', 'the position is outside the snapshot'),
-  UNKNOWN_TOPIC_ID: row(100, true, 'refresh-metadata', 'this broker does not host a topic of this id'),
+  UNKNOWN_TOPIC_ID: row(100, true, 'refresh-metadata', 'this broker does not host a topic with this id'),
   DUPLICATE_BROKER_REGISTRATION: row(101, false, 'give-up', 'another live broker uses this broker id'),
   BROKER_ID_NOT_REGISTERED: row(102, false, 'give-up', 'the broker id is not registered'),
   INCONSISTENT_TOPIC_ID: row(
     103,
     true,
     'refresh-metadata',
-    "the topic id is not the one that the broker's log has",
+    "the topic id does not match the id in the broker's log",
   ),
-  INCONSISTENT_CLUSTER_ID: row(104, false, 'give-up', 'the cluster id is that of another cluster'),
+  INCONSISTENT_CLUSTER_ID: row(104, false, 'give-up', 'the cluster id does not match this cluster'),
   TRANSACTIONAL_ID_NOT_FOUND: row(105, false, 'give-up', 'the transactional id does not exist'),
   FETCH_SESSION_TOPIC_ID_ERROR: row(
     106,
@@ -275,19 +280,19 @@ export const ERROR_TABLE = {
     'retry',
     'the fetch session mixes topic names and ids; start a new one',
   ),
-  INELIGIBLE_REPLICA: row(107, false, 'retry', 'the new ISR contains a replica that may not be in it'),
+  INELIGIBLE_REPLICA: row(107, false, 'retry', 'the new ISR contains an ineligible replica'),
   NEW_LEADER_ELECTED: row(
     108,
     false,
     'refresh-metadata',
-    'the partition was changed, and its leader with it',
+    'the partition update succeeded and a new leader was elected',
   ),
-  OFFSET_MOVED_TO_TIERED_STORAGE: row(109, false, 'give-up', 'the offset lies in tiered storage'),
+  OFFSET_MOVED_TO_TIERED_STORAGE: row(109, false, 'give-up', 'the offset has moved to tiered storage'),
   FENCED_MEMBER_EPOCH: row(
     110,
     false,
     'rejoin',
-    "the member's epoch is fenced: give up its partitions and join again",
+    'the member epoch is fenced: the member must release its partitions and rejoin',
   ),
   UNRELEASED_INSTANCE_ID: row(111, false, 'retry', 'another member still uses this group.instance.id'),
   UNSUPPORTED_ASSIGNOR: row(112, false, 'give-up', 'the group does not support the assignor'),
@@ -295,19 +300,19 @@ export const ERROR_TABLE = {
     113,
     false,
     'retry',
-    "the member's epoch is old; the next heartbeat tells the new one",
+    'the member epoch is stale; the next heartbeat returns the current one',
   ),
   MISMATCHED_ENDPOINT_TYPE: row(114, false, 'give-up', 'the request went to an endpoint of the wrong type'),
   UNSUPPORTED_ENDPOINT_TYPE: row(115, false, 'give-up', 'the endpoint type is not supported'),
   UNKNOWN_CONTROLLER_ID: row(116, false, 'give-up', 'the controller id is not known'),
   UNKNOWN_SUBSCRIPTION_ID: row(117, false, 'retry', 'the telemetry subscription is invalid or outdated'),
   TELEMETRY_TOO_LARGE: row(118, false, 'give-up', 'the telemetry is larger than the broker accepts'),
-  INVALID_REGISTRATION: row(119, false, 'give-up', "the controller refused the broker's registration"),
+  INVALID_REGISTRATION: row(119, false, 'give-up', "the controller rejected the broker's registration"),
   TRANSACTION_ABORTABLE: row(
     120,
     false,
     'give-up',
-    'the transaction failed; abort it to go on with this transactional id',
+    'the transaction failed; abort it to continue with this transactional id',
   ),
   INVALID_RECORD_STATE: row(
     121,
@@ -323,8 +328,8 @@ export const ERROR_TABLE = {
     'the epoch of the share session is wrong; start a new one',
   ),
   FENCED_STATE_EPOCH: row(124, false, 'give-up', 'the state epoch of the share group did not match'),
-  INVALID_VOTER_KEY: row(125, false, 'give-up', "the voter key is not the receiver's"),
-  DUPLICATE_VOTER: row(126, false, 'give-up', 'the voter is in the voter set already'),
+  INVALID_VOTER_KEY: row(125, false, 'give-up', 'the voter key does not match the receiving replica'),
+  DUPLICATE_VOTER: row(126, false, 'give-up', 'the voter is already in the voter set'),
   VOTER_NOT_FOUND: row(127, false, 'give-up', 'the voter is not in the voter set'),
   INVALID_REGULAR_EXPRESSION: row(128, false, 'give-up', 'the regular expression is invalid'),
   REBOOTSTRAP_REQUIRED: row(
@@ -336,10 +341,15 @@ export const ERROR_TABLE = {
   STREAMS_INVALID_TOPOLOGY: row(130, false, 'give-up', 'the topology is invalid'),
   STREAMS_INVALID_TOPOLOGY_EPOCH: row(131, false, 'give-up', 'the epoch of the topology is invalid'),
   STREAMS_TOPOLOGY_FENCED: row(132, false, 'give-up', 'the epoch of the topology is outdated'),
-  SHARE_SESSION_LIMIT_REACHED: row(133, true, 'retry', 'there are as many share sessions as there may be'),
-  // Kafka has no such error. Only those meet it who ask for a certain end of the log, which its clients cannot.
-  END_OFFSET_CHANGED: row(10_000, false, 'give-up', 'the partition no longer ends where the sender expects'),
+  SHARE_SESSION_LIMIT_REACHED: row(133, true, 'retry', 'the limit on share sessions has been reached'),
+  // An Odradek extension for conditional appends (`expectedEndOffset`). Kafka clients cannot trigger it.
+  END_OFFSET_CHANGED: row(
+    10_000,
+    false,
+    'give-up',
+    "the partition's end offset differs from the expected end offset",
+  ),
 } satisfies Record<string, ErrorRow>;
 
-/** The name of an error, `NONE` included: `KafkaError.code`. */
+/** The name of an error, including `NONE`. This is the type of `KafkaError.code`. */
 export type ErrorName = keyof typeof ERROR_TABLE;

@@ -1,4 +1,4 @@
-/** Errors that have a number on the wire. The table itself is in `error-table.ts`. */
+/** `KafkaError` and lookups by error code. The codes are defined in `error-table.ts`. */
 
 import { adviceFor } from './error-advice.ts';
 import { ERROR_TABLE, type ErrorAction, type ErrorName, type ErrorRow } from './error-table.ts';
@@ -15,7 +15,7 @@ export const ERRORS: readonly ErrorDefinition[] = Object.entries(ERROR_TABLE).ma
   ...row,
 }));
 
-/** The number of each error: `ERROR_CODE.NOT_CONTROLLER === 41`. */
+/** Maps error names to numeric codes: `ERROR_CODE.NOT_CONTROLLER === 41`. */
 export const ERROR_CODE = Object.fromEntries(ERRORS.map(({ name, code }) => [name, code])) as Readonly<
   Record<ErrorName, number>
 >;
@@ -23,22 +23,22 @@ export const ERROR_CODE = Object.fromEntries(ERRORS.map(({ name, code }) => [nam
 const BY_CODE: ReadonlyMap<number, ErrorDefinition> = new Map(ERRORS.map((error) => [error.code, error]));
 
 /**
- * An expected failure with a number on the wire. `code` is Kafka's name of it, `retriable` tells whether the
- * same request may succeed later, `action` is what the client does about it, `advice` is what its user can
- * do, and `cause` is the error behind it, if any.
+ * An error defined by the Kafka protocol. `code` is its Kafka name, and `retriable` indicates whether the
+ * same request may succeed later. `action` is the client's automatic reaction, `advice` suggests a remedy,
+ * and `cause` is the underlying error, if any.
  */
 export class KafkaError extends Error {
   override readonly name = 'KafkaError';
-  /** Kafka's name of the error, by which programs decide what to do. */
+  /** The Kafka error name, such as `NOT_CONTROLLER`. Match on this rather than on the message. */
   readonly code: ErrorName;
-  /** Kafka's number of the error. */
+  /** The numeric Kafka error code. */
   readonly errorCode: number;
   /** True if the same request may succeed later. */
   readonly retriable: boolean;
   readonly action: ErrorAction;
   /**
-   * Tells the user what to do about the error, in a sentence or two. It is a property of the error itself,
-   * since Node.js prints those of uncaught errors.
+   * A suggested remedy, in a sentence or two. It is an own property, so Node.js prints it for uncaught
+   * errors.
    */
   readonly advice: string;
 
@@ -53,26 +53,22 @@ export class KafkaError extends Error {
   }
 }
 
-/**
- * The definition of a code from the wire; a code that this release does not know is `UNKNOWN_SERVER_ERROR`.
- */
+/** Looks up a numeric error code. Unknown codes map to `UNKNOWN_SERVER_ERROR`. */
 export function errorDefinition(errorCode: number): ErrorDefinition {
   return BY_CODE.get(errorCode) ?? { name: 'UNKNOWN_SERVER_ERROR', ...ERROR_TABLE.UNKNOWN_SERVER_ERROR };
 }
 
-/** The error of a code from a response, with the message that came along, if any. */
+/** Creates a `KafkaError` from the error code and optional message in a response. */
 export function errorFor(errorCode: number, message?: string | null): KafkaError {
   const known = BY_CODE.get(errorCode);
   if (known) return new KafkaError(known.name, message ?? undefined);
   return new KafkaError(
     'UNKNOWN_SERVER_ERROR',
-    message ?? `the server answered with an unknown error code, ${errorCode}`,
+    message ?? `the server responded with an unknown error code, ${errorCode}`,
   );
 }
 
-/**
- * The code to answer with for anything thrown: the `errorCode` that it carries, else `UNKNOWN_SERVER_ERROR`.
- */
+/** Returns the `errorCode` of a thrown value, or `UNKNOWN_SERVER_ERROR` if it has no known code. */
 export function codeOf(error: unknown): number {
   if (error instanceof Error && 'errorCode' in error && typeof error.errorCode === 'number') {
     if (BY_CODE.has(error.errorCode)) return error.errorCode;

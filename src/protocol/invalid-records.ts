@@ -1,10 +1,13 @@
 import { type ErrorName, KafkaError } from './errors.ts';
 
-/** Names the records for which a whole batch is refused, so that a client can send the others again (KIP-467). */
+/**
+ * Identifies the records that caused a batch to be rejected, so that the client can resend the others
+ * (KIP-467).
+ */
 export class InvalidRecords extends KafkaError {
-  /** The positions of these records in the batch; only the first ones, if there are many. */
+  /** The indexes of the invalid records in the batch. A long list is truncated. */
   readonly indexes: readonly number[];
-  /** The fault of each of them. */
+  /** The error message for each entry of `indexes`. */
   readonly faults: readonly string[];
 
   constructor(

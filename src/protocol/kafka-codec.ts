@@ -1,13 +1,12 @@
 /**
- * Kafka's own encoding of the catalogue, as its clients speak it: `[i32 size][header][body]`, in one of the
- * versions that an API declares. Requests and responses have two kinds of headers each; the flexible kind
- * ends with tagged fields:
+ * Kafka's binary encoding: `[i32 size][header][body]`. In flexible versions, both headers end with tagged
+ * fields.
  *
- *     request   [i16 apiKey][i16 apiVersion][i32 correlationId][nullable string clientId] ([tagged fields])
- *     response  [i32 correlationId] ([tagged fields])
+ * - Request header: `[i16 apiKey][i16 apiVersion][i32 correlationId][nullable string clientId]`
+ * - Response header: `[i32 correlationId]`
  *
- * The response of ApiVersions always has the older header, since its reader does not know yet what the writer
- * speaks (KIP-511). Decoding throws nothing but `ProtocolError`, whatever a peer sends.
+ * The ApiVersions response header never has tagged fields, since the client does not yet know which versions
+ * the broker supports (KIP-511). Decoding throws only `ProtocolError`, for any input.
  */
 
 import type { AnyApi, Api } from './api.ts';
@@ -20,17 +19,17 @@ import { ApiVersions } from './messages/api-versions.ts';
 import { ProtocolError } from './protocol-error.ts';
 import { type Schema, string } from './schema.ts';
 
-/** A request as far as it is read before its API is known. */
+/** A request with a decoded header and a body that is not yet decoded. */
 export interface KafkaRequestFrame {
   readonly apiKey: number;
   readonly apiVersion: number;
   readonly correlationId: number;
   readonly clientId: string | null;
-  /** The bytes behind the client id: the tagged fields of a flexible header, and the body. */
+  /** The bytes after the client id: the header's tagged fields, if any, and the body. */
   readonly rest: Uint8Array;
 }
 
-/** Reads the header of a request. `frame` is a message without the size in front of it. */
+/** Decodes a request header. `frame` excludes the size prefix. */
 export function decodeKafkaRequestHeader(frame: Uint8Array): KafkaRequestFrame {
   const reader = new KafkaReader(frame);
   return {
@@ -42,10 +41,7 @@ export function decodeKafkaRequestHeader(frame: Uint8Array): KafkaRequestFrame {
   };
 }
 
-/**
- * Reads the rest of a request. Record batches in it are views of the frame. Bytes behind the body are passed
- * over, as Kafka's brokers do.
- */
+/** Decodes a request body. Record batches are views of the frame. Trailing bytes are ignored, as in Kafka. */
 export function decodeKafkaRequestBody<Request>(
   api: Api<Request, unknown>,
   frame: Pick<KafkaRequestFrame, 'apiVersion' | 'rest'>,
@@ -58,8 +54,9 @@ export function decodeKafkaRequestBody<Request>(
 }
 
 /**
- * The parts of a response, to be sent one after the other: the size first. Record batches in it are not
- * copied, and do not count against `bytesMax`. @throws MessageLimitError
+ * Encodes a response, including its size prefix. Record batches are not copied and do not count against
+ * `bytesMax`.
+ * @throws MessageLimitError
  */
 export function encodeKafkaResponse<Response>(
   api: Api<unknown, Response>,
@@ -76,7 +73,7 @@ export function encodeKafkaResponse<Response>(
   }, bytesMax);
 }
 
-/** The parts of a request, to be sent one after the other: the size first. */
+/** Encodes a request, including its size prefix. */
 export function encodeKafkaRequest<Request>(
   api: Api<Request, unknown>,
   apiVersion: number,
@@ -95,7 +92,7 @@ export function encodeKafkaRequest<Request>(
   });
 }
 
-/** Reads a response to a request of that version. `frame` is a message without the size in front of it. */
+/** Decodes a response of the given API version. `frame` excludes the size prefix. */
 export function decodeKafkaResponse<Response>(
   api: Api<unknown, Response>,
   apiVersion: number,
@@ -107,7 +104,7 @@ export function decodeKafkaResponse<Response>(
   if (hasFlexibleResponseHeader) NO_KNOWN_TAGS.read(reader, {});
   const body = response.read(reader) as Response;
   if (reader.remaining > 0)
-    throw new ProtocolError(`${reader.remaining} bytes remain behind the ${api.name} response`);
+    throw new ProtocolError(`${reader.remaining} bytes remain after the ${api.name} response`);
   return { correlationId, body };
 }
 
@@ -124,7 +121,7 @@ function frameOf(write: (writer: KafkaWriter) => void, bytesMax?: number): Uint8
 
 const SIZE_BYTES = 4;
 
-/** The client id keeps the older form in every header. */
+/** The client id uses the non-compact string encoding even in flexible headers. */
 const clientIdCode = compileKafka(string().nullable(), 'client id', { version: 1, flexible: false });
 
 interface Codec {

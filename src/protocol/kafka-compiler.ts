@@ -1,11 +1,9 @@
 /**
- * Compiles a schema, once for each version, into closures that write and read Kafka's binary encoding. This
- * settles which fields a version has and which of them may be null, so that each message takes no more than a
- * walk over closures.
+ * Compiles a schema into closures that write and read Kafka's binary encoding. Field presence and nullability
+ * are resolved once per API version instead of for every message.
  *
- * There are two dialects. In the older versions of an API, a length takes two or four bytes, and -1 is null.
- * The flexible versions since then (KIP-482) write the length plus one as a varint, so that 0 is null, and
- * end each struct with its tagged fields.
+ * Older versions encode a length in two or four bytes, with -1 for null. Flexible versions (KIP-482) encode
+ * the length plus one as a varint, with 0 for null, and end each struct with tagged fields.
  */
 
 import type { KafkaReader } from './kafka-reader.ts';
@@ -18,7 +16,7 @@ import { addRuns, arrayOf, defaultOf, isDefaultOf, scalarCheck, structOf } from 
 export interface KafkaCode {
   readonly write: (writer: KafkaWriter, value: unknown) => void;
   readonly read: (reader: KafkaReader) => unknown;
-  /** The fewest bytes that a value can take. A count from the wire is checked against it. */
+  /** The minimum encoded size of a value, used to validate array lengths before allocating. */
   readonly bytesMin: number;
 }
 
@@ -53,7 +51,7 @@ const COMPACT_LENGTH: LengthCode = {
   bytesMin: 1,
 };
 
-/** Errors call the value `path`. */
+/** Compiles a schema for one API version. `path` names the value in error messages. */
 export function compileKafka(schema: Schema<unknown>, path: string, dialect: Dialect): KafkaCode {
   return compileField(schema, path, dialect);
 }
@@ -107,7 +105,10 @@ const FIXED: Readonly<Record<Fixed, KafkaCode>> = {
 
 type Sized = Extract<Shape, { readonly kind: 'string' | 'bytes' | 'records' | 'array' }>;
 
-/** A value behind its length. Null is the length -1, or the empty value in versions that have no null. */
+/**
+ * Compiles a length-prefixed type. Null is written as length -1, or as the empty value in non-nullable
+ * versions.
+ */
 function sized(shape: Sized, { nullable }: Marks, path: string, dialect: Dialect): KafkaCode {
   const legacy = shape.kind === 'string' ? INT16_LENGTH : INT32_LENGTH;
   const length = dialect.flexible ? COMPACT_LENGTH : legacy;
@@ -126,7 +127,7 @@ function sized(shape: Sized, { nullable }: Marks, path: string, dialect: Dialect
       if (count === 0 && emptyIsNull) return null;
       if (count >= 0) return content.read(reader, count);
       if (count === -1 && isNullable) return null;
-      // Java's clients may send null for no records.
+      // The Java client may send null instead of empty records.
       if (count === -1 && shape.kind === 'records') return [];
       throw new ProtocolError(`${path} has the length ${count}`);
     },
@@ -134,7 +135,7 @@ function sized(shape: Sized, { nullable }: Marks, path: string, dialect: Dialect
 }
 
 interface Content {
-  /** Writes the length too. */
+  /** Writes the length prefix and the content. */
   readonly write: (writer: KafkaWriter, value: unknown) => void;
   readonly read: (reader: KafkaReader, length: number) => unknown;
 }
@@ -182,7 +183,7 @@ function string(
   };
 }
 
-/** All runs as one: the bytes of whole batches, one behind the other. */
+/** Compiles a `records` field, which is encoded as one byte string of concatenated batches. */
 function records(path: string, length: LengthCode): Content {
   return {
     write(writer, value) {
@@ -237,8 +238,8 @@ function struct(
   });
   const plain = present.filter(({ tag }) => tag === undefined);
   const tagged = dialect.flexible ? taggedFields(present) : NO_TAGGED_FIELDS;
-  // The readers set every field of the schema, in its order, so that all values of a struct have one shape
-  // for the JavaScript engine.
+  // Set every field in schema order, even those absent in this version, so that all decoded values share one
+  // V8 hidden class.
   const readers = declared.map(([name, field]) => {
     const read = plain.find((each) => each.name === name)?.code.read ?? defaultOf(field);
     return [name, read] as const;
@@ -259,7 +260,7 @@ function struct(
   };
 }
 
-/** A byte says whether the struct is there: 1, or -1 for null. */
+/** A nullable struct is prefixed with one byte: 1 if it is present, -1 if it is null. */
 function nullableStruct(code: KafkaCode): KafkaCode {
   return {
     bytesMin: 1,
@@ -311,5 +312,5 @@ function taggedFields(present: readonly Field[]): TaggedFields {
   };
 }
 
-/** The tagged fields of a header, none of which mean anything to us. */
+/** Skips all tagged fields and writes none. Used for headers, which define no tags. */
 export const NO_KNOWN_TAGS: TaggedFields = taggedFields([]);

@@ -7,9 +7,9 @@ import { uuidFromBytes } from './uuid.ts';
 const VARINT_BYTES_MAX = 5;
 const UUID_BYTES = 16;
 
-/** Reads a message in Kafka's encoding from front to back. Throws a `ProtocolError` beyond its end. */
+/** Reads Kafka's primitive types sequentially. Reading past the end throws a `ProtocolError`. */
 export class KafkaReader {
-  /** Set where the message comes from a client. */
+  /** Limits the decoding cost of a client request. */
   readonly budget: EntryBudget | undefined;
   readonly #bytes: Uint8Array;
   #position = 0;
@@ -38,8 +38,8 @@ export class KafkaReader {
   }
 
   /**
-   * Reads a 64-bit integer; beyond 2^53, it returns the nearest safe one. No offset, timestamp or id of ours
-   * comes near that, and a client that sends Long.MAX_VALUE means "as far as there is".
+   * Reads a 64-bit integer, clamped to the safe integer range. Real offsets, timestamps and ids stay far
+   * below 2^53, and clients send Long.MAX_VALUE to mean "no limit".
    */
   int64(): number {
     const value = readInt64(this.#bytes, this.#advance(8));
@@ -71,14 +71,14 @@ export class KafkaReader {
     return readUtf8(this.take(length));
   }
 
-  /** The next bytes, as a view: they are not copied. */
+  /** Returns a view of the next `length` bytes, without copying. */
   take(length: number): Uint8Array {
     const start = this.#advance(length);
     // A plain Uint8Array, even if the frame is a Buffer, because the `slice` of a Buffer does not copy.
     return new Uint8Array(this.#bytes.buffer, this.#bytes.byteOffset + start, length);
   }
 
-  /** Runs `read`, which must take exactly `length` bytes. */
+  /** Runs `read`, which must consume exactly `length` bytes. */
   within<T>(length: number, read: (reader: KafkaReader) => T): T {
     const end = this.#advance(length) + length;
     const outerEnd = this.#end;
@@ -86,12 +86,12 @@ export class KafkaReader {
     this.#end = end;
     const value = read(this);
     if (this.#position !== end)
-      throw new ProtocolError(`${end - this.#position} of ${length} bytes remain behind a tagged field`);
+      throw new ProtocolError(`${end - this.#position} of ${length} bytes remain after a tagged field`);
     this.#end = outerEnd;
     return value;
   }
 
-  /** Checks the bounds and moves on; returns the position before. */
+  /** Advances by `length` after a bounds check, and returns the previous position. */
   #advance(length: number): number {
     if (length > this.remaining) {
       throw new ProtocolError(`a field of ${length} bytes where ${this.remaining} remain`);

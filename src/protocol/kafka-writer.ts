@@ -6,8 +6,8 @@ import { uuidToBytes } from './uuid.ts';
 const CHUNK_BYTES = 256;
 
 /**
- * Writes a message in Kafka's encoding as a list of parts. Single fields go into growing chunks; runs of
- * record batches stand between them and are not copied.
+ * Writes a Kafka message as a list of byte arrays. Ordinary fields go into a growing buffer. Record batches
+ * become separate parts, so they are not copied.
  */
 export class KafkaWriter {
   readonly #parts: Uint8Array[] = [];
@@ -18,7 +18,7 @@ export class KafkaWriter {
   readonly #bytesMax: number;
   #bytes = 0;
 
-  /** `bytesMax` limits a response, apart from its record batches. */
+  /** `bytesMax` limits the size of the message, excluding record batches. */
   constructor(bytesMax = Number.POSITIVE_INFINITY) {
     this.#bytesMax = bytesMax;
   }
@@ -62,7 +62,7 @@ export class KafkaWriter {
     this.bytes(uuidToBytes(value));
   }
 
-  /** Writes a text behind its length in bytes, which `length` writes. */
+  /** Writes a length-prefixed string. The `length` callback writes the prefix. */
   utf8(value: string, length: (bytes: number) => void): void {
     const count = utf8Bytes(value);
     length(count);
@@ -70,26 +70,26 @@ export class KafkaWriter {
     writeUtf8(this.#chunk, position, value);
   }
 
-  /** Copies a few bytes. */
+  /** Copies `value` into the buffer. Use `part` for large data. */
   bytes(value: Uint8Array): void {
     const position = this.#reserve(value.length);
     this.#chunk.set(value, position);
   }
 
-  /** Adds a run of bytes as a part of its own, without copying it. */
+  /** Appends `value` as a separate part, without copying it. */
   part(value: Uint8Array): void {
     if (value.length === 0) return;
     this.#endPart();
     this.#parts.push(value);
   }
 
-  /** Everything written. Nothing may be written afterwards. */
+  /** Finishes the message and returns its parts. */
   parts(): Uint8Array[] {
     this.#endPart();
     return this.#parts;
   }
 
-  /** The same in one piece. */
+  /** Finishes the message and returns it as a single array. */
   whole(): Uint8Array {
     const parts = this.parts();
     const [first] = parts;
@@ -108,7 +108,7 @@ export class KafkaWriter {
     this.#start = this.#position;
   }
 
-  /** Makes room; returns where it begins. */
+  /** Reserves `length` bytes in the buffer and returns their position. */
   #reserve(length: number): number {
     this.#bytes += length;
     if (this.#bytes > this.#bytesMax) throw new MessageLimitError('responseBytesMax', this.#bytesMax);

@@ -2,7 +2,7 @@
 
 import { KafkaError } from './errors.ts';
 
-/** The config keys of these names, below `limits`, describe them. */
+/** See the `limits.*` config keys with the same names. */
 export interface MessageLimits {
   readonly requestEntriesMax: number;
   readonly responseBytesMax: number;
@@ -10,14 +10,20 @@ export interface MessageLimits {
 
 export const MESSAGE_LIMITS: MessageLimits = { requestEntriesMax: 200_000, responseBytesMax: 100 * 2 ** 20 };
 
-/** Decoded strings live on the heap and are often echoed, unlike records. So many bytes count as an entry. */
+/**
+ * This many string bytes count as one entry. Unlike records, decoded strings use heap memory and are often
+ * echoed in the response.
+ */
 const BYTES_PER_ENTRY = 100;
 const NAME_BYTES_PER_WEIGHT = 250;
 
-/** Returns whether the field at this path of a declaration names the items of the lists behind it. */
+/**
+ * Returns whether the field at this schema path is a name, such as a topic name that precedes a partition
+ * list.
+ */
 export const isNameField = (path: string): boolean => /\.(name|topic|topicName)$/.test(path);
 
-/** A request or its response is beyond a limit. */
+/** A request or its response exceeds one of the `MessageLimits`. */
 export class MessageLimitError extends KafkaError {
   readonly limit: keyof MessageLimits;
 
@@ -26,15 +32,15 @@ export class MessageLimitError extends KafkaError {
       'INVALID_REQUEST',
       limit === 'requestEntriesMax'
         ? `the request has more than ${value} entries (limits.requestEntriesMax); split it into smaller ones`
-        : `the response would be larger than ${value} bytes (limits.responseBytesMax); ask for less at a time`,
+        : `the response would be larger than ${value} bytes (limits.responseBytesMax); request fewer items at a time`,
     );
     this.limit = limit;
   }
 }
 
 /**
- * Counts the entries of all lists of a request, before they are decoded. An entry takes as little as one byte on the
- * wire, but an object in the request and another in the response.
+ * Limits the total number of array entries in a request, counting them before they are decoded. An entry can
+ * be a single byte on the wire, yet it allocates one object in the request and another in the response.
  */
 export class EntryBudget {
   readonly #entriesMax: number;
@@ -51,8 +57,9 @@ export class EntryBudget {
   }
 
   /**
-   * Charges a string or a field of bytes. Short ones are paid for by the entry that has them. Keys and error messages
-   * repeat a name for each partition below it, so a name that is too long for a topic makes those count several times.
+   * Charges for a string or bytes field; short ones are free. Map keys and error messages repeat a topic name
+   * for each partition, so a name longer than any valid topic name multiplies the cost of the entries that
+   * follow.
    */
   chargeBytes(count: number, isName = false): void {
     this.#charge(Math.floor(count / BYTES_PER_ENTRY));

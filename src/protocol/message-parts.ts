@@ -1,6 +1,6 @@
 /**
- * One message as the network delivers it: a list of parts whose boundaries mean nothing. A run of bytes that
- * lies in one part is handed out as a view; only one that straddles two is copied.
+ * Reads a message that arrived as a list of byte arrays with arbitrary boundaries. A range within one part is
+ * returned as a view, and a range that spans parts is copied.
  */
 
 import { readUint32 } from './bytes.ts';
@@ -9,7 +9,7 @@ import type { EntryBudget } from './message-limits.ts';
 import { ProtocolError } from './protocol-error.ts';
 
 export class PartsReader {
-  /** Set where the message comes from a client. The decoders of its head charge it. */
+  /** Limits the decoding cost of a client request. */
   budget: EntryBudget | undefined;
   readonly #parts: readonly Uint8Array[];
   #index = 0;
@@ -25,7 +25,7 @@ export class PartsReader {
     return this.#remaining;
   }
 
-  /** The next `length` bytes. Throws a `ProtocolError` where fewer remain, before anything is allocated. */
+  /** Returns the next `length` bytes. Throws a `ProtocolError` before allocating if fewer remain. */
   take(length: number): Uint8Array {
     if (length > this.#remaining) {
       throw new ProtocolError(`a section of ${length} bytes where ${this.#remaining} remain`);
@@ -41,12 +41,12 @@ export class PartsReader {
     return view;
   }
 
-  /** The next four bytes, big-endian. */
+  /** Reads a big-endian unsigned 32-bit integer. */
   uint32(): number {
     this.#skipEmptyParts();
     const part = this.#parts[this.#index];
-    // The bytes are read in place, since a view of them would cost more than everything else that is done
-    // with the prefix of a short message.
+    // Read in place when possible. Creating a view would dominate the cost of parsing a short message's
+    // prefix.
     if (part === undefined || part.length - this.#position < 4) return readUint32(this.take(4), 0);
     const value = readUint32(part, this.#position);
     this.#position += 4;
@@ -60,7 +60,7 @@ export class PartsReader {
     for (let left = length; left > 0; ) left -= this.#advance(left);
   }
 
-  /** Carries the CRC-32C `before` on over the next `length` bytes. Throws if fewer remain. */
+  /** Continues the CRC-32C `before` over the next `length` bytes. Throws if fewer remain. */
   checksum(length: number, before = 0): number {
     this.#claim(length);
     let sum = before;

@@ -1,8 +1,7 @@
 /**
- * Packs and reads messages in the plain part of msgpack that they use: nil, bool, numbers, strings, bytes and
- * arrays. msgpackr packs. The reader is our own, since it trusts nothing: it accepts exactly one whole value,
- * no deeper and no larger than allowed, and no maps or extensions. It checks each count against the bytes that
- * remain before it allocates anything for it.
+ * The msgpack subset that messages use: nil, booleans, numbers, strings, bytes and arrays. Encoding uses
+ * msgpackr. The decoder is custom because its input is untrusted: it accepts exactly one value, limits depth
+ * and size, rejects maps and extensions, and validates each length before allocating.
  */
 
 import { Packr, RESET_BUFFER_MODE } from 'msgpackr/pack';
@@ -10,14 +9,14 @@ import { readInt8, readInt16, readInt32, readInt64, readUint32 } from './bytes.t
 import { ProtocolError } from './protocol-error.ts';
 import { readUtf8 } from './utf8.ts';
 
-/** The deepest schema has some ten levels. */
+/** The nesting limit. The deepest schema has about ten levels. */
 export const DEPTH_MAX = 32;
 /**
- * The most elements that all arrays of one message may have together. Unpacked, they may take some 16 times
- * the bytes of the packed form.
+ * The maximum total number of array elements in a message. Decoded elements can use about 16 times their
+ * encoded size.
  */
 export const ELEMENTS_MAX = 4_000_000;
-/** An empty byte array is two bytes when packed, and some 200 when unpacked. */
+/** A byte array counts as several elements, since an empty one is 2 bytes encoded but about 200 decoded. */
 const ELEMENTS_PER_BYTE_ARRAY = 12;
 
 const FIXED_ARRAY = 0x90;
@@ -26,17 +25,15 @@ const NIL = 0xc0;
 const NEGATIVE = 0xe0;
 
 const PACKR_OPTIONS = { useRecords: false, moreTypes: false } as const;
-/**
- * A packer keeps the largest buffer that it ever needed. After a message larger than this, it is replaced by
- * a new one.
- */
+/** A Packr never shrinks its buffer, so it is replaced after a message larger than this. */
 const KEPT_BUFFER_BYTES_MAX = 1024 * 1024;
 
 let packr = new Packr(PACKR_OPTIONS);
 
-/** Packs a tree of arrays; leaves `reservedBytes` zero bytes before it. The result is a buffer of its own. */
+/** Encodes nested arrays into a new buffer that starts with `reservedBytes` zero bytes. */
 export function packArrays(tree: unknown, reservedBytes = 0): Uint8Array {
-  // The next `pack` overwrites its result, so it is copied: one exact buffer, which pins no larger one.
+  // Copy the result, since the next `pack` overwrites it. An exact-size copy also avoids pinning a larger
+  // buffer.
   const packed = packr.pack(tree, RESET_BUFFER_MODE);
   const bytes = new Uint8Array(reservedBytes + packed.length);
   bytes.set(packed, reservedBytes);
@@ -65,7 +62,7 @@ class MsgpackReader {
   whole(): unknown {
     const value = this.#value();
     const left = this.#bytes.length - this.#position;
-    if (left > 0) throw new ProtocolError(`${left} bytes remain behind the message`);
+    if (left > 0) throw new ProtocolError(`${left} bytes remain after the message`);
     return value;
   }
 
@@ -82,7 +79,7 @@ class MsgpackReader {
     throw notAllowed(token);
   }
 
-  /** Reads a value whose first byte tells only its type. */
+  /** Reads a value whose first byte encodes only its type, with no embedded value or length. */
   #long(token: number): unknown {
     const bytes = this.#bytes;
     switch (token) {
@@ -168,7 +165,7 @@ class MsgpackReader {
   }
 
   #array(count: number): unknown[] {
-    // Every element takes at least one byte, so a count beyond what remains is a lie.
+    // Each element needs at least one byte, so a larger count must be invalid.
     const left = this.#bytes.length - this.#position;
     if (count > left) throw new ProtocolError(`an array of ${count} where ${left} bytes remain`);
     this.#count(count);

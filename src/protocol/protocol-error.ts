@@ -1,13 +1,13 @@
 import { ERROR_CODE } from './errors.ts';
 
 /**
- * A message that breaks the protocol: malformed, beyond a limit, or against its schema. Thrown for what a
- * peer sent and for what a caller asked to encode alike. On the wire it is `INVALID_REQUEST`.
+ * A message is malformed, exceeds a limit or violates its schema. Both encoding and decoding throw this
+ * error. Its wire code is `INVALID_REQUEST`.
  */
 export class ProtocolError extends Error {
   override readonly name = 'ProtocolError';
   readonly code = 'INVALID_REQUEST';
   readonly errorCode = ERROR_CODE.INVALID_REQUEST;
   readonly retriable = false;
-  readonly advice = 'Correct the value that the message names.';
+  readonly advice = 'Correct the value named in the error message.';
 }

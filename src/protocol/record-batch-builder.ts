@@ -1,6 +1,6 @@
 /**
- * Makes record batches. The producer's hot path: records are written straight into one growing buffer, and
- * nothing is allocated for each.
+ * Builds record batches. This is the producer's hot path, so records are written directly into one growing
+ * buffer with no allocation per record.
  */
 
 import { writeInt16, writeInt32, writeInt64 } from './bytes.ts';
@@ -29,14 +29,12 @@ export interface RecordInput {
 }
 
 export interface RecordBatchOptions {
-  /**
-   * `tryAppend` refuses what would make the batch (before compression) larger; but it takes any first record.
-   */
+  /** The maximum uncompressed size of the batch. The first record is accepted regardless of its size. */
   readonly sizeBytesMax: number;
-  /** The codec must be loaded by the time of `build`. A batch that would grow by it stays uncompressed. */
+  /** The codec must be loaded before `build`. The batch stays uncompressed if compression would enlarge it. */
   readonly compression?: CompressionId;
   readonly compressionLevel?: number;
-  /** The expected size of the batch. Room for it is made at once, instead of little by little. */
+  /** The expected batch size, used to preallocate the buffer. */
   readonly sizeBytesHint?: number;
   readonly transactional?: boolean;
   readonly control?: boolean;
@@ -80,11 +78,11 @@ export class RecordBatchBuilder {
   }
 
   /**
-   * Adds a record; its bytes are copied. Returns false, and adds nothing, when it does not fit any more. Only a
-   * compacted log has gaps, so that `offsetDelta` is not the number of records before this one.
+   * Copies a record into the batch, or returns false if it does not fit. Pass `offsetDelta` only to create
+   * offset gaps, as in a compacted log.
    */
   tryAppend(record: RecordInput, offsetDelta = this.#count): boolean {
-    if (this.#built) throw new Error('the batch is built already');
+    if (this.#built) throw new Error('the batch has already been built');
     if (!Number.isSafeInteger(record.timestamp)) throw new RangeError(`not a timestamp: ${record.timestamp}`);
     const headers = record.headers ?? NO_HEADERS;
     if (this.#count === 0) this.#baseTimestamp = record.timestamp;
@@ -102,7 +100,7 @@ export class RecordBatchBuilder {
 
   #reserve(end: number): void {
     if (end <= this.#bytes.length) return;
-    // Doubled, but not beyond the size that the batch may have: a full batch then wastes nothing.
+    // Double the buffer, capped at the maximum batch size so that a full batch wastes no memory.
     const doubled = Math.min(this.#bytes.length * 2, this.#sizeBytesMax);
     const grown = new Uint8Array(Math.max(end, doubled));
     grown.set(this.#bytes.subarray(0, this.#position));
@@ -118,7 +116,7 @@ export class RecordBatchBuilder {
   ): number {
     const bytes = this.#bytes;
     let at = writeVarint(bytes, this.#position, bodyBytes);
-    bytes[at++] = 0; // A record's own attributes: none is defined.
+    bytes[at++] = 0; // Record attributes (unused).
     at = writeVarlong(bytes, at, timestampDelta);
     at = writeVarint(bytes, at, offsetDelta);
     at = writeNullable(bytes, at, record.key);
@@ -133,8 +131,8 @@ export class RecordBatchBuilder {
   }
 
   /**
-   * Ends the batch and returns its bytes (a view of the builder's buffer). Without a producer it is not
-   * idempotent; `stampProducer` of `record-batch.ts` can set one later.
+   * Finishes the batch and returns its bytes, which may be a view of the builder's buffer. Without `producer`
+   * the batch is not idempotent, but `stampProducer` can set one later.
    */
   build(producer: ProducerStamp = NO_PRODUCER): Uint8Array {
     if (this.#count === 0) throw new Error('a record batch needs at least one record');
@@ -156,7 +154,7 @@ export class RecordBatchBuilder {
     return batch;
   }
 
-  /** The batch with its records compressed; undefined where that would make it larger. */
+  /** Returns the compressed batch, or undefined if compression is off or would enlarge it. */
   #compress(plain: Uint8Array): Uint8Array | undefined {
     if (this.#compression === COMPRESSION.none) return undefined;
     const records = plain.subarray(RECORD_BATCH_HEADER_BYTES);
@@ -168,7 +166,7 @@ export class RecordBatchBuilder {
   }
 }
 
-/** The number of bytes that a record takes behind its length. */
+/** Returns the encoded size of a record, excluding its length prefix. */
 function recordBodyBytes(
   record: RecordInput,
   headers: readonly RecordHeader[],

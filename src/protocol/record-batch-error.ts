@@ -1,8 +1,8 @@
 import { ERROR_CODE } from './errors.ts';
 
 /**
- * A record batch that cannot be read: it ends early (`truncated`: more bytes may mend it) or is wrong
- * (`corrupt`). On the wire both are `CORRUPT_MESSAGE`.
+ * A record batch is incomplete (`truncated`) or invalid (`corrupt`). The wire code of both is
+ * `CORRUPT_MESSAGE`.
  */
 export class RecordBatchError extends Error {
   override readonly name = 'RecordBatchError';

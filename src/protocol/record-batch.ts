@@ -1,10 +1,10 @@
 /**
- * The record batch, Kafka's format v2: the unit on the wire, on disk and in memory. This file reads and
- * checks headers and stamps them in place; `record-batch-builder.ts` makes batches, `record-cursor.ts` reads
- * their records.
+ * Kafka's v2 record batch, which is the format on the wire, on disk and in memory. This file reads, validates
+ * and updates batch headers. `record-batch-builder.ts` builds batches and `record-cursor.ts` parses their
+ * records.
  *
- * The CRC covers everything from the attributes on, so a broker may write base offset and leader epoch, which
- * lie before it, into the bytes that the producer made.
+ * The CRC covers only the bytes from the attributes field on, so a broker can set the base offset and leader
+ * epoch in place without recomputing it.
  */
 
 import {
@@ -25,7 +25,7 @@ export { RecordBatchError } from './record-batch-error.ts';
 export const RECORD_BATCH_HEADER_BYTES = 61;
 export const RECORD_BATCH_MAGIC = 2;
 
-/** The size of the base offset and of the length itself, which the length does not count. */
+/** The size of the base offset and length fields, which the batch length excludes. */
 const LENGTH_OVERHEAD_BYTES = 12;
 /** The smallest record: seven fields of one byte each. */
 export const RECORD_BYTES_MIN = 7;
@@ -50,17 +50,17 @@ export const FIELD = {
 /** The bits of a batch's attributes. */
 export const ATTRIBUTE = {
   compressionMask: 0x07,
-  /** If this is set, every record has the time of its append, which is the batch's `maxTimestamp`. */
+  /** If set, every record's timestamp is the log append time, stored in `maxTimestamp`. */
   logAppendTime: 0x08,
   transactional: 0x10,
   control: 0x20,
-  /** `baseTimestamp` is the time from which compaction may drop the deletions of the batch (KIP-534). */
+  /** If set, `baseTimestamp` is the time after which compaction may drop the batch's tombstones (KIP-534). */
   deleteHorizon: 0x40,
 } as const;
 
 export interface RecordBatchHeader {
   readonly baseOffset: number;
-  /** The whole batch, this header included. */
+  /** The size of the whole batch, including the header. */
   readonly sizeBytes: number;
   readonly partitionLeaderEpoch: number;
   readonly magic: number;
@@ -87,8 +87,8 @@ export function lastSequenceOf(header: RecordBatchHeader): number {
 }
 
 /**
- * Reads the header at `position`. The rest of the batch need not be there (compare `sizeBytes` with what is),
- * and neither magic nor checksum is checked: see `verifyBatch`.
+ * Reads the header at `position`. The rest of the batch may be missing, and neither the magic byte nor the
+ * CRC is checked: see `verifyBatch`.
  */
 export function readBatchHeader(bytes: Uint8Array, position = 0): RecordBatchHeader {
   if (bytes.length - position < RECORD_BATCH_HEADER_BYTES) {
@@ -134,10 +134,7 @@ export function compressionOf(batch: Uint8Array): number {
   return readInt16(batch, FIELD.attributes) & ATTRIBUTE.compressionMask;
 }
 
-/**
- * Reads the header at `position` and checks the whole batch: that all of it is there, that magic and checksum
- * are right, and that its counts can be true.
- */
+/** Validates the length, magic byte, CRC and record count of the batch at `position`, and returns its header. */
 export function verifyBatch(bytes: Uint8Array, position = 0): RecordBatchHeader {
   const header = readBatchHeader(bytes, position);
   const { sizeBytes, magic, crc, lastOffsetDelta, recordCount } = header;
@@ -150,7 +147,7 @@ export function verifyBatch(bytes: Uint8Array, position = 0): RecordBatchHeader 
   if (sizeBytes > bytes.length - position) {
     throw new RecordBatchError(
       'truncated',
-      `a batch of ${sizeBytes} bytes, of which ${bytes.length - position} are there`,
+      `a batch of ${sizeBytes} bytes is truncated to ${bytes.length - position}`,
     );
   }
   const computed = crc32c(bytes, position + FIELD.attributes, position + sizeBytes);
@@ -174,8 +171,8 @@ export function verifyBatch(bytes: Uint8Array, position = 0): RecordBatchHeader 
 }
 
 /**
- * A view of every complete batch, in order. A partial last one is ignored: a fetch may cut it off. Checks no
- * CRC.
+ * Returns a view of each complete batch, without checking CRCs. A partial last batch, which a fetch may
+ * return, is ignored.
  */
 export function splitBatches(bytes: Uint8Array): Uint8Array[] {
   const batches: Uint8Array[] = [];
@@ -189,17 +186,14 @@ export function splitBatches(bytes: Uint8Array): Uint8Array[] {
   return batches;
 }
 
-/** The ids of the compressions that the complete batches of a run use. */
+/** Returns the compression ids used by the complete batches in `run`. */
 export function compressionsIn(run: Uint8Array): Set<number> {
   const ids = new Set<number>();
   for (const batch of splitBatches(run)) ids.add(compressionOf(batch));
   return ids;
 }
 
-/**
- * Writes the fields that a leader assigns, in place. They lie outside the CRC, so the producer's checksum
- * stays true.
- */
+/** Sets the base offset and leader epoch in place. The CRC does not cover them, so it stays valid. */
 export function stampBatch(
   bytes: Uint8Array,
   position: number,
@@ -210,17 +204,14 @@ export function stampBatch(
   writeInt32(bytes, position + FIELD.partitionLeaderEpoch, partitionLeaderEpoch);
 }
 
-/**
- * Gives every record the time of its append (topic config `message.timestamp.type`), in place; renews the
- * CRC.
- */
+/** Switches the batch to LogAppendTime (`message.timestamp.type`) in place, and recomputes the CRC. */
 export function stampAppendTime(bytes: Uint8Array, position: number, timestampMs: number): void {
   const attributes = readInt16(bytes, position + FIELD.attributes);
   writeInt16(bytes, position + FIELD.attributes, attributes | ATTRIBUTE.logAppendTime);
   stampMaxTimestamp(bytes, position, timestampMs);
 }
 
-/** Writes the largest timestamp in place; renews the CRC. */
+/** Sets `maxTimestamp` in place and recomputes the CRC. */
 export function stampMaxTimestamp(bytes: Uint8Array, position: number, timestampMs: number): void {
   writeInt64(bytes, position + FIELD.maxTimestamp, timestampMs);
   stampCrc(bytes, position);
@@ -232,7 +223,7 @@ export interface ProducerStamp {
   readonly baseSequence: number;
 }
 
-/** Writes, in place, who made the batch and its sequence number; renews the CRC. */
+/** Sets the producer id, epoch and base sequence in place, and recomputes the CRC. */
 export function stampProducer(bytes: Uint8Array, position: number, producer: ProducerStamp): void {
   writeInt64(bytes, position + FIELD.producerId, producer.producerId);
   writeInt16(bytes, position + FIELD.producerEpoch, producer.producerEpoch);

@@ -1,7 +1,7 @@
 /**
- * The one parser of the records in a batch. It yields positions and numbers, and allocates nothing per record or
- * header: 58 kB of gzip can hold 30 million headers. The broker uses it directly; `record-decoder.ts` builds objects
- * from it for clients.
+ * Parses the records in a batch. It exposes only positions and numbers and allocates nothing per record or
+ * header, since 58 kB of gzip can hold 30 million headers. The broker uses it directly, and
+ * `record-decoder.ts` builds objects from it for clients.
  */
 
 import { COMPRESSION } from './compression.ts';
@@ -36,7 +36,10 @@ export class RecordCursor {
   valueStart = 0;
   valueEnd = 0;
   headerCount = 0;
-  /** Where the key with its length begins. From there to `end`, the record does not depend on its batch. */
+  /**
+   * The position of the key's length prefix. The bytes from here to `end` can be copied unchanged into
+   * another batch.
+   */
   start = 0;
   end: number;
 
@@ -78,7 +81,7 @@ export class RecordCursor {
     reader.position = this.end;
     reader.end = this.#endOfBatch;
     if (this.#recordsLeft === 0) {
-      if (reader.remaining > 0) throw corrupt(`${reader.remaining} bytes remain behind the last record`);
+      if (reader.remaining > 0) throw corrupt(`${reader.remaining} bytes remain after the last record`);
       return false;
     }
     this.#recordsLeft--;
@@ -87,7 +90,7 @@ export class RecordCursor {
       throw corrupt(`a record of ${recordBytes} bytes where ${reader.remaining} remain`);
     this.end = reader.position + recordBytes;
     reader.end = this.end;
-    reader.byte(); // The record's own attributes: none is defined.
+    reader.byte(); // Record attributes (unused).
     this.timestampDelta = reader.varlong();
     this.offsetDelta = reader.varint();
     if (this.offsetDelta < 0 || this.offsetDelta > this.header.lastOffsetDelta)
@@ -142,10 +145,7 @@ function openRecords(batch: Uint8Array, header: RecordBatchHeader, decompressor:
   const { sizeBytes, magic, attributes } = header;
   if (magic !== RECORD_BATCH_MAGIC) throw corrupt(`record format ${magic} is not supported`);
   if (sizeBytes > batch.length)
-    throw new RecordBatchError(
-      'truncated',
-      `a batch of ${sizeBytes} bytes, of which ${batch.length} are there`,
-    );
+    throw new RecordBatchError('truncated', `a batch of ${sizeBytes} bytes is truncated to ${batch.length}`);
   const compression = attributes & ATTRIBUTE.compressionMask;
   if (compression === COMPRESSION.none) return new VarintReader(batch, RECORD_BATCH_HEADER_BYTES, sizeBytes);
   const records = decompressor(compression, batch.subarray(RECORD_BATCH_HEADER_BYTES, sizeBytes));

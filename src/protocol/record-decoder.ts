@@ -20,14 +20,14 @@ export interface RecordData {
 /** A record or header takes a few bytes in a batch and up to 300 as an object, so their number must be limited. */
 export interface DecodeLimits {
   readonly batchRecordsMax: number;
-  /** The headers of all records of a batch together. */
+  /** The maximum total number of record headers in a batch. */
   readonly batchHeadersMax: number;
 }
 
 /** One million is also the largest `batch.num.messages` of librdkafka. */
 export const DEFAULT_DECODE_LIMITS: DecodeLimits = { batchRecordsMax: 1_000_000, batchHeadersMax: 1_000_000 };
 
-/** A batch has more records or headers than the reader decodes. Fetching it again does not help. */
+/** A batch exceeds the reader's limit on records or headers. Fetching it again does not help. */
 export class BatchLimitError extends KafkaError {
   readonly limit: keyof DecodeLimits;
   readonly baseOffset: number;
@@ -62,9 +62,8 @@ export function decodeRecords(batch: Uint8Array, limits = DEFAULT_DECODE_LIMITS)
 }
 
 /**
- * Decodes the records of the one batch that `batch` begins with, as they are asked for. The CRC is not
- * checked: see `verifyBatch`. Throws a `RecordBatchError`, a `BatchLimitError`, or the `KafkaError`
- * `UNSUPPORTED_COMPRESSION_TYPE` if the codec is not loaded.
+ * Lazily decodes the records of the first batch in `batch`. The CRC is not checked: see `verifyBatch`. Throws
+ * a `RecordBatchError`, a `BatchLimitError`, or `UNSUPPORTED_COMPRESSION_TYPE` if the codec is not loaded.
  */
 export function* iterateRecords(batch: Uint8Array): Generator<RecordData, void, undefined> {
   const decoder = new RecordDecoder(batch, DEFAULT_DECODE_LIMITS);

@@ -2,7 +2,7 @@ import type { Api } from './api.ts';
 import { codeOf } from './errors.ts';
 import type { Complete } from './schema.ts';
 
-/** Returns the response by which an API refuses a request as a whole. Throws the error if there is none. */
+/** Builds the API's error response for a request, or rethrows `error` if the API has none. */
 export function rejectionFor<Request, Response>(
   api: Api<Request, Response>,
   request: Request,

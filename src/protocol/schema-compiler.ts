@@ -1,12 +1,10 @@
 /**
- * Compiles a schema, once, into closures that turn a message into positional arrays and back. Both ways check
- * every value against the schema: type, range, length. No code is generated, so a page's content security
- * policy never stands in the way.
+ * Compiles a schema into closures that convert a message to and from positional arrays, validating the type,
+ * range and length of every value. No code is generated, so this works under any Content Security Policy.
  *
- * Evolution: a struct is an array of its fields. A reader skips elements beyond the fields that it knows, and
- * gives missing ones at the end their defaults. A reader of an older version of the catalogue is sent the
- * fields of that version. `records` fields cannot be appended to an existing message, since an older reader
- * would not know that their bytes follow.
+ * A struct is encoded as an array of its fields. Readers ignore extra elements and use defaults for missing
+ * ones. Writers send only the fields in the peer's protocol version. A `records` field cannot be added to an
+ * existing message, since an older reader would not expect its raw bytes.
  */
 
 import { KafkaError } from './errors.ts';
@@ -26,11 +24,11 @@ import {
 
 export interface Compiled<T> {
   /**
-   * Encodes a value for a reader of this version of the catalogue. Appends raw record bytes to `raw`.
-   * @throws KafkaError UNSUPPORTED_VERSION if the value says something that this version has no field for
+   * Encodes a value for the given protocol version, and appends record bytes to `raw`.
+   * @throws KafkaError UNSUPPORTED_VERSION if the value sets a field that this version lacks
    */
   encode(value: T, raw: Uint8Array[], version: number): unknown;
-  /** Takes raw record bytes from `raw`. */
+  /** Decodes a value, consuming its record bytes from `raw`. */
   decode(wire: unknown, raw: PartsReader): T;
 }
 
@@ -39,7 +37,7 @@ interface Code {
   readonly decode: (wire: unknown, raw: PartsReader) => unknown;
 }
 
-/** Compiles the codec of a schema. Errors call the value `name`. */
+/** Compiles the codec of a schema. `name` identifies the value in error messages. */
 export function compile<T>(schema: Schema<T>, name: string): Compiled<T> {
   return compileField(schema, name) as Compiled<T>;
 }
@@ -72,7 +70,7 @@ function compileShape(shape: Shape, path: string): Code {
       };
     }
     default: {
-      // A scalar is the same here and on the wire.
+      // Scalars need validation but no conversion.
       const check = scalarCheck(shape, path);
       return { encode: check, decode: check };
     }
@@ -82,7 +80,8 @@ function compileShape(shape: Shape, path: string): Code {
 /** A struct of one field, written as that field alone. */
 function onlyField(shape: Shape, path: string): Code {
   const [only, ...others] = shape.kind === 'struct' ? shape.fields : [];
-  if (!only || others.length > 0) throw new Error(`${path} is bare, but no struct of one field`);
+  if (!only || others.length > 0)
+    throw new Error(`${path} is marked bare, but is not a struct with exactly one field`);
   const [name, field] = only;
   const inner = compileField(field, `${path}.${name}`);
   return {
@@ -91,7 +90,7 @@ function onlyField(shape: Shape, path: string): Code {
   };
 }
 
-/** The head has the length of each run; the runs themselves follow behind the head. */
+/** The msgpack head stores only the length of each run of batches. The bytes follow the head. */
 function records(path: string): Code {
   return {
     encode: (value, raw) => addRuns(value, raw, path),
@@ -118,7 +117,7 @@ function nullable(inner: Code): Code {
   };
 }
 
-/** A field that was left out is a nil, whatever its default is. */
+/** Encodes an omitted field as nil, and decodes nil as the field's default. */
 function optional(inner: Code, makeDefault: () => unknown): Code {
   return {
     encode: (value, raw, version) => (value === undefined ? null : inner.encode(value, raw, version)),
@@ -129,8 +128,8 @@ function optional(inner: Code, makeDefault: () => unknown): Code {
 type Declared = readonly (readonly [name: string, field: Schema<unknown>])[];
 
 /**
- * Fields stand in the order in which versions of the catalogue brought them, and those of one version as
- * declared. So a declaration can keep Kafka's order, and what is released keeps its place.
+ * Orders fields by the protocol version that added them, then by declaration order. Declarations can thus
+ * follow Kafka's field order while released fields keep their wire positions.
  */
 function struct(fields: Declared, path: string): Code {
   const declared = [...fields].sort(([, a], [, b]) => a.marks.catalogue - b.marks.catalogue);
@@ -150,8 +149,7 @@ function struct(fields: Declared, path: string): Code {
     },
     decode(wire, raw) {
       if (!Array.isArray(wire)) throw wrongValue(path, 'an array of fields', wire);
-      // Filling a copy of a blank struct would be faster if few kinds of structs were decoded, but is slower
-      // with all of them.
+      // Cloning a template object is faster with few struct types, but slower with the full set.
       const value: Record<string, unknown> = {};
       for (let i = 0; i < codes.length; i++) {
         value[names[i] as string] =
@@ -163,8 +161,8 @@ function struct(fields: Declared, path: string): Code {
 }
 
 /**
- * Counts the fields that an older version has; newer ones stand last. Throws if the value says something that
- * the older version cannot, so that it does not get lost unnoticed.
+ * Returns the number of leading fields that exist in an older protocol version. Throws if a newer,
+ * non-ignorable field is set, so that its value is not silently dropped.
  */
 function fieldsOf(
   version: number,
@@ -176,7 +174,7 @@ function fieldsOf(
   for (const [name, field] of declared.slice(count)) {
     const { catalogue, ignorable } = field.marks;
     if (ignorable || isDefaultOf(field)(source[name])) continue;
-    const message = `catalogue version ${version} has no ${path}.${name}; it takes version ${catalogue}`;
+    const message = `protocol version ${version} has no ${path}.${name}; it requires version ${catalogue}`;
     throw new KafkaError('UNSUPPORTED_VERSION', message);
   }
   return count;

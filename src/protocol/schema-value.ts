@@ -1,6 +1,6 @@
 /**
- * The values of a schema, for both encodings: the checks of type, range and length that they make of every
- * value, whether it comes from a peer or from a caller, and the defaults of fields that a message lacks.
+ * Value validation (type, range, length) and field defaults. Both encodings use them, for encoding and
+ * decoding.
  */
 
 import type { PartsReader } from './message-parts.ts';
@@ -9,12 +9,12 @@ import type { Schema, Shape } from './schema.ts';
 import { utf8Bytes } from './utf8.ts';
 import { isUuid, ZERO_UUID } from './uuid.ts';
 
-/** The most runs of record batches in one `records` field. */
+/** The maximum number of runs (byte arrays of whole batches) in one `records` field. */
 const RECORD_RUNS_MAX = 100_000;
 
 type Scalar = Exclude<Shape, { readonly kind: 'array' | 'struct' | 'records' }>;
 
-/** Returns a value if its shape allows it, and throws otherwise. */
+/** Returns the value if it is valid, and throws otherwise. */
 export type Check = (value: unknown) => unknown;
 
 export function scalarCheck(shape: Scalar, path: string): Check {
@@ -66,7 +66,7 @@ function integer(min: number, max: number, path: string): Check {
 function string(bytesMax: number, path: string): Check {
   return (value) => {
     if (typeof value === 'string') {
-      // A UTF-16 unit takes at most three bytes: short texts need no count.
+      // A UTF-16 code unit needs at most three UTF-8 bytes, so short strings need not be measured.
       const { length } = value;
       if (length * 3 <= bytesMax || (length <= bytesMax && utf8Bytes(value) <= bytesMax)) return value;
     }
@@ -81,7 +81,7 @@ export function arrayOf(value: unknown, lengthMax: number, path: string): readon
   return value;
 }
 
-/** Appends the runs of a `records` field that are not empty to `runs`; returns their lengths. */
+/** Appends the non-empty byte arrays of a `records` field to `runs`, and returns their lengths. */
 export function addRuns(value: unknown, runs: Uint8Array[], path: string): number[] {
   const lengths: number[] = [];
   for (const run of arrayOf(value, RECORD_RUNS_MAX, path)) {
@@ -93,10 +93,10 @@ export function addRuns(value: unknown, runs: Uint8Array[], path: string): numbe
   return lengths;
 }
 
-/** Takes a run of each of these lengths from `source`. */
+/** Reads one byte array from `source` for each of the given lengths. */
 export function takeRuns(lengths: unknown, source: PartsReader, path: string): Uint8Array[] {
   const runs = arrayOf(lengths, RECORD_RUNS_MAX, path);
-  // The first run is paid for by its partition.
+  // The first run is free, since its partition entry was already charged.
   source.budget?.chargeEntries(Math.max(0, runs.length - 1));
   return runs.map((length) => {
     if (Number.isInteger(length) && (length as number) >= 1) return source.take(length as number);
@@ -115,7 +115,7 @@ export function wrongValue(path: string, expected: string, value: unknown): Prot
   return new ProtocolError(`${path} must be ${expected}, not ${describe(value)}`);
 }
 
-/** Describes a value in a short text, however long the value is, since the text ends up in logs. */
+/** Describes a value for an error message. The result is always short, since it is logged. */
 function describe(value: unknown): string {
   if (Array.isArray(value)) return `an array of ${value.length}`;
   if (value instanceof Uint8Array) return `${value.length} bytes`;
@@ -126,8 +126,8 @@ function describe(value: unknown): string {
 }
 
 /**
- * Returns a function that makes the default. It makes compound ones anew each time, since readers may change
- * what they got.
+ * Returns a factory for a field's default. Arrays and structs are created on each call, since callers may
+ * mutate them.
  */
 export function defaultOf({ shape, marks }: Schema<unknown>): () => unknown {
   const { default: declared } = marks;
@@ -158,7 +158,7 @@ export function defaultOf({ shape, marks }: Schema<unknown>): () => unknown {
   }
 }
 
-/** Returns a function that tells whether a value is the default. A value that was left out is. */
+/** Returns a predicate that is true for the field's default and for undefined. */
 export function isDefaultOf(schema: Schema<unknown>): (value: unknown) => boolean {
   const { shape, marks } = schema;
   if (marks.default === undefined && !marks.nullable) {

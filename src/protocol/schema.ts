@@ -1,11 +1,11 @@
 /**
- * The schema language of the message catalogue. A message is declared once (in `messages/`), as data; its
- * TypeScript type is inferred from it, and both its encodings are compiled from it: msgpack for WebSockets
- * (`codec.ts`) and Kafka's own (`kafka-codec.ts`).
+ * The schema language for protocol messages. Each message is declared once in `messages/`. Its TypeScript
+ * type is inferred from the declaration, and both encodings are compiled from it: msgpack (`codec.ts`) and
+ * Kafka's (`kafka-codec.ts`).
  *
- * Values: every integer is a JS number (offsets, epochs and timestamps stay within 2^53), a uuid is its
- * 22-character base64url string, `bytes` is a small Uint8Array inside the head, and `records` are raw record
- * batches, as a list of byte runs of whole batches: never wrapped, copied or decoded on the way.
+ * Integers are JavaScript numbers, since offsets, epochs and timestamps stay below 2^53. A `uuid` is a
+ * 22-character base64url string, and `bytes` is a small inline Uint8Array. `records` is a list of runs, each
+ * a byte array of whole record batches, which the codecs neither copy nor decode.
  */
 
 /** Carries the inferred type of a schema; it has no value at run time. */
@@ -21,21 +21,21 @@ export type Shape =
       readonly fields: readonly (readonly [name: string, field: Schema<unknown>])[];
     };
 
-/** The properties that a value has as a field. */
+/** Field attributes, which the methods of `Schema` set. */
 export interface Marks {
-  /** The versions of the API, in Kafka's encoding, that have the field. */
+  /** The range of Kafka API versions that include the field. */
   readonly since: number;
   readonly until: number;
-  /** The first version of the catalogue with the field: in msgpack, older peers are not sent it. */
+  /** The protocol version that added the field. The msgpack encoding omits it for older peers. */
   readonly catalogue: number;
-  /** A peer that lacks the field can do without its value. */
+  /** Whether the value may be silently dropped for an older peer. */
   readonly ignorable: boolean;
   /** The tag, if this is a tagged field (KIP-482). */
   readonly tag?: number;
   readonly nullable?: Nullability;
   /**
-   * The value that the field takes if a message lacks it. Without this, it is 0, false, '' or [], or null if
-   * the field may be null.
+   * The value used when a message lacks the field. If unset, it is null for a nullable field and otherwise 0,
+   * false, '' or [].
    */
   readonly default?: number | string | boolean;
   /** The writer may leave the field out. */
@@ -45,9 +45,9 @@ export interface Marks {
 }
 
 interface Nullability {
-  /** The first version with a null. Before it, null is written as the empty value. */
+  /** The first version that allows null. Earlier versions write null as the empty value. */
   readonly since?: number;
-  /** Before that version, the empty value is read as null. */
+  /** Whether versions before `since` read the empty value as null. */
   readonly emptyBefore?: boolean;
 }
 
@@ -60,7 +60,7 @@ const PLAIN: Marks = {
   bare: false,
 };
 
-/** A shape with its marks. Each method returns a schema with one more mark. */
+/** An immutable field type with attributes. Each method returns a copy with one more attribute. */
 export class Schema<T, Optional extends boolean = boolean> {
   declare readonly [inferred]: { readonly type: T; readonly optional: Optional };
   readonly shape: Shape;
@@ -71,22 +71,25 @@ export class Schema<T, Optional extends boolean = boolean> {
     this.marks = marks;
   }
 
-  /** The field came with this version. */
+  /** Sets the first Kafka API version that has the field. */
   since(version: number): Schema<T, Optional> {
     return this.#with({ since: version });
   }
 
-  /** This is the last version with the field. */
+  /** Sets the last Kafka API version that has the field. */
   until(version: number): Schema<T, Optional> {
     return this.#with({ until: version });
   }
 
-  /** A tagged field costs nothing while it has its default, and a reader that does not know it skips it. */
+  /**
+   * Makes this a tagged field, which is omitted when it has its default and skipped by readers that do not
+   * know it.
+   */
   tagged(tag: number): Schema<T, Optional> {
     return this.#with({ tag });
   }
 
-  /** Marks a field of ours, which Kafka lacks. It stands behind those of Kafka. */
+  /** Marks an Odradek extension, which Kafka's encoding omits. Declare such fields after Kafka's. */
   notInKafka(): Schema<T, Optional> {
     return this.#with({ until: -1 });
   }
@@ -95,15 +98,15 @@ export class Schema<T, Optional extends boolean = boolean> {
     return this.#with({ nullable });
   }
 
-  /** Sets the value that the field takes if a message lacks it, if the natural default would be wrong. */
+  /** Overrides the value used when a message lacks the field. */
   default(value: T & (number | string | boolean)): Schema<T, Optional> {
     return this.#with({ default: value });
   }
 
   /**
-   * The field came with this version of the catalogue. In msgpack it stands behind the older fields, wherever
-   * it is declared, and an older peer is not sent it. A value other than the default is then refused, unless
-   * the field is `ignorable`, which means that a peer can do without it.
+   * Sets the protocol version that added the field. In msgpack the field follows all older fields and is
+   * omitted for older peers. Encoding a non-default value for such a peer fails unless the field is
+   * `ignorable`.
    */
   sinceProtocol(catalogue: number, { ignorable = false } = {}): Schema<T, Optional> {
     return this.#with({ catalogue, ignorable });
@@ -115,8 +118,8 @@ export class Schema<T, Optional extends boolean = boolean> {
   }
 
   /**
-   * Kafka wraps the only field in a struct, which msgpack does without. For APIs that WebSockets carried
-   * before they got Kafka's encoding.
+   * Encodes a single-field struct as just that field in msgpack. This keeps the wire format of APIs whose
+   * msgpack encoding was released without Kafka's wrapper struct.
    */
   bare(): Schema<T, Optional> {
     return this.#with({ bare: true });
@@ -127,10 +130,10 @@ export class Schema<T, Optional extends boolean = boolean> {
   }
 }
 
-/** A schema as the functions below make it. */
+/** A schema whose field is not optional. */
 type Required<T> = Schema<T, false>;
 
-/** The TypeScript type that a schema describes, as a writer gives it. */
+/** The TypeScript type of the values that a schema encodes. */
 export type Infer<S> = S extends { readonly [inferred]: { readonly type: infer T } } ? T : never;
 
 type Fields = Readonly<Record<string, Schema<unknown>>>;
@@ -144,14 +147,14 @@ type InferStruct<F extends Fields> = Flat<
 >;
 type Flat<T> = { [K in keyof T]: T[K] };
 
-/** A message as a reader gets it: what the writer left out has its default. */
+/** The type of a decoded message, in which optional fields are filled with their defaults. */
 export type Complete<T> = T extends Uint8Array
   ? T
   : T extends object
     ? { [K in keyof T]-?: Complete<T[K]> }
     : T;
 
-/** Kafka's own limit: the length of a string was two signed bytes. */
+/** Kafka's limit, which comes from the int16 length prefix of strings. */
 const STRING_BYTES_MAX = 0x7fff;
 const BYTES_MAX = 8 * 1024 * 1024;
 export const ARRAY_LENGTH_MAX = 100_000;
@@ -163,10 +166,7 @@ export const int8 = () => plain<number>({ kind: 'int8' });
 export const int16 = () => plain<number>({ kind: 'int16' });
 export const uint16 = () => plain<number>({ kind: 'uint16' });
 export const int32 = () => plain<number>({ kind: 'int32' });
-/**
- * A safe integer. In msgpack, a value beyond 2^53 is refused; from a Kafka client, it counts as the nearest
- * safe integer.
- */
+/** A safe integer. The msgpack codec rejects values beyond 2^53, and the Kafka decoder clamps them. */
 export const int64 = () => plain<number>({ kind: 'int64' });
 export const float64 = () => plain<number>({ kind: 'float64' });
 export const uuid = () => plain<string>({ kind: 'uuid' });
@@ -176,8 +176,8 @@ export const records = () => plain<readonly Uint8Array[]>({ kind: 'records' });
 export const array = <T>(element: Schema<T>, lengthMax = ARRAY_LENGTH_MAX) =>
   plain<T[]>({ kind: 'array', element, lengthMax });
 /**
- * Fields are positional in msgpack. Once released, they are never removed or reordered, and a new one says
- * with which version of the catalogue it came.
+ * Fields are positional in msgpack. Never remove or reorder released fields, and mark new ones with
+ * `sinceProtocol`.
  */
 export const struct = <F extends Fields>(fields: F) =>
   plain<InferStruct<F>>({ kind: 'struct', fields: Object.entries(fields) });

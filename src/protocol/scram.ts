@@ -1,6 +1,6 @@
 /**
- * SCRAM (RFC 5802, RFC 7677): both sides prove that they know a password, and neither sends it. This is what the
- * messages look like and what is computed; `security/` has the two sides.
+ * Message parsing and key derivation for SCRAM (RFC 5802, RFC 7677), which authenticates both sides without
+ * sending the password. The client and server exchanges are in `security/`.
  */
 
 import type { Digests, HashName } from '../platform/ports.ts';
@@ -13,10 +13,16 @@ export const SCRAM_MECHANISMS = {
 
 export type ScramMechanism = keyof typeof SCRAM_MECHANISMS;
 
-/** The range in which Kafka's tools may choose. More cost an attacker time, and every login as well. */
+/**
+ * The PBKDF2 iteration range that Kafka allows. More iterations slow down both password guessing and
+ * authentication.
+ */
 export const SCRAM_ITERATIONS = { min: 4096, max: 16_384 };
 
-/** The part of a password that a server keeps. It can check a login with that, but not log in. */
+/**
+ * The credential that a server stores. It can verify a client but is not enough to authenticate as that
+ * client.
+ */
 export interface ScramCredential {
   readonly salt: Uint8Array;
   readonly iterations: number;
@@ -27,7 +33,7 @@ export interface ScramCredential {
 const utf8 = new TextEncoder();
 const text = new TextDecoder();
 
-/** Returns the part of a salted password that a server is to keep. */
+/** Derives StoredKey and ServerKey from a salted password. */
 export function scramKeys(
   { hash, hmac }: Digests,
   name: HashName,
@@ -39,7 +45,7 @@ export function scramKeys(
   };
 }
 
-/** The credential of a password, with a salt for it alone. */
+/** Derives the credential for a password. The salt must be unique. */
 export function scramCredential(
   digests: Digests,
   name: HashName,
@@ -55,17 +61,17 @@ export function xor(left: Uint8Array, right: Uint8Array): Uint8Array {
   return left.map((byte, index) => byte ^ (right[index] ?? 0));
 }
 
-/** Compares in a time that tells nothing of the bytes. */
+/** Compares in constant time, to prevent timing attacks. */
 export function isEqual(left: Uint8Array, right: Uint8Array): boolean {
   let difference = left.length ^ right.length;
   for (const [index, byte] of left.entries()) difference |= byte ^ (right[index] ?? 0);
   return difference === 0;
 }
 
-/** More than any message has, extensions included. */
+/** A parsing limit above the attribute count of any valid message, including extensions. */
 const ATTRIBUTES_MAX = 64;
 
-/** The attributes of a message, such as `r=nonce,s=salt,i=4096`. A value may have any `=`, but no comma. */
+/** Parses a message such as `r=nonce,s=salt,i=4096`. Values may contain `=` but not commas. */
 export function attributesOf(message: string): Readonly<Record<string, string>> {
   return Object.fromEntries(
     message.split(',', ATTRIBUTES_MAX).map((each) => [each.slice(0, 1), each.slice(2)]),
@@ -81,6 +87,6 @@ export const textOf = (message: Uint8Array): string => text.decode(message);
 export const toBase64 = (bytes: Uint8Array): string =>
   btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(''));
 
-/** @throws Error if this is no base64 */
+/** @throws Error if the input is not valid base64 */
 export const fromBase64 = (encoded: string): Uint8Array =>
   Uint8Array.from(atob(encoded), (letter) => letter.charCodeAt(0));

@@ -1,6 +1,6 @@
 /**
- * The marker that ends a transaction in a partition (KIP-98): a control batch of one record, whose key says
- * whether the transaction was committed, and whose value has the epoch of the coordinator that decided.
+ * A transaction marker (KIP-98) is a control batch with one record. Its key indicates commit or abort, and
+ * its value holds the coordinator epoch.
  */
 
 import { readInt16, readInt32, writeInt16, writeInt32 } from './bytes.ts';
@@ -35,7 +35,7 @@ export function encodeMarker(marker: TransactionMarker, timestamp: number): Uint
   return builder.build({ producerId, producerEpoch, baseSequence: -1 });
 }
 
-/** Reads what a control batch decides; undefined if it is of another kind. */
+/** Decodes a transaction marker. Returns undefined for other control batches. */
 export function readMarker(
   batch: Uint8Array,
 ): Pick<TransactionMarker, 'isCommit' | 'coordinatorEpoch'> | undefined {

@@ -1,16 +1,14 @@
 /**
- * UTF-8 without garbage: lengths and short ASCII texts need neither a TextEncoder's buffer nor a TextDecoder.
+ * UTF-8 helpers that avoid TextEncoder and TextDecoder allocations when measuring strings and for short ASCII
+ * strings.
  */
 
 const encoder = new TextEncoder();
-// A leading byte order mark is a character like any other here.
+// Preserve a leading byte order mark instead of stripping it.
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 const ASCII_FAST_BYTES_MAX = 32;
 
-/**
- * The number of bytes that a text takes. A lone surrogate counts as the replacement character, as TextEncoder
- * writes it.
- */
+/** Returns the UTF-8 length of a string. A lone surrogate counts as U+FFFD, as in TextEncoder. */
 export function utf8Bytes(text: string): number {
   let count = text.length;
   for (let i = 0; i < text.length; i++) {
@@ -19,7 +17,7 @@ export function utf8Bytes(text: string): number {
     if (unit < 0x800) count += 1;
     else {
       count += 2;
-      // A pair is two units and four bytes: its second unit is counted already.
+      // A surrogate pair needs four bytes, which are now all counted, so skip its second unit.
       if (isSurrogatePair(text, i)) i++;
     }
   }
@@ -30,7 +28,7 @@ function isSurrogatePair(text: string, i: number): boolean {
   return (text.charCodeAt(i) & 0xfc00) === 0xd800 && (text.charCodeAt(i + 1) & 0xfc00) === 0xdc00;
 }
 
-/** Writes a text that is known to fit; returns the position behind it. */
+/** Writes a string and returns the end position. The caller must ensure that it fits. */
 export function writeUtf8(bytes: Uint8Array, position: number, text: string): number {
   const { length } = text;
   if (length <= ASCII_FAST_BYTES_MAX) {
@@ -45,7 +43,7 @@ export function writeUtf8(bytes: Uint8Array, position: number, text: string): nu
   return position + encoder.encodeInto(text, bytes.subarray(position)).written;
 }
 
-/** The text in `bytes[start, end)`. */
+/** Decodes `bytes[start, end)`. */
 export function readUtf8(bytes: Uint8Array, start = 0, end = bytes.length): string {
   const length = end - start;
   if (length > ASCII_FAST_BYTES_MAX) return decoder.decode(bytes.subarray(start, end));
@@ -55,7 +53,6 @@ export function readUtf8(bytes: Uint8Array, start = 0, end = bytes.length): stri
     if (byte >= 0x80) return decoder.decode(bytes.subarray(start, end));
     units[i] = byte;
   }
-  // The characters are joined at once: adding them one by one makes a tree of strings, which costs three
-  // times as much.
+  // Appending characters one by one would build a rope string, which costs three times as much.
   return String.fromCharCode.apply(undefined, units);
 }

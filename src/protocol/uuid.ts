@@ -1,6 +1,6 @@
 /**
- * Identifiers of 16 bytes (topic, directory, cluster, incarnation), written as Kafka writes them: base64url
- * without padding, 22 characters.
+ * 16-byte identifiers (topic, directory, cluster and incarnation ids) in Kafka's text form: 22 characters of
+ * unpadded base64url.
  */
 
 const UUID_BYTES = 16;
@@ -14,13 +14,16 @@ const ALPHABET = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789
 const VALUE_OF_CHAR = new Int8Array(128).fill(-1);
 for (let value = 0; value < ALPHABET.length; value++) VALUE_OF_CHAR[ALPHABET.charCodeAt(value)] = value;
 
-/** Writes 16 bytes as RFC 9562 does: in hexadecimal digits, with dashes between groups of them. */
+/** Formats 16 bytes in the dashed hexadecimal form of RFC 9562. */
 export function guidFromBytes(bytes: Uint8Array): string {
   const digits = Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('');
   return digits.replace(/^(.{8})(.{4})(.{4})(.{4})(.{12})$/, '$1-$2-$3-$4-$5');
 }
 
-/** The 16 bytes of a text with as many hexadecimal digits. @throws RangeError if it has others */
+/**
+ * Parses 32 hexadecimal digits, ignoring dashes.
+ * @throws RangeError for any other input
+ */
 export function guidToBytes(guid: string): Uint8Array {
   const digits = guid.replaceAll('-', '');
   if (!/^[\da-f]{32}$/i.test(digits))
@@ -28,7 +31,7 @@ export function guidToBytes(guid: string): Uint8Array {
   return Uint8Array.from(digits.match(/../g) ?? [], (pair) => Number.parseInt(pair, 16));
 }
 
-/** Writes 16 bytes as they are: the inverse of `uuidToBytes`. */
+/** Formats 16 bytes as base64url. The inverse of `uuidToBytes`. */
 export function uuidFromBytes(bytes: Uint8Array): string {
   if (bytes.length !== UUID_BYTES)
     throw new RangeError(`a uuid has ${UUID_BYTES} bytes, not ${bytes.length}`);
@@ -47,8 +50,8 @@ export function uuidFromBytes(bytes: Uint8Array): string {
 }
 
 /**
- * A fresh id from 16 random bytes: a version 4 uuid (RFC 9562). As Kafka does, an id whose text would begin
- * with a dash is avoided, because command lines take it for an option.
+ * Creates a version 4 UUID (RFC 9562) from 16 random bytes. Like Kafka, it avoids a leading dash, which would
+ * be parsed as a command-line option.
  */
 export function uuidFrom(randomBytes: Uint8Array): string {
   const bytes = randomBytes.slice();
@@ -60,7 +63,7 @@ export function uuidFrom(randomBytes: Uint8Array): string {
   return uuidFromBytes(bytes);
 }
 
-/** The 16 bytes of an id. Throws a `RangeError` when `uuid` is not one. */
+/** Parses a base64url UUID. Throws a `RangeError` if it is invalid. */
 export function uuidToBytes(uuid: string): Uint8Array {
   if (!isUuid(uuid)) throw new RangeError(`not a uuid: ${JSON.stringify(uuid.slice(0, 64))}`);
   const bytes = new Uint8Array(UUID_BYTES);
@@ -79,7 +82,7 @@ export function uuidToBytes(uuid: string): Uint8Array {
 }
 
 /**
- * True if `text` is the one canonical text of 16 bytes. Its last character carries only two bits, so the
+ * Returns whether `text` is a canonical base64url UUID. The last character carries only two data bits, so its
  * other four must be zero.
  */
 export function isUuid(text: string): boolean {

@@ -1,6 +1,6 @@
 /**
- * Zigzag variable-length integers, as record batches use them: 32-bit varints and 64-bit varlongs. A varlong
- * is a JS number, split into two 32-bit halves, so that no BigInt is made for each record.
+ * The zigzag varints (32-bit) and varlongs (64-bit) used in record batches. Varlongs are processed as two
+ * 32-bit halves to avoid allocating a BigInt per record.
  */
 
 import { RecordBatchError } from './record-batch-error.ts';
@@ -21,7 +21,7 @@ export function varintBytes(value: number): number {
   return zigzag < 0x1000_0000 ? 4 : 5;
 }
 
-/** Writes a 32-bit integer; returns the position behind it. */
+/** Writes a 32-bit integer and returns the end position. */
 export function writeVarint(bytes: Uint8Array, position: number, value: number): number {
   return writeUnsigned(bytes, position, ((value << 1) ^ (value >> 31)) >>> 0);
 }
@@ -46,7 +46,7 @@ export function varlongBytes(value: number): number {
   return count;
 }
 
-/** Writes a safe integer (or the difference of two); returns the position behind it. */
+/** Writes a safe integer, or the difference of two, and returns the end position. */
 export function writeVarlong(bytes: Uint8Array, position: number, value: number): number {
   if (isInt32(value)) return writeVarint(bytes, position, value);
   const plainHigh = Math.floor(value / TWO_32);
@@ -63,11 +63,11 @@ export function writeVarlong(bytes: Uint8Array, position: number, value: number)
   return writeUnsigned(bytes, at, low);
 }
 
-/** Reads the records section of a batch from front to back, within its bounds. */
+/** Reads the records section of a batch sequentially, with bounds checks. */
 export class VarintReader {
   readonly bytes: Uint8Array;
   position: number;
-  /** The position where reading must stop. The caller moves it around each record. */
+  /** The read limit. The caller sets it to the end of the current record. */
   end: number;
 
   constructor(bytes: Uint8Array, position: number, end: number) {
@@ -97,7 +97,8 @@ export class VarintReader {
   }
 
   varlong(): number {
-    // Seven bits a byte: four bytes fill `low`, four `middle`, the last two `high`.
+    // Each byte carries seven bits. Bytes 0 to 3 go into `low`, 4 to 7 into `middle`, and 8 and 9 into
+    // `high`.
     let low = 0;
     let middle = 0;
     let high = 0;

@@ -2,11 +2,11 @@ import { silentMeter } from '../platform/metrics/silent-meter.ts';
 import type { Counter, Logger, Meter } from '../platform/ports.ts';
 import { TRANSPORT_METRICS } from './metrics.ts';
 
-/** The part of a budget that one connection holds. */
+/** One connection's share of the buffer budget. */
 export interface BudgetShare {
-  /** Reports the total bytes that the connection holds now. May end this connection or another one. */
+  /** Reports the connection's current total of buffered bytes. This may close this connection or another one. */
   hold(bytes: number): void;
-  /** Reports that the connection ended and holds nothing any more. */
+  /** Releases the share when the connection closes. */
   close(): void;
 }
 
@@ -23,11 +23,10 @@ interface Holder {
 }
 
 /**
- * A limit for what all connections of a node hold together: answers that callers have not taken, and messages
- * that have not arrived whole. Each connection has limits of its own, but ten thousand times those are more
- * than any memory. When the sum grows beyond `connectionBuffersBytesMax`, the connection that holds the most
- * is ended, and the log says so. It is the one that does not read, or does not finish what it began, and its
- * client can come back.
+ * Limits the total memory that a node's connections use for unsent responses and partially received messages.
+ * Per-connection limits are not enough with ten thousand connections. When the total exceeds
+ * `connectionBuffersBytesMax`, the connection with the most buffered bytes is closed with a warning. Its
+ * client is usually stalled, and can reconnect.
  *
  * All listeners of a node share one budget. Each connection opens a share and reports every change to it.
  */
@@ -48,12 +47,15 @@ export class BufferBudget {
     });
   }
 
-  /** The bytes that all connections hold now. */
+  /** The bytes currently buffered by all connections. */
   get heldBytes(): number {
     return this.#heldBytes;
   }
 
-  /** `end` must drop what the connection holds at once, without a goodbye that would wait behind it. */
+  /**
+   * Registers a connection. `end` must free its buffers immediately, without a closing handshake that would
+   * queue behind them.
+   */
   open(remote: string, end: (reason: string) => void): BudgetShare {
     const holder: Holder = { remote, end, bytes: 0 };
     this.#holders.add(holder);
@@ -76,11 +78,11 @@ export class BufferBudget {
     const fields = { remote, bytes, heldBytes: this.#heldBytes, connectionBuffersBytesMax: this.#bytesMax };
     this.#logger.warn(
       fields,
-      'A connection is ended: the buffers of all connections are full, and it holds most',
+      'Closing the connection with the largest buffers: limits.connectionBuffersBytesMax is exceeded',
     );
     this.#ended.add();
     this.#remove(largest);
-    largest.end(`the server's buffers are full, and ${bytes} bytes of them are this connection's`);
+    largest.end(`the server's buffers are full, and this connection holds ${bytes} bytes of them`);
   }
 
   #remove(holder: Holder): void {

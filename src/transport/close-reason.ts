@@ -13,7 +13,7 @@ const CODES: Readonly<Record<string, CloseReason['code']>> = {
   ECONNABORTED: 'reset',
 };
 
-/** Translates the error of a socket into the reason why its connection ended. */
+/** Converts a socket error to a `CloseReason`. */
 export function reasonOfSocketError({ code = '', message }: Error & { readonly code?: string }): CloseReason {
   return { code: CODES[code] ?? 'protocol', message };
 }
@@ -22,8 +22,8 @@ export function reasonOfSocketError({ code = '', message }: Error & { readonly c
 const CLOSE_TEXT_BYTES_MAX = 123;
 
 /**
- * Translates a WebSocket's close code into a reason (RFC 6455 section 7.4.1). Code 1006 stands for an end
- * without a close frame.
+ * Converts a WebSocket close code to a `CloseReason` (RFC 6455 section 7.4.1). Code 1006 means that no close
+ * frame was received.
  */
 export function reasonOfCode(code: number, message: string): CloseReason {
   if (code === 1006) return { code: 'reset', message: 'the connection was lost' };
@@ -35,7 +35,7 @@ export function reasonOfCode(code: number, message: string): CloseReason {
   };
 }
 
-/** Returns as much of a text as a close frame carries, cut between characters. */
+/** Truncates text at a character boundary so that it fits in a close frame. */
 export function closeText(text: string): string {
   const bytes = new Uint8Array(CLOSE_TEXT_BYTES_MAX);
   const { read } = new TextEncoder().encodeInto(text, bytes);

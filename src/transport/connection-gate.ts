@@ -6,18 +6,21 @@ import {
   type ConnectionLimits,
 } from './connection-limiter.ts';
 
-/** The sockets that one listener keeps on probation. */
+/** The maximum number of over-limit sockets that a listener keeps on probation (see `ConnectionGate`). */
 export const PROBATION_SOCKETS_MAX = 64;
-/** Those from one address: enough for several nodes on one machine that reconnect at the same moment. */
+/** The probation limit per IP address. It lets several nodes on one machine reconnect simultaneously. */
 const PROBATION_SOCKETS_PER_ADDRESS_MAX = 16;
 
-/** The place of one socket in the connection limits. */
+/** A socket's entry in the connection counts. */
 export interface Slot {
   /** The limit that the socket exceeds. While this is set, the socket is on probation. */
   readonly exceeded: ConnectionLimit | undefined;
-  /** Ends the probation of another node's socket, which no longer counts against its address. */
+  /**
+   * Admits the socket as an inter-node connection, which ends any probation and exempts it from the
+   * per-address limit.
+   */
   admitAsPeer(): void;
-  /** Logs and counts that the socket is refused, once. */
+  /** Logs and counts the socket as refused. Repeated calls have no effect. */
   reportRefusal(): void;
   /** Stops counting the socket. It may be called more than once. */
   release(): void;
@@ -29,7 +32,7 @@ export interface ConnectionGateOptions {
   /** Shared by the listeners of a node, because the limits of an address apply to all of them together. */
   readonly limiter: ConnectionLimiter;
   readonly limitsOf: (remote: string) => ConnectionLimits;
-  /** The time in which a socket beyond a limit has to turn out to be a node's; 0 closes it at once. */
+  /** The time that an over-limit socket has to identify itself as a node. With 0 it is closed immediately. */
   readonly probationMs: number;
   readonly onRefused: (limit: ConnectionLimit, remote: string) => void;
 }
@@ -44,16 +47,16 @@ interface Entry {
 }
 
 /**
- * Applies the connection limits to the sockets of one listener, from the moment they are accepted.
+ * Applies the connection limits to a listener's sockets from the moment they are accepted.
  *
- * A socket beyond a limit may belong to another node or to a health check, which shows only after a handshake. It
- * is therefore kept on probation for a short time. When too many are, the address with the most of them loses its
- * oldest one, so a flood from some addresses does not keep a node out.
+ * An over-limit socket may belong to another node or a health check, which is known only after a handshake.
+ * It is therefore kept open briefly, "on probation". If too many sockets are on probation, the oldest one
+ * from the address with the most is closed, so that a connection flood cannot lock out a node.
  */
 export class ConnectionGate {
   readonly #options: ConnectionGateOptions;
   readonly #slots = new Map<string, Slot>();
-  /** By address, oldest first. */
+  /** Sockets on probation by IP address, oldest first. */
   readonly #onProbation = new Map<string, Set<Entry>>();
   #admitted = 0;
 
@@ -66,7 +69,7 @@ export class ConnectionGate {
     return this.#slots.get(remote);
   }
 
-  /** Counts a new socket. `close` ends it, possibly before this returns. */
+  /** Counts a new socket. If it is refused, `close` is called, possibly synchronously. */
   enter(remote: string, close: () => void): Slot {
     const exceeded = this.#count(remote);
     const state = exceeded ? 'probation' : 'client';
@@ -87,7 +90,7 @@ export class ConnectionGate {
     return slot;
   }
 
-  /** Counts a client's socket, unless it exceeds a limit. Returns that limit. */
+  /** Counts a client's socket, or returns the limit that it would exceed. */
   #count(remote: string): ConnectionLimit | undefined {
     const { limiter, limitsOf, clock } = this.#options;
     const limits = limitsOf(remote);

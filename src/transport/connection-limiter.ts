@@ -1,23 +1,23 @@
 import { TokenBucket } from '../platform/time/token-bucket.ts';
 import { ANONYMOUS, type Principal, principalText, USER } from '../security/principal.ts';
 
-/** Limits the connections that a server takes, and their rate. */
+/** Limits on the number and rate of a server's connections, and on request sizes. */
 export interface ConnectionLimits {
   /** Open connections of one listener. */
   readonly connectionsMax: number;
   /** Open connections from one IP address, on all listeners together. */
   readonly connectionsPerAddressMax: number;
-  /** New connections a second. */
+  /** New connections per second. */
   readonly connectionRateMax: number;
-  /** New connections a second from one IP address. */
+  /** New connections per second from one IP address. */
   readonly connectionRatePerAddressMax: number;
-  /** Open connections of one user. */
+  /** Open connections per principal. */
   readonly connectionsPerPrincipalMax: number;
-  /** Logins of one user a second. */
+  /** Authentications per second per principal. */
   readonly connectionRatePerPrincipalMax: number;
-  /** The time in which a caller logs in, where it has to. */
+  /** The time allowed for authentication, on listeners that require it. */
   readonly loginTimeoutMs: number;
-  /** The bytes that it may send until then. */
+  /** The total bytes that a client may send before it authenticates. */
   readonly bytesBeforeLoginMax: number;
   /** The size of one request. */
   readonly requestBytesMax: number;
@@ -25,14 +25,14 @@ export interface ConnectionLimits {
 
 export type ConnectionLimit = keyof ConnectionLimits;
 
-/** Above this many names, those without a connection are forgotten. */
+/** When a tally has this many entries, those without open connections are evicted. */
 const NAMES_KEPT = 10_000;
 
-/** Counts the connections that have something in common, by its name. */
+/** Tracks the count and rate of connections per key (an IP address or a principal). */
 class Tally {
   readonly #entries = new Map<string, { open: number; readonly rate: TokenBucket }>();
 
-  /** Counts one more. Returns whether it is beyond the number or the rate. */
+  /** Counts a new connection and returns the limit that it exceeds, if any. */
   opened(name: string, openMax: number, ratePerSec: number, nowMs: number): 'open' | 'rate' | undefined {
     const entry = this.#entry(name);
     entry.open++;
@@ -56,15 +56,18 @@ class Tally {
 }
 
 /**
- * Counts connections by the addresses that they come from and by their users, and decides which are too many. This is a
- * pure core.
+ * Counts connections per IP address and per principal, and checks them against the limits. It performs no
+ * I/O.
  */
 export class ConnectionLimiter {
   readonly #rate = new TokenBucket();
   readonly #addresses = new Tally();
   readonly #users = new Tally();
 
-  /** A connection was made. Returns the limit that it is beyond, if any; it counts until `closed` nevertheless. */
+  /**
+   * Counts a new connection and returns the limit that it exceeds, if any. Call `closed` later in either
+   * case.
+   */
   opened(remote: string, limits: ConnectionLimits, nowMs: number): ConnectionLimit | undefined {
     const { connectionsPerAddressMax, connectionRatePerAddressMax, connectionRateMax } = limits;
     const address = addressOf(remote);
@@ -82,7 +85,10 @@ export class ConnectionLimiter {
     this.#addresses.closed(addressOf(remote));
   }
 
-  /** A connection turned out to be this caller's, who counts until `left`. Nodes are not limited. */
+  /**
+   * Counts an authenticated connection against its principal, and returns the limit that it exceeds, if any.
+   * Nodes are exempt.
+   */
   identified(principal: Principal, limits: ConnectionLimits, nowMs: number): ConnectionLimit | undefined {
     if (!isLimited(principal)) return undefined;
     const { connectionsPerPrincipalMax, connectionRatePerPrincipalMax } = limits;
@@ -99,7 +105,7 @@ export class ConnectionLimiter {
 
 const isLimited = (principal: Principal): boolean => principal.type === USER && principal !== ANONYMOUS;
 
-/** Cuts off the port. An IPv4 address may come in the form that it has on a socket for both. */
+/** Returns the IP address of `host:port`, with IPv4-mapped IPv6 addresses converted to IPv4. */
 export function addressOf(remote: string): string {
   return remote.slice(0, remote.lastIndexOf(':')).replace(/^::ffff:/, '');
 }

@@ -1,13 +1,13 @@
 /**
- * Lets pages of other origins read what is answered over HTTP. A browser hands an answer over only if it names the
- * origin of the page (Fetch Standard, "CORS protocol").
+ * CORS support. A browser exposes a cross-origin response to a page only if the response names the page's
+ * origin (Fetch Standard, "CORS protocol").
  */
 
 import type { HttpRequest, HttpResponse } from '../platform/ports.ts';
 
 const REMEMBERED_S = 600;
 
-/** The answer to a browser that asks if a page may send a request; undefined if that is not the question. */
+/** Returns the response to a CORS preflight request, or undefined for any other request. */
 export function preflightAnswer({
   method,
   headers,

@@ -1,19 +1,19 @@
 import type { Timers } from '../platform/ports.ts';
 
 /**
- * The event loop gets a turn after this many starts. A chunk from a socket may hold hundreds of small requests,
- * and thousands of sockets may have one at the same moment.
+ * The number of requests started before yielding to the event loop. One socket read can hold hundreds of
+ * small requests, and thousands of sockets can be readable at once.
  */
 const STARTS_PER_TURN = 16;
 
 /**
- * Shares the turns of the event loop between the connections of a server. Between two turns the node hears its
- * peers, whose messages wait for no turn: however many clients ask at once, votes, commits and fencing go on. The
- * answers that were begun also show in the connections' buffers before the next requests start.
+ * Limits the client requests started per event loop iteration, and resumes waiting connections in FIFO order.
+ * Inter-node requests bypass the scheduler, so votes, commits and fencing proceed under any client load.
+ * Yielding also lets finished responses count against the buffer limits before more requests start.
  */
 export class FairScheduler {
   readonly #timers: Timers;
-  /** The connections that wait for a turn, in the order in which they came. */
+  /** The resume callbacks of waiting connections, in FIFO order. */
   readonly #waiting = new Set<() => void>();
   #startsLeft = STARTS_PER_TURN;
 
@@ -21,7 +21,7 @@ export class FairScheduler {
     this.#timers = timers;
   }
 
-  /** Returns whether a request may start in this turn. Otherwise `resume` is called in a later one. */
+  /** Returns whether a request may start now. If not, `resume` is called in a later event loop iteration. */
   admit(resume: () => void): boolean {
     if (this.#startsLeft === 0) {
       this.#waiting.add(resume);

@@ -6,8 +6,8 @@ import type { BufferBudget } from './buffer-budget.ts';
 export const BODY_TIMEOUT_MS = 10_000;
 
 /**
- * Reads the body of a request, or finds the status that refuses it. What arrives afterwards is dropped, not
- * left in the socket: a caller that is still sending would never come to read the answer.
+ * Reads a request body, or resolves with an HTTP error status. After an error the rest of the body is read
+ * and discarded, since a client that is blocked on sending would never read the response.
  */
 export function readBody(
   request: IncomingMessage,

@@ -4,7 +4,7 @@ import type { Socket } from 'node:net';
 const PIPELINED_REQUESTS_MAX = 100;
 
 interface Pipeline {
-  /** Resolves after the last request, to whether the connection stays open. */
+  /** Resolves when the last queued request has been served, with whether the connection stays open. */
   last: Promise<boolean>;
   length: number;
 }

@@ -1,8 +1,8 @@
 import type { HttpRequest, HttpResponse } from '../platform/ports.ts';
 
-/** A request as a route gets it. */
+/** The request as passed to a route handler. */
 export interface HttpCall extends Pick<HttpRequest, 'headers' | 'remote' | 'isEncrypted'> {
-  /** The decoded segments of the path that stand for the parameters of the route. */
+  /** The decoded path parameters. */
   readonly params: Readonly<Record<string, string>>;
   readonly query: URLSearchParams;
   /** Empty unless the route has `bodyBytesMax`. */
@@ -10,13 +10,13 @@ export interface HttpCall extends Pick<HttpRequest, 'headers' | 'remote' | 'isEn
 }
 
 export interface HttpRoute {
-  /** `GET` answers HEAD, too. */
+  /** A `GET` route also handles HEAD. */
   readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE';
-  /** Segments, some of them parameters: `/subjects/:subject/versions`. */
+  /** A path pattern, such as `/subjects/:subject/versions`. */
   readonly path: string;
-  /** The largest body that is read. Without it, no body is. */
+  /** The maximum body size. If omitted, the body is not read. */
   readonly bodyBytesMax?: number;
-  /** Answers a request. The listener answers a thrown error with 500, and logs it. */
+  /** Handles a request. If it throws, the listener logs the error and responds with 500. */
   answer(call: HttpCall): HttpResponse | Promise<HttpResponse>;
 }
 
@@ -29,7 +29,7 @@ const NO_BODY = new Uint8Array(0);
 
 type AnswerAll = (request: HttpRequest) => Promise<HttpResponse>;
 
-/** Finds the route of an HTTP request. Where several fit, the one that was added first answers. */
+/** Dispatches HTTP requests to routes. If several routes match, the one added first wins. */
 export class HttpRouter {
   readonly #routes: KnownRoute[] = [];
   readonly #mounted = new Map<string, AnswerAll>();
@@ -38,7 +38,7 @@ export class HttpRouter {
     for (const route of routes) this.#routes.push({ route, pattern: route.path.split('/') });
   }
 
-  /** Leaves all paths that begin with a segment to `answer`, which does not see that one: `/registry/subjects`. */
+  /** Delegates all paths under `/<segment>` to a handler, with that prefix removed. */
   mount(segment: string, answer: AnswerAll): void {
     this.#mounted.set(segment, answer);
   }
@@ -67,14 +67,17 @@ export class HttpRouter {
   }
 }
 
-/** RFC 9110, section 15.5.6: the answer has to say which methods there are. */
+/** A 405 response must list the allowed methods (RFC 9110, section 15.5.6). */
 function notAllowed(methods: readonly string[]): HttpResponse {
   const unique = [...new Set(methods)];
   const allow = unique.flatMap((each) => (each === 'GET' ? ['GET', 'HEAD'] : [each])).join(', ');
-  return { status: 405, body: `only ${unique.join(' or ')} is answered\n`, headers: { allow } };
+  return { status: 405, body: `only ${unique.join(' or ')} is allowed\n`, headers: { allow } };
 }
 
-/** The decoded segments of a path; undefined when it is badly encoded. An encoded slash separates nothing. */
+/**
+ * Splits a path and then decodes each segment, so `%2F` is not a separator. Returns undefined if the encoding
+ * is invalid.
+ */
 function segmentsOf(path: string): string[] | undefined {
   try {
     return path.split('/').map(decodeURIComponent);
@@ -83,7 +86,7 @@ function segmentsOf(path: string): string[] | undefined {
   }
 }
 
-/** A parameter is never empty. */
+/** Matches a path against a pattern. A parameter matches any non-empty segment. */
 function fits(pattern: readonly string[], segments: readonly string[]): boolean {
   if (pattern.length !== segments.length) return false;
   return pattern.every((name, at) => name === segments[at] || (isParam(name) && segments[at] !== ''));

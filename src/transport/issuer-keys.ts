@@ -1,13 +1,16 @@
 import type { JWTVerifyGetKey } from 'jose';
 import type { Clock } from '../platform/ports.ts';
 
-/** Anybody can cause a request to the issuer, so it gets one in this time at most, whether it fails or not. */
+/**
+ * The minimum interval between JWKS requests, successful or not, since unauthenticated clients can trigger
+ * them.
+ */
 const ASK_AGAIN_MS = 10_000;
 const KEYS_AGE_MS_MAX = 10 * 60_000;
 
 /**
- * Returns a function that finds the keys by which an issuer signs tokens (RFC 7517). They are fetched when the first
- * is needed, every ten minutes, and when a token names a new one.
+ * Returns a resolver for an OAuth issuer's signing keys (JWKS, RFC 7517). The keys are fetched on first use,
+ * when they are ten minutes old, and when a token has an unknown key id.
  */
 export function issuerKeys(url: string, clock: Pick<Clock, 'monotonicMs'>): JWTVerifyGetKey {
   const msSince = (atMs: number) => clock.monotonicMs() - atMs;
@@ -16,7 +19,7 @@ export function issuerKeys(url: string, clock: Pick<Clock, 'monotonicMs'>): JWTV
   let last = { atMs: Number.NEGATIVE_INFINITY, outcome: Promise.resolve() };
   return async (header, token) => {
     const { createRemoteJWKSet, errors } = await import('jose');
-    // The library's own cooldown follows only a request that succeeded, so it never decides to ask.
+    // Disable jose's automatic refresh, because its cooldown does not apply after a failed request.
     const never = Number.POSITIVE_INFINITY;
     remote ??= createRemoteJWKSet(new URL(url), { cooldownDuration: never, cacheMaxAge: never });
     const keys = remote;

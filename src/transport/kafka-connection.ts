@@ -14,9 +14,9 @@ import { FrameReader, OversizedFrameError } from './kafka-frames.ts';
 import { tlsOf } from './tls.ts';
 import { mergeSmallParts } from './ws-fragments.ts';
 
-/** After this much silence, the kernel asks whether the other side is still there. */
+/** The idle time after which the kernel sends TCP keepalive probes. */
 const KEEP_ALIVE_MS = 30_000;
-/** The time that a peer has to take the last bytes. */
+/** The time allowed for flushing pending data on close. */
 const CLOSE_TIMEOUT_MS = 1_000;
 
 export interface KafkaConnectionOptions {
@@ -26,7 +26,10 @@ export interface KafkaConnectionOptions {
   readonly budget?: BufferBudget;
 }
 
-/** `Connection` over one accepted TCP socket with Kafka's frames. `send` takes frames with their sizes. */
+/**
+ * A `Connection` over an accepted TCP socket with Kafka framing. Messages passed to `send` must include the
+ * size prefix.
+ */
 export class KafkaConnection implements Connection {
   readonly remote: string;
   readonly tls: ConnectionTls | undefined;
@@ -103,7 +106,7 @@ export class KafkaConnection implements Connection {
     if (this.#closing) return;
     this.#closing = true;
     this.#cause ??= { code: 'closed', message: reason };
-    // Earlier answers still leave, unless the peer does not take them.
+    // Flush pending responses, but give up if the peer does not read them.
     this.#socket.destroySoon();
     setTimeout(() => this.#socket.destroy(), CLOSE_TIMEOUT_MS).unref();
   }
@@ -115,7 +118,7 @@ export class KafkaConnection implements Connection {
     this.#account();
   }
 
-  /** Hands out whole frames while reading is on. The rest of a chunk waits until it is on again. */
+  /** Delivers complete frames until reading is paused. Remaining data stays buffered until reading resumes. */
   #deliver(): void {
     try {
       while (this.#reading && !this.#closing) {
@@ -137,29 +140,29 @@ export class KafkaConnection implements Connection {
     }
     this.#logger.warn(
       { remote: this.remote, reason: error.message },
-      'A Kafka connection is closed for a malformed frame',
+      'Closing a Kafka connection because of a malformed frame',
     );
     this.#fail({ code: 'protocol', message: error.message });
   }
 
   #idled(idleTimeoutMs: number): void {
-    this.#logger.debug({ remote: this.remote, idleTimeoutMs }, 'An idle Kafka connection is closed');
+    this.#logger.debug({ remote: this.remote, idleTimeoutMs }, 'Closing an idle Kafka connection');
     this.#fail({ code: 'timeout', message: `nothing sent or received for ${idleTimeoutMs} ms` });
   }
 
-  /** Ends the connection at once, for a reason that this side found. */
+  /** Destroys the socket immediately and records the cause. */
   #fail(cause: CloseReason): void {
     this.#cause ??= cause;
     this.#closing = true;
     this.#socket.destroy();
   }
 
-  /** Reports to the budget what waits for the kernel, and what was received but not handed out. */
+  /** Reports unsent and undelivered bytes to the buffer budget. */
   readonly #account = (): void => {
     if (!this.#closing) this.#share?.hold(this.bufferedBytes + this.#frames.heldBytes);
   };
 
-  /** Sends all responses of one turn of the event loop in one system call. */
+  /** Batches the writes of the current tick into one system call. */
   #cork(): void {
     if (this.#corked) return;
     this.#corked = true;

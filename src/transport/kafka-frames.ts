@@ -1,39 +1,42 @@
-/** Cuts a byte stream into Kafka's frames: a 4-byte big-endian size, then so many bytes. Pure: no sockets. */
+/** Splits a byte stream into Kafka frames, each prefixed with a 4-byte big-endian size. It performs no I/O. */
 
 import { isProduce, ProduceOutline } from './kafka-produce-outline.ts';
 
 const SIZE_BYTES = 4;
-/** No request is smaller: it begins with its API key, version and correlation id. */
+/** Every request contains at least an API key, a version and a correlation id. */
 const FRAME_BYTES_MIN = 8;
-/** The buffer of a frame that arrives in pieces has room for this many times what has arrived. */
+/** The buffer of a partial frame grows to this multiple of the bytes received so far. */
 const BUFFER_GROWTH = 4;
 
-/** Thrown for a size that no frame of this protocol can have. The rest of the stream cannot be read then. */
+/** A frame has an invalid size. The rest of the stream cannot be parsed. */
 export class FrameError extends Error {
   override readonly name: string = 'FrameError';
 }
 
-/** Thrown for a frame that may well be a request, but is larger than the limit. */
+/** A frame exceeds the size limit but may otherwise be valid. */
 export class OversizedFrameError extends FrameError {
   override readonly name = 'OversizedFrameError';
 }
 
 /**
- * Takes bytes and hands out whole frames. A frame that lies in one chunk is handed out as a view of it. One
- * that straddles chunks is put together in a buffer of its own, so many tiny chunks cost no more than their
- * bytes. Memory follows what was received, never what a size promises.
+ * Reassembles frames from socket chunks. A frame within one chunk is returned as a view. A frame that spans
+ * chunks is copied into one buffer, so tiny chunks add no memory overhead. Allocation is proportional to the
+ * bytes received, never to the declared size.
  */
 export class FrameReader {
-  /** Applies to the frames whose sizes have not been read yet. */
+  /** The frame size limit. A change takes effect at the next size prefix. */
   frameBytesMax: number;
-  /** If set, a larger Produce request is no error: its records are dropped, and the rest is handed to this. */
+  /**
+   * If set, an oversized Produce request is passed to this callback without its records instead of causing an
+   * error.
+   */
   onOutline: ((request: Uint8Array) => void) | undefined;
   #outline: ProduceOutline | undefined;
-  /** Received, but not looked at yet. */
+  /** Chunks received but not yet parsed. */
   #chunks: Uint8Array[] = [];
   #size = new Uint8Array(SIZE_BYTES);
   #sizeFilled = 0;
-  /** The size of the frame that is being put together; -1 while it is not known. */
+  /** The size of the current frame, or -1 until its size prefix is complete. */
   #frameBytes = -1;
   #frame: Uint8Array | undefined;
   #frameFilled = 0;
@@ -42,7 +45,7 @@ export class FrameReader {
     this.frameBytesMax = frameBytesMax;
   }
 
-  /** Bytes received and not handed out. */
+  /** Bytes received but not yet returned as frames. */
   get heldBytes(): number {
     return this.#chunks.reduce(
       (sum, chunk) => sum + chunk.length,
@@ -54,7 +57,10 @@ export class FrameReader {
     if (chunk.length > 0) this.#chunks.push(chunk);
   }
 
-  /** Returns the next frame without its size; undefined until all of it is there. @throws FrameError, ProtocolError */
+  /**
+   * Returns the next frame without its size prefix, or undefined if it is incomplete.
+   * @throws FrameError, ProtocolError
+   */
   next(): Uint8Array | undefined {
     for (let chunk = this.#chunks[0]; chunk !== undefined; chunk = this.#chunks[0]) {
       const rest = this.#frameBytes < 0 ? this.#readSize(chunk) : chunk;
@@ -67,7 +73,7 @@ export class FrameReader {
     return undefined;
   }
 
-  /** Reads as much of a frame's size as the chunk has; returns the chunk's rest. */
+  /** Consumes bytes of the size prefix and returns the rest of the chunk. */
   #readSize(chunk: Uint8Array): Uint8Array {
     const taken = Math.min(SIZE_BYTES - this.#sizeFilled, chunk.length);
     this.#size.set(chunk.subarray(0, taken), this.#sizeFilled);
@@ -116,7 +122,10 @@ export class FrameReader {
     return frame;
   }
 
-  /** Returns the frame's buffer with one more piece. The first piece stays where it is until a second comes. */
+  /**
+   * Appends a piece to the frame buffer and returns the buffer. The first piece is not copied until a second
+   * arrives.
+   */
   #joined(piece: Uint8Array): Uint8Array {
     const before = this.#frame;
     if (before === undefined) return piece;
@@ -131,7 +140,7 @@ export class FrameReader {
     return buffer;
   }
 
-  /** Drops the bytes that were taken of the first chunk; returns its rest. */
+  /** Consumes `taken` bytes of the first chunk and returns the rest. */
   #advance(chunk: Uint8Array, taken: number): Uint8Array {
     const rest = chunk.subarray(taken);
     if (rest.length === 0) this.#chunks.shift();

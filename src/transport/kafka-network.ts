@@ -11,19 +11,19 @@ const IDLE_TIMEOUT_MS = 10 * 60 * 1000;
 
 export interface KafkaNetworkOptions {
   readonly logger: Logger;
-  /** A connection is closed after this long without data either way; 10 minutes by default, as in Kafka. */
+  /** Connections with no traffic for this long are closed. Defaults to 10 minutes, as in Kafka. */
   readonly idleTimeoutMs?: number;
   /** The source of sockets; the operating system by default. */
   readonly sockets?: Sockets;
-  /** Limits what all connections hold together; there is no limit by default. */
+  /** Limits the total buffer memory of all connections. Unlimited by default. */
   readonly budget?: BufferBudget;
-  /** Says of a listener how it takes TLS; undefined for none. */
+  /** Returns a listener's TLS settings, or undefined for plaintext. */
   readonly tlsOf?: (listener: string | undefined) => TlsAcceptance | undefined;
 }
 
 type Settings = KafkaNetworkOptions & Required<Omit<KafkaNetworkOptions, 'budget' | 'tlsOf'>>;
 
-/** Listens for Kafka's own protocol: a TCP stream that is cut into messages by their 4-byte sizes. */
+/** Accepts Kafka protocol connections over TCP. */
 export class KafkaNetwork implements Acceptor {
   readonly #options: Settings;
 
@@ -87,7 +87,7 @@ class KafkaListener implements Listener {
     const { logger } = this.#settings;
     if (this.#connections.size >= connectionsMax) {
       const remote = `${socket.remoteAddress}:${socket.remotePort}`;
-      logger.warn({ remote, connectionsMax }, 'A Kafka connection was refused: there are too many');
+      logger.warn({ remote, connectionsMax }, 'A Kafka connection was refused: too many connections');
       this.#options.onRefused?.('connectionsMax');
       socket.destroy();
       return;

@@ -1,6 +1,6 @@
 /**
- * Reads a Produce request that is too large to buffer, and keeps only its outline: the same request without
- * records. That is enough to respond with an error for each partition. Pure: no sockets.
+ * A streaming parser for Produce requests that are too large to buffer. It keeps only the outline, which is
+ * the request without its records. That is enough to return an error for each partition.
  */
 
 import { Produce } from '../protocol/messages/produce.ts';
@@ -15,7 +15,7 @@ const UUID_BYTES = 16;
 /** A parser that suspends whenever it has used up its input. */
 type Parser<Result = void> = Generator<undefined, Result, undefined>;
 
-/** Returns whether the first bytes of a frame are those of a Produce request that is served. */
+/** Returns whether a frame starts with the header of a supported Produce version. */
 export function isProduce(start: Uint8Array): boolean {
   if (start.length < 4) return false;
   const view = new DataView(start.buffer, start.byteOffset, 4);
@@ -35,7 +35,10 @@ export class ProduceOutline {
     return this.#kept.length;
   }
 
-  /** Takes the next bytes of the frame. @throws ProtocolError */
+  /**
+   * Parses the next bytes of the frame.
+   * @throws ProtocolError
+   */
   push(bytes: Uint8Array): void {
     this.#input = bytes;
     this.#at = 0;
@@ -90,7 +93,7 @@ export class ProduceOutline {
     }
   }
 
-  /** Reads the length of a string, list or byte array; -1 stands for null. */
+  /** Reads the length of a string, list or byte array; -1 means null. */
   *#length(bytes: 2 | 4): Parser<number> {
     return this.#isFlexible ? (yield* this.#varint()) - 1 : yield* this.#int(bytes);
   }

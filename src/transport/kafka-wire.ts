@@ -12,9 +12,8 @@ import { Produce } from '../protocol/messages/produce.ts';
 import type { Wire, WireRequest } from './wire.ts';
 
 /**
- * Kafka's encoding. Answers keep the order of the requests. No form of refusal fits every API: each API
- * reports errors in its own response, and where that has no field for them, the connection is closed, as
- * Kafka itself does.
+ * Kafka's encoding. Responses are sent in request order. There is no generic error response, so each API
+ * reports errors in its own format. If it cannot, the connection is closed, as in Kafka.
  */
 export const kafkaWire: Wire = {
   encoding: 'kafka',
@@ -66,20 +65,23 @@ class KafkaRequest implements WireRequest {
         ? undefined
         : this.encode(api, response, catalogueVersion, limits.responseBytesMax);
     } catch {
-      // An error for each part of the request can itself be too large.
+      // A response with one error per requested item can itself exceed the size limit.
       return undefined;
     }
   }
 
   /**
-   * Kafka mutes a connection while it handles a request. Only produce requests gain from overlapping, because
-   * they wait for disks.
+   * Like Kafka, handle one request per connection at a time. Produce requests are the exception: they wait
+   * for disk I/O, so they benefit from pipelining.
    */
   mayOverlap(): boolean {
     return this.apiKey === Produce.key;
   }
 
-  /** Answers in version 0, which every client can read, and lists this API's own versions alone (KIP-511). */
+  /**
+   * Responds in version 0, which every client can read, and lists only the versions of ApiVersions itself
+   * (KIP-511).
+   */
   #unsupportedApiVersions(): Uint8Array[] {
     const [minVersion, maxVersion] = ApiVersions.kafka?.advertised ?? [0, 0];
     return encodeKafkaResponse(ApiVersions, 0, this.correlationId, {
@@ -90,7 +92,10 @@ class KafkaRequest implements WireRequest {
     });
   }
 
-  /** Decodes the body once. Even a version that is not served may be known well enough to be answered. */
+  /**
+   * Returns the decoded body, if possible. An unsupported version may still be decodable, which allows an
+   * error response.
+   */
   #decodeOnce(api: AnyApi, budget: EntryBudget): unknown {
     const [min, max] = api.kafka?.versions ?? [0, -1];
     if (this.#body !== undefined || this.apiVersion < min || this.apiVersion > max) return this.#body;

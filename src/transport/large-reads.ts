@@ -6,8 +6,8 @@ const READ_BYTES_MAX = 2 ** 20;
 let shared: Buffer | undefined;
 
 /**
- * Opens a socket that takes up to a megabyte at a time, and emits `data` like any other. By default Node.js reads 64 KiB, each
- * time into new memory: every record batch then lies in two chunks, and has to be joined.
+ * Opens a socket that reads up to 1 MiB at a time and emits ordinary `data` events. With Node's default of 64
+ * KiB, most record batches span chunks and must be reassembled.
  */
 export function connectWithLargeReads({ host, port, timeout }: TcpNetConnectOpts & NetConnectOpts): Socket {
   shared ??= Buffer.allocUnsafeSlow(READ_BYTES_MAX);

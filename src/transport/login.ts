@@ -6,22 +6,22 @@ import { SaslHandshake } from '../protocol/messages/sasl-handshake.ts';
 type Ask = <Request, Response>(api: Api<Request, Response>, request: Request) => Promise<Response>;
 
 /**
- * Proves who a client is on a connection, before anything else is sent. `serves` tells which APIs there are. It resolves
- * to the time, in milliseconds, after which that has to be done again (KIP-368); 0 for never.
+ * Authenticates a connection before other requests are sent. `serves` reports whether the server supports an
+ * API. Resolves to the session lifetime in milliseconds (KIP-368), or 0 if it is unlimited.
  */
 export type Login = (ask: Ask, serves: (apiKey: number) => boolean) => Promise<number>;
 
 interface LoginOptions {
   readonly mechanism: string;
-  /** Makes the messages of one login, which are sent the answers of the server. */
+  /** Starts a SASL exchange. The generator yields client messages and receives the server's responses. */
   messages(): Generator<Uint8Array, void, Uint8Array> | AsyncGenerator<Uint8Array, void, Uint8Array>;
-  /** Goes on without a proof where the server takes none by this mechanism. */
+  /** Continues unauthenticated if the server does not support the mechanism. */
   readonly isOptional?: boolean;
 }
 
 /**
- * Returns a login by a mechanism of SASL. It rejects with a KafkaError if the server refuses, and with a
- * ProtocolError if that is not the one that was meant.
+ * Returns a function that authenticates with a SASL mechanism. It rejects with a KafkaError if the server
+ * rejects the client, and with a ProtocolError if the server fails mutual authentication.
  */
 export function saslLogin({ mechanism, messages, isOptional = false }: LoginOptions): Login {
   return async (ask, serves) => {
@@ -29,7 +29,10 @@ export function saslLogin({ mechanism, messages, isOptional = false }: LoginOpti
     const { errorCode, mechanisms } = await ask(SaslHandshake, { mechanism });
     if (errorCode === ERROR_CODE.UNSUPPORTED_SASL_MECHANISM && isOptional) return 0;
     if (errorCode !== ERROR_CODE.NONE)
-      throw errorFor(errorCode, `the server does not take ${mechanism}, but ${mechanisms.join(', ')}`);
+      throw errorFor(
+        errorCode,
+        `the server does not support ${mechanism}; use one of: ${mechanisms.join(', ')}`,
+      );
     const login = messages();
     let lifetimeMs = 0;
     for (let step = await login.next(); !step.done; ) {

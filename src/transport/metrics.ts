@@ -5,42 +5,42 @@ export const TRANSPORT_METRICS = {
     name: 'odradek_requests_total',
     type: 'counter',
     labels: ['api', 'listener'],
-    help: 'Requests taken up',
+    help: 'Requests started',
   },
   seconds: {
     name: 'odradek_request_seconds',
     type: 'histogram',
     labels: ['api', 'listener', 'stage'],
     help:
-      'Time of a request by stage: queue (received, held back by a limit of its connection), handle (until there is an ' +
-      'answer, waiting for replicas or records included), send (encoding it and handing it to the socket)',
+      'Request latency by stage: queue (waiting because of a connection limit), handle (processing, including waiting ' +
+      'for replicas or records), send (encoding the response and writing it to the socket)',
     buckets: [0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 10],
-    worry: 'queue is not near 0, or handle of Produce is far above odradek_fsync_seconds',
+    worry: 'the queue stage is not near 0, or the handle stage of Produce is far above odradek_fsync_seconds',
   },
   errors: {
     name: 'odradek_request_errors_total',
     type: 'counter',
     labels: ['api', 'listener', 'error'],
-    help: 'Requests taken up with an error as a whole',
-    worry: 'UNKNOWN_SERVER_ERROR is among them: a bug, and the log has its trace',
+    help: 'Requests that failed with a top-level error',
+    worry: 'UNKNOWN_SERVER_ERROR occurs, which indicates a bug; the log has the stack trace',
   },
   bytesReceived: {
     name: 'odradek_received_bytes_total',
     type: 'counter',
     labels: ['listener'],
-    help: 'Bytes of requests',
+    help: 'Request bytes received',
   },
   bytesSent: {
     name: 'odradek_sent_bytes_total',
     type: 'counter',
     labels: ['listener'],
-    help: 'Bytes of answers',
+    help: 'Response bytes sent',
   },
   connections: {
     name: 'odradek_connections',
     type: 'gauge',
     labels: ['listener'],
-    help: 'Connections that stand',
+    help: 'Open connections',
     worry: 'it nears limits.connectionsMax',
   },
   opened: {
@@ -48,23 +48,23 @@ export const TRANSPORT_METRICS = {
     type: 'counter',
     labels: ['listener'],
     help: 'Connections accepted',
-    worry: 'it grows fast while odradek_connections does not: clients connect anew for every request',
+    worry: 'it grows fast while odradek_connections does not: clients reconnect for every request',
   },
   refused: {
     name: 'odradek_connections_refused_total',
     type: 'counter',
     labels: ['listener', 'reason'],
     help:
-      'Connections refused: beyond a limit (connectionsMax, connectionsPerAddressMax, connectionRateMax, ' +
+      'Connections refused because of a limit (connectionsMax, connectionsPerAddressMax, connectionRateMax, ' +
       'connectionRatePerAddressMax, connectionsPerPrincipalMax, connectionRatePerPrincipalMax, loginTimeoutMs, ' +
-      'bytesBeforeLoginMax, requestBytesMax), or asked for by a page of another origin (origin)',
+      'bytesBeforeLoginMax, requestBytesMax) or a disallowed browser origin (origin)',
     worry: 'it grows',
   },
   beyondLimit: {
     name: 'odradek_request_limit_rejections_total',
     type: 'counter',
     labels: ['limit'],
-    help: 'Requests that were rejected for their entries (requestEntriesMax) or for the size of their response (responseBytesMax)',
+    help: 'Requests rejected for too many entries (requestEntriesMax) or too large a response (responseBytesMax)',
     worry: 'it grows: the log names the client',
   },
   waiting: {
@@ -78,37 +78,37 @@ export const TRANSPORT_METRICS = {
     name: 'odradek_requests_in_flight',
     type: 'gauge',
     labels: ['listener'],
-    help: 'Requests started and not answered, long polls included',
+    help: 'Requests being processed, including long polls',
   },
   buffered: {
     name: 'odradek_send_buffer_bytes',
     type: 'gauge',
     labels: ['listener'],
-    help: 'Bytes of answers that clients have not read yet',
-    worry: 'it keeps growing: clients are slower than what they ask for',
+    help: 'Response bytes that clients have not read yet',
+    worry: 'it keeps growing: clients read responses too slowly',
   },
   held: {
     name: 'odradek_connection_buffers_bytes',
     type: 'gauge',
-    help: 'Bytes of unread answers and of unfinished messages, of all connections of all listeners',
+    help: 'Bytes of unread responses and partially received messages, across all connections',
     worry: 'it nears odradek_connection_buffers_limit_bytes',
   },
   heldMax: {
     name: 'odradek_connection_buffers_limit_bytes',
     type: 'gauge',
-    help: 'What they may be (limits.connectionBuffersBytesMax)',
+    help: 'Limit on the total size of connection buffers (limits.connectionBuffersBytesMax)',
   },
   ended: {
     name: 'odradek_connections_ended_total',
     type: 'counter',
-    help: 'Connections ended because the buffers of all were full, and theirs was the largest',
-    worry: 'it grows: clients do not read what they ask for, or do not finish what they send',
+    help: 'Connections closed to keep the total buffer size within limits.connectionBuffersBytesMax',
+    worry: 'it grows: clients do not read their responses, or stall while sending requests',
   },
   throttles: {
     name: 'odradek_connection_throttles_total',
     type: 'counter',
     labels: ['listener'],
-    help: 'Times that the node stopped reading from a connection that was at a limit',
-    worry: 'it grows steadily: clients ask for more than they read, or more than the node can do',
+    help: 'Times the node applied backpressure by pausing reads from a connection',
+    worry: 'it grows steadily: clients read responses too slowly, or the node is overloaded',
   },
 } satisfies Record<string, Metric>;

@@ -9,7 +9,10 @@ import type { EntryBudget } from '../protocol/message-limits.ts';
 import { RpcFailure } from './rpc-error.ts';
 import type { Wire, WireRequest } from './wire.ts';
 
-/** Our own encoding. Answers leave in any order, and one form of refusal fits every API. */
+/**
+ * The msgpack encoding used over WebSocket. Responses may be sent out of order, and all APIs share one error
+ * response (`RpcFailure`).
+ */
 export const msgpackWire: Wire = {
   encoding: 'websocket',
   isOrdered: false,

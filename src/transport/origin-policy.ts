@@ -3,14 +3,14 @@ import { isIP } from 'node:net';
 const DEFAULT_PORTS: Readonly<Record<string, string>> = { 'http:': '80', 'https:': '443' };
 
 /**
- * Decides whether a page may connect. Browsers let any page open a WebSocket to any address, such as that of
- * a cluster in the visitor's own network, and send along which page it is (RFC 6455 section 10.2). Allowed
- * are only:
+ * Checks a request's Origin header (RFC 6455 section 10.2). Browsers let any page open a WebSocket to any
+ * address, including a cluster on the visitor's private network. Only these are allowed:
  * - requests without an origin, which do not come from a browser;
- * - origins in `allowedOrigins`, or all of them if it has `*`;
- * - the origins of the cluster's own listeners, by the addresses that it tells to clients;
- * - the origin of this very listener, but only under an address, `localhost` or one of its `ownNames`: any
- *   other name can be made to lead here (DNS rebinding).
+ * - origins in `allowedOrigins`, or any origin if it contains `*`;
+ * - the advertised addresses of the cluster's listeners;
+ * - same-origin requests to an IP address, `localhost` or one of `ownNames`.
+ *
+ * Other same-origin requests are rejected to prevent DNS rebinding.
  */
 export function mayConnect(
   { origin, host }: { readonly origin?: string | undefined; readonly host?: string | undefined },
@@ -22,7 +22,7 @@ export function mayConnect(
   const url = new URL(origin);
   const address = `${url.hostname}:${url.port || DEFAULT_PORTS[url.protocol]}`;
   for (const own of pagesAt) if (own.toLowerCase() === address) return true;
-  // Read the host with the origin's scheme, so that both leave out a default port.
+  // Parse the host with the origin's scheme, so that default ports are normalized in the same way.
   if (!URL.canParse(`${url.protocol}//${host}`) || new URL(`${url.protocol}//${host}`).host !== url.host)
     return false;
   const name = url.hostname.replace(/^\[|\]$/g, '');

@@ -11,15 +11,15 @@ import { textOf } from '../protocol/scram.ts';
 import type { RequestSizes } from './request-sizes.ts';
 import { totalBytes } from './ws-fragments.ts';
 
-/** The connection of another node as that of the caller for whom it speaks. */
+/** Wraps a connection from a proxying node so that it has the original client's address and TLS identity. */
 export function originalOf(
   connection: Connection,
   { remote, isEncrypted, subject }: OriginalCaller,
 ): Connection {
   return {
-    // A caller on that node's own machine has the address of the machine, as though it had come here itself.
+    // The proxy's loopback address is not local to this node, so use the proxy's own address instead.
     remote: isLoopback(remote.replace(/:\d+$/, '')) ? connection.remote : remote,
-    // It is as safe as its worse half.
+    // The connection counts as encrypted only if both hops use TLS.
     tls: isEncrypted && connection.tls ? { subject: subject ?? undefined } : undefined,
     get bufferedBytes() {
       return connection.bufferedBytes;
@@ -32,8 +32,9 @@ export function originalOf(
 }
 
 /**
- * Limits the requests of a caller at the proxying node, which buffers each of them whole. The caller authenticates
- * with the other node, so the proxy learns of that by watching the SASL exchange.
+ * Enforces request size limits at the proxying node, which buffers whole requests. The client authenticates
+ * with the target node, so the proxy watches the SASL exchange to know when to lift the pre-authentication
+ * limit.
  */
 export function limitedProxy(
   connection: Connection,
@@ -45,7 +46,8 @@ export function limitedProxy(
   const seen = new Set<number>();
   const watchRequest = (parts: readonly Uint8Array[]) => {
     const { apiKey, correlationId } = decodeRequestHeader([...parts]);
-    // A caller could otherwise have the response to another request taken for the end of its exchange.
+    // Ignore reused correlation ids. Otherwise a client could make an unrelated response look like a
+    // successful authentication.
     if (seen.has(correlationId) && apiKey === SaslAuthenticate.key) return;
     seen.add(correlationId);
     if (apiKey === SaslAuthenticate.key) pending = correlationId;

@@ -11,8 +11,8 @@ interface RequestSizesOptions {
 }
 
 /**
- * Limits the size of a connection's requests, and their total size until the caller has authenticated. The
- * connection always knows how large the next message may be, so it rejects a larger one by its announced size.
+ * Limits the size of each request, and the total bytes received before authentication. The current limit is
+ * passed to the connection, which rejects an oversized message by its declared size before buffering it.
  */
 export class RequestSizes {
   readonly #options: RequestSizesOptions;

@@ -7,14 +7,14 @@ import { RpcError, RpcFailure } from './rpc-error.ts';
 import { RpcSession, type RpcSessionOptions, SESSION_DEFAULTS } from './rpc-session.ts';
 
 export interface RpcClientOptions extends RpcSessionOptions {
-  /** The time that a call waits for its answer by default, including queueing and connecting. */
+  /** The default timeout of a call, including the time spent queueing and connecting. */
   readonly requestTimeoutMs?: number;
-  /** The number of requests that may be sent and not answered; more of them queue up. */
+  /** The maximum number of requests awaiting a response. Further calls are queued. */
   readonly inFlightRequestsMax?: number;
   readonly queuedRequestsMax?: number;
   /** Nothing is sent while the connection buffers more than this. */
   readonly bufferedBytesMax?: number;
-  /** Called when a connection ended that was open (`wasOpen`) or opening. The next call opens another. */
+  /** Called when a connection closes or fails to open. The next call reconnects. */
   readonly onClose?: (reason: CloseReason, wasOpen: boolean) => void;
 }
 
@@ -28,7 +28,7 @@ const DEFAULTS = {
 
 const CORRELATION_ID_MAX = 2 ** 31 - 1;
 
-/** A call on its way: queued, or sent and waiting for its answer. */
+/** A call that is queued or awaiting its response. */
 interface Call {
   readonly api: AnyApi;
   readonly request: unknown;
@@ -40,9 +40,9 @@ interface Call {
 }
 
 /**
- * Sends calls to one address over one connection. It connects at the first call, and again at the first call
- * after the connection was lost. When and where to retry is for the caller to decide. Requests are sent in
- * the order of the calls, and answers come as they are ready.
+ * An RPC client with one connection to one address. It connects lazily, and reconnects on the next call after
+ * a disconnect. Retries are up to the caller. Requests are sent in call order, but responses may arrive in
+ * any order.
  */
 export class RpcClient {
   readonly url: string;
@@ -60,17 +60,17 @@ export class RpcClient {
     this.#deadlines = new Deadlines(options.clock, options.timers);
   }
 
-  /** True while a connection is open and versions are agreed on. */
+  /** True while the connection is open and the handshake is complete. */
   get connected(): boolean {
     return this.#session?.isOpen === true;
   }
 
-  /** The number of calls that are queued or wait for their answers. */
+  /** The number of queued and in-flight calls. */
   get pendingRequests(): number {
     return this.#queue.length + this.#inFlight.size;
   }
 
-  /** Sends a request and waits for its answer. Rejects with `RpcError`, `KafkaError` or `ProtocolError`. */
+  /** Sends a request and returns its response. Rejects with `RpcError`, `KafkaError` or `ProtocolError`. */
   call<Request, Response>(
     api: Api<Request, Response>,
     request: Request,
@@ -79,7 +79,7 @@ export class RpcClient {
     return this.#enqueue(api, request, true, options?.timeoutMs) as Promise<Response>;
   }
 
-  /** Sends a request that gets no answer (`acks=0`); resolves once the connection took it. */
+  /** Sends a request that has no response (`acks=0`). Resolves once it is queued on the connection. */
   async send<Request>(
     api: Api<Request, unknown>,
     request: Request,
@@ -88,7 +88,7 @@ export class RpcClient {
     await this.#enqueue(api, request, false, options?.timeoutMs);
   }
 
-  /** Ends the connection; every call under way rejects. */
+  /** Closes the connection and rejects all pending calls. */
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
@@ -101,7 +101,10 @@ export class RpcClient {
     return new Promise<unknown>((resolve, reject) => {
       if (this.#closed) throw new RpcError('closed', `the client of ${this.url} is closed`);
       if (this.#queue.length >= this.#options.queuedRequestsMax) {
-        throw new RpcError('overloaded', `${this.#queue.length} calls wait for ${this.url}`);
+        throw new RpcError(
+          'overloaded',
+          `the request queue for ${this.url} is full (${this.#queue.length} calls)`,
+        );
       }
       this.#queue.push(this.#callOf({ api, request, answered, resolve, reject }, timeoutMs));
       if (this.#session === undefined) this.#connect();
@@ -124,7 +127,7 @@ export class RpcClient {
         onResponse: (frame) => this.#answer(frame),
         onReady: () => this.#pump(),
         onLoginFailed: (error) => {
-          // The calls that wait for the login fail as it did.
+          // Fail the queued calls with the authentication error.
           for (const call of this.#queue.splice(0)) this.#fail(call, error);
         },
         onEnd: (reason) => this.#disconnected(reason),
@@ -178,7 +181,7 @@ export class RpcClient {
   #answer(frame: ResponseFrame): void {
     const isFailure = frame.correlationId < 0;
     const call = this.#take(isFailure ? ~frame.correlationId : frame.correlationId);
-    // The call timed out, and the schema of its answer went with it.
+    // Ignore a late response to a call that has timed out.
     if (call === undefined) return;
     try {
       if (isFailure) {
@@ -212,8 +215,8 @@ export class RpcClient {
   #disconnected(reason: CloseReason): void {
     const { isOpen = false, largestCorrelationId = -1 } = this.#session ?? {};
     this.#session = undefined;
-    // Nobody tells which request was too large, but the largest one surely is, and it was not read. It would
-    // end the next connection as well.
+    // The server does not say which request was too large, but the largest one must be, and it was not
+    // processed. Fail it as non-retriable, since a retry would close the next connection too.
     const refused = reason.code === 'oversized' ? this.#take(largestCorrelationId) : undefined;
     if (refused) this.#fail(refused, new KafkaError('MESSAGE_TOO_LARGE', reason.message));
     const message = `no connection to ${this.url}: ${reason.message} (${reason.code})`;

@@ -18,7 +18,7 @@ import type { ApiEvents, RpcEvents } from './rpc-events.ts';
 import type { Caller, Route } from './rpc-route.ts';
 import type { Wire, WireRequest } from './wire.ts';
 
-/** A caller is told at most this much of an error; the log has all of it. */
+/** Error messages in responses are truncated to this length. */
 const ERROR_MESSAGE_CHARS_MAX = 1000;
 
 const HANDSHAKE_APIS: ReadonlySet<number> = new Set([
@@ -27,20 +27,20 @@ const HANDSHAKE_APIS: ReadonlySet<number> = new Set([
   SaslAuthenticate.key,
 ]);
 
-/** How a listener recognizes the other nodes. */
+/** The rules by which a listener recognizes other nodes. */
 export interface PeerRules {
   readonly isPeerId: (clientId: string | null) => boolean;
-  /** The client id is not enough: a peer also has the principal of a node. */
+  /** Whether a peer must authenticate as a node, in addition to using a node's client id. */
   readonly mustAuthenticate: boolean;
 }
 
-/** The limits of one connection. While it is at any of them, the server does not read from it. */
+/** Per-connection limits. While a connection is at any of them, the server stops reading from it. */
 export interface RpcLimits extends MessageLimits {
-  /** The number of requests that are started but not answered. */
+  /** The maximum number of requests being processed. */
   readonly inFlightRequestsMax: number;
-  /** The total bytes of those requests. */
+  /** The maximum total size of the requests being processed. */
   readonly inFlightBytesMax: number;
-  /** Response bytes that the caller has not read. */
+  /** The maximum number of response bytes that the client has not read. */
   readonly bufferedBytesMax: number;
 }
 
@@ -52,22 +52,25 @@ export interface RpcConnectionOptions {
   readonly wire: Wire;
   /** The routes that are served on this wire, by API key. */
   readonly routes: ReadonlyMap<number, Route>;
-  /** The version of the catalogue that this server speaks. */
+  /** The server's protocol version. */
   readonly catalogueVersion: number;
-  /** Undefined where only clients call. */
+  /** Undefined on client-only listeners. */
   readonly peers: PeerRules | undefined;
-  /** The place of the connection in the server's limits. Beyond one, it is refused unless it is a peer's. */
+  /**
+   * The connection's entry in the connection counts. An over-limit connection is refused unless it comes from
+   * a node.
+   */
   readonly slot: Slot;
   readonly sizes: RequestSizes;
   /** Called when the connection is refused. */
   readonly onRefused: (limit: ConnectionLimit) => void;
-  /** Called when the caller has proved who it is. Returns the limit that the connection is beyond for that. */
+  /** Called after authentication. Returns the per-principal limit that the connection exceeds, if any. */
   readonly onIdentified: (principal: Principal, before: Principal) => ConnectionLimit | undefined;
   readonly limits: RpcLimits;
   readonly events: RpcEvents;
   readonly logger: Logger;
   readonly turns: FairScheduler;
-  /** Takes the connection on as that of another caller. */
+  /** Starts serving this connection as that of a proxied client, and returns the new handlers. */
   readonly takeOver: (original: OriginalCaller) => ConnectionHandlers;
   readonly onClose: () => void;
 }
@@ -81,13 +84,13 @@ interface Waiting {
   readonly rejection: KafkaError | undefined;
 }
 
-/** The answer to a request, or `nothing` if none is sent (`acks=0`), or `close` if it ends the connection. */
+/** The encoded response, `nothing` if there is none (`acks=0`), or `close` if the connection must be closed. */
 type Outcome = Uint8Array[] | 'nothing' | 'close';
 
 /** A request that was started. */
 interface Started {
   outcome: Outcome | undefined;
-  /** Undefined where the API is not served. */
+  /** Undefined if the API is not supported. */
   events: ApiEvents | undefined;
   /** The time on the meter's clock at which the handler was done. */
   answeredAt: number;
@@ -95,7 +98,7 @@ interface Started {
   onSent: (() => void) | undefined;
 }
 
-/** The server's side of one connection: from frames to handlers and back. */
+/** The server side of a connection. It decodes requests, calls their handlers and sends the responses. */
 export class RpcConnection implements Caller {
   readonly connectionId: number;
   readonly remote: string;
@@ -110,20 +113,23 @@ export class RpcConnection implements Caller {
   readonly #closeListeners: (() => void)[] = [];
   /** Requests that were received but not started, because of a limit. */
   readonly #waiting: Waiting[] = [];
-  /** Requests on an ordered wire that were started and whose answers were not sent yet, in order. */
+  /**
+   * Started requests whose responses are not yet sent, in request order. Used only if the encoding requires
+   * ordered responses.
+   */
   readonly #unsent: Started[] = [];
-  /** The bytes of answers that wait for those before them. */
+  /** The size of finished responses that are waiting for earlier ones. */
   #unsentBytes = 0;
-  /** The bytes that answers under way may take, as far as their handlers have said. */
+  /** The bytes that in-flight handlers have reserved for their responses. */
   #reservedBytes = 0;
-  /** The request in flight does not allow others beside it. */
+  /** Whether the in-flight request must finish before another starts. */
   #isExclusive = false;
   #inFlightRequests = 0;
   #inFlightBytes = 0;
   #reading = true;
   #isDeclaredClient = false;
   #closed = false;
-  /** Serves the other caller that the connection was given to. */
+  /** The handlers that take over after a ProxyConnection request. */
   #successor: ConnectionHandlers | undefined;
   #catalogueVersion: number;
   #principal = ANONYMOUS;
@@ -197,7 +203,7 @@ export class RpcConnection implements Caller {
     return this.#inFlightRequests;
   }
 
-  /** The bytes of answers that the caller has not read. */
+  /** Response bytes that the client has not read. */
   get bufferedBytes(): number {
     return this.#connection.bufferedBytes + this.#unsentBytes;
   }
@@ -211,28 +217,31 @@ export class RpcConnection implements Caller {
     this.#connection.close(reason);
   }
 
-  /** Refuses a caller that has not proved who it is in time. */
+  /** Closes the connection if the client has not authenticated. Called when `loginTimeoutMs` expires. */
   refuseIfUnknown(): void {
     if (!this.#closed && this.#principal === ANONYMOUS) this.#refuse('loginTimeoutMs');
   }
 
   #refuse(limit: ConnectionLimit): void {
     this.#options.onRefused(limit);
-    this.#connection.close(`beyond the server's ${limit}`);
+    this.#connection.close(`exceeded the server's ${limit}`);
   }
 
   #isPeer({ clientId }: WireRequest): boolean {
     return !this.isClient && this.#options.peers?.isPeerId(clientId) === true;
   }
 
-  /** Returns whether a request may be served. Beyond a limit, a caller only gets to show that it is a peer. */
+  /**
+   * Returns whether a request may be served. An over-limit connection may only perform the handshake that
+   * identifies it as a node.
+   */
   #admit(request: WireRequest): boolean {
     const { slot, peers } = this.#options;
     const isHandshake = HANDSHAKE_APIS.has(request.apiKey);
     if (!isHandshake && this.#isPeer(request)) slot.admitAsPeer();
     if (slot.exceeded === undefined || (isHandshake && peers?.isPeerId(request.clientId))) return true;
     slot.reportRefusal();
-    this.#connection.close(`beyond the server's ${slot.exceeded}`);
+    this.#connection.close(`exceeded the server's ${slot.exceeded}`);
     return false;
   }
 
@@ -290,7 +299,7 @@ export class RpcConnection implements Caller {
       this.#inFlightBytes -= bytes;
       if (this.#options.wire.isOrdered) this.#finishInOrder(started, outcome);
       else this.#finish(started, outcome);
-      // The reservation ends, as the answer is with the connection by now or counted in `#unsentBytes`.
+      // Release the reservation, since the response now counts in `bufferedBytes`.
       this.#reserve(started, 0);
       if (this.#successor) this.#ended();
       else this.#pump();
@@ -318,7 +327,7 @@ export class RpcConnection implements Caller {
   #finish({ events: seen, answeredAt, onSent }: Started, outcome: Outcome): void {
     if (this.#closed || outcome === 'nothing') return;
     if (outcome === 'close') {
-      this.#connection.close('a request could not be answered');
+      this.#connection.close('a request failed and has no error response');
       return;
     }
     this.#connection.send(outcome, onSent);
@@ -336,7 +345,7 @@ export class RpcConnection implements Caller {
     );
   }
 
-  /** Calls the handler before it returns, so that requests start in order. Never rejects. */
+  /** Calls the handler synchronously, so that requests start in order. Never rejects. */
   async #serve({ request, receivedAt, rejection }: Waiting, started: Started): Promise<Outcome> {
     const { events, routes } = this.#options;
     const { meter } = events;
@@ -355,7 +364,7 @@ export class RpcConnection implements Caller {
         started.onSent = fn;
       };
       const context = { caller: this, clientId, apiVersion, reserveResponse, afterSent };
-      // Nodes exchange the state of whole clusters.
+      // Nodes are exempt from message limits, since their messages can cover the whole cluster.
       const limits = this.#isPeer(request) ? undefined : this.#options.limits;
       const budget = limits && new EntryBudget(limits.requestEntriesMax);
       const response = await handler(request.decode(api, budget), context);
@@ -386,15 +395,15 @@ export class RpcConnection implements Caller {
       this.#logger.error({ ...fields, err: error }, 'A request handler failed');
     else if (error instanceof MessageLimitError) {
       this.#options.events.beyondLimit(error.limit);
-      this.#logger.warn({ ...fields, reason: message }, 'Rejected a request that is beyond a limit');
+      this.#logger.warn({ ...fields, reason: message }, 'Rejected a request that exceeds a limit');
     } else if (error instanceof ProtocolError)
-      this.#logger.warn({ ...fields, err: error }, 'A message breaks the protocol');
+      this.#logger.warn({ ...fields, err: error }, 'A message violates the protocol');
     else if (answer === undefined)
       this.#logger.warn(
         { ...fields, reason: message },
-        'A connection is closed for a request without answer',
+        'Closing a connection because a failed request has no error response',
       );
-    else this.#logger.debug({ ...fields, err: error }, 'A request was refused');
+    else this.#logger.debug({ ...fields, err: error }, 'A request was rejected');
     return answer ?? 'close';
   }
 
@@ -413,9 +422,12 @@ export class RpcConnection implements Caller {
     return route;
   }
 
-  /** Closes the connection for a frame that cannot be answered, because its header cannot be read. */
+  /** Closes the connection after a frame with a malformed header, to which no response is possible. */
   #reject(error: Error): void {
-    this.#logger.warn({ remote: this.remote, err: error }, 'A connection is closed for a malformed frame');
+    this.#logger.warn(
+      { remote: this.remote, err: error },
+      'Closing a connection because of a malformed frame',
+    );
     this.#connection.close(`malformed frame: ${error.message}`);
   }
 

@@ -3,20 +3,20 @@ import { api } from '../protocol/api.ts';
 import { int16, string, struct } from '../protocol/schema.ts';
 
 /**
- * The reason why a call got no answer:
- * - `disconnected`: there is no connection, or it ended;
- * - `timeout`: no answer came in time;
- * - `unsupported-version`: the server does not serve this API, or there is no version in common;
- * - `overloaded`: more calls wait than `queuedRequestsMax`;
+ * The reason why a call received no response:
+ * - `disconnected`: the connection failed or was closed;
+ * - `timeout`: no response arrived in time;
+ * - `unsupported-version`: the client and server have no version of the API in common;
+ * - `overloaded`: the request queue has reached `queuedRequestsMax`;
  * - `closed`: this client was closed.
  */
 export type RpcErrorCode = 'disconnected' | 'timeout' | 'unsupported-version' | 'overloaded' | 'closed';
 
-/** Thrown when a call fails on the way. An error that the server answers with is a `KafkaError` instead. */
+/** A transport-level failure of a call. Errors returned by the server are `KafkaError`s instead. */
 export class RpcError extends Error {
   override readonly name = 'RpcError';
   readonly code: RpcErrorCode;
-  /** True when the server may have carried the request out. */
+  /** True if the server may have executed the request. */
   readonly maybeExecuted: boolean;
   /** The reason why the connection ended, for `disconnected`. */
   readonly reason: CloseReason | undefined;
@@ -28,15 +28,15 @@ export class RpcError extends Error {
     this.reason = reason;
   }
 
-  /** True if trying again, here or elsewhere, may succeed. */
+  /** True if a retry, on this node or another, may succeed. */
   get retriable(): boolean {
     return this.code === 'disconnected' || this.code === 'timeout' || this.code === 'overloaded';
   }
 }
 
 /**
- * The answer to a request that failed as a whole: its API or version is not served, its body cannot be read,
- * or its handler threw. Its correlation id is that of the request with all bits flipped, so it is negative.
+ * The generic error response, sent if the API or version is unsupported, the body is malformed, or the
+ * handler throws. Its correlation id is the bitwise complement of the request's, so it is negative.
  */
 export const RpcFailure = api({
   key: -1,

@@ -13,7 +13,7 @@ export interface ApiEvents {
   readonly sendSeconds: Histogram;
 }
 
-/** Counts what happens on one listener. */
+/** Records the metrics of one listener. */
 export class RpcEvents {
   readonly meter: Meter;
   readonly bytesReceived: Counter;
@@ -46,14 +46,14 @@ export class RpcEvents {
     return created;
   }
 
-  /** Counts a request that failed as a whole. `api` is undefined if it is not served. */
+  /** Counts a request that failed with a top-level error. `api` is undefined if the API is not supported. */
   failed(api: AnyApi | undefined, errorCode: number): void {
     this.meter
       .counter(M.errors, api?.name ?? 'unknown', this.#listener, errorDefinition(errorCode).name)
       .add();
   }
 
-  /** Counts an answer that is an error as a whole. Errors of its parts are refusals, and counted as such. */
+  /** Counts a response's top-level error, if any. The broker counts per-item errors separately. */
   answered(api: AnyApi, response: unknown): void {
     const { errorCode } = response as { readonly errorCode?: number };
     if (errorCode !== undefined && errorCode !== ERROR_CODE.NONE) this.failed(api, errorCode);

@@ -3,36 +3,39 @@ import type { Encoding } from '../protocol/encoding.ts';
 import type { OriginalCaller } from '../protocol/messages/proxy-connection.ts';
 import type { Principal } from '../security/principal.ts';
 
-/** The caller of a request. There is one object per connection, so it can hold what belongs to a session. */
+/** The sender of a request. There is one object per connection, so it can serve as a key for session state. */
 export interface Caller {
-  /** Unique among the connections of this server, and higher for those made later. */
+  /** A unique id that increases with each connection to this server. */
   readonly connectionId: number;
   readonly remote: string;
-  /** The name of the listener by which the caller came. */
+  /** The name of the listener that accepted the connection. */
   readonly listener: string;
   readonly encoding: Encoding;
-  /** Nobody can listen on the way. */
+  /** Whether the connection uses TLS. */
   readonly isEncrypted: boolean;
-  /** The identity that the caller has proved; `ANONYMOUS` until then. */
+  /** The authenticated principal, or `ANONYMOUS`. */
   readonly principal: Principal;
-  /** True when a node's client id does not make this caller a node. */
+  /** True if the caller must be treated as a client even if it uses a node's client id. */
   readonly isClient: boolean;
-  /** Takes note that the caller has declared itself a client. */
+  /** Records that the caller identified itself as a client in ApiVersions. */
   declareClient(): void;
-  /** Takes note of the identity that the caller has proved. */
+  /** Records the principal after successful authentication. */
   identify(principal: Principal): void;
-  /** Gives the connection to another caller, whose messages follow. */
+  /** Attributes all further messages on this connection to a proxied client. */
   handOver(to: OriginalCaller): void;
   readonly closed: boolean;
   /** True if this server closed the connection because the caller was silent. The caller may still be running. */
   readonly timedOut?: boolean;
-  /** The catalogue version that both ends speak. It is this server's until the caller has told its own. */
+  /** The negotiated protocol version. Before ApiVersions it is the server's version. */
   readonly catalogueVersion: number;
-  /** Takes note of the catalogue version that the caller speaks. */
+  /** Negotiates the protocol version, given the caller's version. */
   agreeOn(catalogueVersion: number): void;
-  /** Calls `fn` when the connection ends, or at once if it has. Use it to drop what waits for the caller. */
+  /**
+   * Calls `fn` when the connection closes, or immediately if it is closed. Use it to cancel work for this
+   * caller.
+   */
   onClose(fn: () => void): void;
-  /** Ends the connection; earlier answers still leave. */
+  /** Closes the connection after flushing the responses already sent. */
   close(reason: string): void;
 }
 
@@ -41,25 +44,28 @@ interface RequestContext {
   readonly clientId: string | null;
   readonly apiVersion: number;
   /**
-   * Says how large the answer may get, before anything is read for it, or how large it got. Each call
-   * replaces the one before. Returns how much of that fits beside what the caller has not taken yet; 0 means
-   * that the caller must take that first.
+   * Reserves send buffer space for the response, replacing any earlier reservation. Call it with an upper
+   * bound before reading data, and then with the actual size. Returns the bytes granted; 0 means that the
+   * client must first read earlier responses.
    */
   reserveResponse(bytesMax: number): number;
-  /** Calls `fn` once the bytes of the answer are no longer used. It may never be called; a later `fn` replaces it. */
+  /**
+   * Calls `fn` when the response's buffers can be reused. It replaces any earlier callback and is not
+   * guaranteed to be called.
+   */
   afterSent(fn: () => void): void;
 }
 
 /**
- * Carries out one request. If it returns `undefined`, no response is sent (`acks=0`). A thrown error is
- * answered with its `errorCode`; one without a code is a bug, and logged as such.
+ * Handles a request. If it returns `undefined`, no response is sent (`acks=0`). A thrown error becomes an
+ * error response with its `errorCode`. An error without a code is logged as a bug.
  */
 export type Handler<Request, Response> = (
   request: Request,
   context: RequestContext,
 ) => Promise<Response | undefined> | Response | undefined;
 
-/** An API that a server serves. */
+/** An API and its handler. */
 export interface Route {
   readonly api: AnyApi;
   readonly handler: Handler<unknown, unknown>;

@@ -39,7 +39,7 @@ import { CLIENT_SOFTWARE_NAME } from './rpc-session.ts';
 import type { Wire } from './wire.ts';
 
 export interface RpcServerOptions {
-  /** The id of this node, which every caller is told. */
+  /** The id of this node, returned in ApiVersions. */
   readonly nodeId?: number;
   /** The network to listen on, unless `listen` is given another. */
   readonly network: Acceptor;
@@ -47,43 +47,52 @@ export interface RpcServerOptions {
   readonly timers: Timers;
   readonly logger: Logger;
   readonly meter?: Meter | undefined;
-  /** Routes of APIs that are newer than `catalogueVersion` are not served. */
+  /** APIs that are newer than the server's protocol version are ignored. */
   readonly routes: Iterable<Route>;
-  /** The version of the catalogue to speak; the newest by default. */
+  /** The protocol version to use. Defaults to the newest. */
   readonly catalogueVersion?: number;
-  /** The levels of Kafka's features, which `ApiVersions` tells of. */
+  /** The Kafka feature levels returned in ApiVersions. */
   readonly features?: Partial<ApiVersionsResponse>;
   readonly limits?: Partial<RpcLimits & ConnectionLimits>;
-  /** Limits that may change while the server runs; they go before `limits`. */
+  /** Dynamic limits, which override `limits`. */
   readonly connectionLimits?: (address: string) => Partial<ConnectionLimits>;
-  /** Tells by client id who is let in beyond these limits: clients must not keep the nodes apart. */
+  /**
+   * Recognizes nodes by client id. Nodes are exempt from connection limits, so that clients cannot partition
+   * the cluster.
+   */
   readonly isPeer?: (clientId: string | null) => boolean;
-  /** The client id is not enough: a peer has also authenticated as a node. */
+  /** Whether a peer must authenticate as a node, in addition to using a node's client id. */
   readonly mustPeersAuthenticate?: boolean;
-  /** The time that a peer may need from connecting to its first request, if that is more than two seconds. */
+  /**
+   * The time that an over-limit peer has from connecting to its first request. At least two seconds are
+   * allowed.
+   */
   readonly peerHandshakeMs?: number;
-  /** Finds out who shows a certificate of this name. */
+  /** Maps the subject of a client certificate to a principal (mTLS). */
   readonly principalOf?: (subject: string) => Principal | undefined;
-  /** Returns whether the callers of a listener have to prove who they are. */
+  /** Returns whether a listener requires authentication. */
   readonly isLoginRequired?: (listener: string) => boolean;
-  /** Connects a caller with the node that it asks for. Unset, callers are served here whomever they ask for. */
+  /**
+   * Proxies a connection to the node that the client requested. If omitted, all connections are served
+   * locally.
+   */
   readonly passOn?: (connection: Connection, nodeId: number, listener: string) => ConnectionHandlers;
 }
 
 export interface RpcListenOptions extends Pick<ListenOptions, 'host' | 'port' | 'onHttp' | 'pagesAt'> {
-  /** The name of the listener, which its callers and metrics have; `ws` by default. */
+  /** The listener name, as seen by handlers and in metrics. Defaults to `ws`. */
   readonly name?: string;
-  /** The encoding that is spoken there; our own by default. */
+  /** The listener's encoding. Defaults to msgpack. */
   readonly wire?: Wire;
   readonly network?: Acceptor;
 }
 
 export type HttpListenOptions = Required<Pick<ListenOptions, 'name' | 'host' | 'port' | 'onHttp'>> & {
-  /** Serves without TLS, whatever the nodes' settings are. */
+  /** Disables TLS regardless of the inter-node TLS settings. */
   readonly isPlain?: boolean;
 };
 
-/** The things that the connections of one listener have in common. */
+/** State shared by all connections of a listener. */
 interface Accepting {
   readonly name: string;
   readonly wire: Wire;
@@ -99,14 +108,14 @@ type Load = Pick<RpcConnection, 'listener' | 'waitingRequests' | 'inFlightReques
 /** The listener that other nodes connect to. */
 const NODE_LISTENER = 'ws';
 
-/** Connections beyond `connectionsMax`, for peers and for callers that may yet turn out to be peers. */
+/** Headroom above `connectionsMax` for nodes and for sockets on probation. */
 const CONNECTIONS_EXTRA = 100 + PROBATION_SOCKETS_MAX;
 
 const PROBATION_MS_MIN = 2000;
 
 const REJECTIONS: Partial<Record<ConnectionLimit, string>> = {
-  loginTimeoutMs: 'A connection was closed: its caller has not logged in',
-  bytesBeforeLoginMax: 'A connection was closed: its caller has not logged in',
+  loginTimeoutMs: 'A connection was closed: the client did not authenticate',
+  bytesBeforeLoginMax: 'A connection was closed: the client did not authenticate',
   requestBytesMax: 'A request was rejected: it is larger than limits.requestBytesMax',
 };
 
@@ -122,15 +131,14 @@ const LIMITS = {
   loginTimeoutMs: 10_000,
   bytesBeforeLoginMax: 2 ** 20,
   inFlightRequestsMax: 64,
-  // The followers copy what one producer has under way in a moment, so that they stay in sync.
+  // Small enough that followers can quickly replicate one producer's in-flight data and stay in the ISR.
   inFlightBytesMax: 16 * 2 ** 20,
   bufferedBytesMax: 16 * 2 ** 20,
 };
 
 /**
- * Serves APIs to many connections, on any number of listeners and wires. The requests of one connection are
- * started in the order in which they came. The answer to `ApiVersions` is made from the routes alone, so it
- * always agrees with what a wire serves.
+ * An RPC server with any number of listeners and encodings. Each connection's requests start in arrival
+ * order. The ApiVersions response is derived from the routes, so it always matches the APIs that are served.
  */
 export class RpcServer {
   readonly #options: RpcServerOptions;
@@ -166,7 +174,7 @@ export class RpcServer {
     return this.#connections.size;
   }
 
-  /** Starts accepting on one address; may be called for several. */
+  /** Opens a listener. It may be called more than once. */
   async listen(options: RpcListenOptions): Promise<Listener> {
     const { name = NODE_LISTENER, wire = msgpackWire, network = this.#options.network, ...address } = options;
     const {
@@ -178,7 +186,8 @@ export class RpcServer {
     const peers =
       isPeerId && wire === msgpackWire && name === NODE_LISTENER ? { isPeerId, mustAuthenticate } : undefined;
     const events = new RpcEvents(this.#options.meter ?? silentMeter, name);
-    // Kafka's protocol has no way to say why a connection is refused, and neither nodes nor probes speak it.
+    // Kafka listeners close over-limit sockets immediately: nodes and health checks do not use them, and the
+    // protocol cannot report a reason.
     const gate = this.#gateOf(events, wire === msgpackWire);
     this.#names.add(name);
     const connectionsMax = () => this.#connectionLimits('').connectionsMax + CONNECTIONS_EXTRA;
@@ -204,19 +213,19 @@ export class RpcServer {
     return listener;
   }
 
-  /** Starts accepting plain HTTP alone, under the same connection limits and with the nodes' TLS settings. */
+  /** Opens an HTTP-only listener, with the same connection limits and the inter-node TLS settings. */
   async listenForHttp({ name, host, port, onHttp, isPlain }: HttpListenOptions): Promise<Listener> {
     const gate = this.#gateOf(new RpcEvents(this.#options.meter ?? silentMeter, name), true);
     const listener = await this.#options.network.listen({
       ...gated(gate, onHttp),
-      // TLS settings go by the listener's name, and no configured listener can have this one.
+      // TLS settings are looked up by listener name, and no configured listener can have this name.
       ...(isPlain && { name: 'plain-http' }),
       host,
       port,
       messageBytesMax: 1,
       connectionsMax: this.#limits.connectionsMax,
       onConnection: (connection) => {
-        connection.close('only HTTP is spoken here');
+        connection.close('this listener serves only HTTP');
         return { onMessage: () => {}, onClose: () => {} };
       },
     });
@@ -236,7 +245,7 @@ export class RpcServer {
     });
   }
 
-  /** `socketSlot` is undefined for a connection without a socket of its own, which is counted from here on. */
+  /** Serves a connection. If it has no socket of its own, `socketSlot` is undefined and it is counted here. */
   #serve(connection: Connection, accepting: Accepting, socketSlot: Slot | undefined): ConnectionHandlers {
     const { name, events } = accepting;
     const { remote } = connection;
@@ -280,7 +289,7 @@ export class RpcServer {
     return rpc.handlers;
   }
 
-  /** Counts and limits a connection that goes on to another node like those that end here. */
+  /** Proxies a connection to another node, with the same accounting and limits as a local one. */
   #passOn(
     connection: Connection,
     { name, events, gate }: Accepting,
@@ -300,7 +309,7 @@ export class RpcServer {
     const slot = socketSlot ?? enter(gate, connection);
     if (slot.exceeded) {
       slot.reportRefusal();
-      connection.close(`beyond the server's ${slot.exceeded}`);
+      connection.close(`exceeded the server's ${slot.exceeded}`);
     }
     const mustLogIn = this.#options.isLoginRequired?.(name) === true && !this.#certifiedPrincipal(connection);
     const sizes = this.#sizesOf(connection, mustLogIn, events);
@@ -343,7 +352,7 @@ export class RpcServer {
       [limit]: this.#connectionLimits(remote)[limit],
       ...(suppressed > 0 && { suppressed }),
     };
-    this.#options.logger.warn(fields, REJECTIONS[limit] ?? 'A connection was refused: there are too many');
+    this.#options.logger.warn(fields, REJECTIONS[limit] ?? 'A connection was refused: too many connections');
   }
 
   #sample(sample: Sample): void {
@@ -398,7 +407,7 @@ function apiVersions(
 const enter = (gate: ConnectionGate, connection: Connection): Slot =>
   gate.enter(connection.remote, () => connection.close('there are too many connections'));
 
-/** The options by which a listener counts its sockets, and keeps plain HTTP within the limits. */
+/** Returns listener options that apply the connection limits to sockets and HTTP requests. */
 function gated(
   gate: ConnectionGate,
   onHttp: ListenOptions['onHttp'],

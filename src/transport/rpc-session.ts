@@ -17,24 +17,24 @@ import { totalBytes } from './ws-fragments.ts';
 export interface RpcSessionOptions {
   readonly dialer: Dialer;
   readonly clock: Clock;
-  /** Measures the lifetime of a login, where `clock` may stand still. */
+  /** The clock for the SASL session lifetime. Set it if `clock` can be paused. */
   readonly loginClock?: Clock;
   readonly timers: Timers;
   /** `ws://host:port` */
   readonly url: string;
   readonly clientId: string | null;
-  /** Tells the server that this is no node, whatever its client id looks like. */
+  /** Declares to the server that this is a client, even if its client id looks like a node's. */
   readonly isClient?: boolean;
-  /** The version of the catalogue to speak; the newest by default. */
+  /** The protocol version to use. Defaults to the newest. */
   readonly catalogueVersion?: number;
-  /** The time for opening the connection and agreeing on versions. */
+  /** The timeout for connecting and completing the handshake. */
   readonly connectTimeoutMs?: number;
   readonly responseBytesMax?: number;
-  /** The node that must answer there: a connection to any other is closed. Unset, any node may answer. */
+  /** The expected node id. If set, the connection is closed when a different node responds. */
   readonly serverId?: number;
-  /** Proves who this client is, on each connection. Unset, it is anonymous. */
+  /** Authenticates each connection. If omitted, no SASL exchange takes place. */
   readonly login?: Login | undefined;
-  /** Called when a connection is open and versions are agreed on. */
+  /** Called when the handshake is complete. */
   readonly onOpen?: () => void;
 }
 
@@ -44,15 +44,15 @@ export const SESSION_DEFAULTS = {
   responseBytesMax: 128 * 2 ** 20,
 };
 
-/** The part of a client that has the calls. */
+/** Callbacks from a session to its `RpcClient`. */
 export interface SessionHandlers {
-  /** Sends a request of the login, ahead of the calls that wait for it. */
+  /** Sends a SASL request ahead of the queued calls. */
   ask<Request, Response>(api: Api<Request, Response>, request: Request): Promise<Response>;
-  /** True while a call waits for its answer. */
+  /** Returns whether any call is awaiting a response. */
   awaitsAnswer(): boolean;
-  /** Takes an answer. It throws when the answer makes no sense, which ends the session. */
+  /** Handles a response. Throws if it is malformed, which closes the session. */
   onResponse(frame: ResponseFrame): void;
-  /** More calls may go out than before. */
+  /** Called when queued calls may have become sendable. */
   onReady(): void;
   onLoginFailed(error: Error): void;
   /** Called once, unless the client itself closes the session. */
@@ -60,33 +60,39 @@ export interface SessionHandlers {
 }
 
 const SOFTWARE_NAME = 'odradek';
-/** The software name of callers that are no nodes. */
+/** The `clientSoftwareName` that distinguishes clients from nodes. */
 export const CLIENT_SOFTWARE_NAME = 'odradek-client';
-/** The correlation id of `ApiVersions`, which opens a connection and later asks for signs of life. */
+/** The correlation id of ApiVersions, which serves as both handshake and liveness probe. */
 const HELLO_CORRELATION_ID = 0;
 /**
- * After this many silent intervals, a connection counts as half-open. The client asks for a sign of life
- * after the first one; the others leave the time to answer.
+ * The number of silent intervals after which a connection is considered half-open. A liveness probe is sent
+ * after the first.
  */
 const SILENT_INTERVALS_MAX = 3;
 
-/** The part of a login's time after which it is renewed, so that it does not end while a request is under way. */
+/**
+ * The fraction of the SASL session lifetime after which to re-authenticate, so that it does not expire during
+ * a request.
+ */
 const RENEWAL_AT = 0.85;
 
-/** One connection of a client: agrees on versions, proves who calls, and watches for signs of life. */
+/** The client side of a connection: version negotiation, authentication and liveness checks. */
 export class RpcSession {
   readonly #options: RpcSessionOptions & typeof SESSION_DEFAULTS;
   readonly #handlers: SessionHandlers;
   readonly #connection: Connection;
-  /** Ends the attempt to connect when it takes too long. */
+  /** The connect timeout. */
   readonly #deadline: Timer;
-  /** The versions of each API that the server serves, once it has told them. */
+  /** The server's supported versions by API key. Undefined until the ApiVersions response arrives. */
   #served: ReadonlyMap<number, { readonly minVersion: number; readonly maxVersion: number }> | undefined;
   #isOpen = false;
   #ended = false;
-  /** The time on the monotonic clock from which on calls wait for another login. */
+  /**
+   * The monotonic time at which re-authentication is due: Infinity for never, -Infinity while it is in
+   * progress.
+   */
   #loginDueMs = Number.POSITIVE_INFINITY;
-  /** The catalogue version that both ends speak. It is the oldest until the server has told its own. */
+  /** The negotiated protocol version. The oldest is used until the ApiVersions response arrives. */
   #catalogueVersion = OLDEST_PROTOCOL_VERSION;
   /** Something was received since the last check. */
   #heard = false;
@@ -122,7 +128,7 @@ export class RpcSession {
     this.#sayHello();
   }
 
-  /** Versions are agreed on, and the server knows who calls. Until then, calls queue up. */
+  /** True once version negotiation and authentication are complete. Until then, calls are queued. */
   get isOpen(): boolean {
     return this.#isOpen;
   }
@@ -155,7 +161,7 @@ export class RpcSession {
     this.#connection.send(parts);
   }
 
-  /** Returns true while calls wait for a login, which begins when it is due. */
+  /** Starts re-authentication if it is due, and returns whether calls must wait for it. */
   awaitsLogin(): boolean {
     if (this.#loginDueMs === Number.POSITIVE_INFINITY) return false;
     const { clock, loginClock = clock, login } = this.#options;
@@ -190,34 +196,34 @@ export class RpcSession {
       if (this.#served === undefined) this.#agree(frame);
       else this.#handlers.onResponse(frame);
     } catch (error) {
-      const message = `${this.#options.url} answered nonsense: ${(error as Error).message}`;
+      const message = `${this.#options.url} sent an invalid response: ${(error as Error).message}`;
       this.#drop({ code: 'protocol', message });
       return;
     }
     this.#handlers.onReady();
   }
 
-  /** Takes the answer to `ApiVersions`. It opens the session, unless there is a login to come. */
+  /** Handles the ApiVersions response, then authenticates if necessary and opens the session. */
   #agree(frame: ResponseFrame): void {
-    if (frame.correlationId !== HELLO_CORRELATION_ID) throw new Error('no answer to ApiVersions');
+    if (frame.correlationId !== HELLO_CORRELATION_ID) throw new Error('no response to ApiVersions');
     const answer: ApiVersionsResponse = decodeResponseBody(ApiVersions, frame);
     if (answer.errorCode !== 0) throw errorFor(answer.errorCode);
     this.#checkServer(answer.nodeId);
     this.#served = new Map(answer.apiKeys.map((range) => [range.apiKey, range]));
     this.#catalogueVersion = agreedVersion(this.#options.catalogueVersion, answer.catalogueVersion);
-    // The hello has no checksum. If it was damaged and the server read an older version in it, the server
-    // would leave checksums out of all its answers.
+    // The first request has no checksum. If corruption lowered the version in it, the server would omit
+    // checksums from all its responses.
     if (frame.isChecked !== this.#catalogueVersion >= FEATURE_LEVEL.messageChecksums)
-      throw new Error('the message was damaged on the way');
+      throw new Error('the message was corrupted in transit');
     if (this.#options.login === undefined) this.#open();
     else this.#logIn(this.#options.login);
   }
 
-  /** Refuses the wrong node: the address may have been given to another one since. */
+  /** Verifies the node id, since the address may have been reassigned to another node. */
   #checkServer(nodeId = -1): void {
     const { serverId } = this.#options;
     if (serverId === undefined || nodeId < 0 || nodeId === serverId) return;
-    throw new Error(`node ${nodeId} is there, not node ${serverId}`);
+    throw new Error(`the address belongs to node ${nodeId}, not node ${serverId}`);
   }
 
   #logIn(login: Login): void {
@@ -238,7 +244,7 @@ export class RpcSession {
       (error: Error) => {
         if (this.#ended) return;
         this.#handlers.onLoginFailed(error);
-        this.#drop({ code: 'closed', message: `the login failed: ${error.message}` });
+        this.#drop({ code: 'closed', message: `authentication failed: ${error.message}` });
       },
     );
   }
@@ -252,11 +258,11 @@ export class RpcSession {
     this.#handlers.onReady();
   }
 
-  /** Watches for signs of life while calls wait for answers. Without any, it asks for one, then gives up. */
+  /** Checks liveness while calls are in flight. A silent server is first probed and then disconnected. */
   #watch(silenceMsMax: number): void {
     this.#options.timers.set(silenceMsMax, () => {
       if (this.#ended) return;
-      // A queue that shrinks proves life as well as an answer does.
+      // A shrinking send buffer also shows that the server is alive.
       const { bufferedBytes } = this.#connection;
       const alive = this.#heard || bufferedBytes < this.#bufferedBytes || !this.#handlers.awaitsAnswer();
       this.#silentIntervals = alive ? 0 : this.#silentIntervals + 1;
@@ -264,7 +270,7 @@ export class RpcSession {
       this.#bufferedBytes = bufferedBytes;
       if (this.#silentIntervals >= SILENT_INTERVALS_MAX) {
         const silentMs = this.#silentIntervals * silenceMsMax;
-        this.#drop({ code: 'timeout', message: `nothing heard for ${silentMs} ms` });
+        this.#drop({ code: 'timeout', message: `nothing received for ${silentMs} ms` });
         return;
       }
       if (this.#silentIntervals === 1) this.#sayHello();
@@ -272,9 +278,9 @@ export class RpcSession {
     });
   }
 
-  /** Gives up on a server that did not answer `ApiVersions` in time, although the connection may be open. */
+  /** Closes the connection if the handshake has not completed within the connect timeout. */
   #abandon(): void {
-    if (!this.#ended && !this.#isOpen) this.#drop({ code: 'timeout', message: 'no answer to ApiVersions' });
+    if (!this.#ended && !this.#isOpen) this.#drop({ code: 'timeout', message: 'no response to ApiVersions' });
   }
 
   #drop(reason: CloseReason): void {

@@ -8,23 +8,23 @@ export interface ListenAddress {
 }
 
 /**
- * Provides the sockets of a node. Several nodes in one process (`odradek/testing`) each bring their own
- * provider. It binds to a port that is held already, and ends or freezes all sockets of one node, as the
- * kernel does with a process.
+ * Hooks into a node's sockets. `odradek/testing` gives each in-process node its own implementation, which
+ * listens on a reserved port and can close or freeze all of the node's sockets to simulate a killed or
+ * stopped process.
  */
 export interface Sockets {
   /** Makes the server listen; its `listening` or `error` event follows. */
   listen(server: Server, address: ListenAddress): void;
-  /** Called when a connection is being opened from here. */
+  /** Called for each outgoing socket. */
   dialed(socket: Socket): void;
 }
 
 export const remoteOf = ({ remoteAddress, remotePort }: Socket): string => `${remoteAddress}:${remotePort}`;
 
-/** Sockets beyond `connectionsMax`, for health checks and for handshakes that are under way. */
+/** Headroom above `connectionsMax` for health checks and handshakes in progress. */
 const SOCKETS_EXTRA = 64;
 
-/** Limits the sockets of the server that has the port, before anything is read from them. */
+/** Applies connection limits as sockets are accepted, before anything is read from them. */
 export function limitSockets(server: Server, { onSocket, connectionsMax }: ListenOptions): void {
   if (onSocket === undefined) {
     server.maxConnections = connectionsMax + SOCKETS_EXTRA;

@@ -11,7 +11,7 @@ const TYPES: Readonly<Record<string, string>> = {
   '.js': 'text/javascript; charset=utf-8',
   '.svg': 'image/svg+xml',
 };
-/** No path: neither a separator nor a leading dot. */
+/** A plain file name, with no path separator or leading dot. */
 const NAME = /^[\w-][\w.-]*$/;
 
 interface Kept {
@@ -20,13 +20,13 @@ interface Kept {
   readonly zipped: Uint8Array;
 }
 
-/** Answers with the files of one folder. Each is read and compressed once, when it is first asked for. */
+/** Serves the files of one directory. Each file is read, compressed and cached on first request. */
 export class StaticFiles {
   readonly #folder: string;
   readonly #headers: Readonly<Record<string, string>>;
   readonly #kept = new Map<string, Promise<Kept | undefined>>();
 
-  /** `headers` go along with every file. */
+  /** `headers` are added to every file's response. */
   constructor(folder: string, headers: Readonly<Record<string, string>>) {
     this.#folder = folder;
     this.#headers = headers;
@@ -36,7 +36,7 @@ export class StaticFiles {
     const contentType = TYPES[extname(name)];
     const file = contentType && NAME.test(name) ? await this.#file(name) : undefined;
     if (!contentType || !file) return { status: 404, body: 'not found\n' };
-    // Browsers ask each time whether theirs is still the newest, so a new release shows at once.
+    // `no-cache` makes browsers revalidate each time, so a new release is visible immediately.
     const headers = {
       ...this.#headers,
       etag: file.etag,
@@ -54,7 +54,7 @@ export class StaticFiles {
     const kept = this.#kept.get(name);
     if (kept) return kept;
     const read = load(join(this.#folder, name)).catch(() => {
-      // Only files that are there are kept, or anybody could fill the memory with names.
+      // Do not cache misses, or clients could exhaust memory by requesting arbitrary names.
       this.#kept.delete(name);
       return undefined;
     });

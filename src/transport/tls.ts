@@ -4,16 +4,16 @@ import { createSecureContext, createServer as createTlsServer, type TLSSocket } 
 import type { ConnectionTls, Logger, Timers } from '../platform/ports.ts';
 import { remoteOf } from './sockets.ts';
 
-/** The names of PEM files. */
+/** Paths of PEM files. */
 export interface TlsFiles {
-  /** The certificate, followed by those that lead to its authority. */
+  /** The certificate, followed by any intermediate certificates. */
   readonly certFile: string;
   readonly keyFile: string;
-  /** The authorities of the certificates of other nodes and of clients; those of the system by default. */
+  /** The CAs trusted for node and client certificates. Defaults to the system's CAs. */
   readonly caFile?: string | undefined;
 }
 
-/** The contents of these files. */
+/** The contents of the `TlsFiles`. */
 export interface Pem {
   readonly cert?: string;
   readonly key?: string;
@@ -22,14 +22,14 @@ export interface Pem {
 
 const RELOAD_INTERVAL_MS = 10_000;
 
-/** The certificate and the key of this process. Changed files are read anew, for connections that are made later. */
+/** The TLS certificate and key of this process. Changed files are reloaded and apply to new connections. */
 export class TlsIdentity {
   readonly #files: TlsFiles;
   readonly #logger: Logger;
   readonly #listeners = new Set<(pem: Pem) => void>();
   #pem: Pem;
 
-  /** @throws Error when a file cannot be read, or does not fit the others */
+  /** @throws Error if a file cannot be read or the key does not match the certificate */
   constructor(files: TlsFiles, logger: Logger) {
     this.#files = files;
     this.#logger = logger;
@@ -40,7 +40,7 @@ export class TlsIdentity {
     return this.#pem;
   }
 
-  /** Looks for changes from now on. */
+  /** Starts polling the files for changes. */
   watch(timers: Timers): void {
     timers.set(RELOAD_INTERVAL_MS, () => {
       this.reload();
@@ -63,7 +63,7 @@ export class TlsIdentity {
     return pem;
   }
 
-  /** Reads the files anew, if they have changed. */
+  /** Rereads the files and applies them if they have changed. */
   reload(): void {
     try {
       const pem = this.#read();
@@ -71,28 +71,31 @@ export class TlsIdentity {
       if (pem.cert === cert && pem.key === key && pem.ca === ca) return;
       this.#pem = pem;
       for (const listener of this.#listeners) listener(pem);
-      this.#logger.info({ ...this.#files }, 'The certificate was read anew');
+      this.#logger.info({ ...this.#files }, 'The TLS certificate was reloaded');
     } catch (err) {
-      // Files are replaced one by one, so for a moment they may not fit.
-      this.#logger.warn({ ...this.#files, err }, 'The certificate cannot be read anew; the old one stays');
+      // The files are replaced one at a time, so the key and certificate may briefly not match.
+      this.#logger.warn(
+        { ...this.#files, err },
+        'The TLS certificate could not be reloaded; keeping the previous one',
+      );
     }
   }
 }
 
 export interface TlsAcceptance {
   readonly identity: TlsIdentity;
-  /** Refuses connections without TLS. Otherwise a port takes both kinds. */
+  /** Whether plaintext connections are refused. Otherwise the port accepts both TLS and plaintext. */
   readonly isRequired: boolean;
   readonly clientCertificates: 'none' | 'requested' | 'required';
 }
 
 const HANDSHAKE_TIMEOUT_MS = 10_000;
-/** The first byte of a TLS handshake (RFC 8446 section 5.1). No request begins like this. */
+/** The first byte of a TLS handshake (RFC 8446 section 5.1), which distinguishes it from plaintext requests. */
 const HANDSHAKE = 22;
 
 /**
- * Returns the server that listens in the place of `server`, and hands it the connections: those with TLS once their
- * handshake is done.
+ * Returns a front server that detects and terminates TLS, then passes each connection to `server`. Listen on
+ * the returned server.
  */
 export function behindTls(
   server: Server,
@@ -125,7 +128,7 @@ export function behindTls(
       socket.off('timeout', silent);
       socket.unshift(first);
       if (first[0] === HANDSHAKE) {
-        // It reads the socket itself, beginning with what was put back.
+        // The TLS server resumes reading by itself, starting with the unshifted bytes.
         secure.emit('connection', socket);
       } else if (isRequired) {
         const fields = { remote: remoteOf(socket), configKey: 'security.tls.mode' };
@@ -139,18 +142,18 @@ export function behindTls(
   });
 }
 
-/** Returns the facts that TLS tells of the other side; undefined on a connection without it. */
+/** Returns the peer's TLS identity, or undefined for a plaintext socket. */
 export function tlsOf(socket: Socket): ConnectionTls | undefined {
   const secure = socket as TLSSocket;
-  // Other runtimes have this property on every socket.
+  // Check the value, since some runtimes define this property on plaintext sockets too.
   if (secure.encrypted !== true) return undefined;
   const certificate = secure.authorized ? secure.getPeerX509Certificate() : undefined;
   return { subject: certificate && distinguishedName(certificate.subject) };
 }
 
 /**
- * A name as Kafka writes it (RFC 2253): the most specific part first, such as `CN=alice,O=Example`. Node.js has escaped
- * the values already, and joins those of one part with ` + `.
+ * Formats a distinguished name as Kafka does (RFC 2253), most specific part first: `CN=alice,O=Example`.
+ * Node.js has already escaped the values, and joins multi-valued parts with ` + `.
  */
 function distinguishedName(subject: string): string {
   const parts = subject.split('\n').map((part) => part.replaceAll(' + ', '+'));

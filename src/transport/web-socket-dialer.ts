@@ -3,17 +3,17 @@ import { closeText, reasonOfCode } from './close-reason.ts';
 import { concatenate, totalBytes } from './ws-fragments.ts';
 
 /**
- * After this long without a sign of life, a client that waits for answers asks for one. A browser sends no
- * pings, and does not tell of those that it answered.
+ * The silence after which a waiting client sends a liveness probe. The browser API can neither send nor
+ * observe WebSocket pings.
  */
 const SILENCE_MS_MAX = 3000;
-/** A browser does not say when its buffer has drained, so it is checked this often until it has. */
+/** Browsers have no drain event, so `bufferedAmount` is polled at this interval. */
 const DRAIN_CHECK_MS = 5;
 
 /**
- * From this size on, a message is handed over as a Blob of its parts. Below, one copy is cheaper: a Blob
- * takes a detour over another process (measured in Chromium: 65 KiB in 0.25 ms by copy, 0.7 ms by Blob; 1 MiB
- * in 20 and 5 ms).
+ * Messages of at least this size are sent as a Blob. Smaller ones are cheaper to copy, since a Blob passes
+ * through another process. Measured in Chromium: 65 KiB takes 0.25 ms copied and 0.7 ms as a Blob; 1 MiB
+ * takes 20 ms and 5 ms.
  */
 const BLOB_BYTES_MIN = 256 * 1024;
 
@@ -37,9 +37,9 @@ class WebSocketConnection implements Connection {
   readonly #handlers: ConnectionHandlers;
   readonly #messageBytesMax: number;
   readonly #deadline: ReturnType<typeof setTimeout>;
-  /** Messages that were sent while connecting. */
+  /** Messages queued until the connection opens. */
   #unsent: (readonly Uint8Array[])[] = [];
-  /** A browser cannot be told to stop receiving, so messages wait here while reading is off. */
+  /** A browser WebSocket cannot be paused, so messages are queued here while reading is off. */
   #undelivered: Uint8Array[] = [];
   #reading = true;
   #opened = false;
@@ -57,7 +57,7 @@ class WebSocketConnection implements Connection {
     ws.binaryType = 'arraybuffer';
     ws.addEventListener('open', () => this.#open());
     ws.addEventListener('message', ({ data }) => this.#receive(data));
-    // This event says nothing that the `close` event after it does not.
+    // The `close` event that follows carries all available information.
     ws.addEventListener('error', () => {});
     ws.addEventListener('close', ({ code, reason }) => this.#closed(code, reason));
     const { connectTimeoutMs } = options;
@@ -92,7 +92,7 @@ class WebSocketConnection implements Connection {
   }
 
   #fail(cause: CloseReason): void {
-    // 1002, a protocol error, is not among the codes that a page may send.
+    // Browsers do not allow sending close code 1002 (protocol error), so use a private code.
     this.#end(cause, 4002, cause.message);
   }
 
@@ -118,7 +118,10 @@ class WebSocketConnection implements Connection {
   #receive(data: unknown): void {
     if (this.#ended) return;
     if (!(data instanceof ArrayBuffer)) {
-      this.#fail({ code: 'protocol', message: 'a text message, where only binary ones are spoken' });
+      this.#fail({
+        code: 'protocol',
+        message: 'received a text message, but only binary messages are supported',
+      });
     } else if (data.byteLength > this.#messageBytesMax) {
       const message = `a message of ${data.byteLength} bytes, above the limit of ${this.#messageBytesMax}`;
       this.#fail({ code: 'protocol', message, isOverLimit: true });
@@ -151,17 +154,17 @@ class WebSocketConnection implements Connection {
   }
 }
 
-/** A browser does not tell a page why, so that the page cannot explore the network around it. */
+/** Browsers hide the cause of a failed connection, so that pages cannot scan the local network. */
 const NEVER_OPENED: CloseReason = {
   code: 'unreachable',
   message:
     "the browser does not say why: the node is down, or does not list this page's origin in allowedOrigins",
 };
 
-/** Bytes in memory that no other thread shares, which a browser's WebSocket asks for. */
+/** The browser's WebSocket does not accept views of a SharedArrayBuffer. */
 type OwnBytes = Uint8Array<ArrayBuffer>;
 
-/** Joins the parts of a message, because one message is one frame here. */
+/** Joins the parts of a message, since the browser API cannot send fragments. */
 function wholeMessage(parts: readonly Uint8Array[]): OwnBytes | Blob {
   const [only] = parts;
   if (parts.length === 1 && only !== undefined) return only as OwnBytes;

@@ -3,22 +3,25 @@ import type { Encoding } from '../protocol/encoding.ts';
 import type { EntryBudget, MessageLimits } from '../protocol/message-limits.ts';
 
 /**
- * One encoding of the message catalogue, as a server needs it: it turns the bytes of a message into a
- * request, and an answer back into bytes. The meaning of a request is the same on every wire.
+ * The server's interface to a wire encoding, which decodes requests and encodes responses. Handlers are the
+ * same for all encodings.
  */
 export interface Wire {
   readonly encoding: Encoding;
-  /** True if answers leave in the order of the requests; otherwise they leave as they are ready. */
+  /** Whether responses must be sent in request order. */
   readonly isOrdered: boolean;
-  /** The versions of an API that are carried out; undefined if it is not served on this wire. */
+  /** Returns the supported versions of an API, or undefined if this encoding does not support it. */
   servedVersions(api: AnyApi): Versions | undefined;
   /** The versions of an API that `ApiVersions` reports. */
   advertisedVersions(api: AnyApi): Versions | undefined;
-  /** Reads the header of a message. @throws ProtocolError if not even an error can be answered */
+  /**
+   * Decodes the header of a request.
+   * @throws ProtocolError if it is malformed, in which case no response is possible
+   */
   open(parts: Uint8Array[]): WireRequest;
 }
 
-/** A request as it came in. */
+/** A received request whose header has been decoded. */
 export interface WireRequest {
   readonly apiKey: number;
   readonly apiVersion: number;
@@ -26,11 +29,14 @@ export interface WireRequest {
   readonly clientId: string | null;
   /** @throws ProtocolError, MessageLimitError */
   decode(api: AnyApi, budget?: EntryBudget): unknown;
-  /** @param catalogueVersion The version that the caller reads; ignored where `apiVersion` says it all. */
+  /**
+   * Encodes the response. Only msgpack uses the negotiated protocol version; Kafka's encoding uses
+   * `apiVersion`.
+   */
   encode(api: AnyApi, response: unknown, catalogueVersion: number, bytesMax?: number): Uint8Array[];
   /**
-   * Encodes the answer to a request that was refused. `api` is set if the API is served, in whatever version.
-   * Returns undefined if the protocol has no words for the refusal; the connection is closed then.
+   * Encodes an error response. `api` is set if any version of the API is supported. Returns undefined if the
+   * encoding cannot express the error, in which case the connection is closed.
    */
   encodeRefusal(
     refusal: Rejection,
@@ -38,6 +44,6 @@ export interface WireRequest {
     catalogueVersion: number,
     limits?: MessageLimits,
   ): Uint8Array[] | undefined;
-  /** Returns whether the request may be started before those ahead of it are answered. */
+  /** Returns whether the request may start while earlier ones are still in flight. */
   mayOverlap(): boolean;
 }

@@ -14,10 +14,10 @@ import { mergeSmallParts, totalBytes } from './ws-fragments.ts';
 import type { Heartbeat, Watched } from './ws-heartbeat.ts';
 import { LimitedWebSocket } from './ws-limit.ts';
 
-/** The least that a frame takes besides its payload: the header, and the mask of what a client sends. */
+/** The minimum overhead of a client frame: a 2-byte header and a 4-byte mask. */
 const FRAME_HEADER_BYTES = 6;
 
-/** `Connection` over one `WebSocket` of `ws`, dialed or accepted. */
+/** A `Connection` over an incoming or outgoing WebSocket of the `ws` package. */
 export class WsConnection implements Connection, Watched {
   readonly remote: string;
   readonly tls: ConnectionTls | undefined;
@@ -30,11 +30,11 @@ export class WsConnection implements Connection, Watched {
   #reading = true;
   #closing = false;
   #corked = false;
-  /** Something was sent since the kernel last had everything, so `onDrain` is owed. */
+  /** Whether data was sent since the last `onDrain` call. */
   #drainOwed = false;
   /** The reason why the connection ended, if it was known before the socket closed. */
   #cause: CloseReason | undefined;
-  /** Messages that were sent while connecting. */
+  /** Messages queued until the connection opens. */
   #unsent: (readonly Uint8Array[])[] = [];
   /** `ws` delivers everything that it has parsed, even after a pause. Such messages wait here. */
   readonly #undelivered: Uint8Array[][] = [];
@@ -43,7 +43,7 @@ export class WsConnection implements Connection, Watched {
   #messages = 0;
   #framesReceived = 0;
   #share: BudgetShare | undefined;
-  /** The received bytes that belong to messages that arrived whole, or to pings and pongs. */
+  /** The number of received bytes that belong to complete messages, pings or pongs. */
   #wholeBytes = 0;
 
   constructor(
@@ -65,23 +65,23 @@ export class WsConnection implements Connection, Watched {
     ws.on('ping', received);
     ws.on('pong', received);
     ws.on('error', (error) => {
-      // The owner of the limit has logged its violation.
+      // `MessageLimit.onExceeded` has already logged this error.
       const isReported = ws instanceof LimitedWebSocket && ws.isExceeded;
       this.#cause ??= isReported ? { code: 'closed', message: error.message } : reasonOf(error);
-      // What still arrives is discarded, so it must not count as buffered.
+      // Further input is discarded, so it must not count against the buffer budget.
       this.#share?.close();
     });
     ws.on('close', (code, reason) => this.#closed(code, reason.toString()));
   }
 
-  /** Sets the callbacks. Call it before a dialed connection is open, and at once for an accepted one. */
+  /** Sets the callbacks. Call it before `opened`. */
   attach(handlers: ConnectionHandlers): void {
     this.#handlers = handlers;
   }
 
   /**
-   * Call this when the handshake is done. `socket` is the one underneath; Bun hands over none, or one that
-   * counts no bytes.
+   * Call this after the WebSocket handshake. `socket` is the underlying socket; in Bun it is missing or has
+   * no byte counters.
    */
   opened(socket: Socket | undefined): void {
     this.#socket = socket;
@@ -93,7 +93,7 @@ export class WsConnection implements Connection, Watched {
     for (const parts of this.#unsent.splice(0)) this.send(parts);
   }
 
-  /** Lets a budget know what this connection holds from now on, either way. Call it before `opened`. */
+  /** Counts this connection's send and receive buffers against `budget`. Call it before `opened`. */
   charge(budget: BufferBudget, socket: Socket): void {
     const share = budget.open(this.remote, (message) => this.fail({ code: 'closed', message }));
     this.#share = share;
@@ -103,7 +103,7 @@ export class WsConnection implements Connection, Watched {
     };
     this.#ws.on('ping', control);
     this.#ws.on('pong', control);
-    // This runs after the listener of `ws`, which has taken by then what it could make of the chunk.
+    // This listener runs after `ws` has parsed the chunk and emitted any complete messages.
     socket.on('data', () => this.#account());
   }
 
@@ -167,7 +167,7 @@ export class WsConnection implements Connection, Watched {
     if (this.#ws.isPaused) this.#ws.resume();
   }
 
-  /** Ends the connection at once, for a reason that this side found. */
+  /** Terminates the connection immediately and records the cause. */
   fail(cause: CloseReason): void {
     this.#cause ??= cause;
     this.#ws.terminate();
@@ -177,7 +177,7 @@ export class WsConnection implements Connection, Watched {
     if (this.#ws.readyState === this.#ws.OPEN) this.#ws.ping();
   }
 
-  /** Bytes show that a long message is on its way. Frames show life where the runtime counts no bytes. */
+  /** Counts bytes to detect progress within a large message, and frames for runtimes without byte counters. */
   signsOfLife(): number {
     return this.#receivedBytes() + this.#framesReceived;
   }
@@ -185,8 +185,8 @@ export class WsConnection implements Connection, Watched {
   drainedBytes(): number {
     const buffered = this.#ws.bufferedAmount;
     const written = (this.#socket?.bytesWritten ?? 0) - buffered;
-    // With nothing buffered here, the kernel may hold the bytes for a dead peer: only a queue that moves
-    // proves life.
+    // The kernel accepts bytes even for a dead peer until its buffer fills, so count progress only if there
+    // was a backlog.
     if (this.#stalledBytes > 0) this.#drainedBytes = written;
     this.#stalledBytes = buffered;
     return this.#drainedBytes;
@@ -200,7 +200,7 @@ export class WsConnection implements Connection, Watched {
     return this.#socket?.bytesRead ?? 0;
   }
 
-  /** Reports to the budget what waits for the kernel, and what came of a message that is not whole yet. */
+  /** Reports unsent bytes and partially received messages to the buffer budget. */
   #account(): void {
     if (this.#share === undefined || this.#closing) return;
     const unfinishedBytes = Math.max(0, this.#receivedBytes() - this.#wholeBytes);
@@ -211,10 +211,13 @@ export class WsConnection implements Connection, Watched {
     if (this.#closing) return;
     this.#messages += 1;
     this.#framesReceived += 1;
-    // Bytes behind this message in the same chunk count as whole, too: the sum is low by one chunk at most.
+    // This includes any later bytes in the same chunk, so the budget undercounts by at most one chunk.
     this.#wholeBytes = this.#receivedBytes();
     if (!isBinary) {
-      this.#cause = { code: 'protocol', message: 'a text message, where only binary ones are spoken' };
+      this.#cause = {
+        code: 'protocol',
+        message: 'received a text message, but only binary messages are supported',
+      };
       this.#ws.close(1003, 'binary messages only');
     } else if (!this.#reading || this.#undelivered.length > 0) {
       this.#undelivered.push(fragments);
@@ -232,7 +235,7 @@ export class WsConnection implements Connection, Watched {
     if (this.#reading) this.#ws.resume();
   }
 
-  /** Sends all frames of one turn of the event loop in one system call. */
+  /** Batches the frames of the current tick into one system call. */
   #cork(): void {
     if (this.#corked) return;
     this.#corked = true;
@@ -261,7 +264,7 @@ export class WsConnection implements Connection, Watched {
 }
 
 function reasonOf(error: Error & { code?: string; errors?: (Error & { code?: string })[] }): CloseReason {
-  // A name with several addresses fails with one error per address.
+  // A host name that resolves to several addresses fails with one error per address.
   const { message } = error.errors?.[0] ?? error;
   if (message === 'Opening handshake has timed out') return { code: 'timeout', message };
   if (message === 'Unexpected server response: 503') return { code: 'closed', message: 'the server is full' };

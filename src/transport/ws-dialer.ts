@@ -9,10 +9,10 @@ import { WsConnection } from './ws-connection.ts';
 import { fragmentsMax } from './ws-fragments.ts';
 import { Heartbeat } from './ws-heartbeat.ts';
 
-/** The time that a side waits for the other's close frame before it drops the socket. */
+/** The time to wait for the peer's close frame before destroying the socket. */
 const CLOSE_TIMEOUT_MS = 2000;
 
-/** The options that both sides give `ws`. No compression: a small message must not inflate without bound. */
+/** `ws` options for both clients and servers. Compression is disabled to rule out decompression bombs. */
 export const webSocketOptions = (messageBytesMax: number) => ({
   perMessageDeflate: false,
   closeTimeout: CLOSE_TIMEOUT_MS,
@@ -24,11 +24,14 @@ export const webSocketOptions = (messageBytesMax: number) => ({
 export interface WsDialerOptions {
   /** The source of sockets; the operating system by default. */
   readonly sockets?: Sockets;
-  /** Used for the pings alone. */
+  /** Used only for pings. */
   readonly timers?: Timers;
-  /** The certificate to show, and the authorities to trust, for `wss:`; by default those of the system. */
+  /** The client certificate and trusted CAs for `wss:`. By default the system's CAs are trusted. */
   readonly identity?: { readonly pem: Pem } | undefined;
-  /** Reads `ws:` connections in large pieces. That takes Node.js itself, and clients also run in Bun and Deno. */
+  /**
+   * Uses large socket reads for `ws:` connections. Off by default because it requires Node.js, and clients
+   * also run in Bun and Deno.
+   */
   readonly hasLargeReads?: boolean;
 }
 
@@ -65,8 +68,8 @@ export class WsDialer implements Dialer {
       ...(this.#hasLargeReads &&
         url.startsWith('ws:') && { createConnection: connectWithLargeReads as typeof connect }),
       handshakeTimeout: options.connectTimeoutMs,
-      // The mask protects proxies from scripts in browsers, which may choose the bytes (RFC 6455 section
-      // 10.3). This is no browser, and with the zero mask neither side copies or touches the record batches.
+      // Masking protects proxies from bytes chosen by browser scripts (RFC 6455 section 10.3), which does not
+      // apply here. An all-zero mask lets both sides avoid copying and XORing record batches.
       generateMask: () => {},
       finishRequest: (request) => {
         request.once('socket', (dialed) => {

@@ -1,6 +1,9 @@
-/** A fragment costs about as much as copying this many bytes: frame header, system call vector, event. */
+/**
+ * Parts below this size are merged, since copying them is cheaper than a separate frame header, iovec and
+ * event.
+ */
 const COPY_BYTES_MAX = 4 * 1024;
-/** A message up to this size travels as one fragment, in one copy. */
+/** A message up to this size is copied into a single fragment. */
 const SINGLE_FRAGMENT_BYTES_MAX = 16 * 1024;
 
 /** Returns the largest number of fragments that `mergeSmallParts` may make of a message. */

@@ -1,29 +1,33 @@
 import type { Timer, Timers } from '../platform/ports.ts';
 
-/** The interval between pings. Both sides ping, so that one which does not read is still heard from. */
+/** The ping interval. Both sides ping, so a side that has paused reading still shows that it is alive. */
 const PING_INTERVAL_MS = 2000;
-/** After this time without a sign of life from a node, a connection counts as half-open. */
+/** A connection to a node is considered half-open after this much silence. */
 const NODE_SILENCE_MS_MAX = 6000;
 /**
- * The same for a listener's callers. An application that blocks its event loop cannot respond to pings. Its
- * connections stay open for longer than a consumer's default session, so that the end of its process is still seen.
+ * The silence limit for accepted connections. An application that blocks its event loop cannot respond to
+ * pings. The limit exceeds a consumer's default session timeout, so the connection stays open and the server
+ * can still detect that the process exits.
  */
 export const CALLER_SILENCE_MS_MAX = 60_000;
-/** A peer may take none of its data for this many intervals; the kernels between hold some megabytes more. */
+/**
+ * A connection is closed if its send backlog makes no progress for this many ping intervals. Kernel buffers
+ * absorb several megabytes before a backlog forms.
+ */
 const STALLED_INTERVALS_MAX = 15;
 
 /** The part of a connection that the heartbeat needs. */
 export interface Watched {
   ping(): void;
-  /** Grows with whatever is received, pongs included. */
+  /** A counter that increases with any received data, including pongs. */
   signsOfLife(): number;
-  /** The bytes that the kernel took after it had been full. If they grow, that is a sign of life. */
+  /** A counter that increases when a send backlog drains, which shows that the peer is reading. */
   drainedBytes(): number;
-  /** The bytes that the kernel has not taken. */
+  /** Bytes not yet written to the kernel. */
   readonly bufferedBytes: number;
   /** The number of messages sent and received. */
   readonly messages: number;
-  /** False while this side does not read; nothing can be heard then. */
+  /** False while reading is paused, during which silence is expected. */
   readonly reading: boolean;
   timedOut(message: string): void;
 }
@@ -38,9 +42,8 @@ interface State {
 }
 
 /**
- * One timer for all connections of a dialer or a listener. It ends those whose peer vanished without a word,
- * those whose peer lives but takes nothing of what it asked for, and (with an `idleTimeoutMs`) those that
- * nobody uses.
+ * Monitors all connections of a dialer or listener with one timer. It closes connections whose peer is silent
+ * or has stopped reading, and idle ones if `idleTimeoutMs` is set.
  */
 export class Heartbeat {
   readonly #watched = new Map<Watched, State>();
@@ -84,8 +87,8 @@ export class Heartbeat {
       observe(connection, state);
       const cause = this.#causeToEnd(connection, state);
       if (cause !== undefined) connection.timedOut(cause);
-      // A peer that was just heard need not be asked. But it may wait for a sign of this side, which answers no
-      // ping while it does not read.
+      // Ping only silent peers, except while reading is paused. This side then cannot respond to the peer's
+      // pings, so it must send its own.
       else if (state.silentIntervals > 0 || !connection.reading) connection.ping();
     }
   }
@@ -93,11 +96,11 @@ export class Heartbeat {
   #causeToEnd({ bufferedBytes }: Watched, state: State): string | undefined {
     const { silentIntervals, stalledIntervals, idleIntervals } = state;
     if (silentIntervals >= this.#silentIntervalsMax)
-      return `nothing heard from the other side for ${silentIntervals * PING_INTERVAL_MS} ms`;
+      return `nothing received from the peer for ${silentIntervals * PING_INTERVAL_MS} ms`;
     if (stalledIntervals >= STALLED_INTERVALS_MAX)
-      return `the other side took none of ${bufferedBytes} bytes for ${stalledIntervals * PING_INTERVAL_MS} ms`;
+      return `the peer read none of ${bufferedBytes} bytes for ${stalledIntervals * PING_INTERVAL_MS} ms`;
     if (idleIntervals >= this.#idleIntervalsMax)
-      return `no message either way for ${idleIntervals * PING_INTERVAL_MS} ms`;
+      return `no message sent or received for ${idleIntervals * PING_INTERVAL_MS} ms`;
     return undefined;
   }
 }

@@ -27,7 +27,8 @@ export class LimitedWebSocket extends WebSocket {
   }
 
   override close(code?: number, reason?: string | Buffer): void {
-    // `ws` gives a reason when it merely echoes the close frame of the other side.
+    // `ws` passes a reason only when it echoes the peer's close frame, so no reason means that the local
+    // limit was exceeded.
     if (code === MESSAGE_TOO_BIG && reason === undefined && this.#limit) {
       this.#isExceeded = true;
       super.close(code, closeText(this.#limit.onExceeded()));

@@ -1,13 +1,13 @@
 /**
- * Connections and remote calls. Begin with `rpc-server.ts`.
+ * The transport layer provides connections and RPC. Start with `rpc-server.ts`.
  *
- * `rpc-client.ts` and `rpc-server.ts` speak requests and responses over any implementation of the network
- * ports, so they run in a browser and in the simulator, too. `ws-network.ts` and `ws-dialer.ts` implement
- * these ports over WebSockets, and `kafka-network.ts` accepts connections in Kafka's own protocol; all three
- * need Node.js. `web-socket-dialer.ts` opens connections in browsers.
+ * `rpc-client.ts` and `rpc-server.ts` work over any implementation of the network ports, so they also run in
+ * browsers and in the simulator. In Node.js, `ws-network.ts` and `ws-dialer.ts` implement the ports over
+ * WebSocket, and `kafka-network.ts` accepts Kafka protocol connections. `web-socket-dialer.ts` opens
+ * connections in browsers.
  *
- * This folder knows what a message of the protocol is, never what a request means. It may import
- * `security/`, `protocol/` and `platform/`.
+ * This layer handles framing and dispatch but no request semantics. It may import `security/`, `protocol/`
+ * and `platform/`.
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo, Server as NetServer } from 'node:net';
@@ -44,21 +44,20 @@ const IDLE_TIMEOUT_MS = 10 * 60 * 1000;
 
 export interface WsNetworkOptions extends WsDialerOptions {
   readonly logger: Logger;
-  /** Says which pages may connect; only those of the listener's own origin by default. */
+  /** The browser origins that may connect. Defaults to the listener's own origin. */
   readonly origins?: OriginPolicy;
   /**
-   * An accepted connection is closed after this long without a message in either direction; 10 minutes by
-   * default, like Kafka's `connections.max.idle.ms`. Long polls are answered far sooner, so a caller that
-   * waits in one is not cut off.
+   * Accepted connections with no messages for this long are closed. Defaults to 10 minutes, like Kafka's
+   * `connections.max.idle.ms`. Long polls complete much sooner and are not affected.
    */
   readonly idleTimeoutMs?: number;
-  /** Shared by the listeners of a node. Without it, only the limits of each connection hold. */
+  /** The buffer budget shared by a node's listeners. If omitted, only per-connection limits apply. */
   readonly budget?: BufferBudget;
-  /** Says of a listener how it takes TLS; undefined for none. */
+  /** Returns a listener's TLS settings, or undefined for plaintext. */
   readonly tlsOf?: (listener: string | undefined) => TlsAcceptance | undefined;
 }
 
-/** The Network port over WebSockets; plain HTTP is answered on the same port. */
+/** Implements `Network` over WebSocket. Each listener also serves plain HTTP. */
 export class WsNetwork extends WsDialer implements Network {
   readonly #options: WsNetworkOptions;
 
@@ -100,7 +99,7 @@ class WsListener implements Listener {
   readonly #parts: ListenerParts;
   readonly #logger: Logger;
   readonly #http: Server;
-  /** The server that has the port: another one where TLS comes first. */
+  /** The server bound to the port: the TLS front server if there is one, otherwise `#http`. */
   readonly #front: NetServer;
   readonly #webSockets: WebSocketServer;
   readonly #connections = new Set<WsConnection>();
@@ -154,7 +153,7 @@ class WsListener implements Listener {
       this.#front.close(() => resolve());
     });
     for (const connection of this.#connections) connection.close('the server is closing');
-    // This does not concern WebSockets: they end with a close frame, or after the close timeout.
+    // This closes only plain HTTP connections. WebSockets finish their closing handshake or time out.
     this.#http.closeAllConnections();
     if (this.#front !== this.#http) this.#http.close();
     await closed;
@@ -164,7 +163,7 @@ class WsListener implements Listener {
     const remote = `${request.socket.remoteAddress}:${request.socket.remotePort}`;
     if (this.#connections.size >= this.#options.connectionsMax) {
       const { connectionsMax } = this.#options;
-      this.#logger.warn({ remote, connectionsMax }, 'A connection was refused: there are too many');
+      this.#logger.warn({ remote, connectionsMax }, 'A connection was refused: too many connections');
       this.#options.onRefused?.('connectionsMax');
       refuse(socket, '503 Service Unavailable');
       return;
@@ -173,7 +172,7 @@ class WsListener implements Listener {
     if (!this.#mayConnect(request)) {
       this.#logger.warn(
         { remote, origin, configKey: 'allowedOrigins' },
-        'A page was refused: its origin is not among the allowedOrigins of the config',
+        'A browser connection was refused: its origin is not in allowedOrigins',
       );
       this.#options.onRefused?.('origin');
       refuse(socket, '403 Forbidden');
@@ -210,12 +209,12 @@ class WsListener implements Listener {
   }
 
   /**
-   * Logs why a peer lost its connection. `protocol` stands for oversized messages, text messages and floods
-   * of fragments; `timeout` for peers that are gone, take nothing or say nothing.
+   * Logs abnormal disconnects. `protocol` covers oversized messages, text messages and too many fragments.
+   * `timeout` covers dead, stalled and idle peers.
    */
   #report(remote: string, { code, message }: CloseReason): void {
     if (code === 'protocol')
-      this.#logger.warn({ remote, reason: message }, 'A connection broke the protocol');
+      this.#logger.warn({ remote, reason: message }, 'A connection violated the protocol');
     if (code === 'timeout') this.#logger.info({ remote, reason: message }, 'A connection timed out');
   }
 
@@ -227,8 +226,8 @@ class WsListener implements Listener {
       return answer.headers?.connection !== 'close';
     } catch (err) {
       const { method, url } = request;
-      this.#logger.error({ method, url, err }, 'An HTTP request could not be answered');
-      respond(response, { status: 500, body: 'the log of the node says more\n' });
+      this.#logger.error({ method, url, err }, 'An HTTP request handler failed');
+      respond(response, { status: 500, body: "internal error; see the node's log\n" });
       return true;
     }
   }
@@ -237,11 +236,12 @@ class WsListener implements Listener {
     const { method = '', url = '' } = request;
     const { onHttp } = this.#options;
     if (!onHttp) return { status: 404, body: 'not found\n' };
-    // Node.js joins the values of a repeated header. Only answers have set-cookie, which would be a list.
+    // Node.js joins repeated headers into one string. The exception, set-cookie, belongs only in responses.
     const headers = request.headers as Readonly<Record<string, string>>;
     const { origin } = headers;
     const isWelcome = this.#mayConnect(request);
-    // Browsers keep the answer from a page of another origin, but a request that changes something is sent.
+    // Browsers hide cross-origin responses but still send the request, so reject methods that can change
+    // state (CSRF).
     if (!isWelcome && !/^(GET|HEAD)$/.test(method))
       return { status: 403, body: 'the origin of the page is not among the allowedOrigins of the config\n' };
     const answer =

@@ -20,8 +20,7 @@ export const backgroundPbkdf2: NonNullable<Platform['pbkdf2']> = (hash, password
   return hashed;
 };
 
-
-/** The MD5 of texts and bytes, one behind the other. It tells them apart, and protects nothing. */
+/** Returns the MD5 of the concatenated parts. Use it as a fingerprint only, never for security. */
 export function md5Of(parts: readonly (string | Uint8Array)[]): Uint8Array {
   const hash = createHash('md5');
   for (const part of parts) hash.update(part);

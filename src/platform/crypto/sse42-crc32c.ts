@@ -1,16 +1,23 @@
 /**
- * The release of `@node-rs/crc32` that was last compiled for SSE 4.2, under another name. It sums four times as fast as the later
- * ones, but kills the process on a processor without those instructions, as some virtual machines have (napi-rs/node-rs#1205).
+ * Loads the last release of `@node-rs/crc32` that was compiled for SSE 4.2, installed under an alias. It is
+ * four times as fast as later releases, but crashes the process on CPUs without SSE 4.2, as in some virtual
+ * machines (napi-rs/node-rs#1205).
  */
 
 import { closeSync, openSync, readSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import type { NativeCrc32c } from './crc32c.ts';
 
-/** Enough for the flags of the first core. All of them take long to describe where there are hundreds. */
+/**
+ * Covers the flags of the first core. Reading all of /proc/cpuinfo is slow on machines with hundreds of
+ * cores.
+ */
 const CPU_INFO_BYTES = 4096;
 
-/** Returns undefined where it cannot run. It is installed on Linux for x64 with glibc alone. */
+/**
+ * Returns undefined if the CPU lacks SSE 4.2 or the addon is missing. It is installed only on x64 Linux with
+ * glibc.
+ */
 export function sse42Crc32c(cpuInfoPath = '/proc/cpuinfo'): NativeCrc32c | undefined {
   try {
     if (!/^flags\s*:.* sse4_2\s/m.test(startOf(cpuInfoPath))) return undefined;

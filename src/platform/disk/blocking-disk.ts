@@ -14,8 +14,8 @@ import { FILE_MODE } from './file-modes.ts';
 import { attempt, nodeDisk } from './node-disk.ts';
 
 /**
- * The same disk, whose files are read and written on this thread, which waits for them. So they take no turns of the
- * threads that sync what clients write.
+ * A variant of `nodeDisk` that uses synchronous file I/O. It blocks the calling thread but leaves libuv's
+ * thread pool free for the fsyncs of produce requests.
  */
 export const blockingDisk: Disk = {
   ...nodeDisk,
@@ -79,7 +79,7 @@ class BlockingFile implements DiskFile {
   }
 }
 
-/** Does the work now. */
+/** Runs a synchronous operation and wraps its result or `DiskError` in a promise. */
 function atOnce<T>(path: string, act: () => T): Promise<T> {
   return attempt(path, (async () => act())());
 }

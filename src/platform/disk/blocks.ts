@@ -1,28 +1,34 @@
-/** A direct write covers whole blocks, so it leaves padding from its end to that of its last block: a mark, then zeros. */
+/**
+ * Block alignment and torn-write detection. A direct write covers whole blocks, so it fills the rest of its
+ * last block with padding: one marker byte followed by zeros.
+ */
 
-/** No disk in use has larger sectors. It is part of the format of segments. */
+/** At least the sector size of any current disk. This value is part of the segment format. */
 export const BLOCK_BYTES = 4096;
-/** No batch begins with it, since offsets are positive. Zeros alone could be a last batch that the disk has lost. */
+/**
+ * The first byte of padding. No batch starts with it, since offsets are never negative. Without a marker,
+ * padding would look like a final batch that the disk has lost.
+ */
 export const PADDING_MARK = 0xff;
 
 export const blockStart = (position: number): number => position - (position % BLOCK_BYTES);
 export const blockEnd = (position: number): number => blockStart(position + BLOCK_BYTES - 1);
 
-/** Makes padding of `bytes`, and returns them. */
+/** Fills `bytes` with padding and returns it. */
 export const pad = (bytes: Uint8Array): Uint8Array => bytes.fill(0).fill(PADDING_MARK, 0, 1);
 
-/** Returns whether `bytes`, which reach from `position` to the end of their file, are its padding. */
+/** Returns whether `bytes`, the content of a file from `position` to its end, is padding. */
 export function isPadding(bytes: Uint8Array, position: number): boolean {
   const endsItsBlock = bytes.length > 0 && position + bytes.length === blockEnd(position);
   return endsItsBlock && bytes.every((byte, at) => byte === (at === 0 ? PADDING_MARK : 0));
 }
 
-/** Disks write whole sectors. After a power loss, some of a write may be missing in the middle. */
+/** Disks write whole sectors. After a power loss, sectors may be missing from the middle of a write. */
 const SECTOR_BYTES = 512;
 
 /**
- * True if a sector within `bytes`, which begin at `filePosition`, was never written. In a file that was only
- * ever appended to, such a sector reads as zeros.
+ * Returns whether `bytes`, read from `filePosition`, contains a sector that was never written. In an
+ * append-only file such a sector reads as zeros.
  */
 export function hasUnwrittenSector(bytes: Uint8Array, filePosition: number): boolean {
   for (let start = 0; start < bytes.length; ) {

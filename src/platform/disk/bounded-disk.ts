@@ -1,9 +1,9 @@
 import type { Disk, DiskFile } from '../ports.ts';
 
 /**
- * The same disk, with at most so many calls under way. Node.js works on calls in the order in which they come, on a
- * few threads. When thousands of partitions are written at once, the metadata log would wait behind them all, and its
- * leader would be taken for dead.
+ * Wraps a disk so that at most `callsMax` calls are in flight. Node.js runs file operations in FIFO order on
+ * a small thread pool. Without a limit, a metadata write could queue behind thousands of partition writes,
+ * and the Raft leader would be presumed dead.
  */
 export function boundedDisk(disk: Disk, callsMax: number): Disk {
   const calls = new Calls(callsMax);
@@ -22,7 +22,7 @@ export function boundedDisk(disk: Disk, callsMax: number): Disk {
 
 class Calls {
   #left: number;
-  /** In the order in which they came. */
+  /** Queued calls, in FIFO order. */
   readonly #waiting = new Set<() => void>();
 
   constructor(callsMax: number) {

@@ -1,20 +1,20 @@
 /**
- * Appends to a file that is open with O_DIRECT. The kernel then takes whole blocks only, from memory that begins at a page. In
- * return it need not allocate, fill and write back pages of its cache.
+ * Appends to a file opened with O_DIRECT. The kernel accepts only whole blocks from page-aligned memory, but
+ * saves the cost of allocating, filling and writing back the page cache.
  */
 
 import type { DiskFile } from '../ports.ts';
 import { Slabs } from '../slabs.ts';
 import { BLOCK_BYTES, blockEnd, blockStart, pad } from './blocks.ts';
 
-/** The options are of ES2024. */
+/** The cast adds the `maxByteLength` option from ES2024. */
 const ResizableBuffer = ArrayBuffer as new (bytes: number, o: { maxByteLength: number }) => ArrayBuffer;
-/** V8 gives a resizable buffer pages of its own. Should it cease to, the kernel refuses the write with EINVAL. */
+/** V8 page-aligns resizable buffers. If that ever changes, the kernel rejects the write with EINVAL. */
 const pages = new Slabs({ allocate: (bytes) => new ResizableBuffer(bytes, { maxByteLength: bytes }) });
 
 /**
- * Before Linux 6.7, ext4 could answer a synchronous direct write before the new size of its file was durable (commit
- * 91562895f803, "ext4: properly sync file size update after O_SYNC direct IO").
+ * Before Linux 6.7, ext4 could complete a synchronous direct write before the new file size was durable
+ * (commit 91562895f803, "ext4: properly sync file size update after O_SYNC direct IO").
  */
 export function hasSafeDirectWrites(platform: string, release: string): boolean {
   const [major = 0, minor = 0] = release.split('.').map((part) => Number.parseInt(part, 10));
@@ -23,7 +23,7 @@ export function hasSafeDirectWrites(platform: string, release: string): boolean 
 
 export class DirectAppends {
   readonly #file: DiskFile;
-  /** What the last block holds before `#endPosition`. The next append writes it again. */
+  /** The data in the last, partial block. The next append must rewrite it. */
   readonly #edge = new Uint8Array(BLOCK_BYTES);
   #endPosition: number | undefined;
 
@@ -50,7 +50,7 @@ export class DirectAppends {
     pages.giveBack(blocks);
   }
 
-  /** Call this when the file is changed in another way. */
+  /** Invalidates the cached last block. Call it whenever the file is modified other than by `append`. */
   forget(): void {
     this.#endPosition = undefined;
   }

@@ -6,27 +6,27 @@ import { DiskError } from '../ports.ts';
 import { FILE_MODE } from './file-modes.ts';
 
 /**
- * Keeps a folder for this process until the process ends, however it does. The lock is a name that the kernel
- * of Linux gives to one socket at a time. On other systems there is no lock: a node that is started twice
- * only finds its own port taken.
- * @throws DiskError if another process has the folder
+ * Locks a directory until the process exits or crashes. The lock is a Unix socket address, which Linux lets
+ * only one socket bind. Other systems get no lock, so a node that is started twice fails there only because
+ * its port is in use.
+ * @throws DiskError if another process holds the lock
  */
 export async function lockDirectory(path: string): Promise<void> {
   if (process.platform !== 'linux') return;
   const { dev, ino } = await stat(path, { bigint: true });
   const folder = await open(path);
   try {
-    // The folder is locked by two names. One is no file, and is known only within the network of a container,
-    // but two containers may share the folder. So the other is a file in it, which outlives its process but
-    // answers no more then. The path leads through `/proc`, since the path of a socket must be short.
+    // Two sockets form the lock. An abstract socket is visible only within one network namespace, but two
+    // containers may share the directory, so there is also a socket file. A stale file is recognized because
+    // it refuses connections. The path goes through `/proc` because socket paths must be short.
     const file = `/proc/self/fd/${folder.fd}/.lock`;
     if (await isAnswered(file)) throw inUse(path);
     await claim(`\0odradek-${dev}-${ino}`, path);
     await rm(file, { force: true });
     await claim(file, path);
-    // There is no such file on a file system without sockets.
+    // The file is missing if the file system does not support sockets.
     await chmod(file, FILE_MODE).catch(() => {});
-    // The file is removed at the end, since not every tool can copy a folder with a socket in it.
+    // Remove the file on exit, since some tools cannot copy a directory that contains a socket.
     process.once('exit', () => rmSync(join(path, '.lock'), { force: true }));
   } finally {
     await folder.close();
@@ -37,7 +37,7 @@ function claim(name: string, path: string): Promise<void> {
   return new Promise((resolve, reject) => {
     const server = createServer((socket) => socket.destroy()).unref();
     server.once('error', ({ code }: NodeJS.ErrnoException) => {
-      // If the system gives out no such names, the folder stays without a lock.
+      // If the system does not support this kind of socket, continue without the lock.
       if (code === 'EADDRINUSE') reject(inUse(path));
       else resolve();
     });
@@ -56,6 +56,6 @@ function isAnswered(name: string): Promise<boolean> {
 }
 
 function inUse(path: string): DiskError {
-  const message = `the folder ${path} is in use by another process; stop that one, or choose another folder`;
+  const message = `the directory ${path} is in use by another process; stop that process or choose another directory`;
   return new DiskError('EBUSY', path, message);
 }

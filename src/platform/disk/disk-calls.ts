@@ -1,18 +1,18 @@
-/** Keeps track of the calls that a disk has not answered yet. */
+/** Tracks in-flight disk operations in order to detect a hung disk. */
 
 interface DiskCall {
   readonly path: string;
   readonly sinceMs: number;
 }
 
-/** A slow disk takes a good part of a second for a sync; one that takes longer may never answer. */
+/** A sync on a slow disk can take most of a second. A call that takes longer is considered hung. */
 const HANGING_AFTER_MS = 1000;
 const POLL_MS = 5;
 
-/** The calls under way, the oldest first. */
+/** In-flight calls, oldest first. */
 const calls = new Set<DiskCall>();
 
-/** Remembers a call until `ended`. */
+/** Tracks a call until it is passed to `endCall`. */
 export function began(path: string): DiskCall {
   const call = { path, sinceMs: performance.now() };
   calls.add(call);
@@ -23,7 +23,7 @@ export function ended(call: DiskCall): void {
   calls.delete(call);
 }
 
-/** Remembers a call until the disk answers it. */
+/** Tracks a call until its promise settles. */
 export async function underWay<T>(path: string, answer: Promise<T>): Promise<T> {
   const call = began(path);
   try {
@@ -35,18 +35,18 @@ export async function underWay<T>(path: string, answer: Promise<T>): Promise<T> 
 
 export const isAnyUnderWay = (): boolean => calls.size > 0;
 
-/** Returns whether a call for this path is under way that had begun by then. */
+/** Returns whether a call on `path` that started at or before `beganMs` is still in flight. */
 export const isUnderWaySince = (path: string, beganMs: number): boolean =>
   [...calls].some((call) => call.path === path && call.sinceMs <= beganMs);
 
-/** The call that has waited longest, if it has waited too long for a disk that works. */
+/** Returns the oldest in-flight call if it is considered hung. */
 export function hangingCall(): { readonly path: string; readonly waitedMs: number } | undefined {
   const [oldest] = calls;
   const waitedMs = oldest ? Math.round(performance.now() - oldest.sinceMs) : 0;
   return oldest && waitedMs >= HANGING_AFTER_MS ? { path: oldest.path, waitedMs } : undefined;
 }
 
-/** Resolves once every call is answered, or has had the time that a disk which works would need. */
+/** Resolves when no call is in flight, or after `HANGING_AFTER_MS` at the latest. */
 export async function untilAnswered(): Promise<void> {
   const deadlineMs = performance.now() + HANGING_AFTER_MS;
   while (calls.size > 0 && performance.now() < deadlineMs)

@@ -1,6 +1,6 @@
 /**
- * The permissions of what a node creates, before the umask. Data directories hold records and password hashes, so other
- * users get no access. The group may read, for backups and for Kubernetes' `fsGroup`.
+ * Modes of the files and directories that a node creates, before the umask. They hold records and password
+ * hashes, so other users get no access. The group may read, for backups and for Kubernetes' `fsGroup`.
  */
 
 export const DIRECTORY_MODE = 0o750;

@@ -1,10 +1,13 @@
 import { DiskError } from '../ports.ts';
 
-/** Paths that were taken apart: programs and checks name the same few again and again. */
+/** Cache of split paths, since the same few paths are resolved repeatedly. */
 const NAMES = new Map<string, readonly string[]>();
 const NAMES_MAX = 10_000;
 
-/** A folder: `entries` is what programs see in it, `durable` what a power loss surely leaves of it. */
+/**
+ * `entries` is the visible content of the directory. `durable` is the content guaranteed to survive a power
+ * loss.
+ */
 class Folder<File extends TreeFile> {
   readonly kind = 'folder';
   readonly entries = new Map<string, File | Folder<File>>();
@@ -22,7 +25,10 @@ interface Place<File extends TreeFile> {
   readonly name: string;
 }
 
-/** The entry appears at `to` and disappears from `from`: atomically, as in the journal of a file system. */
+/**
+ * A create, rename or delete. The entry is added at `to` and removed from `from` atomically, as in a
+ * journaling file system.
+ */
 interface NameChange<File extends TreeFile> {
   readonly entry: Entry<File>;
   readonly from?: Place<File>;
@@ -30,8 +36,8 @@ interface NameChange<File extends TreeFile> {
 }
 
 /**
- * The names on a disk in memory, over files of any kind. A change of names is durable once one of the folders that it touches
- * is synced.
+ * The directory tree of an in-memory disk. A create, rename or delete becomes durable when one of the
+ * affected directories is synced.
  */
 export class FileTree<File extends TreeFile> {
   readonly #newFile: () => File;
@@ -51,7 +57,7 @@ export class FileTree<File extends TreeFile> {
     return entry;
   }
 
-  /** The entry that a power loss right now would surely leave under this path. */
+  /** Returns the entry at `path` that is guaranteed to survive a power loss. */
   findDurable(path: string): Entry<File> | undefined {
     let entry: Entry<File> | undefined = this.#root;
     for (const name of namesOf(path)) {
@@ -61,12 +67,12 @@ export class FileTree<File extends TreeFile> {
     return entry;
   }
 
-  /** The names in a folder. */
+  /** Lists a directory in sorted order. */
   names(path: string): string[] {
     return [...this.#folder(path).entries.keys()].sort();
   }
 
-  /** All files that programs see, by path, in a stable order. */
+  /** Returns all visible files by path, in a stable order. */
   files(): Map<string, File> {
     const found = new Map<string, File>();
     const visit = (folder: Folder<File>, path: string): void => {
@@ -83,7 +89,7 @@ export class FileTree<File extends TreeFile> {
   openFile(path: string, create: boolean): File {
     const place = this.#place(path);
     const entry = place.folder.entries.get(place.name);
-    if (entry?.kind === 'folder') throw new DiskError('EISDIR', path, `is a folder: ${path}`);
+    if (entry?.kind === 'folder') throw new DiskError('EISDIR', path, `is a directory: ${path}`);
     if (entry !== undefined) return entry;
     if (!create) throw new DiskError('ENOENT', path, `no such file: ${path}`);
     const file = this.#newFile();
@@ -102,7 +108,7 @@ export class FileTree<File extends TreeFile> {
       }
       if (entry.kind !== 'folder') {
         const code = index === names.length - 1 ? 'EEXIST' : 'ENOTDIR';
-        throw new DiskError(code, path, `a file is in the way: ${path}`);
+        throw new DiskError(code, path, `not a directory: ${path}`);
       }
       folder = entry;
     }
@@ -116,7 +122,7 @@ export class FileTree<File extends TreeFile> {
     if (isInside(toPath, fromPath))
       throw new DiskError('EINVAL', fromPath, `${toPath} is inside ${fromPath}`);
     if (isInside(fromPath, toPath))
-      throw new DiskError('ENOTEMPTY', toPath, `folder is not empty: ${toPath}`);
+      throw new DiskError('ENOTEMPTY', toPath, `directory is not empty: ${toPath}`);
     const target = to.folder.entries.get(to.name);
     if (target === entry) return;
     if (target !== undefined && target.kind !== entry.kind) {
@@ -124,12 +130,12 @@ export class FileTree<File extends TreeFile> {
       throw new DiskError(code, toPath, `${toPath} is a ${target.kind}, ${fromPath} is a ${entry.kind}`);
     }
     if (target?.kind === 'folder' && target.entries.size > 0) {
-      throw new DiskError('ENOTEMPTY', toPath, `folder is not empty: ${toPath}`);
+      throw new DiskError('ENOTEMPTY', toPath, `directory is not empty: ${toPath}`);
     }
     this.#change({ entry, from, to });
   }
 
-  /** Removes a file, or a folder with all in it, in one change. It is fine if there is none. */
+  /** Atomically removes a file or a directory tree. Does nothing if the path does not exist. */
   remove(path: string): void {
     const place = this.#placeOrNone(path);
     const entry = place?.folder.entries.get(place.name);
@@ -146,7 +152,10 @@ export class FileTree<File extends TreeFile> {
     this.#unsynced = left;
   }
 
-  /** Keeps those unsynced changes of names for which `isKept` says so. Returns the files that are left, whose bytes come next. */
+  /**
+   * Simulates a power loss. `isKept` decides whether each unsynced directory change survives. Returns the
+   * surviving files, so that the caller can roll back their content.
+   */
   powerLoss(isKept: () => boolean): Set<File> {
     for (const change of this.#unsynced) if (isKept()) apply(change, 'durable');
     this.#unsynced = [];
@@ -167,8 +176,8 @@ export class FileTree<File extends TreeFile> {
     let folder = this.#root;
     for (const name of namesOf(path)) {
       const entry = folder.entries.get(name);
-      if (entry === undefined) throw new DiskError('ENOENT', path, `no such folder: ${path}`);
-      if (entry.kind !== 'folder') throw new DiskError('ENOTDIR', path, `a file is in the way: ${path}`);
+      if (entry === undefined) throw new DiskError('ENOENT', path, `no such directory: ${path}`);
+      if (entry.kind !== 'folder') throw new DiskError('ENOTDIR', path, `not a directory: ${path}`);
       folder = entry;
     }
     return folder;
@@ -177,7 +186,8 @@ export class FileTree<File extends TreeFile> {
   #place(path: string): Place<File> {
     const names = [...namesOf(path)];
     const name = names.pop();
-    if (name === undefined) throw new DiskError('EINVAL', path, 'the root has no name to change');
+    if (name === undefined)
+      throw new DiskError('EINVAL', path, 'the root directory cannot be opened, renamed or removed');
     return { folder: this.#folder(`/${names.join('/')}`), name };
   }
 
@@ -204,13 +214,13 @@ function apply<File extends TreeFile>(
   to?.folder[view].set(to.name, entry);
 }
 
-/** True if `path` lies somewhere in the folder `outer`. */
+/** Returns whether `path` is a descendant of the directory `outer`. */
 function isInside(path: string, outer: string): boolean {
   const [names, outerNames] = [namesOf(path), namesOf(outer)];
   return names.length > outerNames.length && outerNames.every((name, index) => names[index] === name);
 }
 
-/** Relative and absolute paths name the same tree. */
+/** Splits a path into its components. Relative paths resolve against the root. */
 function namesOf(path: string): readonly string[] {
   const known = NAMES.get(path);
   if (known !== undefined) return known;

@@ -1,8 +1,11 @@
 const CAPACITY_BYTES_MIN = 256;
 
-/** The bytes of a file in memory. Their room doubles as they grow, so that appends are cheap. */
+/** The content of an in-memory file. The capacity doubles as needed, so appends are cheap. */
 export class GrowableBytes {
-  /** Zero from `#length` on, as a file is that grows by a write behind its end. */
+  /**
+   * Bytes from `#length` on are always zero, so a write past the end leaves a zero-filled gap, as in a real
+   * file.
+   */
   #bytes = new Uint8Array(0);
   #length = 0;
 
@@ -10,7 +13,7 @@ export class GrowableBytes {
     return this.#length;
   }
 
-  /** A copy of what there is of this range. */
+  /** Returns a copy of the range, clipped to the end of the file. */
   read(position: number, length: number): Uint8Array {
     return this.#bytes.slice(position, Math.max(position, Math.min(position + length, this.#length)));
   }

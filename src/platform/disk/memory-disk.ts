@@ -4,9 +4,8 @@ import { FileTree } from './file-tree.ts';
 import { GrowableBytes } from './growable-bytes.ts';
 
 /**
- * A disk in memory, for clusters that are thrown away. Like a real disk, it tells bytes and names that were
- * synced from those that were not. All of them survive the end of a process, but `powerLoss` takes back what
- * was not synced.
+ * An in-memory disk for temporary clusters. Like a real disk, it distinguishes synced from unsynced changes.
+ * Both survive a node crash, but `powerLoss` discards the unsynced ones.
  */
 export class MemoryDisk implements Disk {
   readonly #tree = new FileTree(() => new MemoryFile());
@@ -48,7 +47,7 @@ export class MemoryDisk implements Disk {
     return `memory-${this.#boots}`;
   }
 
-  /** Takes back what was not synced, and begins another boot. Open files must not be used any more. */
+  /** Discards unsynced changes and changes the boot id. Open files must not be used afterwards. */
   powerLoss(): void {
     this.#boots += 1;
     for (const file of this.#tree.powerLoss(() => false)) file.powerLoss();
@@ -101,7 +100,7 @@ class OpenFile implements DiskFile {
   }
 }
 
-/** All it takes to undo a change since the last sync: the length before it, and the bytes that it covered. */
+/** The undo record of an unsynced change: the previous file length and the overwritten bytes. */
 interface Undo {
   readonly length: number;
   readonly position: number;
@@ -109,8 +108,8 @@ interface Undo {
 }
 
 /**
- * The bytes of one file of a `MemoryDisk`. A power loss takes back what was not synced. Appends, by far the
- * most frequent change, cover no bytes, so none are copied for them.
+ * A file of a `MemoryDisk`, with an undo log for rolling back unsynced changes. Appends, the most frequent
+ * change, overwrite nothing and so need no copy.
  */
 export class MemoryFile {
   readonly kind = 'file';
@@ -156,7 +155,7 @@ export class MemoryFile {
 
   #remember(from: number, to: number): void {
     const last = this.#unsynced.at(-1);
-    // A run of appends is undone by one cut.
+    // Consecutive appends share one undo record, since a single truncation reverts them all.
     if (from >= this.length && last !== undefined && last.covered.length === 0) return;
     this.#unsynced.push({ length: this.length, position: from, covered: this.read(from, to - from) });
   }

@@ -13,12 +13,15 @@ import { removeGently } from './removal.ts';
 
 const BOOT_ID_PATH = '/proc/sys/kernel/random/boot_id';
 /**
- * A write with O_DSYNC does the work of a write and an fdatasync in one turn of the thread pool, and under load each turn
- * costs more than the disk does. On macOS, such a write stays in the cache of the disk.
+ * O_DSYNC combines a write and an fdatasync in one thread pool task. Under load, scheduling a task costs more
+ * than the disk I/O. Linux only: on macOS such a write stays in the disk's cache.
  */
 const HAS_DURABLE_WRITES = platform() === 'linux';
 const HAS_DIRECT_WRITES = hasSafeDirectWrites(platform(), release());
-/** Each takes a second descriptor, beside those that the logs and the connections count on. */
+/**
+ * The number of files that may still be opened with O_DIRECT. Each needs an extra descriptor outside the
+ * budgets for logs and connections.
+ */
 let directFilesLeft = (openFilesMax() ?? 1024) / 8;
 
 export const nodeDisk: Disk = {
@@ -59,12 +62,15 @@ export const nodeDisk: Disk = {
 class NodeFile implements DiskFile {
   readonly #path: string;
   readonly #handle: FileHandle;
-  /** Each write by `#handle` is durable. */
+  /** Whether `#handle` was opened with O_DSYNC. */
   readonly #isDurable: boolean;
-  /** The same file, opened a second time for the other kind of writes, where that is possible. */
+  /** A second handle with the opposite O_DSYNC setting, opened on demand if possible. */
   #other: Promise<FileHandle | undefined> | undefined;
   #appends: DirectAppends | undefined;
-  /** The same file, opened for `#appends`. Without it they go through the page cache, and pad all the same. */
+  /**
+   * The file reopened with O_DIRECT. Without it, `#appends` writes through the page cache, still with
+   * padding.
+   */
   #direct: NodeFile | undefined;
 
   constructor(path: string, handle: FileHandle, isDurable: boolean) {
@@ -74,7 +80,8 @@ class NodeFile implements DiskFile {
   }
 
   async read(position: number, length: number, into?: Uint8Array): Promise<Uint8Array> {
-    // Not from Buffer's shared pool: a slice kept by a caller would pin, and could alias, its neighbours.
+    // Avoid Buffer's shared pool: a slice that the caller retains would pin, and could alias, other
+    // allocations.
     const buffer = into ?? Buffer.allocUnsafeSlow(length);
     let done = 0;
     while (done < length) {
@@ -103,7 +110,7 @@ class NodeFile implements DiskFile {
     try {
       await this.#appends.append(position, parts);
     } catch (error) {
-      // Some file systems take the flag, and then refuse the writes (open(2), "O_DIRECT").
+      // Some file systems accept the flag but reject the writes (open(2), "O_DIRECT").
       if (!this.#direct || !(error instanceof DiskError) || error.code !== 'EINVAL') throw error;
       await this.#closeDirect();
       this.#appends = new DirectAppends(this);
@@ -140,7 +147,10 @@ class NodeFile implements DiskFile {
     return this.#other;
   }
 
-  /** Uses the callback of Node.js: its promises double the CPU time of a small write, which is most of what a record costs. */
+  /**
+   * Uses the callback API because the promise API doubles the CPU time of a small write, which dominates the
+   * cost of a record.
+   */
   #write(handle: FileHandle, position: number, all: readonly Uint8Array[]): Promise<void> {
     const parts = all.filter((part) => part.length > 0);
     const bytes = parts.reduce((sum, part) => sum + part.length, 0);
@@ -183,8 +193,8 @@ class NodeFile implements DiskFile {
 }
 
 /**
- * Opens a file again by its descriptor, since the name may be that of another by now. Returns undefined when no more files
- * may be open, or the file system does not know a flag.
+ * Reopens a file through its descriptor, since its path may now refer to another file. Returns undefined if
+ * the descriptor limit is reached or the file system does not support a flag.
  */
 async function openAgain({ fd }: FileHandle, flags: number): Promise<FileHandle | undefined> {
   if (!HAS_DURABLE_WRITES) return undefined;
@@ -205,8 +215,8 @@ function skipBytes(parts: readonly Uint8Array[], bytes: number): Uint8Array[] {
 }
 
 /**
- * Makes a folder and its parents. This avoids the option `recursive` of Node.js, which tries for ever if a
- * file system takes no new folders (`/proc`).
+ * Creates a directory and its parents. Avoids Node's `recursive` option, which loops forever on file systems
+ * that cannot create directories, such as `/proc`.
  */
 async function makeFolders(path: string): Promise<void> {
   try {
@@ -241,8 +251,8 @@ function diskError(path: string, error: NodeJS.ErrnoException): DiskError {
 }
 
 /**
- * Linux names each boot. On other systems, the id is made from the time of the boot. If the clock was set
- * since then, the id differs although the page cache is intact, which costs a recovery and loses nothing.
+ * Reads the Linux boot id. On other systems the id is derived from the boot time, so a clock adjustment can
+ * change it. That causes an unnecessary recovery but no data loss.
  */
 async function bootId(): Promise<string> {
   try {

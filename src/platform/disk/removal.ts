@@ -1,7 +1,7 @@
 /**
- * Removes files without a pause for others: a disk that frees many megabytes at once keeps small writes waiting meanwhile. So
- * a large file loses its name at once and its bytes in small steps. Whatever ends the process, the system frees the rest, and
- * no start finds half a file.
+ * Deletes files without stalling other I/O. Freeing many megabytes at once delays small writes, so a large
+ * file is unlinked immediately and then truncated in small steps. If the process exits meanwhile, the kernel
+ * frees the rest, so a restart never sees a partial file.
  */
 
 import { type FileHandle, lstat, open, readdir, rm } from 'node:fs/promises';
@@ -12,15 +12,15 @@ import { diskSpace } from './disk-space.ts';
 
 const STEP_BYTES = 2 ** 20;
 const REST_MS = 2;
-/** Files that wait for their turn are open. If more of them wait, the rest is freed at once. */
+/** Each queued file holds a descriptor. Files beyond this limit are freed in one step. */
 const WAITING_MAX = (openFilesMax() ?? 1024) / 4;
-/** A volume with less room gets it back at once: the logs may take no more records there. */
+/** Below this much free space, files are freed in one step, because the logs may already be rejecting writes. */
 const SCARCE = { bytes: 2 ** 32, share: 1 / 16 };
 
 let waiting = 0;
 let lastFreed = Promise.resolve();
 
-/** Removes a file, or a folder with all in it. The bytes of large files are free some seconds later. */
+/** Removes a file or a directory tree. The space of large files is reclaimed over the following seconds. */
 export async function removeGently(path: string): Promise<void> {
   const files = await openLargeFiles(path);
   try {
@@ -45,12 +45,12 @@ async function openLargeFiles(path: string): Promise<[string, FileHandle][]> {
   return [[path, file]];
 }
 
-/** Never fails: what cannot be freed in steps is freed by the system once the file is closed. */
+/** Truncates an unlinked file in steps and closes it. Never fails, since closing frees any remaining space. */
 async function free(path: string, file: FileHandle): Promise<void> {
   try {
     await shrink(path, file);
   } catch {
-    // A disk that fails also fails the next write that counts.
+    // Ignored: a failing disk is detected by the next log write.
   } finally {
     waiting -= 1;
     await underWay(path, file.close()).catch(() => {});
@@ -59,12 +59,12 @@ async function free(path: string, file: FileHandle): Promise<void> {
 
 async function shrink(path: string, file: FileHandle): Promise<void> {
   const { size, nlink } = await file.stat();
-  // The removal failed, or a backup has the file under another name.
+  // The removal failed, or a backup holds a hard link to the file.
   if (nlink > 0) return;
   const removedMs = performance.now();
   for (let left = size - STEP_BYTES; left > 0; ) {
     await new Promise((resolve) => setTimeout(resolve, REST_MS).unref());
-    // Reads that had begun go on to their end.
+    // Wait for reads that started before the removal.
     if (isUnderWaySince(path, removedMs)) continue;
     if (await underWay(path, isScarce(file))) return;
     await underWay(path, file.truncate(left));
@@ -73,7 +73,8 @@ async function shrink(path: string, file: FileHandle): Promise<void> {
 }
 
 async function isScarce({ fd }: FileHandle): Promise<boolean> {
-  // The file has no other name any more. Where the system does not know this one, the file is freed in steps to its end.
+  // The file is unlinked, so only `/proc` has a path to it. Without `/proc`, assume that there is enough
+  // space.
   const space = await diskSpace(`/proc/${process.pid}/fd/${fd}`).catch(() => undefined);
   if (space === undefined) return false;
   return space.usableBytes < Math.min(SCARCE.bytes, space.totalBytes * SCARCE.share);

@@ -2,19 +2,21 @@ import type { Disk, DiskFile } from '../ports.ts';
 import { blockingDisk } from './blocking-disk.ts';
 import { nodeDisk } from './node-disk.ts';
 
-/** Larger reads go to another thread, as all others do later. */
+/** Larger reads use the thread pool. */
 const READ_BYTES_MAX = 2 ** 17;
 
-/** A call that takes longer has waited for the disk, since the system had no copy in memory. */
+/** A call that takes longer than this is assumed to have missed the page cache. */
 const COPIED_MS_MAX = 0.5;
-/** After such a call, so many go to other threads, where several wait for the disk at a time. */
+/**
+ * The number of calls sent to the thread pool after a cache miss, so that they wait for the disk in parallel.
+ */
 const ELSEWHERE = 200;
 let elsewhereLeft = 0;
 
 /**
- * The same disk for the start of a node: it lists folders and reads small files on this thread. To hand such a call
- * over to another thread takes several times as long as the call, which counts with thousands of logs, and nobody
- * waits for this thread before the node listens.
+ * A variant of `nodeDisk` for startup that lists directories and reads small files synchronously. Dispatching
+ * such a call to the thread pool takes several times as long as the call itself, which adds up with thousands
+ * of logs. Blocking is harmless before the node listens.
  */
 export const nodeStartDisk: Disk = {
   ...nodeDisk,
@@ -78,7 +80,7 @@ class StartFile implements DiskFile {
   }
 }
 
-/** Notes whether a call on this thread had to wait for the disk. */
+/** Runs a synchronous call, and switches to the thread pool if it missed the page cache. */
 function atOnce<T>(call: () => Promise<T>): Promise<T> {
   const startedMs = performance.now();
   const result = call();

@@ -1,10 +1,7 @@
 import { PROCESS_METRICS } from '../metrics/process-metrics.ts';
 import type { Disk, DiskFile, Histogram, Meter } from '../ports.ts';
 
-/**
- * The same disk, with the time of each fdatasync observed. `log` tells for which of a node's two logs it is
- * used.
- */
+/** Wraps a disk to record the latency of syncs and durable writes. `log` is the value of the metric's label. */
 export function timedDisk(disk: Disk, meter: Meter | undefined, log: 'partitions' | 'metadata'): Disk {
   if (!meter) return disk;
   const seconds = meter.histogram(PROCESS_METRICS.sync, log);

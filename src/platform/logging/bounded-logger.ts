@@ -4,8 +4,8 @@ import { LineLimit } from './line-limit.ts';
 const TEXT_LENGTH_MAX = 200;
 
 /**
- * Returns a logger for lines that any caller can cause and that quote it. Long texts are truncated, and a line that
- * repeats too often is left out and counted.
+ * Returns a logger for lines that clients can trigger and that contain client input. It truncates long
+ * strings, and suppresses and counts lines that repeat too often.
  */
 export function boundedLogger(logger: Logger, clock: Clock): Logger {
   const lines = new LineLimit();
@@ -36,7 +36,7 @@ function shortValue(value: unknown): unknown {
   return Object.assign(short, { name, stack: `${name}: ${short.message}${frames}` });
 }
 
-/** An error is logged with its causes and its properties, such as the name that a caller gave. */
+/** Also checks the error's properties and causes, since they are logged too and may contain client input. */
 function isShort(error: Error): boolean {
   const texts = [error.message, ...Object.values(error)];
   if (texts.some((text) => typeof text === 'string' && text.length > TEXT_LENGTH_MAX)) return false;

@@ -1,4 +1,4 @@
-/** A logger for those who configured none: warnings and errors go to the console, of Node.js or of a page. */
+/** The default logger. It prints warnings and errors to the console, in Node.js or in a browser. */
 
 import type { Logger } from '../ports.ts';
 

@@ -7,12 +7,13 @@ interface Window {
   suppressed: number;
 }
 
-/** Keeps a client that does the same wrong thing again and again from flooding the log. */
+/** Rate-limits log lines by kind, so that a misbehaving client cannot flood the log. */
 export class LineLimit {
   readonly #windows = new Map<string, Window>();
 
   /**
-   * Returns the number of lines of this kind that were left out before this one; undefined to leave this one out, too.
+   * Returns undefined if this line must be suppressed, and otherwise the number of lines of this kind
+   * suppressed before it.
    */
   admit(kind: string, nowMs: number): number | undefined {
     let window = this.#windows.get(kind);

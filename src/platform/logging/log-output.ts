@@ -2,18 +2,17 @@ import { constants, fstatSync, openSync, writeSync } from 'node:fs';
 import { printableJson } from '../text/printable.ts';
 
 const STANDARD_OUTPUT = 1;
-/** The most bytes of lines that wait for a slow or stopped reader. Further lines are lost. */
+/** The maximum number of bytes buffered for a slow or stalled reader. Further lines are dropped. */
 const WAITING_BYTES_MAX = 1024 * 1024;
 const RETRY_MS = 20;
 const RETRIES_AT_EXIT = 10;
 
 /**
- * Writes log lines at once, so that the last words of a dying process are not lost. A line that cannot be
- * written (the disk behind it is full, its reader is gone) is left out and counted, since no node may end, or
- * stand still, because of its log.
+ * Writes log lines synchronously, so that the last lines before a crash are not lost. A line that cannot be
+ * written (full disk, closed pipe) is dropped and counted, because logging must never crash or block a node.
  */
 export class LogOutput {
-  /** Called once lines are written again, with the number of those that were lost. */
+  /** Called when output resumes, with the number of dropped lines. */
   onResumed: (lost: number, reason: string) => void = () => {};
   readonly #format: (line: string) => string;
   #fd: number | undefined;
@@ -21,7 +20,7 @@ export class LogOutput {
   #retry: NodeJS.Timeout | undefined;
   #lost = 0;
   #reason = '';
-  /** The last line that was written lacks its end. */
+  /** Whether the last line was only partly written. */
   #isTorn = false;
 
   constructor(format: (line: string) => string = (line) => line, fd?: number) {
@@ -33,7 +32,7 @@ export class LogOutput {
     const bytes = Buffer.from((this.#isTorn ? '\n' : '') + this.#format(printableJson(line)));
     if (this.#waiting.length + bytes.length > WAITING_BYTES_MAX) {
       this.#lost++;
-      this.#reason = 'nobody read them';
+      this.#reason = 'the log output was not being read';
       return;
     }
     this.#waiting = this.#waiting.length === 0 ? bytes : Buffer.concat([this.#waiting, bytes]);
@@ -82,9 +81,8 @@ export class LogOutput {
 }
 
 /**
- * Opens the standard output so that no write waits. The reader of the lines may stop reading (Ctrl-S in a
- * terminal, a collector of logs that is stuck). A write would then wait, and the whole node with it. Only a
- * pipe or a terminal that is opened anew can be told not to wait.
+ * Reopens standard output in non-blocking mode if it is a pipe or terminal. Otherwise a stalled reader
+ * (Ctrl-S, a stuck log collector) would block the whole node. The mode can only be set when opening.
  */
 function openStandardOutput(): number {
   try {

@@ -20,20 +20,20 @@ export function createLogger(options: LoggerOptions): Logger {
 }
 
 /**
- * Serializes the field `error` of a log line: a plain code stays as it is, and an expected failure becomes
- * one text. The field `err` is for errors that nobody expected, and has their stack.
+ * Serializes the `error` field, which holds an error code or an expected failure, as one string. Unexpected
+ * errors go in the `err` field, which keeps the stack trace.
  */
 function errorText(error: unknown): unknown {
   if (!(error instanceof Error)) return error;
   return 'code' in error && error.code !== '' ? `${error.code}: ${error.message}` : error.message;
 }
 
-/** A stream for `createLogger` that writes lines for people to the standard output instead of JSON. */
+/** Returns a stream for `createLogger` that prints human-readable lines instead of JSON. */
 export async function prettyStream(fd?: number): Promise<DestinationStream> {
-  // Loaded only if it is asked for, since a node must be up fast.
+  // Imported lazily to keep startup fast.
   const { prettyFactory } = await import('pino-pretty');
   const pretty = prettyFactory({ singleLine: true, errorLikeObjectKeys: ['err'] });
-  // pino-pretty prints some fields as they are, and any field may quote a client.
+  // pino-pretty does not escape all fields, and any field may contain client input.
   return new LogOutput((line) => pretty(JSON.parse(line, escapedField)), fd);
 }
 

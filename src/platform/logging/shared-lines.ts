@@ -10,8 +10,8 @@ interface SharedLine {
 }
 
 /**
- * Logs one line for what happens to many partitions at once. It has the ids of the first of them, and their number.
- * Those of the others are there at `debug`.
+ * Aggregates an event that affects many partitions into one log line, with the fields of the first partition
+ * and the total count. The other partitions are logged at `debug` level.
  */
 export class SharedLines {
   readonly #logger: Logger;

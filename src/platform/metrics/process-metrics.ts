@@ -3,19 +3,19 @@ import { nodeDisk } from '../disk/node-disk.ts';
 import type { DiskSpace, Meter, Metric } from '../ports.ts';
 import { packageVersion } from '../process/package.ts';
 
-/** The metrics of the process. They have the names that Node.js dashboards know, if there are such. */
+/** Process metrics. Where Node.js dashboards expect a standard name, that name is used. */
 export const PROCESS_METRICS = {
   startTime: {
     name: 'process_start_time_seconds',
     type: 'gauge',
-    help: 'When the process started, in seconds since the Unix epoch',
-    worry: 'it changes and nobody restarted the node',
+    help: 'Start time of the process, in seconds since the Unix epoch',
+    worry: 'it changes without a planned restart',
   },
   cpu: {
     name: 'process_cpu_seconds_total',
     type: 'counter',
     help: 'CPU time used, user and system, all threads',
-    worry: 'its rate nears 1: the event loop is one thread',
+    worry: 'its rate approaches 1, since the event loop is single-threaded',
   },
   residentMemory: {
     name: 'process_resident_memory_bytes',
@@ -26,60 +26,64 @@ export const PROCESS_METRICS = {
   heapUsed: {
     name: 'nodejs_heap_size_used_bytes',
     type: 'gauge',
-    help: "JavaScript objects on V8's heap",
+    help: 'Used size of the V8 heap',
     worry: 'it stays near the limit (--max-old-space-size)',
   },
   heapTotal: { name: 'nodejs_heap_size_total_bytes', type: 'gauge', help: "Size of V8's heap" },
   external: {
     name: 'nodejs_external_memory_bytes',
     type: 'gauge',
-    help: 'Memory outside of the heap that objects hold, array buffers included',
+    help: 'Off-heap memory held by JavaScript objects, including array buffers',
   },
   arrayBuffers: {
     name: 'nodejs_array_buffers_bytes',
     type: 'gauge',
-    help: 'Record batches and messages in memory',
-    worry: 'it is far above limits.tailCacheBytesMax plus what is in flight',
+    help: 'Memory in array buffers, which hold record batches and messages',
+    worry: 'it is far above limits.tailCacheBytesMax plus the data in flight',
   },
   loopDelay: {
     name: 'odradek_event_loop_delay_seconds',
     type: 'gauge',
     labels: ['percentile'],
-    help: 'How late the event loop was since the last scrape: percentile 50, 90, 99 and 100',
-    worry: 'percentile 99 is above 0.1: every request waits as long',
+    help: 'Event loop delay since the last scrape, at percentiles 50, 90, 99 and 100',
+    worry: 'percentile 99 is above 0.1, since the delay adds to request latency',
   },
   diskFree: {
     name: 'odradek_disk_free_bytes',
     type: 'gauge',
-    help: 'Free space on the disk of the data folder',
-    worry: 'it would last for less than a day: a full disk refuses every write',
+    help: 'Free space on the volume of the data directory',
+    worry: 'the disk will be full within a day; all writes then fail',
   },
-  diskSize: { name: 'odradek_disk_size_bytes', type: 'gauge', help: 'Size of the disk of the data folder' },
+  diskSize: {
+    name: 'odradek_disk_size_bytes',
+    type: 'gauge',
+    help: 'Size of the volume of the data directory',
+  },
   sync: {
     name: 'odradek_fsync_seconds',
     type: 'histogram',
     labels: ['log'],
-    help: 'Time of one fdatasync, of partition logs (partitions) and of the metadata log (metadata)',
+    help: 'Latency of fdatasync, for partition logs (partitions) and the metadata log (metadata)',
     worry: 'its 0.99 quantile is above 0.1: every acks=all write waits for it on each in-sync replica',
   },
   buildInfo: {
     name: 'odradek_build_info',
     type: 'gauge',
     labels: ['version', 'node_version'],
-    help: 'Always 1; the labels tell what runs',
+    help: 'Always 1; the labels give the Odradek and Node.js versions',
   },
 } satisfies Record<string, Metric>;
 
-/** The interval at which the event loop is asked. Time beyond it counts as delay. */
+/** The sampling interval of the event loop monitor. It is subtracted from each sample to get the delay. */
 const RESOLUTION_MS = 10;
 const DISK_ANSWER_MS_MAX = 500;
 const NANOSECONDS_PER_SECOND = 1e9;
 const PERCENTILES = [50, 90, 99];
 
-/** One process has one event loop, however many nodes it runs. */
+/** Shared by all nodes in this process, since they share the event loop. */
 let loopDelay: IntervalHistogram | undefined;
 
-/** Measures this process, only when there is a scrape. */
+/** Registers the process metrics, which are collected at scrape time. */
 export function measureProcess(meter: Meter): void {
   const m = PROCESS_METRICS;
   let version: string | undefined;
@@ -100,7 +104,7 @@ export function measureProcess(meter: Meter): void {
   });
 }
 
-/** Measures the disk of a folder, only when there is a scrape. */
+/** Registers the disk space metrics of a directory, which are collected at scrape time. */
 export function measureDisk(meter: Meter, path: string): void {
   const disk = askDisk(path);
   meter.onScrape(async (sample) => {
@@ -112,9 +116,9 @@ export function measureDisk(meter: Meter, path: string): void {
 }
 
 /**
- * Asks for the free space of a disk. A disk that cannot be asked, or does not answer, is missing from the
- * scrape; its failure shows wherever it is used. There is one question at a time, since each one that hangs
- * keeps one of the few threads that Node.js has for files.
+ * Returns a function that queries disk space, and resolves with undefined on failure or timeout so that the
+ * scrape still succeeds. Only one query runs at a time, since each hung query occupies a thread of libuv's
+ * small pool.
  */
 function askDisk(path: string): () => Promise<DiskSpace | undefined> {
   let asked: Promise<DiskSpace | undefined> | undefined;
@@ -133,8 +137,8 @@ function askDisk(path: string): () => Promise<DiskSpace | undefined> {
 }
 
 /**
- * Reports the delay since the last scrape. The event loop is watched only from the first scrape on, so that a
- * node without scrapes does not pay for it.
+ * Reports the event loop delay since the last scrape. Monitoring starts at the first scrape, so it costs
+ * nothing on a node that is never scraped.
  */
 function sampleLoopDelay(report: (percentile: string, seconds: number) => void): void {
   if (!loopDelay) {

@@ -1,8 +1,6 @@
 import type { Clock, Counter, Histogram, Meter, Metric, Sample } from '../ports.ts';
 
-/**
- * From a tenth of a millisecond (a request answered from memory) to ten seconds (a request that timed out).
- */
+/** Default latency buckets, from 0.1 ms (a request served from memory) to 10 s (a timeout). */
 const SECONDS_BUCKETS = [
   0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 10,
 ];
@@ -34,11 +32,10 @@ const NO_LABELS: Labels = {};
 type Collector = (sample: Sample) => void | Promise<void>;
 
 /**
- * The Meter port for Prometheus. Numbers are kept here, in plain fields that cost a few additions to update;
- * prom-client only prints them, and is loaded by the first scrape, so that neither a start nor a request pays
- * for it.
+ * Implements the Meter port and renders Prometheus' text exposition format (version 0.0.4). Values are plain
+ * number fields, so recording costs a few additions.
  *
- * One object per node: several nodes may share a process.
+ * Each node has its own instance, since several nodes may share a process.
  */
 export class PrometheusMeter implements Meter {
   readonly #clock: Pick<Clock, 'monotonicMs'>;
@@ -66,7 +63,7 @@ export class PrometheusMeter implements Meter {
     return this.#clock.monotonicMs() / 1000;
   }
 
-  /** A call while a scrape is under way gets the result of that one. */
+  /** Concurrent calls share one scrape. */
   scrape(): Promise<Scraped> {
     this.#underWay ??= this.#scrape().finally(() => {
       this.#underWay = undefined;
@@ -97,12 +94,12 @@ export class PrometheusMeter implements Meter {
   }
 }
 
-/** All series of one metric. `name` and `get` are what prom-client's registry asks of a metric. */
+/** All series of one metric. */
 class Family {
   readonly name: string;
   readonly #metric: Metric;
   readonly #children = new Map<string, { readonly labels: Labels; readonly child: Child }>();
-  /** The first `#count` values are of the scrape under way, the others of the one before it. */
+  /** The first `#count` entries belong to the current scrape, and the rest to the previous one. */
   readonly #sampled: Sampled[] = [];
   #count = 0;
 
@@ -114,7 +111,7 @@ class Family {
   child<C extends Child>(labels: readonly string[], create: () => C): C {
     const key = labels.join('\0');
     const known = this.#children.get(key);
-    // One metric has one type, so what is known under this name was made by the same `create`.
+    // A metric has a single type, so an existing child has the type that `create` returns.
     if (known) return known.child as C;
     const child = create();
     this.#children.set(key, { labels: this.#labelled(labels), child });
@@ -126,9 +123,9 @@ class Family {
   }
 
   /**
-   * Reports one series. Series come in the same order at each scrape, except for new ones and those that are
-   * gone. So the object at this place is most often of the same series, and is used again, which saves the
-   * text of its labels: with thousands of series, that is the main cost.
+   * Records the value of one series. Collectors mostly report series in the same order at every scrape, so
+   * the entry at this index can usually be reused. That avoids formatting its labels again, which is the main
+   * cost with thousands of series.
    */
   sample(labelValues: readonly string[], value: number): void {
     const at = this.#count++;
@@ -177,7 +174,7 @@ class CounterChild implements Counter, Child {
 
 class HistogramChild implements Histogram, Child {
   readonly #bounds: readonly number[];
-  /** Observations per bucket, each in the first that holds it; the last bucket has no bound. */
+  /** Non-cumulative observation counts per bucket. The last bucket is `+Inf`. */
   readonly #counts: Float64Array;
   #sum = 0;
 

@@ -2,7 +2,7 @@ import type { Meter } from '../ports.ts';
 
 const ignored = { add: () => {}, observe: () => {} };
 
-/** Measures nothing: for simulations, for tests, and wherever no meter is given. */
+/** A no-op meter, used in simulations, in tests and as the default. */
 export const silentMeter: Meter = {
   counter: () => ignored,
   histogram: () => ignored,

@@ -1,6 +1,6 @@
 /**
- * Threads for work that takes long. They have no lower priority: Linux weighs it among the threads of one session alone
- * (sched_autogroup), so it gains nothing where several nodes share a machine, as in `make bench-background`.
+ * Worker threads for long-running jobs. They run at normal priority: Linux compares priorities only within a
+ * session (sched_autogroup), so lowering it gains nothing when several nodes share a machine.
  */
 
 import { parentPort, Worker } from 'node:worker_threads';
@@ -10,7 +10,10 @@ import type { BackgroundThread } from '../ports.ts';
 
 type Answer = { readonly answer: unknown } | { readonly failure: string };
 
-/** Starts a thread with the program at `path`, which calls `answerQuestions`. */
+/**
+ * Starts a worker thread that runs the script at `path`, which must install a handler with the function
+ * below.
+ */
 export function startBackgroundThread(path: string): BackgroundThread {
   const worker = new Worker(path);
   worker.unref();
@@ -32,7 +35,7 @@ export function startBackgroundThread(path: string): BackgroundThread {
     }),
   );
   worker.on('error', (error) => fail(asError(error)));
-  worker.on('exit', () => fail(new Error('the thread has ended')));
+  worker.on('exit', () => fail(new Error('the worker thread has exited')));
   return {
     ask: (question) =>
       underWay(
@@ -47,7 +50,7 @@ export function startBackgroundThread(path: string): BackgroundThread {
   };
 }
 
-/** The other side: answers questions on this thread. */
+/** Installs the request handler. Call it in the worker thread. */
 export function answerQuestions(answer: (question: unknown) => Promise<unknown>): void {
   parentPort?.on('message', async (question) => {
     const reply: Answer = await answer(question).then(

@@ -2,24 +2,26 @@ import { hangingCall, isAnyUnderWay, untilAnswered } from '../disk/disk-calls.ts
 import { DiskError, type Logger, type Platform } from '../ports.ts';
 import { printableStack } from '../text/printable.ts';
 
-/** A shell reports this plus the signal's number for a process that a signal ended. */
+/** Shells report 128 plus the signal number as the exit status of a process killed by a signal. */
 const SIGNALLED = 128;
-/** The status of SIGABRT tells that the node ended itself, and not on request. */
+/** The exit status of SIGABRT, which distinguishes a crash from a requested shutdown. */
 const CRASH_EXIT_CODE = SIGNALLED + 6;
 
 /**
- * Ends the process without a graceful stop: it writes no clean marker and hands no leadership over. That is
- * on purpose: after a failed sync or a broken invariant, nothing that this process believes may reach its
- * disk or its peers.
+ * Exits without a graceful shutdown, so no clean-shutdown marker is written and no leadership is transferred.
+ * After a failed sync or an invariant violation, in-memory state cannot be trusted and must not reach the
+ * disk or other nodes.
  */
 export function nodeCrash(logger: Logger): Platform['crash'] {
   return (error) => {
     try {
-      // A log wraps the error of its disk to say which folder it was, so the cause counts too.
+      // Logs wrap disk errors to add the directory, so check the cause as well.
       const isDisk = [error, error.cause].some((each) => each instanceof DiskError);
       logger.error(
         { err: error },
-        isDisk ? 'The node ends on an error of its disk' : 'The node crashes on a broken invariant',
+        isDisk
+          ? 'The node is exiting because of a disk error'
+          : 'The node is exiting because of an invariant violation',
       );
     } finally {
       endAtOnce(CRASH_EXIT_CODE);
@@ -28,41 +30,41 @@ export function nodeCrash(logger: Logger): Platform['crash'] {
 }
 
 /**
- * Ends the process on an error that nobody caught, in the same way and with the same status, since that is a
- * broken invariant too.
+ * Treats an uncaught exception as an invariant violation: the process exits immediately with the crash
+ * status.
  */
 export function crashOnUncaught(): void {
-  // The process must not end because the reader of its standard error went away.
+  // A closed stderr pipe must not crash the process.
   process.stderr.on('error', () => {});
   process.on('uncaughtException', (error) => {
     process.stderr.write(
-      `odradek: nobody caught this: ${printableStack(String(error instanceof Error ? error.stack : error))}\n`,
+      `odradek: uncaught exception: ${printableStack(String(error instanceof Error ? error.stack : error))}\n`,
     );
     endAtOnce(CRASH_EXIT_CODE);
   });
 }
 
 /**
- * Ends the process, whatever is under way, with the status of a signal. `process.exit` waits until the disk
- * has answered every call, which a disk that hangs never does. So while a call is under way, the process
- * sends itself that signal, and a shell reports the same status. Nothing is lost by that, since only what was
- * synced has been promised to anybody.
+ * Exits immediately with `status`, which must be 128 plus a signal number. `process.exit` waits for in-flight
+ * disk calls and would block forever on a hung disk. If any call is in flight, the process therefore sends
+ * itself the signal, which yields the same status in a shell. This is safe because durability is promised
+ * only for synced data.
  */
 export function endAtOnce(status: number): never {
   if (isAnyUnderWay()) {
     for (const signal of ['SIGINT', 'SIGTERM']) process.removeAllListeners(signal);
     process.kill(process.pid, status - SIGNALLED);
   }
-  // Process 1 of a container gets no signal from itself, so it has to abort.
+  // PID 1 in a container ignores the signals that it sends to itself, so it must abort.
   if (hangingCall()) process.abort();
   process.exit(status);
 }
 
-/** Ends the process in good order. If the disk hangs, it ends with the status of a crash instead. */
+/** Waits for in-flight disk calls and exits with `status`, or with the crash status if the disk is hung. */
 export async function exitProcess(status: number): Promise<never> {
   await untilAnswered();
   const call = hangingCall();
   if (!call) process.exit(status);
-  process.stderr.write(`odradek: the disk has not answered for ${call.waitedMs} ms (${call.path})\n`);
+  process.stderr.write(`odradek: the disk has not responded for ${call.waitedMs} ms (${call.path})\n`);
   endAtOnce(CRASH_EXIT_CODE);
 }

@@ -1,10 +1,10 @@
 import { readFileSync } from 'node:fs';
-/** For variables that belong to another product's conventions, such as libpq's, which apply in programs as on the command line. */
+/** Gives library code access to environment variables defined by other products, such as libpq's `PGHOST`. */
 export const environment = (): NodeJS.ProcessEnv => process.env;
 
 /**
- * Returns how many files and connections this process may have open at a time. Node.js raises that at its start as far as
- * the system lets it. Undefined where the system does not tell.
+ * Returns the file descriptor limit of this process, or undefined if it is unknown. Node.js raises the soft
+ * limit to the hard limit at startup.
  */
 export function openFilesMax(): number | undefined {
   try {

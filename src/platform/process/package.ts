@@ -3,10 +3,13 @@ import { dirname, join } from 'node:path';
 
 const MANIFEST = 'package.json';
 
-/** The folder of the installed package, or of the checkout. */
+/** The root directory of the installed package or source checkout. */
 export const packageRoot = rootAbove(import.meta.dirname);
 
-/** The nearest folder with a manifest: the build puts this module at another depth than `src/` has. */
+/**
+ * Searches upwards for package.json, since this module is at different depths in `src/` and in the build
+ * output.
+ */
 function rootAbove(folder: string): string {
   const parent = dirname(folder);
   return existsSync(join(folder, MANIFEST)) || parent === folder ? folder : rootAbove(parent);
@@ -16,7 +19,7 @@ export function packageVersion(): string {
   try {
     return String(JSON.parse(readFileSync(join(packageRoot, MANIFEST), 'utf8')).version);
   } catch {
-    // The code was bundled into something else.
+    // The code has been bundled into another application.
     return 'unknown';
   }
 }

@@ -1,15 +1,13 @@
-/**
- * `host:port` as it stands in a URL, or behind `id@`: an IPv6 address is full of colons, and gets brackets.
- */
+/** Formats `host:port`, with brackets around an IPv6 address. */
 export function addressText(host: string, port: number): string {
   return `${host.includes(':') && !host.startsWith('[') ? `[${host}]` : host}:${port}`;
 }
 
-/** Returns whether only this machine reaches a host, by a name or an address in either form. */
+/** Returns whether `host` is `localhost` or an IPv4 or IPv6 loopback address. */
 export const isLoopback = (host: string): boolean =>
   /^(localhost|\[?::1\]?|(::ffff:)?127\.[\d.]+)$/i.test(host);
 
-/** Returns whether a URL leads to a host and port. All names of this machine are one. */
+/** Returns whether a URL points to the given host and port. All loopback names are treated as equal. */
 export function leadsTo(url: string, host: string, port: number): boolean {
   const { protocol, hostname, port: named } = new URL(url);
   const plain = hostname.replace(/^\[|\]$/g, '');
@@ -17,10 +15,13 @@ export function leadsTo(url: string, host: string, port: number): boolean {
   return (Number(named) || usual) === port && (plain === host || (isLoopback(plain) && isLoopback(host)));
 }
 
-/** The address of one node behind an address that leads to any of them: whichever answers passes the connection on. */
+/**
+ * Returns the URL for reaching a specific node through a shared address, such as a load balancer. The node
+ * that accepts the connection proxies it to the target.
+ */
 export const addressOfNode = (url: string, nodeId: number): string => `${url}?node=${nodeId}`;
 
-/** The node that such an address names. */
+/** Returns the node id in a URL's `node` query parameter. */
 export function nodeIn(url: string): number | undefined {
   const [, id] = /[?&]node=(\d{1,10})(?:&|$)/.exec(url) ?? [];
   return id === undefined ? undefined : Number(id);

@@ -3,17 +3,17 @@ export interface DiffLine {
   readonly text: string;
 }
 
-/** The lines that two texts differ in, each behind `-` or `+`. */
+/** Returns the lines that differ between two texts, prefixed with `-` or `+`. */
 export function lineDiff(before: string, after: string): string[] {
   return diffLines(before, after)
     .filter(({ kind }) => kind !== 'same')
     .map(({ kind, text }) => `${kind === 'added' ? '+' : '-'} ${text}`);
 }
 
-/** All lines of two texts in their order, by their longest common subsequence; those that both have stand there once. */
+/** Computes a line diff, including unchanged lines, from the longest common subsequence. */
 export function diffLines(before: string, after: string): DiffLine[] {
   const [old, next] = [before.split('\n'), after.split('\n')];
-  // The length of what the rests of both have in common.
+  // `common[i][j]` is the length of the longest common subsequence of `old[i..]` and `next[j..]`.
   const common = Array.from({ length: old.length + 1 }, () => new Array<number>(next.length + 1).fill(0));
   const at = (i: number, j: number) => common[i]?.[j] ?? 0;
   for (let i = old.length - 1; i >= 0; i--)

@@ -1,10 +1,7 @@
-/** Only so many characters of a word are compared, since anything longer is no slip of the pen. */
+/** Only this many characters are compared, since longer input is not a typo. */
 const CHARS_MAX = 64;
 
-/**
- * The known word that is most like `word`, for "did you mean". Case, dots, dashes and underscores don't
- * count.
- */
+/** Returns the known word closest to `word`, for "did you mean" hints. Case and punctuation are ignored. */
 export function nearest(word: string, known: Iterable<string>): string | undefined {
   const typed = plain(word);
   let best: { readonly known: string; readonly distance: number } | undefined;
@@ -22,7 +19,7 @@ function plain(word: string): string {
     .replace(/[^a-z0-9]/g, '');
 }
 
-/** Levenshtein's: the insertions, deletions and replacements of a character that make `b` out of `a`. */
+/** Returns the Levenshtein distance between two strings. */
 function editDistance(a: string, b: string): number {
   let row = Array.from({ length: b.length + 1 }, (_, i) => i);
   for (let i = 1; i <= a.length; i++) {

@@ -1,7 +1,7 @@
 /**
- * Regular expressions that one party writes and another evaluates. They use the syntax of RE2, which never
- * backtracks, but that alone does not bound their cost: `a{1000}` compiles to 1,000 instructions, and matching can
- * take a step per instruction and character. So the expanded size is checked before compiling, and matching has a budget.
+ * Evaluates untrusted regular expressions. RE2 never backtracks, but that alone does not bound the cost:
+ * `a{1000}` compiles to 1,000 instructions, and matching can take one step per instruction and character. The
+ * expanded size is therefore checked before compiling, and matching has a budget.
  */
 
 import { RE2JSException, RE2Set } from 're2js';
@@ -9,11 +9,11 @@ import { RE2JSException, RE2Set } from 're2js';
 /** The default of `limits.regexSizeMax`. */
 export const REGEX_SIZE_MAX = 10_000;
 
-/** The automaton of a pattern may grow by this much for each unit of the size limit: 10 MB by default. */
+/** The DFA memory allowed per unit of the size limit, which gives 10 MB at the default limit. */
 const AUTOMATON_BYTES_PER_UNIT = 1024;
-/** A class of characters is one instruction, but a long one costs as much as several. */
+/** A character class compiles to one instruction, but a long class costs as much as several. */
 const RANGES_PER_UNIT = 24;
-/** `\pL` stands for some 700 ranges of characters. */
+/** `\pL` expands to about 700 character ranges. */
 const UNICODE_CLASS_SIZE = 32;
 /** To ignore case, the compiler visits every character of a range, up to 125,000 of them. */
 const FOLDED_RANGE_SIZE = 2000;
@@ -51,7 +51,7 @@ export function compilePattern(
     );
   if (pattern.length > sizeMax || expandedSize(pattern) > sizeMax)
     throw tooExpensive('is too large once its repetitions are expanded');
-  // Only a set lets its caller limit the memory of the automaton, which is built lazily while matching.
+  // Only `RE2Set` accepts a memory limit for the DFA, which is built lazily during matching.
   const anchor = match === 'whole' ? RE2Set.ANCHOR_BOTH : RE2Set.UNANCHORED;
   const set = new RE2Set(anchor, 0, sizeMax * AUTOMATON_BYTES_PER_UNIT);
   try {
@@ -63,8 +63,8 @@ export function compilePattern(
       cause,
     });
   }
-  // RE2 would discard a full automaton and start again, as often as needed. Its memory is the only
-  // deterministic measure of the work done, so a full automaton ends the job instead.
+  // RE2 normally clears a full DFA cache and continues. Cache size is the only deterministic measure of the
+  // work done, so fail when the cache is full instead.
   if (set.dfa)
     set.dfa.clearCache = () => {
       throw tooExpensive('takes too much work to match');
@@ -72,7 +72,10 @@ export function compilePattern(
   return (text) => set.match(text).length > 0;
 }
 
-/** One element of RE2's syntax. The alternatives begin differently, so this does not backtrack either. */
+/**
+ * Matches one token of RE2 syntax. The alternatives have distinct prefixes, so this expression does not
+ * backtrack.
+ */
 const TOKEN =
   /\\Q(?<quoted>.*?)(?:\\E|$)|(?<set>\[\^?\]?(?:\[:\^?[a-z]+:\]|\\.|[^\]\\])*\]?)|\\[pPx]\{[^}]*\}?|\\[pP]?.|\{(?<min>\d+)(?:,(?<max>\d*))?\}|(?<flags>\(\?[a-zA-Z-]*\))|./gs;
 

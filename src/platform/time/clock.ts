@@ -4,7 +4,8 @@ import { genuine } from './genuine.ts';
 
 const wallMs = genuine('Date', Date).now;
 /**
- * A fake may hide the method of `performance` itself, but not that of its prototype. Bun has it on the object alone.
+ * Fake timers can shadow `performance.now`, so prefer the prototype's method. Bun defines it only on the
+ * instance.
  */
 const { now = performance.now } = Object.getPrototypeOf(performance) as Partial<typeof performance>;
 const monotonicMs = now.bind(performance);

@@ -1,6 +1,6 @@
 /**
- * Keeps many deadlines on one timer. This suits deadlines that are seldom reached, since setting one and
- * lifting it again costs no timer.
+ * Multiplexes many deadlines onto one timer. This suits timeouts that rarely expire, since setting and
+ * cancelling one usually needs no timer operation.
  */
 
 import type { Clock, Timer, Timers } from '../ports.ts';
@@ -22,7 +22,7 @@ export class Deadlines {
     this.#timers = timers;
   }
 
-  /** Calls `onReached` once, `delayMs` from now, unless the deadline is lifted before. */
+  /** Calls `onReached` after `delayMs`, unless the deadline is cancelled first. */
   set(delayMs: number, onReached: () => void): Deadline {
     const deadline = { atMs: this.#clock.monotonicMs() + delayMs, onReached };
     this.#pending.add(deadline);
@@ -34,7 +34,7 @@ export class Deadlines {
     this.#pending.delete(deadline);
   }
 
-  /** Lifts all, and leaves no timer. */
+  /** Cancels all deadlines and the timer. */
   clear(): void {
     this.#pending.clear();
     if (this.#timer) this.#timers.clear(this.#timer);
@@ -43,15 +43,16 @@ export class Deadlines {
   }
 
   /**
-   * Sets the timer for the earliest deadline. If that one is lifted, the timer fires in vain, and is then set
-   * for the next one.
+   * Arms the timer for the earliest deadline. If that deadline is cancelled, the timer still fires and is
+   * then re-armed for the next.
    */
   #arm(atMs: number): void {
     if (atMs >= this.#timerAtMs) return;
     if (this.#timer) this.#timers.clear(this.#timer);
     this.#timerAtMs = atMs;
     const delayMs = Math.max(0, atMs - this.#clock.monotonicMs());
-    // A process that stood still finds its timers due before it reads the answers that came meanwhile, so those are read first.
+    // After a process stall, timers fire before pending I/O. Defer the check so that responses that have
+    // already arrived do not time out.
     this.#timer = this.#timers.set(delayMs, () => this.#timers.soon(() => this.#look()));
   }
 
@@ -66,7 +67,7 @@ export class Deadlines {
       else nextMs = Math.min(nextMs, deadline.atMs);
     }
     this.#arm(nextMs);
-    // One callback may lift the deadline of another, which must not be called then.
+    // A callback may cancel another expired deadline, whose callback must then be skipped.
     for (const deadline of reached) if (this.#pending.delete(deadline)) deadline.onReached();
   }
 }

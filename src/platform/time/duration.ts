@@ -3,9 +3,8 @@ const SHORT = /^(?=.)(?:(\d+)w)?(?:(\d+)d)?(?:(\d+)h)?(?:(\d+)m)?(?:(\d+(?:\.\d+
 const UNITS_MS = [7 * 86_400_000, 86_400_000, 3_600_000, 60_000, 1_000];
 
 /**
- * Parses a duration into milliseconds: ISO 8601, such as `PT1H30M` or `P2D`, or the same in short, such as
- * `1h30m` or `2d`. Months and years are left out, because they have no fixed length. Returns undefined for any
- * other text.
+ * Parses an ISO 8601 duration (`PT1H30M`, `P2D`) or its short form (`1h30m`, `2d`) into milliseconds. Returns
+ * undefined for other input, including months and years, which have no fixed length.
  */
 export function parseDuration(text: string): number | undefined {
   const parts = ISO.exec(text) ?? SHORT.exec(text);

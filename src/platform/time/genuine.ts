@@ -1,8 +1,7 @@
 /**
- * Returns the original of a global that a test may have replaced by a fake, so that a cluster or client in
- * the process of a test goes on in real time. Modules take hold of timers and clocks as they are loaded. If
- * the fakes were there first, those of @sinonjs/fake-timers (Jest's, Vitest's and Sinon's) still keep the
- * original.
+ * Returns the original of a global that a test may have faked, so that in-process clusters and clients keep
+ * running in real time. Modules capture timers and clocks at load time. If fakes were installed earlier, the
+ * original is taken from @sinonjs/fake-timers, which Jest, Vitest and Sinon use.
  */
 export function genuine<T extends object>(name: string, value: T): T {
   const { clock } = value as { readonly clock?: Readonly<Record<string, T | undefined>> };

@@ -1,6 +1,6 @@
 import type { Clock, Timer, Timers } from '../ports.ts';
 
-/** A wait that can be extended while others wait for its end. They go on in the order in which they came. */
+/** An extendable delay that several callers can await. They resume in FIFO order. */
 export class Pause {
   readonly #clock: Clock;
   readonly #timers: Timers;
@@ -14,12 +14,12 @@ export class Pause {
     this.#timers = timers;
   }
 
-  /** Resolves at the end; undefined when there is nothing to wait for. */
+  /** Resolves when the pause ends. Undefined if no pause is active. */
   get over(): Promise<void> | undefined {
     return this.#over;
   }
 
-  /** Lasts at least this long from now on. */
+  /** Starts or extends the pause so that it lasts at least `waitMs` from now. */
   extend(waitMs: number): void {
     const untilMs = this.#clock.monotonicMs() + waitMs;
     if (this.#over && untilMs <= this.#untilMs) return;
@@ -31,7 +31,7 @@ export class Pause {
     });
   }
 
-  /** Ends the wait at once. */
+  /** Ends the pause immediately. */
   end(): void {
     if (this.#timer) this.#timers.clear(this.#timer);
     this.#timer = undefined;

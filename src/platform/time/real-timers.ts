@@ -1,4 +1,4 @@
-/** The timers of Node.js, whatever a test puts in the place of the global ones. */
+/** The real Node.js timer functions, even if a test installs fake timers. */
 
 import { nextTick as tick } from 'node:process';
 import timers from 'node:timers';

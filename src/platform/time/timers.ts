@@ -1,7 +1,7 @@
 import type { Timers } from '../ports.ts';
 import { clearTimeout, setImmediate, setTimeout } from './real-timers.ts';
 
-/** Node.js fires a timer with a longer delay at once. */
+/** The largest delay that Node.js supports. A timer with a longer delay fires immediately. */
 const DELAY_MS_MAX = 2 ** 31 - 1;
 
 export const nodeTimers: Timers = {

@@ -1,15 +1,18 @@
-/** The bucket holds as much as flows in within this time, so a quiet client may go beyond its rate for a moment. */
+/** The bucket's capacity, expressed as refill time. It lets an idle client exceed its rate briefly. */
 export const BURST_MS = 1000;
 
 /**
- * Limits the rate of something: tokens flow in at the rate, and each use takes some out. A use may take more than there
- * are, since its size is known only afterwards; the debt then has to flow in before the next one.
+ * A token bucket rate limiter. The balance may become negative, since the cost of an operation is known only
+ * afterwards. The caller must then wait until the debt is repaid.
  */
 export class TokenBucket {
   #tokens = Number.POSITIVE_INFINITY;
   #atMs = 0;
 
-  /** Takes `amount` out, at a rate a second that may change; returns how long to wait before the next use. */
+  /**
+   * Consumes `amount` tokens and returns the milliseconds to wait before the next operation. The rate may
+   * differ between calls.
+   */
   take(amount: number, ratePerSec: number, nowMs: number): number {
     const most = (ratePerSec * BURST_MS) / 1000;
     const flowed = (Math.max(0, nowMs - this.#atMs) * ratePerSec) / 1000;

@@ -1,6 +1,6 @@
 import { RecordBatchError } from '../record-batch-error.ts';
 
-/** The error for compressed bytes that break the rules of their format. */
+/** Returns the error for malformed compressed data. */
 export function corrupt(what: string): RecordBatchError {
   return new RecordBatchError('corrupt', `the records cannot be decompressed: ${what}`);
 }
@@ -8,7 +8,7 @@ export function corrupt(what: string): RecordBatchError {
 /** The input may be valid, but it decompresses to more than the caller allows. */
 export class DecompressionLimitError extends RecordBatchError {}
 
-/** The error for a small batch that would fill the memory. */
+/** Returns the error for a batch that exceeds the decompressed size limit. */
 export function tooLarge(bytesMax: number): DecompressionLimitError {
   return new DecompressionLimitError(
     'corrupt',
@@ -16,7 +16,7 @@ export function tooLarge(bytesMax: number): DecompressionLimitError {
   );
 }
 
-/** Joins the chunks to one array. A single chunk is returned as it is. */
+/** Concatenates chunks. A single chunk is returned without copying. */
 export function joined(chunks: readonly Uint8Array[], totalBytes: number): Uint8Array {
   const [first] = chunks;
   if (chunks.length === 1 && first !== undefined) return first;

@@ -7,13 +7,13 @@ import { corrupt, joined, tooLarge } from './corrupt.ts';
 const LEVEL_DEFAULT = 6;
 type Level = 1 | 2 | 3 | 4 | 5 | 6 | 7 | 8 | 9;
 /**
- * The decoder gets its input in pieces of this size, since each piece can grow a thousandfold before it can
- * be stopped.
+ * Input is fed to the decoder in small pieces, since a piece can expand a thousandfold before the size limit
+ * is checked.
  */
 const PIECE_BYTES = 1_024;
 
 export const gzipCodec: Codec = {
-  // The header carries no time, so that the same records make the same bytes.
+  // A zero mtime makes the output deterministic.
   compress: (bytes, level = LEVEL_DEFAULT) => gzipSync(bytes, { level: level as Level, mtime: 0 }),
   decompress,
 };
@@ -31,6 +31,6 @@ function decompress(bytes: Uint8Array, bytesMax: number): Uint8Array {
   for (let start = 0; start < bytes.length; start += PIECE_BYTES) {
     stream.push(bytes.subarray(start, start + PIECE_BYTES), start + PIECE_BYTES >= bytes.length);
   }
-  if (!isComplete) throw corrupt('gzip data is cut off');
+  if (!isComplete) throw corrupt('gzip data is truncated');
   return joined(chunks, totalBytes);
 }

@@ -1,6 +1,6 @@
 /**
- * Codecs that run anywhere, in JavaScript and WebAssembly. Each is loaded by itself when it is first needed,
- * so that a bundle for browsers carries them as chunks of their own.
+ * Portable codecs in JavaScript and WebAssembly. Each is imported on first use, so browser bundlers can put
+ * it in a separate chunk.
  */
 
 import { COMPRESSION, type Codec, type CodecLoader } from '../compression.ts';
@@ -21,9 +21,9 @@ export const javascriptCodecs: CodecLoader = async (id): Promise<Codec> => {
     case COMPRESSION.zstd: {
       const { zstdCodec } = await import('./zstd.ts');
       const unable = () => {
-        throw new Error('zstd is loaded to read only: await loadCompressor first');
+        throw new Error('zstd is loaded for decompression only: await loadCompressor first');
       };
-      // Reading does without WebAssembly, which takes 10 MB.
+      // Only compression needs the WebAssembly module, which uses 10 MB.
       const whole = async () => {
         const { Zstd } = await import('@hpcc-js/wasm-zstd');
         const zstd = await Zstd.load();

@@ -1,16 +1,11 @@
-/**
- * LZ4's block format in JavaScript: sequences of literals and a copy of what came before
- * (lz4_Block_format.md).
- */
+/** The LZ4 block format in JavaScript: sequences of literals and back-references (lz4_Block_format.md). */
 
 import { corrupt, tooLarge } from './corrupt.ts';
 import { read32 } from './read32.ts';
 
 const MATCH_BYTES_MIN = 4;
 const OFFSET_MAX = 65_535;
-/**
- * The last five bytes are always literals, and no match begins within the last twelve: decoders count on it.
- */
+/** The format requires that the last five bytes are literals and that no match starts within the last twelve. */
 const LAST_LITERALS = 5;
 const MATCH_END_MARGIN = 12;
 const RUN_MASK = 15;
@@ -22,8 +17,8 @@ const SKIP_BITS = 6;
 const table = new Int32Array(1 << HASH_BITS);
 
 /**
- * The size that `block[start, end)` has once it is decoded, found without decoding it. Throws if that is more
- * than `bytesMax`.
+ * Computes the decompressed size of `block[start, end)` without decompressing it. Throws if the size exceeds
+ * `bytesMax`.
  */
 export function lz4BlockLength(block: Uint8Array, start: number, end: number, bytesMax: number): number {
   let at = start;
@@ -34,7 +29,7 @@ export function lz4BlockLength(block: Uint8Array, start: number, end: number, by
     if (literals === RUN_MASK) {
       let byte = 255;
       while (byte === 255) {
-        if (at >= end) throw corrupt('an LZ4 block is cut off');
+        if (at >= end) throw corrupt('an LZ4 block is truncated');
         byte = block[at++] as number;
         literals += byte;
       }
@@ -48,12 +43,12 @@ export function lz4BlockLength(block: Uint8Array, start: number, end: number, by
       if (match === RUN_MASK) {
         let byte = 255;
         while (byte === 255) {
-          if (at >= end) throw corrupt('an LZ4 block is cut off');
+          if (at >= end) throw corrupt('an LZ4 block is truncated');
           byte = block[at++] as number;
           match += byte;
         }
       }
-      if (at > end) throw corrupt('an LZ4 block is cut off');
+      if (at > end) throw corrupt('an LZ4 block is truncated');
       length += match + MATCH_BYTES_MIN;
     }
     if (length > bytesMax) throw tooLarge(bytesMax);
@@ -62,8 +57,8 @@ export function lz4BlockLength(block: Uint8Array, start: number, end: number, by
 }
 
 /**
- * Decodes `block[start, end)`, which `lz4BlockLength` has measured, into `out` at `from`. Matches may reach
- * back to `historyStart`. Returns the position behind what was written.
+ * Decodes `block[start, end)`, already validated by `lz4BlockLength`, into `out` at `from`. Matches may reach
+ * back to `historyStart`. Returns the end position in `out`.
  */
 export function lz4DecodeBlock(
   block: Uint8Array,
@@ -102,7 +97,7 @@ export function lz4DecodeBlock(
     }
     match += MATCH_BYTES_MIN;
     if (offset === 0 || filled - offset < historyStart) throw corrupt('an LZ4 match is out of bounds');
-    // A match may overlap what it writes: that is how runs are made.
+    // A match may overlap its own output, which encodes a repeating run.
     if (offset >= match && match > 32) out.copyWithin(filled, filled - offset, filled - offset + match);
     else for (let i = 0; i < match; i++) out[filled + i] = out[filled + i - offset] as number;
     filled += match;
@@ -110,10 +105,13 @@ export function lz4DecodeBlock(
   return filled;
 }
 
-/** The most bytes that `length` bytes can take as a compressed block. */
+/** Returns the worst-case compressed size of `length` bytes. */
 export const lz4BlockBound = (length: number): number => length + Math.ceil(length / 255) + 16;
 
-/** Compresses `input[start, end)` by itself into `out` at `from`; returns the position behind it. */
+/**
+ * Compresses `input[start, end)` as an independent block into `out` at `from`. Returns the end position in
+ * `out`.
+ */
 export function lz4EncodeBlock(
   input: Uint8Array,
   start: number,
@@ -164,7 +162,7 @@ function writeSequence(
   return match >= RUN_MASK ? writeRun(match - RUN_MASK, out, at) : at;
 }
 
-/** Writes the token, whose lower half belongs to the match, and the literals. */
+/** Writes the token and the literals. The token's low four bits hold the match length. */
 function writeLiterals(
   input: Uint8Array,
   start: number,

@@ -1,7 +1,6 @@
 /**
- * LZ4 in its frame format (lz4_Frame_format.md), which is what Kafka's record batches of format 2 use. Frames
- * are measured before anything is allocated. The same walk checks them, so that no native decoder meets a
- * wrong length.
+ * The LZ4 frame format (lz4_Frame_format.md), as used in Kafka's v2 record batches. Frames are validated and
+ * their size is computed before any allocation, so a native decoder never sees an invalid length.
  */
 
 import type { ChargeOverhead, Codec } from '../compression.ts';
@@ -9,7 +8,7 @@ import { corrupt, joined, tooLarge } from './corrupt.ts';
 import { lz4BlockBound, lz4BlockLength, lz4DecodeBlock, lz4EncodeBlock } from './lz4-block.ts';
 import { xxhash32Short } from './xxhash32.ts';
 
-/** Compresses and decompresses whole frames, with the fastest code at hand. */
+/** A native implementation that compresses and decompresses whole frames. */
 export interface Lz4Frames {
   compress(bytes: Uint8Array): Uint8Array;
   /** Decompresses one frame, which has been checked before. */
@@ -54,7 +53,7 @@ export function lz4Codec(native?: Lz4Frames): Codec {
   return {
     compress: (bytes) => (native === undefined ? encode(bytes) : native.compress(bytes)),
     decompress(bytes, bytesMax, charge) {
-      // All are measured before the first is decoded.
+      // Check the total size of all frames before decoding any.
       const frames = framesOf(bytes, bytesMax, charge);
       const chunks = frames.map((frame) => uncompress(bytes, frame));
       return joined(
@@ -80,10 +79,10 @@ function framesOf(bytes: Uint8Array, bytesMax: number, charge?: ChargeOverhead):
   return frames;
 }
 
-/** Finds every block of the frame, and the size that they decode to together. */
+/** Locates the blocks of a frame and computes their total decompressed size. */
 function measure(bytes: Uint8Array, start: number, bytesMax: number, charge?: ChargeOverhead): Frame {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-  if (bytes.length - start < 8) throw corrupt('an LZ4 frame is cut off');
+  if (bytes.length - start < 8) throw corrupt('an LZ4 frame is truncated');
   if (view.getUint32(start, true) !== MAGIC) throw corrupt('no LZ4 frame');
   const { flags, blockBytesMax, end: headerEnd } = readHeader(bytes, start + 4);
   const checksumBytes = (flags & FLAG.blockChecksum) !== 0 ? CHECKSUM_BYTES : 0;
@@ -91,24 +90,24 @@ function measure(bytes: Uint8Array, start: number, bytesMax: number, charge?: Ch
   let contentBytes = 0;
   let at = headerEnd;
   for (;;) {
-    if (bytes.length - at < 4) throw corrupt('an LZ4 frame is cut off');
+    if (bytes.length - at < 4) throw corrupt('an LZ4 frame is truncated');
     const word = view.getUint32(at, true);
     at += 4;
     if (word === 0) break;
     charge?.(OVERHEAD_BYTES.block);
     const isRaw = word >= RAW_BLOCK;
     const size = isRaw ? word - RAW_BLOCK : word;
-    if (size + checksumBytes > bytes.length - at) throw corrupt('an LZ4 block is cut off');
+    if (size + checksumBytes > bytes.length - at) throw corrupt('an LZ4 block is truncated');
     const length = isRaw ? size : lz4BlockLength(bytes, at, at + size, bytesMax);
-    if (length > blockBytesMax) throw corrupt('an LZ4 block is larger than its frame says');
+    if (length > blockBytesMax) throw corrupt('an LZ4 block exceeds the block size of its frame');
     contentBytes += length;
     if (contentBytes > bytesMax) throw tooLarge(bytesMax);
     blocks.push({ start: at, end: at + size, isRaw });
     at += size + checksumBytes;
   }
-  // The checksums of the content are not looked at: the batch's CRC has vouched for these bytes.
+  // Content checksums are skipped, since the batch CRC already covers these bytes.
   if ((flags & FLAG.contentChecksum) !== 0) at += CHECKSUM_BYTES;
-  if (at > bytes.length) throw corrupt('an LZ4 frame is cut off');
+  if (at > bytes.length) throw corrupt('an LZ4 frame is truncated');
   return { start, end: at, blocks, isLinked: (flags & FLAG.independent) === 0, contentBytes };
 }
 
@@ -118,9 +117,9 @@ function readHeader(bytes: Uint8Array, start: number): { flags: number; blockByt
   if ((flags & 0xc0) !== VERSION_1 || blockBytesId < 4) throw corrupt('an LZ4 frame of an unknown version');
   if ((flags & FLAG.dictionary) !== 0) throw corrupt('an LZ4 frame with a dictionary');
   const end = start + 2 + ((flags & FLAG.contentSize) !== 0 ? 8 : 0);
-  if (end >= bytes.length) throw corrupt('an LZ4 frame is cut off');
+  if (end >= bytes.length) throw corrupt('an LZ4 frame is truncated');
   if (bytes[end] !== ((xxhash32Short(bytes, start, end) >>> 8) & 0xff))
-    throw corrupt('an LZ4 header is damaged');
+    throw corrupt('an LZ4 header is corrupt');
   return { flags, blockBytesMax: 4 ** (blockBytesId + 4), end: end + 1 };
 }
 

@@ -1,6 +1,4 @@
-/**
- * Codecs for Node.js: native where there is a prebuilt one for this machine, else those that run anywhere.
- */
+/** Loads codecs in Node.js, preferring native implementations and falling back to the portable ones. */
 
 import { nativeGzip, nativeLz4, nativeSnappy, nativeZstd } from '../../platform/native-codecs.ts';
 import type { Logger } from '../../platform/ports.ts';

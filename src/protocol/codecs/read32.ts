@@ -1,4 +1,4 @@
-/** Reads four bytes as one little-endian number, which the searches for matches hash and compare. */
+/** Reads a little-endian 32-bit word, which the compressors hash and compare to find matches. */
 export function read32(bytes: Uint8Array, at: number): number {
   return (
     (bytes[at] as number) |

@@ -1,6 +1,6 @@
 /**
- * Snappy's block format in JavaScript, where there is no native one: a varint with the length of the whole,
- * then literals and copies of what came before (google/snappy, format_description.txt).
+ * A JavaScript fallback for the Snappy block format: the uncompressed length as a varint, followed by
+ * literals and back-references (google/snappy, format_description.txt).
  */
 
 import { corrupt } from './corrupt.ts';
@@ -11,17 +11,16 @@ const FRAGMENT_BYTES = 65_536;
 const HASH_BITS = 14;
 const HASH_SHIFT = 32 - HASH_BITS;
 const HASH_MULTIPLIER = 0x1e35a7bd;
-/** The shortest match that is looked for. */
 const MATCH_BYTES_MIN = 4;
 const COPY_BYTES_MAX = 64;
-/** While nothing matches, every 32 misses widen the stride, as in the original. */
+/** The search stride grows after every 32 consecutive misses, as in the reference implementation. */
 const SKIP_BITS = 5;
-/** A copy of 64 bytes takes three bytes, so nothing grows by more than this factor. */
+/** The maximum expansion ratio: a three-byte copy element yields at most 64 bytes. */
 const EXPANSION_MAX = 22;
 
 const table = new Int32Array(1 << HASH_BITS);
 
-/** The length that a block claims for its content, checked against what its bytes can hold. */
+/** Reads a block's declared uncompressed length, and checks that it is possible for a block of this size. */
 export function snappyLength(block: Uint8Array): { readonly length: number; readonly start: number } {
   let length = 0;
   let shift = 1;
@@ -49,7 +48,7 @@ export function snappyUncompress(block: Uint8Array): Uint8Array {
       let count = (tag >>> 2) + 1;
       if (count > 60) {
         const extra = count - 60;
-        if (at + extra > end) throw corrupt('a snappy literal is cut off');
+        if (at + extra > end) throw corrupt('a snappy literal is truncated');
         count = littleEndian(block, at, extra) + 1;
         at += extra;
       }
@@ -60,7 +59,7 @@ export function snappyUncompress(block: Uint8Array): Uint8Array {
       continue;
     }
     const extra = kind === 3 ? 4 : kind;
-    if (at + extra > end) throw corrupt('a snappy copy is cut off');
+    if (at + extra > end) throw corrupt('a snappy copy is truncated');
     const count = kind === 1 ? ((tag >>> 2) & 7) + 4 : (tag >>> 2) + 1;
     const low = littleEndian(block, at, extra);
     const offset = kind === 1 ? ((tag >>> 5) << 8) | low : low;
@@ -80,7 +79,7 @@ function littleEndian(bytes: Uint8Array, at: number, count: number): number {
   return value;
 }
 
-/** A copy may overlap what it writes: that is how runs are made. */
+/** A copy may overlap its own output, which encodes a repeating run. */
 function copyWithin(out: Uint8Array, at: number, offset: number, count: number): void {
   if (offset >= count) {
     out.copyWithin(at, at - offset, at - offset + count);

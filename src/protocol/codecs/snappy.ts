@@ -1,20 +1,20 @@
 /**
- * Snappy as Kafka's clients write it. Java's client wraps blocks of 32 KiB in the framing of xerial's
- * snappy-java; librdkafka and others write one bare block. This codec reads both, and writes what Java's
- * client writes, since all clients can read that.
+ * Snappy as used by Kafka clients. The Java client wraps 32 KiB blocks in xerial (snappy-java) framing, while
+ * librdkafka and others write a single raw block. This codec reads both and writes the xerial format, which
+ * all clients can read.
  */
 
 import type { ChargeOverhead, Codec } from '../compression.ts';
 import { corrupt, joined, tooLarge } from './corrupt.ts';
 import { snappyLength } from './snappy-block.ts';
 
-/** Compresses and decompresses one bare block, with the fastest code at hand. */
+/** A native or JavaScript codec for raw Snappy blocks. */
 export interface SnappyBlocks {
   compress(bytes: Uint8Array): Uint8Array;
   uncompress(block: Uint8Array): Uint8Array;
 }
 
-/** `0x82 SNAPPY 0`, the version 1 and the lowest version that can read it, 1. */
+/** The magic bytes `0x82 SNAPPY 0`, the format version (1) and the minimum compatible version (1). */
 const XERIAL_HEADER = Uint8Array.of(0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0, 0, 0, 0, 1, 0, 0, 0, 1);
 const XERIAL_MAGIC_BYTES = 8;
 const XERIAL_BLOCK_BYTES = 32_768;
@@ -54,7 +54,7 @@ function decompress(
   let totalBytes = 0;
   let at = XERIAL_HEADER.length;
   while (at < bytes.length) {
-    // Streams may be joined end to end.
+    // Streams may be concatenated.
     if (isXerial(bytes, at)) {
       at += XERIAL_HEADER.length;
       continue;
@@ -62,7 +62,7 @@ function decompress(
     if (at + LENGTH_BYTES > bytes.length) throw corrupt('a snappy block has no length');
     const length = view.getUint32(at);
     at += LENGTH_BYTES;
-    if (length > bytes.length - at) throw corrupt('a snappy block is cut off');
+    if (length > bytes.length - at) throw corrupt('a snappy block is truncated');
     charge?.(BLOCK_OVERHEAD_BYTES);
     const chunk = uncompress(blocks, bytes.subarray(at, at + length), bytesMax - totalBytes);
     at += length;

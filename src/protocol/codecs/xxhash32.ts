@@ -1,7 +1,4 @@
-/**
- * xxHash (32 bit, seed 0), for the header of an LZ4 frame: short inputs only, so there is no loop over
- * stripes.
- */
+/** 32-bit xxHash with seed 0, for LZ4 frame headers. It supports only inputs shorter than one 16-byte stripe. */
 
 const PRIME_1 = 0x9e3779b1;
 const PRIME_2 = 0x85ebca77;
@@ -11,7 +8,7 @@ const PRIME_5 = 0x165667b1;
 
 const rotated = (value: number, bits: number): number => (value << bits) | (value >>> (32 - bits));
 
-/** The hash of `bytes[start, end)`, fewer than 16 of them. */
+/** Hashes `bytes[start, end)`, which must be shorter than 16 bytes. */
 export function xxhash32Short(bytes: Uint8Array, start: number, end: number): number {
   let hash = (PRIME_5 + (end - start)) | 0;
   let at = start;

@@ -17,7 +17,7 @@ const RATIO_GUESS = 6;
 
 const repeat = (value: number, count: number): number[] => new Array<number>(count).fill(value);
 
-/** One of the three codes of a sequence (section 3.1.1.3.2.1.1). */
+/** Decodes one of a sequence's three values: literal length, match length or offset (section 3.1.1.3.2.1.1). */
 class SequenceCode {
   readonly extraBits: Uint8Array;
   readonly baselines: Int32Array;
@@ -282,7 +282,7 @@ export class ZstdDecoder {
 
 const NOTHING: Uint8Array = new Uint8Array(0);
 
-/** The source may overlap the target, which repeats it. */
+/** Copies a match. If the source overlaps the target, the pattern repeats. */
 function copyMatch(out: Uint8Array, from: number, start: number, end: number): void {
   if (end - start <= SHORT_BYTES) {
     for (let i = 0; start + i < end; i++) out[start + i] = out[from + i] as number;

@@ -45,7 +45,7 @@ export class BackwardBits {
 }
 
 export class FseTable {
-  /** The bits of a state; -1 while the table is undefined. */
+  /** The accuracy log (bits per state), or -1 while the table is undefined. */
   log = -1;
   readonly symbols = new Uint8Array(1 << FSE_LOG_MAX);
   readonly #bitCounts = new Uint8Array(1 << FSE_LOG_MAX);
@@ -165,7 +165,7 @@ export class HuffmanTable {
     const table = this.#weightTable;
     const bits = new BackwardBits(view, table.read(view, start, end, WEIGHTS_LOG_MAX, SYMBOLS_MAX), end);
     const weights: number[] = [];
-    // Two states take turns until the stream runs out.
+    // Two interleaved states decode the weights until the stream is exhausted.
     let state = bits.read(table.log);
     let other = bits.read(table.log);
     do {

@@ -1,7 +1,7 @@
 /**
- * Finds the frames of zstd data and what they can grow to at most, from block headers alone (RFC 8878,
- * section 3.1): so a bomb, a lie or a damaged length is found before anything is allocated, and frames can be
- * decoded one by one.
+ * Locates zstd frames and bounds their decompressed size from the block headers alone (RFC 8878, section
+ * 3.1). This detects decompression bombs and invalid lengths before any allocation, and lets frames be
+ * decoded individually.
  */
 
 import type { ChargeOverhead } from '../compression.ts';
@@ -10,9 +10,9 @@ import { corrupt, tooLarge } from './corrupt.ts';
 export interface ZstdFrame {
   readonly start: number;
   readonly end: number;
-  /** Undefined if the header does not tell: a writer that compresses a stream does not know it yet. */
+  /** The declared decompressed size. Streaming compressors omit it. */
   readonly contentBytes: number | undefined;
-  /** The most bytes that the blocks can hold. */
+  /** An upper bound on the decompressed size. */
   readonly bytesBound: number;
   readonly blocksStart: number;
 }
@@ -23,10 +23,10 @@ export const BLOCK_BYTES_MAX = 131_072;
 export const BLOCK = { raw: 0, runLength: 1, compressed: 2 };
 const BLOCK_HEADER_BYTES = 3;
 const CHECKSUM_BYTES = 4;
-/** See `ChargeOverhead`: a frame needs a decoder, and a compressed block can bring four tables. */
+/** See `ChargeOverhead`. Each frame needs decoder setup, and each compressed block can define four tables. */
 const OVERHEAD_BYTES = { frame: 8192, compressedBlock: 2048, otherBlock: 32 };
 
-/** Finds all frames but the skippable ones. Throws if one of them must hold more than `bytesMax`. */
+/** Returns all non-skippable frames. Throws if a frame is certain to decompress to more than `bytesMax`. */
 export function zstdFrames(bytes: Uint8Array, bytesMax: number, charge?: ChargeOverhead): ZstdFrame[] {
   const frames: ZstdFrame[] = [];
   let at = 0;
@@ -35,7 +35,7 @@ export function zstdFrames(bytes: Uint8Array, bytesMax: number, charge?: ChargeO
     const magic = littleEndian(bytes, at, 4);
     if (magic - (magic % 16) === SKIPPABLE_MAGIC) {
       at += 8 + littleEndian(bytes, at + 4, 4);
-      if (at > bytes.length) throw corrupt('a zstd frame is cut off');
+      if (at > bytes.length) throw corrupt('a zstd frame is truncated');
       continue;
     }
     if (magic !== MAGIC) throw corrupt('no zstd frame');
@@ -67,9 +67,10 @@ function readFrame(bytes: Uint8Array, start: number, bytesMax: number, charge?: 
   if (contentBytes !== undefined && contentBytes > bytesMax) throw tooLarge(bytesMax);
   if (isSingleSegment) windowBytes = contentBytes ?? 0;
   const { end, bytesBound } = walkBlocks(bytes, at, Math.min(BLOCK_BYTES_MAX, windowBytes), bytesMax, charge);
-  if (contentBytes !== undefined && contentBytes > bytesBound) throw corrupt('a zstd frame claims too much');
+  if (contentBytes !== undefined && contentBytes > bytesBound)
+    throw corrupt('a zstd frame declares more content than its blocks can hold');
   const checksumBytes = (descriptor & 4) !== 0 ? CHECKSUM_BYTES : 0;
-  if (end + checksumBytes > bytes.length) throw corrupt('a zstd frame is cut off');
+  if (end + checksumBytes > bytes.length) throw corrupt('a zstd frame is truncated');
   return { start, end: end + checksumBytes, contentBytes, bytesBound, blocksStart: at };
 }
 
@@ -87,10 +88,10 @@ function walkBlocks(
     const block = readBlockHeader(bytes, at);
     const { kind, size } = block;
     isLast = block.isLast;
-    if (kind > BLOCK.compressed || size > blockBytesMax) throw corrupt('a zstd block is damaged');
+    if (kind > BLOCK.compressed || size > blockBytesMax) throw corrupt('a zstd block is corrupt');
     charge?.(kind === BLOCK.compressed ? OVERHEAD_BYTES.compressedBlock : OVERHEAD_BYTES.otherBlock);
     at = block.end;
-    if (at > bytes.length) throw corrupt('a zstd frame is cut off');
+    if (at > bytes.length) throw corrupt('a zstd frame is truncated');
     bytesBound += kind === BLOCK.compressed ? blockBytesMax : size;
     if (kind !== BLOCK.compressed) surely += size;
     if (surely > bytesMax) throw tooLarge(bytesMax);
@@ -117,7 +118,7 @@ export function readBlockHeader(
 }
 
 function littleEndian(bytes: Uint8Array, at: number, count: number): number {
-  if (at + count > bytes.length) throw corrupt('a zstd frame is cut off');
+  if (at + count > bytes.length) throw corrupt('a zstd frame is truncated');
   let value = 0;
   for (let i = count - 1; i >= 0; i--) value = value * 256 + (bytes[at + i] as number);
   return value;

@@ -1,4 +1,7 @@
-/** Zstandard: frames are found and measured here, and decoded one by one with whatever does it fastest. */
+/**
+ * The Zstandard codec. It validates the frames, then decodes each natively if possible and otherwise in
+ * JavaScript.
+ */
 
 import type { Codec } from '../compression.ts';
 import { joined, tooLarge } from './corrupt.ts';

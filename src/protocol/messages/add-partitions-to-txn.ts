@@ -22,8 +22,8 @@ const refusedTopics = (
   }));
 
 /**
- * Adds partitions to transactions, or asks whether they are part of them. Kafka's versions up to 3 are for
- * clients and name one transaction. Newer ones are for brokers, which ask for many at once (KIP-890).
+ * Adds partitions to a transaction, or verifies that they belong to it. Clients use versions up to 3, with
+ * one transaction per request. Brokers use later versions, which batch transactions (KIP-890).
  */
 export const AddPartitionsToTxn = api({
   key: 24,
@@ -49,7 +49,7 @@ export const AddPartitionsToTxn = api({
         transactionalId: string(),
         producerId: int64(),
         producerEpoch: int16(),
-        /** Changes nothing: partitions outside of the transaction are answered with TRANSACTION_ABORTABLE. */
+        /** Only verifies membership. Partitions outside the transaction get TRANSACTION_ABORTABLE. */
         verifyOnly: bool(),
         topics: topics(),
       }),
@@ -65,7 +65,8 @@ export const AddPartitionsToTxn = api({
     resultsByTransaction: array(struct({ transactionalId: string(), topicResults: results() })).since(4),
     resultsByTopicV3AndBelow: results().until(3).optional(),
   }),
-  // A broker that coordinates as well asks itself, and leaves out the fields of clients.
+  // A broker that is also the coordinator calls the handler directly, so the `v3AndBelow` fields may be
+  // missing.
   refusal: ({ transactions, v3AndBelowTopics = [] }, { code }) => ({
     throttleTimeMs: 0,
     errorCode: code,

@@ -2,7 +2,7 @@ import type { ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { array, int16, int32, string, struct, uuid } from '../schema.ts';
 
-/** Makes an observer of the metadata quorum a voter, once it holds the log (KIP-853). */
+/** Promotes an observer of the metadata quorum to a voter once it has caught up (KIP-853). */
 export const AddRaftVoter = api({
   key: 80,
   name: 'AddRaftVoter',
@@ -12,11 +12,11 @@ export const AddRaftVoter = api({
   access: [{ operation: 'alter', on: 'cluster' }],
   request: struct({
     clusterId: string().nullable(),
-    /** The time to wait until the observer holds the log and the change is committed. */
+    /** The time to wait for the observer to catch up and for the change to commit. */
     timeoutMs: int32(),
     voterId: int32(),
     voterDirectoryId: uuid(),
-    /** The address for the other voters. If the list is empty, it is the one that the node registered. */
+    /** The address at which other voters reach the node. If empty, its registered address is used. */
     listeners: array(struct({ name: string(), host: string(), port: int32() })),
   }),
   response: struct({

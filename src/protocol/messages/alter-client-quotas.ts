@@ -15,7 +15,7 @@ export const AlterClientQuotas = api({
   request: struct({
     entries: array(
       struct({
-        /** A name of null stands for all that have no quota of their own. */
+        /** A null name selects the default quota for the entity type. */
         entity: array(struct({ entityType: string(), entityName: string().nullable() })),
         ops: array(struct({ key: string(), value: float64(), remove: bool() })),
       }),

@@ -3,7 +3,7 @@ import { api } from '../api.ts';
 import { array, bool, int8, string, struct } from '../schema.ts';
 import { alteredResources, refuseResources } from './altered-resources.ts';
 
-/** Replaces all configs of topics (resourceType 2): those that are not named get their defaults. */
+/** Replaces all configs of the given resources. Omitted configs revert to their defaults. */
 export const AlterConfigs = api({
   key: 33,
   name: 'AlterConfigs',

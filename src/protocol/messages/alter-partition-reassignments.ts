@@ -2,7 +2,7 @@ import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { array, bool, int16, int32, string, struct } from '../schema.ts';
 
-/** Moves partitions to other replicas, or cancels that where `replicas` is null (KIP-455, KIP-860). */
+/** Starts partition reassignments, or cancels one if `replicas` is null (KIP-455, KIP-860). */
 export const AlterPartitionReassignments = api({
   key: 45,
   name: 'AlterPartitionReassignments',

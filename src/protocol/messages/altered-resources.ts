@@ -1,7 +1,7 @@
 import type { Rejection } from '../api.ts';
 import { array, int8, int16, int32, string, struct } from '../schema.ts';
 
-/** The response to both requests that change configs: each resource has an error of its own. */
+/** The response schema shared by AlterConfigs and IncrementalAlterConfigs, with one result per resource. */
 export const alteredResources = () =>
   struct({
     throttleTimeMs: int32(),

@@ -2,7 +2,10 @@ import type { ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { array, bool, int16, int32, int64, string, struct } from '../schema.ts';
 
-/** Opens every connection: the client says who it is, and the other side says what it serves. */
+/**
+ * The first request on a connection. The client identifies its software, and the server lists its supported
+ * API versions.
+ */
 export const ApiVersions = api({
   key: 18,
   name: 'ApiVersions',
@@ -11,10 +14,10 @@ export const ApiVersions = api({
   kafka: { versions: [0, 4], flexible: 3 },
   access: 'everybody',
   request: struct({
-    /** Null from some clients, against Kafka's own schema. */
+    /** Some clients send null, although Kafka's schema does not allow it. */
     clientSoftwareName: string().since(3).nullable(),
     clientSoftwareVersion: string().since(3).nullable(),
-    /** The release of the message catalogue that the client speaks. */
+    /** The newest protocol version that the client supports. */
     catalogueVersion: int32().notInKafka(),
   }),
   response: struct({
@@ -33,10 +36,10 @@ export const ApiVersions = api({
       .optional(),
     zkMigrationReady: bool().since(3).tagged(3).optional(),
     catalogueVersion: int32().notInKafka(),
-    /** The id of the node that answers. */
+    /** The id of the responding node. */
     nodeId: int32().notInKafka().sinceProtocol(3, { ignorable: true }).default(-1).optional(),
   }),
-  // The only refusal is that of an unknown version, and the listener answers it by itself (KIP-511).
+  // The only possible error is an unsupported version, which the listener handles itself (KIP-511).
   refusal: () => undefined,
 });
 

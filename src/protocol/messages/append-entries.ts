@@ -11,7 +11,7 @@ export const AppendEntries = api({
   access: NODES_ONLY,
   request: struct({
     clusterId: string(),
-    /** The replica that is meant: a node whose disk was wiped has another directory id, and refuses. */
+    /** The intended recipient. A node whose disk was wiped has a new directory id and rejects the request. */
     voterId: int32(),
     voterDirectoryId: uuid(),
     leaderId: int32(),
@@ -19,7 +19,7 @@ export const AppendEntries = api({
     prevIndex: int64(),
     prevEpoch: int32(),
     commitIndex: int64(),
-    /** `voterSet` has the voters from this entry on, as JSON. It is empty if they stay the same. */
+    /** `voterSet` is the new voter set as JSON, or empty if the entry does not change it. */
     entries: array(struct({ epoch: int32(), payload: bytes(), voterSet: bytes().sinceProtocol(3) })),
   }),
   response: struct({
@@ -29,8 +29,8 @@ export const AppendEntries = api({
     /** The last index that the receiver has synced and that matches this request. */
     matchIndex: int64(),
     /**
-     * On a mismatch: the receiver's last entry that may still match, where the leader goes on (Raft 5.3, the
-     * fast back-up).
+     * On a log mismatch, the receiver's last entry that may still match. The leader resumes from there (fast
+     * backtracking, Raft 5.3).
      */
     conflictIndex: int64(),
     conflictEpoch: int32(),

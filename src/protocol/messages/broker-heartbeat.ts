@@ -5,8 +5,8 @@ import { OLDEST_PROTOCOL_VERSION } from '../protocol-version.ts';
 import { array, bool, int16, int32, int64, string, struct, uuid } from '../schema.ts';
 
 /**
- * A broker says that it is alive. It is unfenced once its metadata has caught up. With `wantShutDown`, its
- * leaders are moved away first.
+ * Keeps a broker's session with the controller alive. The broker is unfenced once its metadata has caught up.
+ * `wantShutDown` requests a controlled shutdown, which first moves its partition leaderships.
  */
 export const BrokerHeartbeat = api({
   key: 63,
@@ -21,13 +21,16 @@ export const BrokerHeartbeat = api({
     currentMetadataOffset: int64(),
     wantFence: bool(),
     wantShutDown: bool(),
-    /** The same as in the broker's registration. A new controller learns it here. */
+    /** Repeats the protocol version from the registration, so that a new controller learns it. */
     catalogueVersion: int32().default(OLDEST_PROTOCOL_VERSION).sinceProtocol(3, { ignorable: true }),
-    /** All replicas of the broker whose copy is damaged (compare the offline directories of KIP-858). */
+    /** The broker's corrupt replicas (similar to the offline directories of KIP-858). */
     offlineReplicas: array(struct({ topicId: uuid(), partition: int32() })).sinceProtocol(3, {
       ignorable: true,
     }),
-    /** The machine that the broker shares with others. Not in the registration, which may come before the level. */
+    /**
+     * The machine that hosts the broker. It is sent here because the broker may have registered before the
+     * feature level supported it.
+     */
     machine: string().nullable().sinceProtocol(6, { ignorable: true }).optional(),
   }),
   response: struct({

@@ -4,7 +4,7 @@ import { api } from '../api.ts';
 import { OLDEST_PROTOCOL_VERSION } from '../protocol-version.ts';
 import { array, bool, int16, int32, int64, string, struct, uuid } from '../schema.ts';
 
-/** A broker that started introduces itself; the answer is its broker epoch. */
+/** Registers a starting broker with the controller, which returns its broker epoch. */
 export const BrokerRegistration = api({
   key: 62,
   name: 'BrokerRegistration',
@@ -14,16 +14,18 @@ export const BrokerRegistration = api({
   request: struct({
     brokerId: int32(),
     clusterId: string(),
-    /** New at each start of the process. */
+    /** A random id generated at each process start. */
     incarnationId: uuid(),
     directoryId: uuid(),
     listeners: array(struct({ name: string(), host: string(), port: int32() })),
     rack: string().nullable(),
-    /** Everything that its replicas had acknowledged is still there, page cache included (KIP-966). */
+    /**
+     * Whether the broker still has all data that it acknowledged, including data in the page cache (KIP-966).
+     */
     cleanShutdown: bool(),
     /**
-     * The newest version of the catalogue that the broker can read. The cluster's level rises to the newest
-     * one that all can read.
+     * The newest protocol version that the broker supports. The feature level rises to the highest version
+     * supported by all nodes.
      */
     catalogueVersion: int32().default(OLDEST_PROTOCOL_VERSION).sinceProtocol(3, { ignorable: true }),
   }),

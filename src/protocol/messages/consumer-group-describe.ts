@@ -8,7 +8,7 @@ const assignment = () =>
     topicPartitions: array(struct({ topicId: uuid(), topicName: string(), partitions: array(int32()) })),
   }).bare();
 
-/** Members, epochs and assignments of groups whose partitions the coordinator assigns. */
+/** Describes the members, epochs and assignments of KIP-848 consumer groups. */
 export const ConsumerGroupDescribe = api({
   key: 69,
   name: 'ConsumerGroupDescribe',

@@ -19,8 +19,8 @@ export const ConsumerGroupHeartbeat = api({
   request: struct({
     groupId: string(),
     /**
-     * Chosen by the member: 22 characters of a random uuid. A member that joins by Kafka's version 0 leaves it
-     * empty, and the coordinator chooses.
+     * A random 22-character UUID chosen by the member. In Kafka's version 0, a joining member leaves it empty
+     * and the coordinator assigns one.
      */
     memberId: string(),
     memberEpoch: int32(),
@@ -29,7 +29,7 @@ export const ConsumerGroupHeartbeat = api({
     rebalanceTimeoutMs: int32().default(-1),
     /** null: unchanged since the last heartbeat. */
     subscribedTopicNames: array(string()).nullable(),
-    /** A pattern of topic names besides the list, in RE2's syntax. */
+    /** An RE2 pattern that subscribes to topics in addition to `subscribedTopicNames`. */
     subscribedTopicRegex: string().since(1).nullable().sinceProtocol(4).optional(),
     serverAssignor: string().nullable(),
     /** The partitions that the member owns now; null: unchanged since the last heartbeat. */
@@ -48,12 +48,9 @@ export const ConsumerGroupHeartbeat = api({
     assignment: struct({
       topicPartitions: array(struct({ topicId: uuid(), partitions: array(int32()) })),
     }).nullable(),
-    /**
-     * A member that heard nothing for this long, counted from its last answered heartbeat, has lost its
-     * partitions.
-     */
+    /** The member must consider its partitions lost this long after its last successful heartbeat. */
     sessionTimeoutMs: int32().default(-1).notInKafka(),
-    /** The same for a member that lost its connection as well. */
+    /** The timeout that applies instead if the member has also lost its connection. */
     disconnectGraceMs: int32().default(-1).notInKafka(),
   }),
   refusal: ({ memberId, memberEpoch }, { code, message }) => ({

@@ -2,7 +2,7 @@ import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { array, int8, int16, int32, string, struct } from '../schema.ts';
 
-/** Adds access control entries. One that is there already counts as done. */
+/** Creates ACL entries. Creating an entry that already exists succeeds. */
 export const CreateAcls = api({
   key: 30,
   name: 'CreateAcls',

@@ -3,7 +3,7 @@ import { api } from '../api.ts';
 import { array, bool, int8, int16, int32, string, struct, uuid } from '../schema.ts';
 import { ZERO_UUID } from '../uuid.ts';
 
-/** Creates topics; -1 partitions or replicas take the cluster defaults. */
+/** Creates topics. A partition count or replication factor of -1 selects the cluster default. */
 export const CreateTopics = api({
   key: 19,
   name: 'CreateTopics',

@@ -2,7 +2,7 @@ import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { array, int8, int16, int32, string, struct } from '../schema.ts';
 
-/** Removes all access control entries that fit one of the filters, and tells which they were. */
+/** Deletes the ACL entries that match any of the filters, and returns them. */
 export const DeleteAcls = api({
   key: 31,
   name: 'DeleteAcls',

@@ -2,7 +2,10 @@ import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { array, int16, int32, int64, string, struct } from '../schema.ts';
 
-/** Deletes the records before an offset, from partitions that the broker leads. -1 deletes all committed ones. */
+/**
+ * Deletes the records before an offset in partitions that this broker leads. Offset -1 means the high
+ * watermark.
+ */
 export const DeleteRecords = api({
   key: 21,
   name: 'DeleteRecords',

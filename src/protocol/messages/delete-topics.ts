@@ -17,7 +17,7 @@ export const DeleteTopics = api({
   distinct: { request: ['topics', 'topicNames'] },
   request: struct({
     topics: array(struct({ name: string().nullable(), topicId: uuid() })).since(6),
-    /** Kafka's versions up to 5 know topics only by these names. */
+    /** Replaces `topics` in Kafka's versions up to 5. */
     topicNames: array(string()).until(5).optional(),
     timeoutMs: int32(),
   }),
@@ -30,7 +30,7 @@ export const DeleteTopics = api({
         errorCode: int16(),
         errorMessage: string().since(5).nullable(),
       }),
-      // It has a result for the items of both lists.
+      // The response has one result for each item of `topics` and of `topicNames`.
       2 * ARRAY_LENGTH_MAX,
     ),
   }),

@@ -2,7 +2,7 @@ import type { ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { array, int8, int16, int32, string, struct } from '../schema.ts';
 
-/** Lists the access control entries that fit a filter, by resource. */
+/** Lists the ACL entries that match a filter, grouped by resource. */
 export const DescribeAcls = api({
   key: 29,
   name: 'DescribeAcls',

@@ -2,7 +2,7 @@ import type { RequestOf } from '../api.ts';
 import { api } from '../api.ts';
 import { array, bool, float64, int8, int16, int32, string, struct } from '../schema.ts';
 
-/** Describes the quotas of users and client ids that a filter asks for (KIP-546). */
+/** Describes the user and client id quotas that match a filter (KIP-546). */
 export const DescribeClientQuotas = api({
   key: 48,
   name: 'DescribeClientQuotas',
@@ -20,7 +20,7 @@ export const DescribeClientQuotas = api({
         match: string().nullable(),
       }),
     ),
-    /** Leaves out entities that have other types, too. */
+    /** Excludes entities that have a component type not named in the filter. */
     strict: bool(),
   }),
   response: struct({

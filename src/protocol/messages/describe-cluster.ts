@@ -3,7 +3,7 @@ import { api } from '../api.ts';
 import { array, bool, int8, int16, int32, string, struct } from '../schema.ts';
 import { authorizedOperations } from './authorized-operations.ts';
 
-/** The cluster: its id, its controller and its brokers, fenced ones too if asked. */
+/** Returns the cluster id, the controller and the brokers, optionally including fenced ones. */
 export const DescribeCluster = api({
   key: 60,
   name: 'DescribeCluster',
@@ -31,7 +31,7 @@ export const DescribeCluster = api({
         port: int32(),
         rack: string().nullable(),
         isFenced: bool().since(2),
-        /** Ours: the machine that the broker shares with others, by its name within the rack. */
+        /** Odradek extension: the name of the broker's machine, which is unique within its rack. */
         machine: string().nullable().notInKafka().sinceProtocol(6, { ignorable: true }).optional(),
       }),
     ),

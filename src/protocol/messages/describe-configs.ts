@@ -62,5 +62,5 @@ export const DescribeConfigs = api({
 export type DescribeConfigsRequest = RequestOf<typeof DescribeConfigs>;
 export type DescribeConfigsResponse = ResponseOf<typeof DescribeConfigs>;
 
-/** The read-only config by which a broker names its listeners that let in whoever comes from other machines. */
+/** A read-only broker config that lists the listeners which accept unauthenticated remote clients. */
 export const OPEN_LISTENERS = 'open.listeners';

@@ -3,7 +3,7 @@ import { api } from '../api.ts';
 import { array, bool, bytes, int16, int32, string, struct } from '../schema.ts';
 import { authorizedOperations } from './authorized-operations.ts';
 
-/** The members of classic groups, with the bytes by which they negotiate. */
+/** Describes classic groups, including each member's raw subscription and assignment. */
 export const DescribeGroups = api({
   key: 15,
   name: 'DescribeGroups',

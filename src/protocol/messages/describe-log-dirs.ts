@@ -2,7 +2,7 @@ import type { ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { array, bool, int16, int32, int64, string, struct } from '../schema.ts';
 
-/** The replicas on the disk of one broker: it answers for itself alone. Null topics means all of them. */
+/** Describes the replicas stored on the receiving broker. If `topics` is null, all topics are included. */
 export const DescribeLogDirs = api({
   key: 35,
   name: 'DescribeLogDirs',
@@ -27,10 +27,10 @@ export const DescribeLogDirs = api({
               struct({
                 partitionIndex: int32(),
                 partitionSize: int64(),
-                /** The lag of the log's end behind the high watermark that this replica knows. */
+                /** The high watermark known to this replica minus its log end offset. */
                 offsetLag: int64(),
                 isFutureKey: bool(),
-                /** Ours: the ends of this replica's own log, so that replicas can be compared. */
+                /** Odradek extension: this replica's log start and end offsets, for comparing replicas. */
                 logStartOffset: int64().notInKafka().default(-1),
                 logEndOffset: int64().notInKafka().default(-1),
               }),
@@ -40,9 +40,9 @@ export const DescribeLogDirs = api({
         /** The total and the usable size of the volume; -1 if it is unknown. */
         totalBytes: int64().since(4).default(-1),
         usableBytes: int64().since(4).default(-1),
-        /** The folder takes no new replicas (KIP-1066). */
+        /** Whether the directory is closed to new replicas (KIP-1066). */
         isCordoned: bool().since(5).sinceProtocol(4, { ignorable: true }).optional(),
-        /** Ours: the volume has no room for more records, so writes are refused. */
+        /** Odradek extension: whether writes are rejected because the volume is full. */
         isFull: bool().notInKafka().sinceProtocol(6, { ignorable: true }).optional(),
       }),
     ),

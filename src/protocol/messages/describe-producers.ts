@@ -1,7 +1,7 @@
 import { api } from '../api.ts';
 import { array, int16, int32, int64, string, struct } from '../schema.ts';
 
-/** The producers that a partition knows, with the first offset of each open transaction (KIP-664). */
+/** Lists a partition's active producers and the first offset of each open transaction (KIP-664). */
 export const DescribeProducers = api({
   key: 61,
   name: 'DescribeProducers',

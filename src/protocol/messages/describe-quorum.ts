@@ -8,7 +8,7 @@ const replicas = () =>
     struct({ replicaId: int32(), directoryId: uuid(), logEndOffset: int64(), lastResponseMsAgo: int64() }),
   ).notInKafka();
 
-/** The same in Kafka's terms. */
+/** The replica state in Kafka's format. */
 const replicaStates = () =>
   array(
     struct({
@@ -21,8 +21,8 @@ const replicaStates = () =>
   );
 
 /**
- * The state of the metadata quorum, as its leader sees it. Kafka's clients ask for a partition of its log, and
- * are answered in `topics` and `nodes`.
+ * Returns the leader's view of the metadata quorum. Kafka clients request the metadata partition and read
+ * `topics` and `nodes`; Odradek's client reads the top-level fields.
  */
 export const DescribeQuorum = api({
   key: 55,
@@ -73,12 +73,12 @@ export const DescribeQuorum = api({
     highWatermark: int64().notInKafka(),
     currentVoters: replicas(),
     observers: replicas(),
-    /** The version of the catalogue that the cluster has reached, by the active controller's account. */
+    /** The cluster's feature level, according to the active controller. */
     catalogueLevel: int32()
       .notInKafka()
       .default(OLDEST_PROTOCOL_VERSION)
       .sinceProtocol(3, { ignorable: true }),
-    /** The nodes that the next level waits for, since they have not said (yet) that they can read it. */
+    /** The nodes that block the next feature level because they have not reported support for it. */
     catalogueHeldBackBy: array(int32()).notInKafka().sinceProtocol(3, { ignorable: true }),
   }),
   refusal: (_, { code, message }) => ({

@@ -4,10 +4,10 @@ import { array, bool, int16, int32, string, struct, uuid } from '../schema.ts';
 import { ZERO_UUID } from '../uuid.ts';
 import { authorizedOperations } from './authorized-operations.ts';
 
-/** The partition with which the next answer begins. */
+/** A pagination cursor: the first partition of the next page. */
 const cursor = () => struct({ topicName: string(), partitionIndex: int32() }).nullable();
 
-/** Partitions of topics, a limited number at a time (KIP-966). No topics asks for all of them. */
+/** Describes partitions, with pagination (KIP-966). An empty topic list selects all topics. */
 export const DescribeTopicPartitions = api({
   key: 75,
   name: 'DescribeTopicPartitions',

@@ -2,7 +2,7 @@ import type { ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { array, int16, int32, int64, string, struct } from '../schema.ts';
 
-/** Describes what is known of transactional ids, with the partitions of their open transactions (KIP-664). */
+/** Describes the state of transactional ids, including the partitions of open transactions (KIP-664). */
 export const DescribeTransactions = api({
   key: 65,
   name: 'DescribeTransactions',

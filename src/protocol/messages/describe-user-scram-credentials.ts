@@ -2,7 +2,7 @@ import type { ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { array, int8, int16, int32, string, struct } from '../schema.ts';
 
-/** Lists users and the mechanisms by which they can log in; null or no names ask for all of them (KIP-554). */
+/** Lists users and their SCRAM mechanisms (KIP-554). A null or empty list selects all users. */
 export const DescribeUserScramCredentials = api({
   key: 50,
   name: 'DescribeUserScramCredentials',

@@ -2,7 +2,10 @@ import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { array, int8, int16, int32, string, struct } from '../schema.ts';
 
-/** Elects the preferred replica (0) or, accepting loss, any one (1). Null stands for all partitions. */
+/**
+ * Triggers a preferred (0) or unclean (1) leader election. If `topicPartitions` is null, it applies to all
+ * partitions.
+ */
 export const ElectLeaders = api({
   key: 43,
   name: 'ElectLeaders',
@@ -32,7 +35,7 @@ export const ElectLeaders = api({
       }),
     ),
   }),
-  // Version 0 has no error of its own, so each partition that was asked for gets it.
+  // Version 0 has no top-level error code, so each requested partition also gets the error.
   refusal: ({ topicPartitions }, { code, message }) => ({
     throttleTimeMs: 0,
     errorCode: code,

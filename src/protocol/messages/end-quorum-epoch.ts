@@ -2,7 +2,7 @@ import { NODES_ONLY } from '../access.ts';
 import { api } from '../api.ts';
 import { int16, int32, string, struct, uuid } from '../schema.ts';
 
-/** A leader that steps down asks its most caught-up voter to campaign at once. */
+/** Sent by a resigning quorum leader to make the most up-to-date voter start an election immediately. */
 export const EndQuorumEpoch = api({
   key: 54,
   name: 'EndQuorumEpoch',

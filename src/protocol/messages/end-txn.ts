@@ -3,8 +3,8 @@ import { api } from '../api.ts';
 import { bool, int16, int32, int64, string, struct } from '../schema.ts';
 
 /**
- * Commits or aborts a transaction. From version 5 on, the producer goes on with the id and epoch of the answer
- * (KIP-890).
+ * Commits or aborts a transaction. Since version 5, the producer continues with the id and epoch in the
+ * response (KIP-890).
  */
 export const EndTxn = api({
   key: 26,

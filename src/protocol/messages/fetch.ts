@@ -4,8 +4,9 @@ import { array, bytes, int8, int16, int32, int64, records, string, struct, uuid 
 import { currentLeader, NO_LEADER, nodeEndpoints } from './leader-hints.ts';
 
 /**
- * Reads record batches, for consumers and followers; waits up to maxWaitMs for minBytes. A topic is named by
- * its id, or by its name if the id is zero. From version 1 on, a consumer goes where `preferredReadReplica` sends it.
+ * Reads record batches for consumers and followers, waiting up to `maxWaitMs` for `minBytes`. Topics are
+ * identified by id, or by name if the id is zero. Over WebSocket, version 1 indicates that the consumer
+ * honors `preferredReadReplica`.
  */
 export const Fetch = api({
   key: 1,
@@ -25,7 +26,7 @@ export const Fetch = api({
   distinct: { request: ['topics.partitions'] },
   request: struct({
     clusterId: string().since(12).tagged(0).nullable().optional(),
-    /** The id of the fetching replica, in Kafka's older versions. Only consumers use those here. */
+    /** The fetching replica's id in Kafka's versions up to 14. In Odradek only consumers use these versions. */
     replicaId: int32().until(14).default(-1).optional(),
     replicaState: struct({
       /** -1 for a consumer. */
@@ -79,7 +80,7 @@ export const Fetch = api({
   response: struct({
     throttleTimeMs: int32(),
     errorCode: int16().since(7),
-    /** 0: no session was made. */
+    /** 0 if no fetch session was created. */
     sessionId: int32().since(7).optional(),
     responses: array(
       struct({
@@ -92,28 +93,31 @@ export const Fetch = api({
             highWatermark: int64(),
             lastStableOffset: int64().default(-1),
             logStartOffset: int64().since(5).default(-1),
-            /** The point where the fetcher's log leaves the leader's; the epoch is -1 if it does not. */
+            /**
+             * The point at which the fetcher's log diverges from the leader's. The epoch is -1 if there is no
+             * divergence.
+             */
             divergingEpoch: struct({ epoch: int32().default(-1), endOffset: int64().default(-1) })
               .since(12)
               .tagged(0),
             currentLeader: currentLeader().since(12).tagged(1),
             /**
-             * The end offset and the last epoch of the records that were deleted, where a follower starts
-             * over. In Kafka's quorum, it names the snapshot to fetch.
+             * The end offset and last epoch of the deleted log prefix, from which a lagging follower restarts
+             * its log. In KRaft this field identifies the snapshot to fetch.
              */
             snapshotId: struct({ endOffset: int64().default(-1), epoch: int32().default(-1) })
               .since(12)
               .tagged(2)
               .optional(),
-            /** Sorted by firstOffset; null where the fetcher reads uncommitted records too. */
+            /** Sorted by `firstOffset`. Null for `read_uncommitted` fetches. */
             abortedTransactions: array(struct({ producerId: int64(), firstOffset: int64() }))
               .nullable()
               .optional(),
             preferredReadReplica: int32().since(11).default(-1),
             records: records(),
             /**
-             * For a follower that starts over at the log start: the state of the producers of the deleted
-             * records, in the format of a log's snapshot.
+             * A snapshot of the producer state at the log start offset, for a follower that restarts its log
+             * there.
              */
             producerSnapshot: bytes().notInKafka().sinceProtocol(3, { ignorable: true }).optional(),
           }),

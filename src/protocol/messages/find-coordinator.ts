@@ -2,15 +2,17 @@ import type { ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { array, int8, int16, int32, string, struct } from '../schema.ts';
 
-/** The key by which our own clients ask for the coordinator of no group in particular, which is no secret. */
+/**
+ * The key with which Odradek's client finds the coordinator without naming a group. It requires no
+ * authorization.
+ */
 export const ANY_COORDINATOR = '*';
 
 const isForAny = (keys: readonly string[]) => keys.length === 1 && keys[0] === ANY_COORDINATOR;
 
 /**
- * Finds the node that coordinates a group (keyType 0) or a transaction (keyType 1). Kafka's versions up to 3
- * ask for one key, and the response itself names the node. Newer ones ask for many keys, and are answered
- * with a list.
+ * Finds the coordinator of a group (`keyType` 0) or a transactional id (1). Kafka's versions up to 3 look up
+ * one key and use the top-level fields. Later versions use lists.
  */
 export const FindCoordinator = api({
   key: 10,

@@ -2,7 +2,7 @@ import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { int16, int32, string, struct } from '../schema.ts';
 
-/** A member of the classic protocol says that it lives, and learns whether it has to join again. */
+/** Keeps a classic group member's session alive. The response indicates whether the member must rejoin. */
 export const Heartbeat = api({
   key: 12,
   name: 'Heartbeat',

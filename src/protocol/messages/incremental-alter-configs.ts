@@ -3,7 +3,10 @@ import { api } from '../api.ts';
 import { array, bool, int8, string, struct } from '../schema.ts';
 import { alteredResources, refuseResources } from './altered-resources.ts';
 
-/** Sets (0) or deletes (1) single configs of topics (resourceType 2), or changes lists (2 append, 3 subtract). */
+/**
+ * Changes individual configs. `configOperation` is 0 (set), 1 (delete), 2 (append to a list) or 3 (subtract
+ * from a list).
+ */
 export const IncrementalAlterConfigs = api({
   key: 44,
   name: 'IncrementalAlterConfigs',

@@ -23,7 +23,7 @@ export const InitProducerId = api({
     transactionTimeoutMs: int32(),
     producerId: int64().since(3).default(-1),
     producerEpoch: int16().since(3).default(-1),
-    /** Two-phase commit (KIP-939), which no Kafka serves yet. */
+    /** Two-phase commit (KIP-939), which no Kafka release supports yet. */
     enable2Pc: bool().since(6).optional(),
     keepPreparedTxn: bool().since(6).optional(),
   }),

@@ -29,7 +29,7 @@ export const InstallSnapshot = api({
   response: struct({
     errorCode: int16(),
     epoch: int32(),
-    /** The number of bytes of this snapshot that the receiver has, which is the position to go on from. */
+    /** The number of snapshot bytes received so far. The leader resumes from this position. */
     nextPosition: int64(),
     installed: bool(),
   }),

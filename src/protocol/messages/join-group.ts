@@ -3,8 +3,8 @@ import { api } from '../api.ts';
 import { array, bool, bytes, int16, int32, string, struct } from '../schema.ts';
 
 /**
- * A member of the classic protocol joins a group, or takes part in its next generation. The response comes
- * once all members have joined; that of the leader lists them, so that it can assign the partitions.
+ * Joins or rejoins a classic group. The response is sent once all members have joined. The group leader's
+ * response lists the members, so that it can assign partitions.
  */
 export const JoinGroup = api({
   key: 11,
@@ -17,15 +17,15 @@ export const JoinGroup = api({
   request: struct({
     groupId: string(),
     sessionTimeoutMs: int32(),
-    /** -1 in version 0, where the session timeout stands for it. */
+    /** -1 in version 0, which uses the session timeout instead. */
     rebalanceTimeoutMs: int32().since(1).default(-1),
-    /** Empty for a member that has none yet (KIP-394). */
+    /** Empty on the first join (KIP-394). */
     memberId: string(),
     groupInstanceId: string().since(5).nullable(),
     protocolType: string(),
-    /** The protocols that the member can speak, the preferred one first. */
+    /** The protocols that the member supports, in order of preference. */
     protocols: array(struct({ name: string(), metadata: bytes() })),
-    /** The reason for joining, for people (KIP-800). */
+    /** A human-readable reason for joining (KIP-800). */
     reason: string().since(8).nullable().optional(),
   }),
   response: struct({
@@ -35,7 +35,10 @@ export const JoinGroup = api({
     protocolType: string().since(7).nullable(),
     protocolName: string().nullable({ since: 7 }),
     leader: string(),
-    /** The leader is to keep the assignment as it is: it only came back under another member id (KIP-814). */
+    /**
+     * Set for a static leader that rejoined with a new member id and must not recompute the assignment
+     * (KIP-814).
+     */
     skipAssignment: bool().since(9),
     memberId: string(),
     members: array(

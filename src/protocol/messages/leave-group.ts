@@ -3,8 +3,8 @@ import { api } from '../api.ts';
 import { array, int16, int32, string, struct } from '../schema.ts';
 
 /**
- * Removes members of the classic protocol from their group: the sender itself, up to version 2, or a list,
- * by which an administrator can also remove static members (KIP-345).
+ * Removes members from a classic group. Versions up to 2 remove only the sender. Later versions accept a
+ * list, which lets an administrator remove static members (KIP-345).
  */
 export const LeaveGroup = api({
   key: 13,

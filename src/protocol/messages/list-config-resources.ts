@@ -5,8 +5,8 @@ import { array, int8, int16, int32, string, struct } from '../schema.ts';
 const CLIENT_METRICS = 16;
 
 /**
- * The resources that have configs (KIP-1142). Version 0 asks for subscriptions to clients' metrics alone, later
- * ones for the types that they name, or for all.
+ * Lists config resources (KIP-1142). Version 0 lists only client metrics subscriptions. Later versions list
+ * the requested types, or all types if none is given.
  */
 export const ListConfigResources = api({
   key: 74,

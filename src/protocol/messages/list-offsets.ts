@@ -3,8 +3,8 @@ import { api } from '../api.ts';
 import { array, int8, int16, int32, int64, string, struct } from '../schema.ts';
 
 /**
- * Finds offsets by timestamp: -1 stands for the latest offset (the high watermark), -2 for the earliest, and
- * -3 for that of the largest timestamp. Any other timestamp finds the first offset at or after it.
+ * Finds the first offset at or after a timestamp. Special timestamps select the high watermark (-1), the
+ * earliest offset (-2) and the record with the largest timestamp (-3).
  */
 export const ListOffsets = api({
   key: 2,

@@ -2,7 +2,7 @@ import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { array, int16, int32, string, struct } from '../schema.ts';
 
-/** Lists the reassignments that are under way (KIP-455): of these partitions, or of all if `topics` is null. */
+/** Lists ongoing reassignments of the given partitions, or of all partitions if `topics` is null (KIP-455). */
 export const ListPartitionReassignments = api({
   key: 46,
   name: 'ListPartitionReassignments',

@@ -5,7 +5,7 @@ import { array, int16, int32, int64, string, struct } from '../schema.ts';
 /** The highest value of `limits.transactionsListedMax`. */
 const LISTED_MAX = 10_000_000;
 
-/** Lists transactional ids with their producers and states (KIP-664). Empty filters let all of them through. */
+/** Lists transactional ids with their producer ids and states (KIP-664). An empty filter matches everything. */
 export const ListTransactions = api({
   key: 66,
   name: 'ListTransactions',
@@ -17,7 +17,9 @@ export const ListTransactions = api({
   request: struct({
     stateFilters: array(string()),
     producerIdFilters: array(int64()),
-    /** Only transactions that have been open for longer than this; any if it is negative. */
+    /**
+     * Selects transactions open for longer than this many milliseconds. A negative value disables the filter.
+     */
     durationFilter: int64().since(1).default(-1),
     transactionalIdPattern: string().since(2).nullable(),
   }),

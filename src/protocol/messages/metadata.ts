@@ -3,7 +3,10 @@ import { api } from '../api.ts';
 import { array, bool, int16, int32, int64, string, struct, uuid } from '../schema.ts';
 import { authorizedOperations } from './authorized-operations.ts';
 
-/** The brokers, the controller and the partitions of topics: by name, by id, or (null) all of them. */
+/**
+ * Returns the brokers, the controller and partition metadata. Topics are selected by name or id, and null
+ * selects all.
+ */
 export const Metadata = api({
   key: 3,
   name: 'Metadata',
@@ -53,13 +56,13 @@ export const Metadata = api({
     clusterAuthorizedOperations: authorizedOperations().since(8).until(10),
     errorCode: int16().since(13),
     /**
-     * The offset up to which the answering broker has applied the metadata log. Of two answers, the one with
-     * the higher offset is newer.
+     * The metadata log offset that the responding broker has applied. Clients compare it to detect stale
+     * responses.
      */
     metadataOffset: int64().notInKafka().sinceProtocol(3, { ignorable: true }).default(-1).optional(),
     /**
-     * The latest registration of every broker as of `metadataOffset`. Each has a random id and a place in the
-     * metadata log, so a client can detect that the log was replaced by an older copy.
+     * The latest registration of every broker as of `metadataOffset`. Each has a random id and a metadata log
+     * position, so a client can detect that the log was restored from an older copy.
      */
     registrations: array(
       struct({

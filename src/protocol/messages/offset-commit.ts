@@ -2,10 +2,10 @@ import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { array, int16, int32, int64, string, struct, uuid } from '../schema.ts';
 
-/** The name, by which a topic is meant in Kafka's versions without topic ids. */
+/** Identifies the topic in Kafka versions without topic ids. */
 const topicName = () => string().until(9).sinceProtocol(4, { ignorable: true }).optional();
 
-/** Commits consumed positions of a group. */
+/** Commits a group's offsets. */
 export const OffsetCommit = api({
   key: 8,
   name: 'OffsetCommit',
@@ -19,11 +19,11 @@ export const OffsetCommit = api({
   distinct: { response: ['topics.partitions'] },
   request: struct({
     groupId: string(),
-    /** -1 for a commit outside a group (assign). */
+    /** -1 for a consumer with manually assigned partitions. */
     generationIdOrMemberEpoch: int32().default(-1),
     memberId: string(),
     groupInstanceId: string().since(7).nullable(),
-    /** Ignored: the cluster's own retention time holds, as in Kafka since version 5. */
+    /** Ignored. The cluster's offset retention applies, as in Kafka since version 5 of this API. */
     retentionTimeMs: int64().since(2).until(4).default(-1).sinceProtocol(4, { ignorable: true }).optional(),
     topics: array(
       struct({

@@ -12,7 +12,7 @@ const fetchedPartition = () =>
     errorCode: int16(),
   });
 
-/** The name, by which a topic is meant in Kafka's versions without topic ids. */
+/** Identifies the topic in Kafka versions without topic ids. */
 const topicName = () => string().until(9).sinceProtocol(4, { ignorable: true }).optional();
 
 const refusedTopic = <Topic extends { readonly partitionIndexes: readonly number[] }>(
@@ -30,8 +30,8 @@ const refusedTopic = <Topic extends { readonly partitionIndexes: readonly number
 });
 
 /**
- * Reads committed positions of groups; null topics means all of them. Kafka's versions up to 7 ask for one
- * group, and the response itself has its offsets.
+ * Returns the committed offsets of groups, for all topics if `topics` is null. Kafka's versions up to 7 query
+ * one group and use the top-level fields.
  */
 export const OffsetFetch = api({
   key: 9,

@@ -2,7 +2,7 @@ import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { array, int16, int32, int64, string, struct } from '../schema.ts';
 
-/** The end offset of a leader epoch, so that a reader can tell that the log was truncated (KIP-320). */
+/** Returns the end offset of a leader epoch, which lets consumers detect log truncation (KIP-320). */
 export const OffsetForLeaderEpoch = api({
   key: 23,
   name: 'OffsetForLeaderEpoch',

@@ -4,11 +4,11 @@ import { array, int16, int32, int64, records, string, struct, uuid } from '../sc
 import { currentLeader, NO_LEADER, nodeEndpoints } from './leader-hints.ts';
 
 /**
- * Appends record batches to partitions. A topic is named by its id, or by its name if the id is zero. No
- * response is sent when acks is 0.
+ * Appends record batches to partitions. Topics are identified by id, or by name if the id is zero. With
+ * `acks=0` there is no response.
  *
- * Kafka's listener announces versions 0 to 2, since librdkafka before 2.11.1 does not compress otherwise, but
- * refuses them. From version 12 on, partitions join the transaction by themselves (KIP-890).
+ * The Kafka listener rejects versions 0 to 2 but advertises them, because librdkafka before 2.11.1 otherwise
+ * disables compression. Since version 12, partitions are added to the transaction implicitly (KIP-890).
  */
 export const Produce = api({
   key: 0,
@@ -33,7 +33,10 @@ export const Produce = api({
           struct({
             index: int32(),
             records: records(),
-            /** The batch is refused unless it begins at this offset (KAFKA-2260); -1: wherever the log ends. */
+            /**
+             * Conditional append: the batch is rejected unless the log ends at this offset (KAFKA-2260). -1
+             * disables the check.
+             */
             expectedEndOffset: int64().notInKafka().sinceProtocol(6).default(-1).optional(),
           }),
         ),
@@ -52,7 +55,7 @@ export const Produce = api({
             baseOffset: int64(),
             logAppendTimeMs: int64().since(2).default(-1),
             logStartOffset: int64().since(5).default(-1),
-            /** The records that made the broker refuse the whole batch (KIP-467). */
+            /** The records that caused the batch to be rejected (KIP-467). */
             recordErrors: array(struct({ batchIndex: int32(), batchIndexErrorMessage: string().nullable() }))
               .since(8)
               .optional(),
@@ -66,7 +69,7 @@ export const Produce = api({
     nodeEndpoints: nodeEndpoints().since(10).tagged(0),
   }),
   refusal: ({ acks, topicData }, { code, message }) => {
-    // Nobody waits for an answer.
+    // With `acks=0` the client expects no response.
     if (acks === 0) return undefined;
     return {
       responses: topicData.map(({ name, topicId, partitionData }) => ({

@@ -3,8 +3,8 @@ import { api, type RequestOf } from '../api.ts';
 import { bool, int16, string, struct } from '../schema.ts';
 
 /**
- * A node says for whom it opened a connection. What follows are the messages of that caller, as behind the header of
- * HAProxy's PROXY protocol.
+ * Identifies the client on whose behalf a node opened this connection, like the header of HAProxy's PROXY
+ * protocol. All later messages come from that client.
  */
 export const ProxyConnection = api({
   key: 10003,
@@ -14,16 +14,16 @@ export const ProxyConnection = api({
   maxVersion: 0,
   access: NODES_ONLY,
   request: struct({
-    /** The address of the caller. */
+    /** The client's address. */
     remote: string(),
-    /** The name of the listener by which it came. */
+    /** The listener on which the client connected. */
     listener: string(),
     isEncrypted: bool(),
-    /** The name in its certificate. */
+    /** The subject of the client's TLS certificate. */
     subject: string().nullable(),
   }),
   response: struct({ errorCode: int16() }),
 });
 
-/** A caller whose connection another node passes on. */
+/** The client of a proxied connection. */
 export type OriginalCaller = RequestOf<typeof ProxyConnection>;

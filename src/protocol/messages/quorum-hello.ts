@@ -4,8 +4,8 @@ import { OLDEST_PROTOCOL_VERSION } from '../protocol-version.ts';
 import { array, bool, int16, int32, int64, string, struct, uuid } from '../schema.ts';
 
 /**
- * A starting node asks another what it knows of the quorum. An observer registers by the same request, to be
- * sent entries.
+ * Lets a starting node discover the quorum's voters and leader. Observers also use it to register for
+ * replication.
  */
 export const QuorumHello = api({
   key: 10002,
@@ -17,18 +17,15 @@ export const QuorumHello = api({
     clusterId: string().nullable(),
     nodeId: int32(),
     directoryId: uuid(),
-    /** The sender follows the log without a vote and asks to be sent its entries. */
+    /** Registers the sender as a non-voting observer that receives log entries. */
     observe: bool(),
     lastIndex: int64(),
-    /**
-     * The address of the sender. It may have moved, and then only the node that learns the new address from
-     * this can tell it who leads.
-     */
+    /** The sender's current address. If the node has moved, the quorum needs it to reach the node. */
     host: string().sinceProtocol(3, { ignorable: true }).optional(),
     port: int32().sinceProtocol(3, { ignorable: true }).optional(),
     /**
-     * The newest version of the catalogue that the sender can read. If the cluster's level is above it, the
-     * sender is refused with UNSUPPORTED_VERSION.
+     * The newest protocol version that the sender supports. If the feature level is higher, the request fails
+     * with UNSUPPORTED_VERSION.
      */
     catalogueVersion: int32().default(OLDEST_PROTOCOL_VERSION).sinceProtocol(3, { ignorable: true }),
   }),
@@ -36,7 +33,7 @@ export const QuorumHello = api({
     errorCode: int16(),
     nodeId: int32(),
     directoryId: uuid(),
-    /** null if the node is blank: it belongs to no cluster yet. */
+    /** Null if the node has not joined a cluster yet. */
     clusterId: string().nullable(),
     voters: array(
       struct({

@@ -1,7 +1,7 @@
 import { api } from '../api.ts';
 import { int16, int32, string, struct, uuid } from '../schema.ts';
 
-/** Takes the vote from a replica; its node goes on as an observer, if it is there at all (KIP-853). */
+/** Removes a voter from the metadata quorum. If the node is running, it continues as an observer (KIP-853). */
 export const RemoveRaftVoter = api({
   key: 81,
   name: 'RemoveRaftVoter',

@@ -1,7 +1,7 @@
 import { api } from '../api.ts';
 import { bytes, int16, int64, string, struct } from '../schema.ts';
 
-/** One step of a login, as its mechanism has it. */
+/** Carries one step of the SASL exchange. */
 export const SaslAuthenticate = api({
   key: 36,
   name: 'SaslAuthenticate',
@@ -15,7 +15,7 @@ export const SaslAuthenticate = api({
     errorCode: int16(),
     errorMessage: string().nullable(),
     authBytes: bytes(),
-    /** The time after which the client has to log in again; 0 for never. */
+    /** The time after which the client must re-authenticate, or 0 for never. */
     sessionLifetimeMs: int64().since(1),
   }),
   refusal: (_, { code, message }) => ({

@@ -2,8 +2,8 @@ import { api, type RequestOf } from '../api.ts';
 import { array, int16, string, struct } from '../schema.ts';
 
 /**
- * Begins a login: the client names the mechanism by which it proves who it is. In version 0, the steps that
- * follow have no frames, which is not served; librdkafka wants to see it announced all the same.
+ * Starts authentication by selecting a SASL mechanism. Version 0, which is followed by raw SASL tokens, is
+ * not supported, but is advertised because librdkafka requires that.
  */
 export const SaslHandshake = api({
   key: 17,

@@ -7,15 +7,15 @@ const internalTopics = () =>
   array(
     struct({
       name: string(),
-      /** 0 leaves the number to the coordinator. */
+      /** 0 lets the coordinator choose the partition count. */
       partitions: int32(),
-      /** 0 stands for the default of the cluster. */
+      /** 0 selects the cluster default. */
       replicationFactor: int16(),
       topicConfigs: array(struct({ key: string(), value: string() })),
     }),
   );
 
-/** The parts of an application of Kafka Streams, and the topics that each of them uses. */
+/** The subtopologies of a Kafka Streams application and the topics that each uses. */
 export const topology = struct({
   epoch: int32(),
   subtopologies: array(
@@ -26,7 +26,7 @@ export const topology = struct({
       stateChangelogTopics: internalTopics(),
       repartitionSinkTopics: array(string()),
       repartitionSourceTopics: internalTopics(),
-      /** Topics that need as many partitions as each other, by their places in the lists above. */
+      /** Sets of topics that must have equal partition counts, as indexes into the lists above. */
       copartitionGroups: array(
         struct({
           sourceTopics: array(int16()),
@@ -44,7 +44,7 @@ const taskOffsets = () => array(struct({ subtopologyId: string(), partition: int
 const endpoint = () => struct({ host: string(), port: uint16() });
 const topicPartitions = () => array(struct({ topic: string(), partitions: array(int32()) }));
 
-/** What keeps the group from running. */
+/** Status codes that explain why a streams group cannot run. */
 export const STREAMS_STATUS = {
   missingSourceTopics: 1,
   incorrectlyPartitionedTopics: 2,
@@ -75,7 +75,7 @@ export const StreamsGroupHeartbeat = api({
     instanceId: string().nullable(),
     rackId: string().nullable(),
     rebalanceTimeoutMs: int32().default(-1),
-    /** Only a member that joins says it. */
+    /** Sent only when joining. */
     topology: topology.nullable(),
     /** null: unchanged since the last heartbeat. */
     activeTasks: tasks().nullable(),
@@ -121,7 +121,7 @@ export const StreamsGroupHeartbeat = api({
   }),
 });
 
-/** The parts of a response that say nothing. */
+/** Response fields that indicate no error and no change. */
 export const NOTHING_NEW = {
   throttleTimeMs: 0,
   errorCode: ERROR_CODE.NONE,

@@ -2,7 +2,10 @@ import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { array, bytes, int16, int32, string, struct } from '../schema.ts';
 
-/** The leader of a classic group hands in the assignments, and each member gets its own. */
+/**
+ * Distributes the assignments of a classic group: the leader sends all of them, and each member receives its
+ * own.
+ */
 export const SyncGroup = api({
   key: 14,
   name: 'SyncGroup',

@@ -2,7 +2,7 @@ import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { array, int16, int32, int64, string, struct } from '../schema.ts';
 
-/** Commits consumed positions of a group, if and when the transaction commits. */
+/** Commits a group's offsets as part of a transaction. */
 export const TxnOffsetCommit = api({
   key: 28,
   name: 'TxnOffsetCommit',

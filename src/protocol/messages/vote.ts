@@ -3,7 +3,7 @@ import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { bool, int16, int32, int64, string, struct, uuid } from '../schema.ts';
 
-/** Asks a voter for its vote, or (preVote) whether it would give one. Raft 5.2, 9.6; KIP-996. */
+/** Requests a vote or a pre-vote (Raft 5.2, 9.6; KIP-996). */
 export const Vote = api({
   key: 52,
   name: 'Vote',
@@ -12,7 +12,7 @@ export const Vote = api({
   access: NODES_ONLY,
   request: struct({
     clusterId: string(),
-    /** The voter that is asked: a node whose disk was wiped has another directory id and must not answer. */
+    /** The intended voter. A node whose disk was wiped has a new directory id and must not vote. */
     voterId: int32(),
     voterDirectoryId: uuid(),
     candidateId: int32(),
@@ -22,8 +22,8 @@ export const Vote = api({
     lastIndex: int64(),
     preVote: bool(),
     /**
-     * The leader asked this candidate to take over: the leader's live lease is then no reason to refuse
-     * (KAFKA-20895).
+     * Set during a leadership transfer, so that voters grant the vote even though the old leader's lease is
+     * still valid (KAFKA-20895).
      */
     transfer: bool(),
   }),

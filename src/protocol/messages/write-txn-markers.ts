@@ -1,7 +1,7 @@
 import { api } from '../api.ts';
 import { array, bool, int8, int16, int32, int64, string, struct } from '../schema.ts';
 
-/** The transaction coordinator has the end of transactions written into the partitions that they wrote to. */
+/** Sent by the transaction coordinator to make partition leaders write commit or abort markers. */
 export const WriteTxnMarkers = api({
   key: 27,
   name: 'WriteTxnMarkers',
@@ -19,7 +19,10 @@ export const WriteTxnMarkers = api({
         transactionResult: bool(),
         topics: array(struct({ name: string(), partitionIndexes: array(int32()) })),
         coordinatorEpoch: int32(),
-        /** From 2 on, the epoch is one higher than that of the records (KIP-890, KIP-1228). */
+        /**
+         * With transaction version 2 or later, the marker's epoch is one higher than that of the records
+         * (KIP-890, KIP-1228).
+         */
         transactionVersion: int8().since(2),
       }),
     ),
