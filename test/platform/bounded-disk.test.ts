@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { boundedDisk } from '../../src/platform/disk/bounded-disk.ts';
 import type { Disk } from '../../src/platform/ports.ts';
 
-test('so many calls are under way at most, the others follow in their order, and a failure frees its place', async () => {
+test('limits in-flight calls, queues the rest in order, and frees a slot on failure', async () => {
   const begun: string[] = [];
   const ends = new Map<string, (error?: Error) => void>();
   const exists = (path: string) =>

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { browserClock, browserRandom, browserTimers } from '../../src/platform/browser.ts';
 
-test('turns come later, in order, before a timer', async () => {
+test('soon() callbacks run asynchronously, in order, before timers', async () => {
   const seen: string[] = [];
   const done = new Promise<void>((resolve) => browserTimers.set(20, resolve));
   const cleared = browserTimers.set(1, () => seen.push('cleared'));
@@ -16,7 +16,7 @@ test('turns come later, in order, before a timer', async () => {
   expect(seen).toEqual(['first', 'second', 'third']);
 });
 
-test('the clocks run, and chance is chance', () => {
+test('the clocks advance and random values differ', () => {
   const before = browserClock.monotonicMs();
   expect(browserClock.wallMs()).toBeGreaterThan(1.6e12);
   expect(browserClock.monotonicMs()).toBeGreaterThanOrEqual(before);

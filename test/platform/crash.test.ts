@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { runScript } from './support/run-script.ts';
 
-// To open a pipe that nobody writes to takes for ever, as does any call to a disk that hangs.
+// Opening a FIFO without a writer blocks forever, which simulates a hung disk.
 let dir = '';
 beforeEach(() => {
   dir = mkdtempSync(join(tmpdir(), 'odradek-crash-'));
@@ -22,18 +22,18 @@ const endWhileDiskHangs = (end: string) =>
     void underWay('the pipe', open(${JSON.stringify(join(dir, 'pipe'))}, 'r'));
     await ${end};`);
 
-test('a second signal and a crash end the process while its disk hangs', () => {
+test('a second signal or a crash exits the process while its disk hangs', () => {
   expect(endWhileDiskHangs('endAtOnce(143)').signal).toBe('SIGTERM');
   expect(endWhileDiskHangs('endAtOnce(134)').signal).toBe('SIGABRT');
 });
 
-test('a node that stops in good order while its disk hangs has ended itself, and says why', () => {
+test('a graceful shutdown with a hung disk exits with the crash status and prints the cause', () => {
   const { signal, stderr } = endWhileDiskHangs('exitProcess(0)');
   expect(signal).toBe('SIGABRT');
-  expect(stderr).toMatch(/the disk has not answered for \d+ ms \(the pipe\)/);
+  expect(stderr).toMatch(/the disk has not responded for \d+ ms \(the pipe\)/);
 });
 
-test('a disk that answers in the end changes no status', () => {
+test('a slow disk does not change the exit status', () => {
   const { status } = runScript(`
     import { exitProcess } from './src/platform/process/crash.ts';
     import { underWay } from './src/platform/disk/disk-calls.ts';
@@ -42,7 +42,7 @@ test('a disk that answers in the end changes no status', () => {
   expect(status).toBe(1);
 });
 
-test('an error that nobody caught is a crash, also where nobody reads of it', () => {
+test('an uncaught exception is a crash, even if stderr is not read', () => {
   const { status, stderr } = runScript(`
     import { crashOnUncaught } from './src/platform/process/crash.ts';
     crashOnUncaught();
@@ -50,5 +50,5 @@ test('an error that nobody caught is a crash, also where nobody reads of it', ()
     setTimeout(() => { throw new Error('planted'); });
     setTimeout(() => process.exit(0), 60_000);`);
   expect(status).toBe(134);
-  expect(stderr).toMatch(/^odradek: nobody caught this: Error: planted\n +at /);
+  expect(stderr).toMatch(/^odradek: uncaught exception: Error: planted\n +at /);
 });

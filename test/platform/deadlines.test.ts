@@ -24,14 +24,14 @@ function start() {
   return { world, deadlines, set, reached, timersSet: () => timersSet };
 }
 
-test('each is reached in time, whatever the order in which they were set', async () => {
+test('deadlines expire on time regardless of the order in which they were set', async () => {
   const { world, set, reached } = start();
   for (const delayMs of [300, 100, 200, 100]) set(delayMs);
   await world.run(1000);
   expect(reached).toEqual(['100 at 100', '100 at 100', '200 at 200', '300 at 300']);
 });
 
-test('to set and to lift costs no timer of its own', async () => {
+test('setting and cancelling a deadline needs no extra timer', async () => {
   const { world, deadlines, set, reached, timersSet } = start();
   for (let i = 0; i < 100; i++) {
     const deadline = set(500);
@@ -45,7 +45,7 @@ test('to set and to lift costs no timer of its own', async () => {
   deadlines.lift(last);
 });
 
-test('one that is reached may lift another, and set a new one', async () => {
+test('a callback can cancel another deadline and set a new one', async () => {
   const { world, deadlines, set, reached } = start();
   let other: ReturnType<typeof set> | undefined;
   deadlines.set(100, () => {
@@ -57,7 +57,7 @@ test('one that is reached may lift another, and set a new one', async () => {
   expect(reached).toEqual(['50 at 150']);
 });
 
-test('none is reached once all were lifted', async () => {
+test('no deadline expires after clear()', async () => {
   const { world, deadlines, set, reached } = start();
   set(100);
   deadlines.clear();
@@ -68,7 +68,7 @@ test('none is reached once all were lifted', async () => {
   expect(reached).toEqual(['100 at 1100']);
 });
 
-test('an answer that came while the process stood still is in time', async () => {
+test('a response that arrived during a process stall does not time out', async () => {
   const server = createServer().listen(0, '127.0.0.1');
   await once(server, 'listening');
   const reader = connect((server.address() as AddressInfo).port, '127.0.0.1');

@@ -6,7 +6,7 @@ import { javascriptDigests } from '../../src/platform/crypto/sha256.ts';
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex');
 const bytes = (maxLength: number) => fc.uint8Array({ maxLength });
 
-test("browsers' hashes are those of Node.js", () => {
+test('the JavaScript digests match node:crypto', () => {
   fc.assert(
     fc.property(
       bytes(300),

@@ -21,7 +21,7 @@ test.each([
   expect(hasSafeDirectWrites(system, version)).toBe(isSafe);
 });
 
-test('direct appends amid other changes and reads leave what was written, and at most padding behind it', async () => {
+test('direct appends mixed with other operations leave the written data, followed at most by padding', async () => {
   const bytes = fc.oneof(fc.integer({ min: 1, max: 10_000 }), fc.constantFrom(BLOCK_BYTES, 100, 100));
   const kind = fc.constantFrom('direct', 'direct', 'direct', 'synced', 'unsynced', 'cut', 'reopen');
   const path = `${folder}/many`;
@@ -37,7 +37,7 @@ test('direct appends amid other changes and reads leave what was written, and at
           await file.writeDurably(written.length, [part], 'direct');
           written = Buffer.concat([written, part]);
         } else {
-          // The file may end where it did, with other bytes.
+          // Rewriting the tail can leave the file with the same length but different content.
           written = written.subarray(0, Math.max(0, written.length - length));
           await file.truncate(written.length);
           if (kind === 'synced') await file.writeDurably(written.length, [part]);

@@ -46,7 +46,7 @@ test.skipIf(!hasSafeDirectWrites(platform(), release())).each([
   ['nothing', 2],
   ['the flag', 0],
   ['the writes', 0],
-])('where the system refuses %s, appends leave the same file', async (refuses, directWrites) => {
+])('if the system rejects %s, appends produce the same file', async (refuses, directWrites) => {
   const folder = await mkdtemp(join(tmpdir(), 'odradek-disk-'));
   onTestFinished(() => rm(folder, { recursive: true }));
   Object.assign(system, { refuses, directWrites: 0 });
@@ -60,7 +60,7 @@ test.skipIf(!hasSafeDirectWrites(platform(), release())).each([
 });
 
 test.skipIf(!hasSafeDirectWrites(platform(), release()))(
-  'a file whose padding is cut off gives its second descriptor back',
+  'truncating the padding closes the O_DIRECT descriptor',
   async () => {
     const folder = await mkdtemp(join(tmpdir(), 'odradek-disk-'));
     onTestFinished(() => rm(folder, { recursive: true }));

@@ -73,14 +73,14 @@ async function outcome(result: Promise<unknown>): Promise<unknown> {
 }
 
 test.skipIf(process.platform !== 'linux')(
-  'a folder that no file system takes is an error at once',
+  'mkdir fails promptly on a file system that cannot create directories',
   async () => {
     await expect(nodeDisk.mkdir('/proc/nope/x')).rejects.toThrow(/ENOENT/);
   },
 );
 
 describe('the disk', () => {
-  test('the simulated one and the one in memory behave as the real one', async () => {
+  test('the simulated and in-memory disks behave like the real disk', async () => {
     const base = await mkdtemp(join(tmpdir(), 'odradek-disk-'));
     let run = 0;
     await fc.assert(
@@ -114,7 +114,7 @@ describe('the disk', () => {
     });
   });
 
-  test('a durable write goes to the file that was opened, though its name is that of another by now', async () => {
+  test('a durable write goes to the opened file even if its path now refers to another', async () => {
     const folder = await mkdtemp(join(tmpdir(), 'odradek-disk-'));
     const path = join(folder, 'replaced');
     const file = await nodeDisk.open(path, { create: true });
@@ -137,7 +137,7 @@ describe('the disk', () => {
     await rm(folder, { recursive: true });
   });
 
-  test('the disk of a start reads, cuts and writes the same files, and has the same errors', async () => {
+  test('the startup disk reads, truncates, writes and fails like the regular disk', async () => {
     const folder = await mkdtemp(join(tmpdir(), 'odradek-disk-'));
     const path = `${folder}/x`;
     const created = await nodeStartDisk.open(path, { create: true });

@@ -12,6 +12,6 @@ test.each([
 ])('%s is %i ms', (text, ms) => expect(parseDuration(text)).toBe(ms));
 
 test.each(['', 'P', 'PT', 'P1M', 'P1Y', '1', '-1h', 'PT-1H', '1H', 'm', '99999999999999d'])(
-  '%j is no duration',
+  '%j is not a duration',
   (text) => expect(parseDuration(text)).toBeUndefined(),
 );

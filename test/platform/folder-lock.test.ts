@@ -9,10 +9,10 @@ import { lockDirectory } from '../../src/platform/disk/directory-lock.ts';
 
 const canUnshare = spawnSync('unshare', ['-rn', 'true']).status === 0;
 
-/** A process that has the folder, with a network of its own, as in another container. */
+/** Starts a process that locks the directory from its own network namespace, as another container would. */
 async function lockedElsewhere(dir: string): Promise<ChildProcess> {
-  const contents = `import { lockFolder } from './folder-lock.ts';
-    await lockFolder('${dir}');
+  const contents = `import { lockDirectory } from './disk/directory-lock.ts';
+    await lockDirectory('${dir}');
     console.log('locked');
     setInterval(() => {}, 1000);`;
   const stdin = { contents, resolveDir: resolve(import.meta.dirname, '../../src/platform') };
@@ -30,7 +30,7 @@ async function lockedElsewhere(dir: string): Promise<ChildProcess> {
 }
 
 test.runIf(canUnshare)(
-  'a folder that two containers share belongs to one, until that is killed',
+  'a directory shared by two containers stays locked until its holder is killed',
   async () => {
     const dir = await mkdtemp(join(tmpdir(), 'odradek-'));
     const other = await lockedElsewhere(dir);

@@ -5,7 +5,7 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-test('fakes that were there first are seen through', async () => {
+test('returns the originals of fake timers that were installed earlier', async () => {
   const real = { setTimeout, Date };
   expect(genuine('setTimeout', setTimeout)).toBe(real.setTimeout);
   vi.useFakeTimers();

@@ -27,13 +27,13 @@ const LOG_TWICE = `
   }
   console.error('still here');`;
 
-test.skipIf(!existsSync('/dev/full'))('a full disk behind the log does not end a process', () => {
+test.skipIf(!existsSync('/dev/full'))('logging to a full disk does not crash the process', () => {
   const full = openSync('/dev/full', 'w');
   expect(runScript(LOG_TWICE, ['pipe', full, 'pipe'])).toMatchObject({ status: 0, stderr: 'still here\n' });
   closeSync(full);
 });
 
-test('a log whose reader is gone does not end a process', () => {
+test('logging to a closed pipe does not crash the process', () => {
   const reader = openSync(pipe, constants.O_RDONLY | constants.O_NONBLOCK);
   const writer = openSync(pipe, 'w');
   closeSync(reader);
@@ -41,7 +41,7 @@ test('a log whose reader is gone does not end a process', () => {
   closeSync(writer);
 });
 
-test('a reader that pauses holds nobody up, and learns how many lines it missed', async () => {
+test('a stalled reader does not block the process, and dropped lines are reported', async () => {
   const both = openSync(pipe, constants.O_RDWR | constants.O_NONBLOCK);
   const logger = createLogger({ level: 'info', stream: new LogOutput(undefined, both) });
   const text = 'x'.repeat(10_000);

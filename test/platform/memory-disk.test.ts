@@ -6,7 +6,7 @@ const NAMES = ['a', 'b'];
 const name = fc.constantFrom(...NAMES);
 const position = fc.integer({ min: 0, max: 12 });
 
-/** What a folder holds: bytes by file. The model is as dumb as can be: whole copies, replaced at each sync. */
+/** A deliberately naive model of one directory, which copies whole files at each sync. */
 class Model {
   live = new Map<string, { bytes: number[]; synced: number[] }>();
   durableNames = new Map<string, { bytes: number[]; synced: number[] }>();
@@ -120,8 +120,8 @@ async function contents(disk: MemoryDisk): Promise<[string, number[]][]> {
   return found;
 }
 
-describe('the disk in memory', () => {
-  test('a power loss leaves what was synced, names and bytes, and nothing else', async () => {
+describe('MemoryDisk', () => {
+  test('a power loss keeps exactly the synced directory entries and data', async () => {
     await fc.assert(
       fc.asyncProperty(fc.array(step, { maxLength: 40, size: 'max' }), async (steps) => {
         const disk = new MemoryDisk();
@@ -139,7 +139,7 @@ describe('the disk in memory', () => {
     );
   });
 
-  test('a folder whose name was not synced is gone with all in it', async () => {
+  test('an unsynced directory is lost with all its content', async () => {
     const disk = new MemoryDisk();
     await disk.mkdir('/d/e');
     await withFile(disk, 'x', (file) => file.sync());
@@ -148,7 +148,7 @@ describe('the disk in memory', () => {
     expect(await disk.exists('/d')).toBe(false);
   });
 
-  test('a move between folders is in one of them after a power loss, never in both', async () => {
+  test('after a power loss, a moved file is in exactly one of the two directories', async () => {
     const disk = new MemoryDisk();
     for (const path of ['/d', '/e']) await disk.mkdir(path);
     await withFile(disk, 'x', (file) => file.sync());
@@ -159,7 +159,7 @@ describe('the disk in memory', () => {
     expect([await disk.readDir('/d'), await disk.readDir('/e')]).toEqual([[], ['x']]);
   });
 
-  test('the boot differs after a power loss, and a closed file is refused', async () => {
+  test('a power loss changes the boot id, and operations on a closed file fail', async () => {
     const disk = new MemoryDisk();
     const boot = await disk.bootId();
     disk.powerLoss();

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { nearest } from '../../src/platform/text/nearest.ts';
 
-test('the nearest word is the one with the fewest slips', () => {
+test('returns the word with the smallest edit distance', () => {
   const known = ['port', 'host', 'logLevel', 'limits.connectionsMax'];
   expect(nearest('prot', known)).toBe('port');
   expect(nearest('LOG_LEVEL', known)).toBe('logLevel');
@@ -11,7 +11,7 @@ test('the nearest word is the one with the fewest slips', () => {
   expect(nearest('', known)).toBe('port');
 });
 
-test('a known word is nearest to itself, and one slip away it still is', () => {
+test('finds a known word with no typo or one typo', () => {
   const known = ['alphabet', 'numerals', 'whitespaces'];
   fc.assert(
     fc.property(fc.constantFrom(...known), fc.nat(7), fc.constantFrom('', 'x', 'yy'), (word, at, slip) => {
@@ -20,6 +20,6 @@ test('a known word is nearest to itself, and one slip away it still is', () => {
   );
 });
 
-test('however long a word is, it takes no time', () => {
+test('is fast for very long input', () => {
   expect(nearest(`port${'x'.repeat(1e7)}`, ['port', 'x'.repeat(100)])).toBeDefined();
 });

@@ -26,7 +26,7 @@ describe('the Node.js ports', () => {
     }
   });
 
-  test('a delay beyond what Node.js can count does not fire at once', async () => {
+  test('a delay above the Node.js maximum does not fire immediately', async () => {
     let fired = false;
     const timer = nodeTimers.set(Number.MAX_SAFE_INTEGER, () => {
       fired = true;
@@ -47,7 +47,7 @@ describe('the Node.js ports', () => {
     ]);
   });
 
-  test('an expected failure is a text in log lines, as codes are', () => {
+  test('expected errors and error codes are logged as strings', () => {
     const lines: string[] = [];
     const logger = createLogger({ level: 'info', stream: { write: (line: string) => lines.push(line) } });
     logger.info({ error: 'NOT_CONTROLLER' }, 'a');
@@ -62,7 +62,7 @@ describe('the Node.js ports', () => {
     ]);
   });
 
-  test('a line for people is one line, with all of its fields', () => {
+  test('pretty output has all fields on one line', () => {
     const { stdout } = runScript(`
       const { createLogger, prettyStream } = await import('./src/platform/logging/logger.ts');
       const logger = createLogger({ level: 'info', fields: { nodeId: 1 }, stream: await prettyStream() });
@@ -70,7 +70,7 @@ describe('the Node.js ports', () => {
     expect(stdout).toMatch(/^\[.+\] INFO: Changed an ISR \{"nodeId":1,"isr":\[1,2\],"error":"why"\}\n$/);
   });
 
-  test('a crash logs why and ends the process at once', () => {
+  test('a crash logs its cause and exits immediately', () => {
     const { status, stdout } = runScript(`
       const { createLogger } = await import('./src/platform/logging/logger.ts');
       const { nodeCrash } = await import('./src/platform/process/crash.ts');

@@ -25,7 +25,7 @@ test('other users have no access to the directories and files that a node create
   expect(names.filter((name) => (statSync(join(dir, name)).mode & 0o007) !== 0)).toEqual([]);
 });
 
-/** What Docker Desktop's bind mounts report. */
+/** The `statfs` result of a Docker Desktop bind mount. */
 const VIRTIOFS = { type: 0x65735546, bsize: 2 ** 20, blocks: 1000, bavail: 250 };
 
 test('free space is counted in frsize', async () => {

@@ -9,7 +9,7 @@ const COUNT: Metric = { name: 'count', type: 'gauge', help: 'How many' };
 
 const linesOf = (body: string) => body.split('\n').filter((line) => line !== '' && !line.startsWith('#'));
 
-test('each scrape shows the series of its moment, whichever came, went and moved since the last', async () => {
+test('each scrape shows the current series after additions, removals and reordering', async () => {
   const series = fc.uniqueArray(
     fc.record({ topic: fc.constantFrom('a', 'b', 'q"\\\n'), partition: fc.nat(4), value: fc.integer() }),
     { selector: ({ topic, partition }) => `${topic} ${partition}`, maxLength: 8 },
@@ -35,7 +35,7 @@ test('each scrape shows the series of its moment, whichever came, went and moved
   );
 });
 
-test('two that scrape at once get one answer, and no series twice', async () => {
+test('concurrent scrapes share one result without duplicate series', async () => {
   const meter = new PrometheusMeter(clock);
   let collected = 0;
   meter.onScrape(async (sample) => {
@@ -48,7 +48,7 @@ test('two that scrape at once get one answer, and no series twice', async () => 
   expect(linesOf((await meter.scrape()).body)).toEqual(['count 2']);
 });
 
-test('a scrape that failed does not stand in the way of the next', async () => {
+test('a failed scrape does not affect the next', async () => {
   const meter = new PrometheusMeter(clock);
   let fails = true;
   meter.onScrape((sample) => {

@@ -15,7 +15,7 @@ beforeEach(async () => {
 
 afterEach(() => rm(folder, { recursive: true }));
 
-/** Creates a file, and returns it open, as a reader may have it. */
+/** Creates a large file and returns an open handle, as a reader would hold. */
 async function largeFile(path: string) {
   const file = await nodeDisk.open(path, { create: true });
   await file.truncate(SIZE);
@@ -25,7 +25,7 @@ async function largeFile(path: string) {
 const untilFreed = (file: { size(): Promise<number> }) =>
   vi.waitFor(async () => expect(await file.size()).toBeLessThanOrEqual(MEBIBYTE), { interval: 1 });
 
-test('a large file, alone or in a folder, loses its name at once and its bytes later', async () => {
+test('a large file, alone or in a directory, is unlinked immediately and truncated later', async () => {
   await nodeDisk.mkdir(`${folder}/log/inner`);
   const files = [await largeFile(`${folder}/x`), await largeFile(`${folder}/log/inner/y`)];
   await nodeDisk.remove(`${folder}/x`);
@@ -37,20 +37,20 @@ test('a large file, alone or in a folder, loses its name at once and its bytes l
   }
 });
 
-test('a file that a backup has under another name keeps its bytes', async () => {
+test('a hard-linked file is not truncated', async () => {
   const kept = await largeFile(`${folder}/x`);
   await link(`${folder}/x`, `${folder}/backup`);
   const freed = await largeFile(`${folder}/y`);
   await nodeDisk.remove(`${folder}/x`);
   await nodeDisk.remove(`${folder}/y`);
-  // They take turns.
+  // Files are freed in order, so the linked file has been processed once this one is freed.
   await untilFreed(freed);
   expect(await kept.size()).toBe(SIZE);
   await kept.close();
   await freed.close();
 });
 
-test('a read that had begun finds the whole file, one that begins later does not hold it up', async () => {
+test('truncation waits for earlier reads but not for later ones', async () => {
   const path = `${folder}/x`;
   const file = await largeFile(path);
   let end = () => {};

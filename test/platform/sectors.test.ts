@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { hasUnwrittenSector } from '../../src/platform/disk/blocks.ts';
 
-test('a sector that was never written is all zeros, and whole', () => {
+test('only a complete sector of zeros counts as unwritten', () => {
   const bytes = new Uint8Array(2048).fill(7);
   expect(hasUnwrittenSector(bytes, 100)).toBe(false);
   bytes.fill(0, 500, 900);

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { SharedLines } from '../../src/platform/logging/shared-lines.ts';
 import type { Logger } from '../../src/platform/ports.ts';
 
-test('what happens to many partitions at once is one line, with the ids of the first and their number', () => {
+test("an event on many partitions is logged once, with the first partition's fields and the count", () => {
   const lines: unknown[] = [];
   const write = (level: string) => (fields: object, message: string) => lines.push([level, message, fields]);
   const logger = { info: write('info'), warn: write('warn'), debug: () => {} } as unknown as Logger;

@@ -3,7 +3,7 @@ import { Slabs } from '../../src/platform/slabs.ts';
 
 const MIB = 2 ** 20;
 
-test('a slab is lent again once a view of it has come back, and not before', () => {
+test('a slab is reused only after it is released', () => {
   const slabs = new Slabs();
   const first = slabs.lend(1000);
   expect(slabs.lend(1000).buffer).not.toBe(first.buffer);
@@ -14,7 +14,7 @@ test('a slab is lent again once a view of it has come back, and not before', () 
   expect(again).toHaveLength(900);
 });
 
-test('a slab that comes back twice is lent once', () => {
+test('a slab that is released twice is reused only once', () => {
   const slabs = new Slabs();
   const slab = slabs.lend(64);
   slabs.giveBack(slab);
@@ -22,7 +22,7 @@ test('a slab that comes back twice is lent once', () => {
   expect(slabs.lend(64).buffer).not.toBe(slabs.lend(64).buffer);
 });
 
-test('memory of others is neither taken nor spoilt', () => {
+test('foreign buffers are neither pooled nor overwritten', () => {
   const slabs = new Slabs({ isSpoiling: true });
   const foreign = new Uint8Array(64);
   slabs.giveBack(foreign);
@@ -30,7 +30,7 @@ test('memory of others is neither taken nor spoilt', () => {
   expect(slabs.lend(64).buffer).not.toBe(foreign.buffer);
 });
 
-test('a spoiling pool leaves nothing of what a slab held', () => {
+test('poisoning overwrites a released slab completely', () => {
   const slabs = new Slabs({ isSpoiling: true });
   const slab = slabs.lend(64).fill(1);
   slabs.giveBack(slab.subarray(0, 1));
@@ -40,7 +40,7 @@ test('a spoiling pool leaves nothing of what a slab held', () => {
 test.each([
   [MIB, 16],
   [1024, 64],
-])('of slabs of %i bytes, %i are kept', (bytes, kept) => {
+])('with slabs of %i bytes, the pool keeps %i', (bytes, kept) => {
   const slabs = new Slabs();
   const lendAll = () => Array.from({ length: 100 }, () => slabs.lend(bytes));
   const first = lendAll();

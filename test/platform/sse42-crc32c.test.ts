@@ -23,11 +23,11 @@ test.each([
   expect(sse42Crc32c(join(dir, 'cpuinfo'))).toBeUndefined();
 });
 
-test('it is not loaded where the system does not describe its processor', () => {
+test('it is not loaded without /proc/cpuinfo', () => {
   expect(sse42Crc32c(join(dir, 'missing'))).toBeUndefined();
 });
 
-test.runIf(canRun)('it sums any part of a buffer as JavaScript does (needs glibc and SSE 4.2)', () => {
+test.runIf(canRun)('it matches the JavaScript checksum on any range (needs glibc and SSE 4.2)', () => {
   const crc32c = sse42Crc32c();
   const bytes = Uint8Array.from({ length: 70_000 }, (_, at) => Math.imul(at, 0x9e3779b1) >>> 24);
   const start = fc.nat(64);

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { TokenBucket } from '../../src/platform/time/token-bucket.ts';
 
 describe('a token bucket', () => {
-  test('lets a second of the rate pass at once, and then asks to wait for what is missing', () => {
+  test('allows a one-second burst, then returns the time to wait', () => {
     const bucket = new TokenBucket();
     expect(bucket.take(60, 100, 5000)).toBe(0);
     expect(bucket.take(40, 100, 5000)).toBe(0);
@@ -12,14 +12,14 @@ describe('a token bucket', () => {
     expect(bucket.take(100, 100, 60_000)).toBe(0);
   });
 
-  test('goes by the new rate from the next use on', () => {
+  test('applies a changed rate from the next call', () => {
     const bucket = new TokenBucket();
     expect(bucket.take(200, 100, 0)).toBe(1000);
     expect(bucket.take(0, 1000, 0)).toBe(100);
     expect(bucket.take(0, 1000, 100)).toBe(0);
   });
 
-  test('keeps whoever waits to the rate, whatever the uses are', () => {
+  test('holds a caller that waits to the rate, for any amounts', () => {
     fc.assert(
       fc.property(
         fc.array(fc.tuple(fc.integer({ min: 1, max: 5000 }), fc.integer({ min: 0, max: 3000 })), {
@@ -32,7 +32,7 @@ describe('a token bucket', () => {
           for (const [amount, idleMs] of uses) {
             nowMs += idleMs + bucket.take(amount, 100, nowMs + idleMs);
             used += amount;
-            // One second of the rate is the burst.
+            // The burst allowance is one second's worth of tokens.
             expect(used).toBeLessThanOrEqual((nowMs / 1000 + 1) * 100 + 1e-6);
           }
         },

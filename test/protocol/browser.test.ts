@@ -1,4 +1,7 @@
-/** The protocol layer in a page: no Node.js globals, and a content security policy that forbids code from strings. */
+/**
+ * Runs the protocol layer as in a browser: without Node.js globals, and with `eval` forbidden as by a Content
+ * Security Policy.
+ */
 
 import { fileURLToPath } from 'node:url';
 import { createContext, runInContext } from 'node:vm';
@@ -33,7 +36,7 @@ test('encodes and decodes', async () => {
     platform: 'browser',
     format: 'iife',
   });
-  // As in a page, the text coders and the byte arrays are of one realm; of Node.js there is nothing.
+  // Pass in the text codecs and typed arrays together, so that they share one realm as in a browser.
   const globals = { TextEncoder, TextDecoder, Uint8Array, DataView, ArrayBuffer };
   const page = createContext({ ...globals }, { codeGeneration: { strings: false, wasm: false } });
   runInContext(bundle.outputFiles[0]?.text ?? '', page);

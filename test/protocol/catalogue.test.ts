@@ -38,23 +38,23 @@ const unmarked = { ...request, entries: [{ payload: Uint8Array.of(7), mark: new 
 const asRead = (body: typeof request, version: number) =>
   decodeRequestBody(Grown, decodeRequestHeader(encodeRequest(Grown, 0, 1, null, body, version)));
 
-describe('what an older peer is sent', () => {
-  test('lacks the newer fields, and the reader fills in what they were by default', () => {
+describe('a message for an older peer', () => {
+  test('omits newer fields, which the reader fills with defaults', () => {
     expect(asRead(request, 4)).toEqual(request);
     expect(asRead({ ...request, later: 0 }, 3)).toEqual({ ...request, later: 0 });
     expect(asRead({ ...unmarked, later: 0 }, 2)).toEqual({ ...unmarked, hint: 'none', later: 0 });
   });
 
-  test('has the older fields where they always were', () => {
+  test('keeps older fields in their positions', () => {
     const { body } = decodeRequestHeader(encodeRequest(Grown, 0, 1, null, request, 4));
     expect(body).toEqual([1, [[Uint8Array.of(7), Uint8Array.of(8)]], 'x', 9]);
   });
 
-  test('never loses what the older version cannot say, unless that may be ignored', () => {
+  test('fails instead of dropping a value, unless the field is ignorable', () => {
     const refused = (name: string, since: number) => ({
       code: 'UNSUPPORTED_VERSION',
       message: expect.stringMatching(
-        new RegExp(`no ${name.replace(/[[\].]/g, '\\$&')}; it takes version ${since}`),
+        new RegExp(`no ${name.replace(/[[\].]/g, '\\$&')}; it requires version ${since}`),
       ),
     });
     expect(() => asRead(request, 3)).toThrow(expect.objectContaining(refused('Grown request.later', 4)));
@@ -66,7 +66,7 @@ describe('what an older peer is sent', () => {
     );
   });
 
-  test('goes for responses too', () => {
+  test('follows the same rules if it is a response', () => {
     const [head = new Uint8Array(0)] = encodeResponse(Grown, 1, { ok: 1, more: [] }, 2);
     const [longer = new Uint8Array(0)] = encodeResponse(Grown, 1, { ok: 1, more: [] }, 3);
     expect(head.length).toBeLessThan(longer.length);
@@ -81,12 +81,15 @@ describe('every declaration', () => {
   ]);
   const records = Object.entries(RECORDS).map(([type, { fields }]) => [`${type} record`, fields] as const);
 
-  test.each([...messages, ...records])('%s has fields of versions that there are', (_name, schema) => {
-    const versions = structsIn(schema).flatMap((fields) => fields.map((field) => field.marks.catalogue));
-    for (const version of versions) expect(version).toBeLessThanOrEqual(PROTOCOL_VERSION);
-  });
+  test.each([...messages, ...records])(
+    '%s marks its fields with valid protocol versions',
+    (_name, schema) => {
+      const versions = structsIn(schema).flatMap((fields) => fields.map((field) => field.marks.catalogue));
+      for (const version of versions) expect(version).toBeLessThanOrEqual(PROTOCOL_VERSION);
+    },
+  );
 
-  test('an API or a record came with a version that there is; those of the oldest say nothing of it', () => {
+  test('APIs and records have a valid protocol version, omitted if it is the oldest', () => {
     for (const { since = 0 } of [...catalogue.values(), ...Object.values(RECORDS)]) {
       expect(since === 0 || since > OLDEST_PROTOCOL_VERSION).toBe(true);
       expect(since).toBeLessThanOrEqual(PROTOCOL_VERSION);

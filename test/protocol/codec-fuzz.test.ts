@@ -1,4 +1,4 @@
-/** Whatever a peer sends, decoding throws nothing but `ProtocolError`, and allocates by no bare count. */
+/** For any input, decoding throws only `ProtocolError` and never allocates based on an unchecked length. */
 
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
@@ -19,7 +19,7 @@ import { damage, damages, largestAllocation } from './support/fuzz.ts';
 
 const apis: readonly (readonly [string, AnyApi])[] = [...catalogue.values()].map((each) => [each.name, each]);
 
-/** Decodes; whatever is accepted must be something that we could have sent. */
+/** Decodes the input and checks that any accepted message can be encoded again. */
 function survive(bytes: Uint8Array, each: AnyApi): void {
   const largest = largestAllocation(() => {
     onlyProtocolErrors(() => {
@@ -31,7 +31,8 @@ function survive(bytes: Uint8Array, each: AnyApi): void {
       encodeResponse(each, 0, body);
     });
   });
-  // Defaults of missing fields make what is encoded again larger than what came; a believed count would be millions.
+  // Defaults make the re-encoded message larger than the input. Trusting a forged length would allocate
+  // millions.
   expect(largest).toBeLessThanOrEqual(Math.max(8192, 50 * bytes.length));
 }
 
@@ -43,7 +44,7 @@ function onlyProtocolErrors(run: () => unknown): void {
   }
 }
 
-/** A message with a true prefix around a head of any bytes. */
+/** Adds a valid length prefix to arbitrary head bytes. */
 function framed(head: Uint8Array): Uint8Array {
   return join([Uint8Array.of(0, 0, head.length >> 8, head.length), head]);
 }
@@ -58,7 +59,7 @@ const tree = fc.letrec((tie) => ({
 })).node;
 
 describe.each(apis)('%s', (_name, each) => {
-  test('damaged messages', () => {
+  test('corrupt messages', () => {
     const request = anyValue(each.request).map((body) => join(encodeRequest(each, 0, 7, 'c', body)));
     const response = anyValue(each.response).map((body) => join(encodeResponse(each, 7, body)));
     fc.assert(
@@ -71,7 +72,7 @@ describe.each(apis)('%s', (_name, each) => {
     );
   });
 
-  test('messages cut off at any byte', () => {
+  test('messages truncated at any byte', () => {
     for (const body of fc.sample(anyValue(each.request), { numRuns: 3, seed: each.key })) {
       const bytes = join(encodeRequest(each, 0, 7, 'client', body));
       for (let length = 0; length < bytes.length; length += 1 + Math.floor(bytes.length / 200)) {
@@ -114,14 +115,14 @@ test.each([
   ['an array of one more than there is', Uint8Array.of(0x93, 1, 2), 'an array of 3 where 2 bytes remain'],
   ['a string of 2^32 - 1 bytes', count32(0xdb, 0xffffffff), 'ends in the middle of a value'],
   ['2^32 - 1 bytes', count32(0xc6, 0xffffffff), 'ends in the middle of a value'],
-  ['a cut off length', Uint8Array.of(0xdb, 0, 0), 'ends in the middle of a value'],
+  ['a truncated length', Uint8Array.of(0xdb, 0, 0), 'ends in the middle of a value'],
   ['a small map', Uint8Array.of(0x81, 1, 1), 'a map or an extension'],
   ['a map of 2^32 - 1', count32(0xdf, 0xffffffff), 'a map or an extension'],
   ['a definition of a record', Uint8Array.of(0xd4, 0x72, 0x40, 0x90), 'a map or an extension'],
   ['an extension', Uint8Array.of(0xc7, 1, 0x72, 0), 'a map or an extension'],
   ['a timestamp', Uint8Array.of(0xd6, 0xff, 0, 0, 0, 0), 'a map or an extension'],
   ['the reserved type', Uint8Array.of(0xc1), 'a map or an extension'],
-  ['a second value', Uint8Array.of(1, 2), '1 bytes remain behind'],
+  ['a second value', Uint8Array.of(1, 2), '1 bytes remain after'],
   ['too deep an array', nested(DEPTH_MAX + 1), 'nested deeper'],
   ['an array of 100,000 levels', nested(100_000), 'nested deeper'],
   [
@@ -129,7 +130,7 @@ test.each([
     join([count32(0xdd, ELEMENTS_MAX + 1), new Uint8Array(ELEMENTS_MAX + 1)]),
     'more than 4000000 elements',
   ],
-])('%s is refused before anything is allocated for it', (_case, bytes, reason) => {
+])('%s is rejected before any allocation', (_case, bytes, reason) => {
   const allocated = largestAllocation(() => expect(() => readMsgpack(bytes)).toThrow(reason));
   expect(allocated).toBeLessThanOrEqual(bytes.length);
   expect(() => readMsgpack(bytes)).toThrow(ProtocolError);
@@ -141,11 +142,11 @@ test('the deepest array that is allowed is read', () => {
   );
 });
 
-test('what looks like a reference to a record structure is a plain number', () => {
+test('a byte that msgpackr would treat as a record reference is read as a number', () => {
   expect(readMsgpack(Uint8Array.of(0x92, 0x40, 0x7f))).toEqual([0x40, 0x7f]);
 });
 
-test('the watch on allocations sees one', () => {
+test('largestAllocation detects an allocation', () => {
   expect(largestAllocation(() => new Uint8Array(123_456))).toBe(123_456);
   expect(largestAllocation(() => new Array(77))).toBe(77);
 });

@@ -29,7 +29,7 @@ import { catalogue } from './support/catalogue.ts';
 import { batchOf } from './support/records.ts';
 import { decodeValue, encodeValue } from './support/value.ts';
 
-/** The same bytes, cut into parts at arbitrary places: what a network may deliver. */
+/** Splits a message at arbitrary positions, as a network may. */
 function recut(parts: readonly Uint8Array[], cuts: readonly number[]): Uint8Array[] {
   const whole = join(parts);
   const places = [...new Set([0, ...cuts.map((cut) => cut % (whole.length + 1)), whole.length])].sort(
@@ -42,7 +42,7 @@ const apis: readonly (readonly [string, AnyApi])[] = [...catalogue.values()].map
 const cuts = fc.array(fc.nat(), { maxLength: 5 });
 
 describe.each(apis)('%s', (_name, each) => {
-  test('a request is read back from any parts', () => {
+  test('a request round-trips with any part boundaries', () => {
     fc.assert(
       fc.property(
         anyValue(each.request),
@@ -58,7 +58,7 @@ describe.each(apis)('%s', (_name, each) => {
     );
   });
 
-  test('a response is read back from any parts', () => {
+  test('a response round-trips with any part boundaries', () => {
     fc.assert(
       fc.property(anyValue(each.response), cuts, (body, at) => {
         const frame = decodeResponseHeader(recut(encodeResponse(each, -1, body), at));
@@ -99,13 +99,13 @@ const ID = 'abcdefghijklmnopqrstug';
 const sample = { small: 1, name: 'x', blob: new Uint8Array(2), list: [1], maybe: null, sets: [] };
 const reread = (parts: readonly Uint8Array[]) => decodeRequestBody(Sample, decodeRequestHeader(parts));
 const encode = (change: object) => encodeRequest(Sample, 0, 1, null, { ...sample, ...change });
-/** A message whose head is this tree, whatever any schema says. */
+/** Builds a message with an arbitrary head, bypassing schema validation. */
 const message = (...tree: unknown[]): Uint8Array[] => {
   const head = packArrays(tree);
   return [Uint8Array.of(0, 0, head.length >> 8, head.length), head];
 };
 
-test('record batches are neither copied on the way out nor, when they lie in one part, on the way in', () => {
+test('record batches are not copied when encoded, or when decoded from a single part', () => {
   const first = Uint8Array.of(1, 2, 3);
   const second = Uint8Array.of(4);
   const sets = [
@@ -181,7 +181,7 @@ test.each([
     { sets: [{ id: ID, records: ['x'] }] },
     'Sample request.sets[].records must be runs of bytes',
   ],
-])('%s is refused both ways', (_case, change, reason) => {
+])('%s is rejected by both encoder and decoder', (_case, change, reason) => {
   expect(() => encode(change)).toThrow(ProtocolError);
   expect(() => encode(change)).toThrow(reason);
   const { small, name, blob, list, maybe, sets } = { ...sample, ...change };
@@ -197,7 +197,7 @@ test.each([
   ['a head that is no pair', message([1, 0, 1, null])],
   ['a header of the wrong type', message('x', [])],
   ['a correlation id beyond 32 bits', message([1, 0, 2 ** 31, null], [])],
-])('a message with %s is refused', (_case, parts) => {
+])('a message with %s is rejected', (_case, parts) => {
   expect(() => decodeRequestHeader(parts)).toThrow(ProtocolError);
 });
 
@@ -208,13 +208,13 @@ test.each([
   ['beyond the message', [5]],
   ['beyond anything', [2 ** 52]],
   ['not a list', 3],
-])('a record length that is %s is refused', (_case, lengths) => {
+])('a record length that is %s is rejected', (_case, lengths) => {
   const body = [1, 'x', new Uint8Array(0), [], null, [[ID, lengths]]];
   const parts = [...message([12345, 0, 1, null], body), Uint8Array.of(1, 2, 3)];
   expect(() => reread(parts)).toThrow(ProtocolError);
 });
 
-test('no bit flips unnoticed on the way, except in records, which the checksums of batches cover', () => {
+test('every bit flip is detected, except in records, which the batch CRC covers', () => {
   const batch = batchOf([{ timestamp: 1, key: null, value: new Uint8Array(30) }]);
   const parts = encode({ sets: [{ id: ID, records: [batch, batch] }] });
   const whole = join(parts);
@@ -229,13 +229,13 @@ test('no bit flips unnoticed on the way, except in records, which the checksums 
   }
 });
 
-test('a message for a peer of catalogue version 2 has no checksum', () => {
+test('a message in protocol version 2 has no checksum', () => {
   const [head = new Uint8Array(0)] = encodeRequest(Sample, 0, 1, null, sample, 2);
   expect(head[0]).toBe(0);
   expect(reread([head])).toMatchObject({ name: 'x' });
 });
 
-test('bytes behind the last records are refused', () => {
+test('trailing bytes after the records are rejected', () => {
   expect(() => reread([...encode({}), Uint8Array.of(0)])).toThrow('damaged');
 });
 
@@ -243,7 +243,7 @@ test('integers beyond 32 bits and of any msgpack width are read', () => {
   const int64s = array(int64());
   const values = [2 ** 53 - 1, -(2 ** 53 - 1), 2 ** 32, -(2 ** 32), 0, -1];
   expect(decodeValue(int64s, 'int64s', encodeValue(int64s, 'int64s', values))).toEqual(values);
-  // uint64 5 and int64 -2: not what we write, but what another implementation of msgpack may.
+  // 5 as uint64 and -2 as int64, which other msgpack encoders may produce.
   const wide = Uint8Array.of(
     0x92,
     0xcf,
@@ -270,7 +270,7 @@ test('integers beyond 32 bits and of any msgpack width are read', () => {
   expect(() => decodeValue(int64s, 'int64s', beyond)).toThrow(ProtocolError);
 });
 
-test('what is packed and unpacked keeps no larger buffer alive', () => {
+test('encoded and decoded values do not pin larger buffers', () => {
   const big = packArrays(['x'.repeat(4 * 1024 * 1024)]);
   expect(packArrays([1]).buffer.byteLength).toBe(2);
   const blob = readMsgpack(packArrays([Uint8Array.of(1, 2), big])) as Uint8Array[];

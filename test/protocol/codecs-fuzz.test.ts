@@ -1,4 +1,7 @@
-/** Hostile bytes at the codecs: damaged and invented ones end in an error or in bytes within the limit, and soon. */
+/**
+ * Fuzzes the compression codecs. Corrupt or random input must promptly produce an error or output within the
+ * size limit.
+ */
 
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
@@ -25,13 +28,13 @@ const damage = fc.array(fc.record({ at: fc.nat(), byte: fc.nat(255) }), { minLen
 const seedText = 'a spool of thread rolls down the stairs, and threads of different sorts trail behind it. ';
 const plain = new TextEncoder().encode(seedText.repeat(900));
 
-test.each(cases)('$name, $kind: damaged streams', async ({ load, name }) => {
+test.each(cases)('$name, $kind: corrupt streams', async ({ load, name }) => {
   const codec = await load(COMPRESSION[name]);
   const packed = codec.compress(plain);
   fc.assert(
     fc.property(damage, fc.double({ min: 0, max: 1, noNaN: true }), (edits, cut) => {
       const bytes = packed.slice(0, Math.max(1, Math.ceil(packed.length * (cut < 0.3 ? cut * 3 : 1))));
-      // Most damage near the front, where the headers are.
+      // Put most of the corruption in the headers at the start.
       for (const { at, byte } of edits)
         bytes[at % (at % 3 === 0 ? bytes.length : Math.min(40, bytes.length))] = byte;
       try {
@@ -44,7 +47,7 @@ test.each(cases)('$name, $kind: damaged streams', async ({ load, name }) => {
   );
 });
 
-test.each(cases)('$name, $kind: invented streams behind a true beginning', async ({ load, name }) => {
+test.each(cases)('$name, $kind: random bytes after a valid prefix', async ({ load, name }) => {
   const codec = await load(COMPRESSION[name]);
   const packed = codec.compress(plain);
   fc.assert(
@@ -60,7 +63,7 @@ test.each(cases)('$name, $kind: invented streams behind a true beginning', async
   );
 });
 
-test.each(cases)('$name, $kind: a damaged batch is CORRUPT_MESSAGE', async ({ load, name }) => {
+test.each(cases)('$name, $kind: a corrupt batch fails with CORRUPT_MESSAGE', async ({ load, name }) => {
   setCodec(COMPRESSION[name], await load(COMPRESSION[name]));
   const builder = new RecordBatchBuilder({ sizeBytesMax: 100_000, compression: COMPRESSION[name] });
   for (let i = 0; i < 100; i++) builder.tryAppend({ timestamp: i, key: null, value: plain.subarray(0, 300) });

@@ -1,4 +1,4 @@
-/** The codecs, native and in JavaScript, against each other and against batches and streams of other implementations. */
+/** Tests the native and JavaScript codecs against each other and against the output of other implementations. */
 
 import { readFileSync } from 'node:fs';
 import fc from 'fast-check';
@@ -34,7 +34,7 @@ const fromBase64 = (text: string): Uint8Array => Uint8Array.from(Buffer.from(tex
 const utf8 = (text: string): Uint8Array => new TextEncoder().encode(text);
 const MIB = 1_048_576;
 
-/** What the streams of the fixture hold. */
+/** Returns the uncompressed content of the fixture's streams. */
 function text(lines: number): Uint8Array {
   let all = '';
   for (let i = 0; i < lines; i++) all += `line ${i} of a text that repeats itself: ${(i * 7919) % 1000}\n`;
@@ -93,7 +93,7 @@ describe.each(kinds)('%s', (kind) => {
     expect(decodeRecords(batch)).toEqual(records);
   });
 
-  test.each(names)('%s: what does not shrink goes as it is', (name) => {
+  test.each(names)('%s: incompressible data stays uncompressed', (name) => {
     setCodec(COMPRESSION[name], codec(kind, name));
     const builder = new RecordBatchBuilder({ sizeBytesMax: MIB, compression: COMPRESSION[name] });
     builder.tryAppend({ timestamp: 0, key: null, value: Uint8Array.of(7) });
@@ -102,7 +102,7 @@ describe.each(kinds)('%s', (kind) => {
     expect(decodeRecords(batch)).toHaveLength(1);
   });
 
-  test.each(names)('%s: a bomb is refused before it fills the memory', (name) => {
+  test.each(names)('%s: a decompression bomb is rejected before it exhausts memory', (name) => {
     const bomb = codec('javascript', name).compress(new Uint8Array(64 * MIB));
     const before = process.memoryUsage();
     expect(() => codec(kind, name).decompress(bomb, MIB)).toThrow();
@@ -112,7 +112,7 @@ describe.each(kinds)('%s', (kind) => {
     );
   });
 
-  test.each(names)('%s: bytes that end early or go on behind the end never pass for others', (name) => {
+  test.each(names)('%s: truncated input or trailing bytes never yield wrong output', (name) => {
     const whole = text(100);
     const packed = codec('javascript', name).compress(whole);
     for (let length = 0; length < packed.length; length++) {
@@ -122,7 +122,7 @@ describe.each(kinds)('%s', (kind) => {
       } catch {
         continue;
       }
-      // A framing that is cut between two blocks is a shorter stream.
+      // A stream truncated at a block boundary is still valid and decodes to a prefix.
       expect(Buffer.compare(out, whole.subarray(0, out.length))).toBe(0);
     }
   });
@@ -130,7 +130,7 @@ describe.each(kinds)('%s', (kind) => {
 
 const content = fc.oneof(
   fc.uint8Array({ maxLength: 70_000 }),
-  // Runs and repetitions of every period, across the borders of blocks.
+  // Repeating patterns of various periods that cross block boundaries.
   fc
     .record({
       unit: fc.uint8Array({ minLength: 1, maxLength: 80 }),
@@ -142,7 +142,7 @@ const content = fc.oneof(
     .map((words) => utf8(words.join(''))),
 );
 
-test.each(names)('%s: what one implementation writes, the other reads', (name) => {
+test.each(names)("%s: each implementation reads the other's output", (name) => {
   fc.assert(
     fc.property(content, (bytes) => {
       for (const writer of kinds) {
@@ -156,8 +156,8 @@ test.each(names)('%s: what one implementation writes, the other reads', (name) =
   );
 });
 
-test.each(['gzip', 'zstd'] as const)('%s: a higher level packs tighter', (name) => {
-  // Words drawn from a small vocabulary: something that a patient search is rewarded for.
+test.each(['gzip', 'zstd'] as const)('%s: a higher level compresses better', (name) => {
+  // Random words from a small vocabulary, which benefit from a deeper match search.
   let draw = 1;
   const word = () => {
     draw = (Math.imul(draw, 1_103_515_245) + 12_345) & 0x7fff_ffff;
@@ -177,7 +177,7 @@ test('Node.js has a native zstd exactly since 22.15', async () => {
   expect((await nativeZstd()) !== undefined).toBe(expected);
 });
 
-test('an unknown codec, and one that cannot be loaded, are told apart from damage', async () => {
+test('an unknown or unloadable codec is distinguished from corruption', async () => {
   await expect(loadCodec(7)).rejects.toMatchObject({ code: 'UNSUPPORTED_COMPRESSION_TYPE' });
 });
 

@@ -7,7 +7,7 @@ afterEach(() => setCrc32c(crc32cJs));
 
 const ascending = Uint8Array.from({ length: 32 }, (_, i) => i);
 
-// RFC 3720, appendix B.4, and the check value of the CRC catalogues.
+// Test vectors from RFC 3720, appendix B.4, and the standard CRC-32C check value.
 test.each([
   ['nothing', new Uint8Array(0), 0],
   ['"123456789"', new TextEncoder().encode('123456789'), 0xe3069283],

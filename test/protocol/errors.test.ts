@@ -15,7 +15,7 @@ const kafka: { errors: [code: number, name: string, retriable: boolean][] } = JS
   readFileSync(new URL('golden/errors.json', import.meta.url), 'utf8'),
 );
 
-test("codes, names and retriability are Kafka's, and none is missing; our own are far from Kafka's", () => {
+test("all of Kafka's errors have matching codes, names and retriable flags, and extensions use a separate range", () => {
   const ofKafka = ERRORS.filter(({ code }) => code < 10_000);
   expect(ofKafka.map(({ code, name, retriable }) => [code, name, retriable])).toEqual(kafka.errors);
 });
@@ -27,18 +27,18 @@ test('codes and names are unique', () => {
 
 test.each(ERRORS)('$name has a message and an action that fits', ({ message, action, retriable, code }) => {
   expect(message).toMatch(/^[a-zA-Z].*[^.]$/);
-  // What may succeed as it is must not make a client give up; only where nothing is left to do is no action right.
+  // A retriable error must not make the client give up.
   if (retriable) expect(['retry', 'refresh-metadata', 'none']).toContain(action);
   expect(errorDefinition(code).action).toBe(action);
 });
 
-test.each(ERRORS)('$name has advice: a sentence that is more than its message', ({ name, message }) => {
+test.each(ERRORS)('$name has advice that differs from its message', ({ name, message }) => {
   const { advice } = new KafkaError(name);
   expect(advice).toMatch(/^[A-Z].{10,}\.$/s);
   expect(advice).not.toContain(message);
 });
 
-test('an error made from a code carries all of its row', () => {
+test('an error created from a code has all fields of its definition', () => {
   const error = errorFor(ERROR_CODE.NOT_LEADER_OR_FOLLOWER);
   expect(error).toBeInstanceOf(KafkaError);
   expect(error).toMatchObject({
@@ -50,16 +50,16 @@ test('an error made from a code carries all of its row', () => {
     message: 'this broker is not the leader (or a replica) of the partition',
   });
   expect(errorFor(36, 'flights is there already').message).toBe('flights is there already');
-  expect(errorFor(36, null).message).toBe('a topic with this name exists already');
+  expect(errorFor(36, null).message).toBe('a topic with this name already exists');
 });
 
-test('a code from the future is an unknown server error that names it', () => {
+test('an unknown code becomes UNKNOWN_SERVER_ERROR with the code in its message', () => {
   expect(errorFor(32767)).toMatchObject({ code: 'UNKNOWN_SERVER_ERROR', retriable: false });
   expect(errorFor(32767).message).toContain('32767');
   expect(errorDefinition(32767).name).toBe('UNKNOWN_SERVER_ERROR');
 });
 
-test('anything thrown has a code to answer with', () => {
+test('any thrown value maps to an error code', () => {
   expect(codeOf(new KafkaError('INVALID_RECORD'))).toBe(87);
   expect(codeOf(new RecordBatchError('truncated', 'x'))).toBe(ERROR_CODE.CORRUPT_MESSAGE);
   expect(codeOf(new ProtocolError('x'))).toBe(ERROR_CODE.INVALID_REQUEST);

@@ -1,4 +1,4 @@
-/** The bytes of our record batches against those of three other implementations; see `howMade` in the fixture. */
+/** Compares encoded record batches with those of three other implementations. See `howMade` in the fixture. */
 
 import { readFileSync } from 'node:fs';
 import record from 'kafkajs/src/protocol/recordBatch/record/v0/index.js';
@@ -31,7 +31,7 @@ interface Case {
     readonly value: string | null;
     readonly headers: readonly (readonly [string, string | null])[];
   }[];
-  /** The bytes, by implementation. */
+  /** The encoded batch in hex, keyed by implementation. */
   readonly batches: Readonly<Record<string, string>>;
 }
 
@@ -90,7 +90,7 @@ async function kafkajs(each: Case): Promise<Uint8Array> {
   return buffer;
 }
 
-/** Every case with the bytes of every implementation that can make it. */
+/** One entry for each test case and each implementation that can produce it. */
 const captured = golden.cases.flatMap((each) =>
   Object.entries(each.batches).map(([implementation, hex]) => ({
     implementation,
@@ -118,7 +118,7 @@ test.each(captured)('read from $implementation: $name', ({ each, hex }) => {
   expect(decodeRecords(bytes)).toEqual(expected);
 });
 
-// Append time is stamped by a broker: no producer writes such a batch.
+// Only brokers set LogAppendTime, so the batch builder cannot produce those cases.
 test.each(captured.filter(({ each }) => !each.logAppendTime))(
   'written as by $implementation: $name',
   ({ each, hex }) => {
@@ -150,7 +150,7 @@ test('a control batch of kafka-clients is read', () => {
   expect(decodeRecords(bytes)).toMatchObject([{ offset: 500, key: Uint8Array.of(0, 0, 0, 1) }]);
 });
 
-test('a compressed batch passes the checks, and only opening it needs the codec', () => {
+test('a compressed batch can be verified without its codec, but not decoded', () => {
   const bytes = fromHex(golden.gzip);
   expect(verifyBatch(bytes).attributes & ATTRIBUTE.compressionMask).toBe(1);
   expect(splitBatches(bytes)).toHaveLength(1);

@@ -37,7 +37,7 @@ const versions: readonly (readonly [name: string, version: number, each: AnyApi]
   return Array.from({ length: max - min + 1 }, (_, i) => [each.name, min + i, each] as const);
 });
 
-/** The frame without its size, which is checked. */
+/** Checks and strips the size prefix. */
 function frame(parts: readonly Uint8Array[]): Uint8Array {
   const whole = join(parts);
   expect(new DataView(whole.buffer).getInt32(0)).toBe(whole.length - SIZE_BYTES);
@@ -48,7 +48,7 @@ const readRequest = (each: AnyApi, bytes: Uint8Array) =>
   decodeKafkaRequestBody(each, decodeKafkaRequestHeader(bytes));
 
 describe.each(versions)('%s version %i', (_name, version, each) => {
-  test('a request is read back as far as the version tells it', () => {
+  test('a request round-trips with the fields of this version', () => {
     fc.assert(
       fc.property(anyValue(each.request), fc.option(fc.string({ maxLength: 20 })), (body, clientId) => {
         const read = decodeKafkaRequestHeader(frame(encodeKafkaRequest(each, version, 7, clientId, body)));
@@ -59,7 +59,7 @@ describe.each(versions)('%s version %i', (_name, version, each) => {
     );
   });
 
-  test('a response is read back as far as the version tells it', () => {
+  test('a response round-trips with the fields of this version', () => {
     fc.assert(
       fc.property(anyValue(each.response), (body) => {
         const read = decodeKafkaResponse(each, version, frame(encodeKafkaResponse(each, version, -5, body)));
@@ -73,7 +73,7 @@ describe.each(versions)('%s version %i', (_name, version, each) => {
 describe.each([...catalogue.values()].filter(({ kafka }) => kafka))('$name', (each) => {
   const newest = each.kafka?.versions[1] ?? 0;
 
-  test('says the same in both encodings, whatever the writer leaves out', () => {
+  test('both encodings decode to the same value when optional fields are omitted', () => {
     fc.assert(
       fc.property(anyDraft(each.request), anyDraft(each.response), (request, response) => {
         const inMsgpack = decodeRequestBody(
@@ -98,7 +98,7 @@ describe.each([...catalogue.values()].filter(({ kafka }) => kafka))('$name', (ea
 const noPartition = { index: 0, errorCode: 0, baseOffset: 0, logAppendTimeMs: -1, logStartOffset: -1 };
 const noLeader = { leaderId: -1, leaderEpoch: -1 };
 
-test('record batches are neither copied on the way out nor on the way in', () => {
+test('record batches are not copied when encoded or decoded', () => {
   const first = Uint8Array.of(1, 2, 3);
   const second = Uint8Array.of(4);
   const request: ProduceRequest = {
@@ -125,10 +125,11 @@ test('record batches are neither copied on the way out nor on the way in', () =>
   expect(topic?.partitionData[0]?.records[0]?.buffer).toBe(whole.buffer);
 });
 
-test('what may be left out takes its default', () => {
+test('omitted optional fields decode to their defaults', () => {
   const response = { errorCode: 0, apiKeys: [], throttleTimeMs: 0, catalogueVersion: 0 };
   const bytes = frame(encodeKafkaResponse(ApiVersions, 3, 1, response));
-  // Correlation id, error, no keys, throttle time, no tagged field: and no tagged fields in the header (KIP-511).
+  // Correlation id, error code, empty key list, throttle time, zero tags. The header has no tag count
+  // (KIP-511).
   expect([...bytes]).toEqual([0, 0, 0, 1, 0, 0, 1, 0, 0, 0, 0, 0]);
   expect(decodeKafkaResponse(ApiVersions, 3, bytes).body).toMatchObject({
     supportedFeatures: [],
@@ -137,7 +138,7 @@ test('what may be left out takes its default', () => {
   });
 });
 
-test('version 0 of Metadata says "all topics" by none', () => {
+test('Metadata version 0 encodes "all topics" as an empty list', () => {
   const all = frame(encodeKafkaRequest(Metadata, 0, 1, null, { topics: null, allowAutoTopicCreation: true }));
   expect([...all.subarray(-4)]).toEqual([0, 0, 0, 0]);
   expect(readRequest(Metadata, all)).toMatchObject({ topics: null, allowAutoTopicCreation: true });
@@ -145,7 +146,7 @@ test('version 0 of Metadata says "all topics" by none', () => {
   expect(readRequest(Metadata, none)).toMatchObject({ topics: [] });
 });
 
-test('an int64 beyond 2^53 counts as the nearest safe integer', () => {
+test('an int64 beyond 2^53 is clamped', () => {
   const fields = { ...noPartition, errorMessage: null, currentLeader: noLeader };
   const responses = [{ name: '', topicId: ZERO_UUID, partitionResponses: [fields] }];
   const bytes = frame(encodeKafkaResponse(Produce, 3, 1, { responses, throttleTimeMs: 0 }));
@@ -158,7 +159,7 @@ test('an int64 beyond 2^53 counts as the nearest safe integer', () => {
   ]);
 });
 
-/** Tag 0 is a number since version 1, tag 2 a text since version 2. */
+/** A test API with an integer at tag 0 (since version 1) and a string at tag 2 (since version 2). */
 const Tagged = api({
   key: 12346,
   name: 'Tagged',
@@ -181,7 +182,7 @@ const taggedRequest = (version: number, body: readonly number[]) =>
 
 describe('tagged fields', () => {
   test('are read where the version knows them, and skipped where it does not', () => {
-    // Tag 0: 7, tag 1: unknown to all, tag 2: 'hi'.
+    // Tag 0 is 7, tag 1 is unknown in every version, and tag 2 is 'hi'.
     const tags = [3, 0, 4, 0, 0, 0, 7, 1, 2, 9, 9, 2, 3, 3, 0x68, 0x69];
     expect(taggedRequest(2, tags)).toMatchObject({ plain: 5, number: 7, text: 'hi' });
     expect(taggedRequest(1, tags)).toMatchObject({ plain: 5, number: 7, text: null });
@@ -208,11 +209,11 @@ describe('tagged fields', () => {
   });
 });
 
-describe('what cannot be is refused', () => {
+describe('invalid values are rejected', () => {
   const encode = (version: number, fields: object) =>
     encodeKafkaRequest(Tagged, version, 0, null, { plain: 0, list: [], ...fields });
 
-  test('to encode', () => {
+  test('when encoding', () => {
     expect(() => encode(2, { plain: 128 })).toThrow('Tagged request.plain must be an integer');
     expect(() => encode(2, { plain: undefined })).toThrow('Tagged request.plain must be an integer');
     expect(() => encode(2, { blob: new Uint8Array(4) })).toThrow('at most 3 bytes');
@@ -222,7 +223,7 @@ describe('what cannot be is refused', () => {
     expect(() => encode(-1, {})).toThrow(ProtocolError);
   });
 
-  test('a null is written as the empty value before it could be null', () => {
+  test('null is written as the empty value in non-nullable versions', () => {
     const read = (version: number) => readRequest(Tagged, frame(encode(version, { list: null })));
     expect(read(0)).toMatchObject({ list: [] });
     expect(read(1)).toMatchObject({ list: null });
@@ -234,14 +235,14 @@ describe('what cannot be is refused', () => {
     expect(() => decodeKafkaRequestBody(Produce, legacy)).toThrow('elements where 0 bytes remain');
   });
 
-  test('null where it may not be', () => {
+  test('null in a non-nullable field', () => {
     const rest = Uint8Array.of(0, 5, 1, 0, 0);
     expect(() => decodeKafkaRequestBody(Tagged, { apiVersion: 0, rest })).toThrow('list has the length -1');
     expect(decodeKafkaRequestBody(Tagged, { apiVersion: 1, rest })).toMatchObject({ list: null });
   });
 });
 
-test('null records are no records', () => {
+test('null records decode to an empty list', () => {
   const request = { transactionalId: null, acks: 1, timeoutMs: 1, topicData: [] as never[] };
   const topicData = [{ topicId: ZERO_UUID, partitionData: [{ index: 0, records: [] }] }];
   const bytes = frame(encodeKafkaRequest(Produce, 3, 1, null, { ...request, topicData }));
@@ -249,7 +250,7 @@ test('null records are no records', () => {
   expect(readRequest(Produce, bytes)).toMatchObject({ topicData: [{ partitionData: [{ records: [] }] }] });
 });
 
-test('an api without marks has no Kafka encoding', () => {
+test('an API without Kafka versions has no Kafka encoding', () => {
   const Plain = api({
     key: 1,
     name: 'Plain',

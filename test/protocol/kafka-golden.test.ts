@@ -1,4 +1,7 @@
-/** Every version of every API against kafka-clients: the bytes of both, read and written; see `howMade` in the fixture. */
+/**
+ * Tests encoding and decoding of every API version against bytes from kafka-clients. See `howMade` in the
+ * fixture.
+ */
 
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
@@ -24,7 +27,7 @@ const inKafka = [...catalogue.values()].filter(({ kafka }) => kafka);
 test.each(inKafka)('$name has a golden message for each version and side', ({ name, key, kafka }) => {
   const theirs = apis.find(({ api }) => api === name);
   expect(theirs).toMatchObject({ key, max: kafka?.versions[1], flexible: kafka?.flexible });
-  // Of Produce we describe what Kafka 4 no longer does, to be able to refuse it in words.
+  // Kafka 4 dropped Produce versions 0 to 2. They are declared here so that they can get an error response.
   expect(theirs?.min).toBe(name === 'Produce' ? 3 : kafka?.versions[0]);
   for (let version = theirs?.min ?? 0; version <= (theirs?.max ?? -1); version++) {
     for (const message of [`${name}Request`, `${name}Response`]) {
@@ -42,7 +45,7 @@ function apiOf({ message }: GoldenMessage): AnyApi {
 
 const isRequest = ({ message }: GoldenMessage): boolean => message.endsWith('Request');
 
-/** Reads a frame as what the golden message is. */
+/** Decodes a frame with the API, version and direction of the golden message. */
 function read(golden: GoldenMessage, frame: Uint8Array): unknown {
   const api = apiOf(golden);
   if (!isRequest(golden)) return decodeKafkaResponse(api, golden.version, frame).body;
@@ -66,7 +69,7 @@ describe.each(cases)('%s version %i (%i)', (_message, version, _i, golden) => {
   const api = apiOf(golden);
   const schema = isRequest(golden) ? api.request : api.response;
 
-  test('says to us what it says to Java', () => {
+  test('decodes to the same value as in Java', () => {
     expect(read(golden, frame)).toEqual(goldenValue(schema, version, golden.value));
     if (isRequest(golden)) {
       const header = { apiKey: api.key, apiVersion: version, correlationId, clientId };
@@ -75,12 +78,12 @@ describe.each(cases)('%s version %i (%i)', (_message, version, _i, golden) => {
   });
 
   if (golden.readOnly) return;
-  test('we write the same bytes', () => {
+  test('encodes to the same bytes', () => {
     expect(Buffer.from(write(golden, read(golden, frame))).toString('base64')).toBe(golden.frame);
   });
 });
 
-/** Decodes; whatever is accepted must be something that we could have sent. */
+/** Decodes the input and checks that any accepted message can be encoded again. */
 function survive(golden: GoldenMessage, frame: Uint8Array): void {
   const largest = largestAllocation(() => {
     try {
@@ -97,17 +100,17 @@ const versions = messages.filter(
 );
 
 describe.each(versions.map((golden) => [golden.message, golden.version, golden] as const))(
-  'damaged: %s version %i',
+  'corrupt: %s version %i',
   (_message, _version, golden) => {
     const frame = fromBase64(golden.frame);
 
-    test('cut off at every byte', () => {
+    test('truncated at every byte', () => {
       for (let length = 0; length < frame.length; length++) {
         expect(() => read(golden, frame.slice(0, length)), `${length} bytes`).toThrow(ProtocolError);
       }
     });
 
-    test('with a bit of each byte flipped, and with worse', () => {
+    test('with bit flips and heavier corruption', () => {
       for (let at = 0; at < frame.length; at++) {
         const flipped = frame.slice();
         flipped[at] = (flipped[at] as number) ^ (1 << ((at * 5) & 7));

@@ -14,7 +14,7 @@ import { RecordBatchBuilder, type RecordInput } from '../../src/protocol/record-
 import { decodeRecords, type RecordData } from '../../src/protocol/record-decoder.ts';
 import { batchOf, records } from './support/records.ts';
 
-/** What the decoder must give back for these records, in a batch at `baseOffset`. */
+/** Returns the expected decoder output for these records in a batch at `baseOffset`. */
 function expected(input: readonly RecordInput[], baseOffset = 0): RecordData[] {
   return input.map((record, i) => ({
     offset: baseOffset + i,
@@ -102,7 +102,7 @@ test('batches are split at their bounds, and a partial last one is ignored', () 
   );
 });
 
-test('the size limit refuses a record that does not fit, but never the first', () => {
+test('the size limit rejects a record that does not fit, except the first', () => {
   const builder = new RecordBatchBuilder({ sizeBytesMax: 200 });
   const record = { timestamp: 0, key: null, value: new Uint8Array(100) };
   expect(builder.tryAppend(record)).toBe(true);
@@ -117,13 +117,13 @@ test('the size limit refuses a record that does not fit, but never the first', (
   expect(decodeRecords(small.build())).toHaveLength(1);
 });
 
-test('a built or empty batch refuses misuse', () => {
+test('appending to a built batch and building an empty batch throw', () => {
   const builder = new RecordBatchBuilder({ sizeBytesMax: 1000 });
   expect(() => builder.build()).toThrow('at least one record');
   expect(() => builder.tryAppend({ timestamp: Number.NaN, key: null, value: null })).toThrow(RangeError);
   builder.tryAppend({ timestamp: 0, key: null, value: null });
   builder.build();
-  expect(() => builder.tryAppend({ timestamp: 0, key: null, value: null })).toThrow('built already');
+  expect(() => builder.tryAppend({ timestamp: 0, key: null, value: null })).toThrow('already been built');
 });
 
 test('sequence numbers wrap around', () => {

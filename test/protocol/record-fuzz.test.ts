@@ -1,4 +1,6 @@
-/** Whatever the bytes, reading record batches throws nothing but its typed errors, and allocates by no bare count. */
+/**
+ * For any input, batch parsing throws only its typed errors and never allocates based on an unchecked length.
+ */
 
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
@@ -20,7 +22,7 @@ import { decodeRecords, iterateRecords } from '../../src/protocol/record-decoder
 import { damage, damages, largestAllocation } from './support/fuzz.ts';
 import { batchOf, records } from './support/records.ts';
 
-/** The error that `read` throws, if any; a failed expectation for one that it may not throw. */
+/** Returns the error that `read` throws, if any. An unexpected error type fails the test. */
 function errorOf(read: () => unknown): RecordBatchError | KafkaError | undefined {
   try {
     read();
@@ -42,7 +44,7 @@ function readEverything(bytes: Uint8Array): void {
   expect(largest).toBeLessThanOrEqual(bytes.length);
 }
 
-/** Makes size and checksum true again, so that damage reaches what lies behind them. */
+/** Recomputes the length and CRC, so that the corruption reaches the record parser. */
 function mend(bytes: Uint8Array): Uint8Array {
   if (bytes.length < RECORD_BATCH_HEADER_BYTES) return bytes;
   writeInt32(bytes, FIELD.length, bytes.length - FIELD.partitionLeaderEpoch);
@@ -60,7 +62,7 @@ test('random bytes', () => {
   );
 });
 
-test('damaged batches', () => {
+test('corrupt batches', () => {
   fc.assert(
     fc.property(records, damages, (input, harm) => {
       const bytes = damage(batchOf(input), harm);
@@ -71,7 +73,7 @@ test('damaged batches', () => {
   );
 });
 
-test('any change of a bit below the checksum is noticed', () => {
+test('any bit flip in the checksummed range is detected', () => {
   fc.assert(
     fc.property(records, fc.nat(), (input, bit) => {
       const bytes = batchOf(input);
@@ -82,7 +84,7 @@ test('any change of a bit below the checksum is noticed', () => {
   );
 });
 
-test('a batch cut off at any byte is truncated, and not split off', () => {
+test('a batch truncated at any byte is reported as truncated and ignored by splitBatches', () => {
   const bytes = batchOf([
     { timestamp: 5, key: Uint8Array.of(1), value: new Uint8Array(70), headers: [{ key: 'a', value: null }] },
     { timestamp: 6, key: null, value: Uint8Array.of(2) },
@@ -92,7 +94,7 @@ test('a batch cut off at any byte is truncated, and not split off', () => {
     expect(errorOf(() => verifyBatch(cut))?.code).toBe('truncated');
     expect(errorOf(() => decodeRecords(cut))?.code).toBe('truncated');
     expect(splitBatches(cut)).toEqual([]);
-    // The same, where the header claims that this is all there is.
+    // Decoding must also fail if the length and CRC match the truncated data.
     const claimed = mend(cut.slice());
     expect(errorOf(() => decodeRecords(claimed))).toBeDefined();
   }
@@ -125,7 +127,7 @@ test.each([
   }
 });
 
-/** A batch around these bytes in place of records. */
+/** Builds a batch with the given bytes as its records section. */
 function batchAround(recordCount: number, ...body: number[]): Uint8Array {
   const bytes = Uint8Array.of(...one().subarray(0, RECORD_BATCH_HEADER_BYTES), ...body);
   writeInt32(bytes, FIELD.recordCount, recordCount);
@@ -142,8 +144,8 @@ test.each([
   ],
   ['a negative record length', 'a record of -1 bytes', batchAround(1, 1, 0, 0, 0, 1, 1, 0)],
   ['a record shorter than its fields', 'in the middle of a field', batchAround(1, 10, 0, 0, 0, 1, 1, 0)],
-  ['bytes behind the fields', 'fields end 1 bytes early', batchAround(1, 14, 0, 0, 0, 1, 1, 0, 0)],
-  ['bytes behind the last record', '1 bytes remain', batchAround(1, 12, 0, 0, 0, 1, 1, 0, 0)],
+  ['bytes after the fields', 'fields end 1 bytes early', batchAround(1, 14, 0, 0, 0, 1, 1, 0, 0)],
+  ['bytes after the last record', '1 bytes remain', batchAround(1, 12, 0, 0, 0, 1, 1, 0, 0)],
   ['an offset beyond the last', 'a record at +1', batchAround(1, 12, 0, 0, 2, 1, 1, 0)],
   ['an offset before the first', 'a record at +-1', batchAround(1, 12, 0, 0, 1, 1, 1, 0)],
   ['a key beyond the record', 'a length of 3 bytes where 2 remain', batchAround(1, 12, 0, 0, 0, 6, 1, 0)],
@@ -157,14 +159,14 @@ test.each([
   else expect(error?.message).toContain(reason);
 });
 
-test('records are decoded as they are asked for', () => {
+test('records are decoded lazily', () => {
   const bytes = batchOf([5, 6].map((timestamp) => ({ timestamp, key: null, value: null })));
   const iterator = iterateRecords(bytes.fill(0xff, bytes.length - 7));
   expect(iterator.next().value).toMatchObject({ timestamp: 5 });
   expect(errorOf(() => iterator.next())?.code).toBe('corrupt');
 });
 
-test('older record formats are refused by name', () => {
+test('older record formats are rejected with their version in the message', () => {
   const bytes = one();
   bytes[FIELD.magic] = 1;
   expect(() => verifyBatch(bytes)).toThrow('record format 1 is not supported');
@@ -179,7 +181,7 @@ test.each([1, 2, 3, 4, 5, 6, 7])('compression %i without a codec', (id) => {
   expect(errorOf(() => decodeRecords(bytes))?.code).toBe('UNSUPPORTED_COMPRESSION_TYPE');
 });
 
-test('an installed codec is used both ways, is told its limit, and its failures are corruption', () => {
+test('an installed codec compresses, decompresses with a limit, and reports failures as corruption', () => {
   const flip = (bytes: Uint8Array) => bytes.map((byte) => byte ^ 0xff);
   let limit = 0;
   setCodec(COMPRESSION.lz4, {
@@ -200,7 +202,7 @@ test('an installed codec is used both ways, is told its limit, and its failures 
   expect(errorOf(() => decodeRecords(batch))?.code).toBe('corrupt');
 });
 
-test('the helpers mend what they mean to', () => {
+test('the test helpers produce valid batches', () => {
   const bytes = one();
   expect(readInt32(mend(bytes), FIELD.length)).toBe(bytes.length - 12);
   expect(errorOf(() => verifyBatch(bytes))).toBeUndefined();

@@ -15,7 +15,7 @@ test('16 bytes are 22 characters of base64url, and back', () => {
   );
 });
 
-test('a fresh id is a version 4 uuid, starts with no dash, and leaves the random bytes alone', () => {
+test('a new id is a version 4 UUID without a leading dash, and its input is not modified', () => {
   fc.assert(
     fc.property(sixteen, (bytes) => {
       const before = bytes.slice();
@@ -48,6 +48,6 @@ test.each([
   expect(() => uuidToBytes(text)).toThrow(RangeError);
 });
 
-test('other than 16 bytes make no id', () => {
+test('input that is not 16 bytes long is rejected', () => {
   expect(() => uuidFromBytes(new Uint8Array(15))).toThrow(RangeError);
 });

@@ -9,7 +9,7 @@ import {
   writeVarlong,
 } from '../../src/protocol/varint.ts';
 
-/** The same encoding with BigInt: slow, and plain to see. */
+/** A slow but simple reference implementation that uses BigInt. */
 function reference(value: number): number[] {
   let rest = value < 0 ? -2n * BigInt(value) - 1n : 2n * BigInt(value);
   const bytes: number[] = [];
@@ -55,7 +55,7 @@ test('varints are the same for 32 bits', () => {
   );
 });
 
-test('what is too long, too large or cut off is corrupt', () => {
+test('overlong, out-of-range and truncated values are corrupt', () => {
   const endless = new Uint8Array(20).fill(0xff);
   const corrupt = expect.objectContaining({ name: 'RecordBatchError', code: 'corrupt' });
   expect(() => new VarintReader(endless, 0, 20).varint()).toThrow(corrupt);
@@ -65,7 +65,7 @@ test('what is too long, too large or cut off is corrupt', () => {
   expect(() => new VarintReader(int64Max, 0, 10).varlong()).toThrow('beyond 2^53');
 });
 
-test('texts are UTF-8, byte for byte', () => {
+test('strings are encoded as standard UTF-8', () => {
   const text = fc.oneof(
     fc.string({ unit: 'binary', maxLength: 60 }),
     fc.string({ unit: 'grapheme' }),

@@ -1,4 +1,7 @@
-/** The JavaScript decoder against the reference encoder (libzstd in WebAssembly), and against hostile frames. */
+/**
+ * Tests the JavaScript decoder with frames from the reference encoder (libzstd in WebAssembly) and with
+ * malicious frames.
+ */
 import { Zstd } from '@hpcc-js/wasm-zstd';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
@@ -9,7 +12,7 @@ const MIB = 2 ** 20;
 const reference = await Zstd.load();
 const { decompress } = zstdCodec(() => expect.fail());
 
-/** Without a content size, as Java's client writes frames. */
+/** Compresses in streaming mode, which omits the content size as the Java client does. */
 function streamed(bytes: Uint8Array, level: number): Uint8Array {
   reference.reset();
   reference.setCompressionLevel(level);

@@ -4,7 +4,7 @@ import { PrometheusMeter } from '../../src/platform/metrics/prometheus.ts';
 import { BufferBudget } from '../../src/transport/buffer-budget.ts';
 import { recordingLogger } from './support/recording-logger.ts';
 
-test('beyond the budget the connection that holds most is ended, until the rest fits', async () => {
+test('when the budget is exceeded, the largest connections are closed until the rest fit', async () => {
   const { logger, lines } = recordingLogger();
   const meter = new PrometheusMeter({ monotonicMs: () => 0 });
   const budget = new BufferBudget({ bytesMax: 100, logger, meter });
@@ -17,7 +17,7 @@ test('beyond the budget the connection that holds most is ended, until the rest 
   b?.hold(31);
   expect(ended).toEqual(['a']);
   expect(budget.heldBytes).toBe(61);
-  // One that was ended holds nothing any more, whatever it says while it closes.
+  // Reports from a connection that the budget has closed are ignored.
   a?.hold(1000);
   a?.close();
   expect(budget.heldBytes).toBe(61);
@@ -39,7 +39,7 @@ test('beyond the budget the connection that holds most is ended, until the rest 
   ]);
 });
 
-test('whatever connections come, hold and go, the sum is right and never above the limit', () => {
+test('the total is correct and within the limit for any sequence of operations', () => {
   const step = fc.record({ who: fc.nat(5), bytes: fc.nat(80), closes: fc.boolean() });
   fc.assert(
     fc.property(fc.array(step), (steps) => {

@@ -37,7 +37,7 @@ function gateWith(limits: Partial<ConnectionLimits>) {
   return { world, enter, open, refused };
 }
 
-test('an address keeps few sockets beyond its limit, and those not for long', async () => {
+test('an address may keep only a few over-limit sockets, and only briefly', async () => {
   const { world, enter, open, refused } = gateWith({ connectionsPerAddressMax: 5 });
   const sockets = Array.from({ length: 300 }, () => enter('a'));
   expect(open.size).toBe(5 + 16);
@@ -66,7 +66,7 @@ test('a flood from other addresses does not end the probation of a node', async 
   expect([open.size, open.has(node.remote), node.slot.exceeded]).toEqual([3, true, undefined]);
 });
 
-test('the connections of nodes leave the places of their address to clients', () => {
+test('inter-node connections do not count against the per-address limit', () => {
   const { enter } = gateWith({ connectionsPerAddressMax: 1 });
   for (let count = 0; count < 3; count++) enter('a').slot.admitAsPeer();
   expect([enter('a').slot.exceeded, enter('a').slot.exceeded]).toEqual([

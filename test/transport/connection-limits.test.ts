@@ -57,7 +57,7 @@ describe('a connection limiter', () => {
     expect(identified('User', 'a')).toBe('connectionRatePerPrincipalMax');
   });
 
-  test('lets no more through in a second than the rates say, however many try', () => {
+  test('enforces the connection rates regardless of the number of attempts', () => {
     const limiter = new ConnectionLimiter();
     const limits = { ...LIMITS, connectionRateMax: 5, connectionRatePerAddressMax: 2 };
     const tried = (host: string, nowMs: number) =>
@@ -69,7 +69,7 @@ describe('a connection limiter', () => {
   });
 });
 
-test('a server refuses clients beyond a limit, not its peers, and follows a limit that changes', async () => {
+test('a server refuses over-limit clients but not peers, and applies limit changes', async () => {
   const world = new SimWorld({ seed: 1 });
   const { network, clock, timers } = world.node('server').platform;
   const { logger, lines } = recordingLogger();
@@ -94,13 +94,15 @@ test('a server refuses clients beyond a limit, not its peers, and follows a limi
   expect(await call('one')).toMatchObject(served);
   await expect(call('two')).rejects.toMatchObject({ code: 'disconnected' });
   const fields = { connectionsPerAddressMax: 1, remote: expect.stringContaining('client') };
-  expect(lines).toEqual([{ level: 'warn', fields, message: 'A connection was refused: there are too many' }]);
+  expect(lines).toEqual([
+    { level: 'warn', fields, message: 'A connection was refused: too many connections' },
+  ]);
   expect(await call('node-2')).toMatchObject(served);
   connectionsPerAddressMax = 10;
   expect(await call('two')).toMatchObject(served);
 });
 
-test('a caller beyond a limit that says nothing is refused, too', async () => {
+test('a silent over-limit connection is also refused', async () => {
   const world = new SimWorld({ seed: 1 });
   const { network, clock, timers } = world.node('server').platform;
   const { logger } = recordingLogger();
@@ -129,7 +131,7 @@ test('a caller beyond a limit that says nothing is refused, too', async () => {
   expect(server.connectionCount).toBe(1);
 });
 
-test('a caller that has to log in does so in time, and before it sends much', async () => {
+test('a client must authenticate within the time and byte limits', async () => {
   const world = new SimWorld({ seed: 1 });
   const { network, clock, timers } = world.node('server').platform;
   const { logger, lines } = recordingLogger();
@@ -163,7 +165,7 @@ test('a caller that has to log in does so in time, and before it sends much', as
   await ask(alice, ['x'.repeat(2000)]);
   await world.run(1500);
   expect([alice.connected, stranger.connected]).toEqual([true, false]);
-  // There is one connection for each user here.
+  // The limit is one connection per principal.
   await expect(ask(clientOf('alice'))).rejects.toMatchObject({ code: 'disconnected' });
   expect(lines.map(({ fields }) => Object.keys(fields)[1])).toEqual([
     'bytesBeforeLoginMax',
@@ -172,7 +174,7 @@ test('a caller that has to log in does so in time, and before it sends much', as
   ]);
 });
 
-test("Kafka's clients beyond a limit are refused at once", async () => {
+test('over-limit Kafka connections are refused immediately', async () => {
   const { logger } = recordingLogger();
   const network = new KafkaNetwork({ logger });
   const server = new RpcServer({

@@ -1,4 +1,4 @@
-/** A connection that a node opened for a caller of its own, and gives to that caller. */
+/** Tests connections that a node opens as a proxy for a client. */
 import { expect, test } from 'vitest';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { ListGroups } from '../../src/protocol/messages/list-groups.ts';
@@ -9,7 +9,7 @@ import { type Caller, route } from '../../src/transport/rpc-route.ts';
 import { RpcServer } from '../../src/transport/rpc-server.ts';
 import { recordingLogger } from './support/recording-logger.ts';
 
-/** Returns the callers of two requests on one connection: a node, and the caller that it then speaks for. */
+/** Returns the callers that the server sees before and after a ProxyConnection request. */
 async function callersOf(original: Partial<OriginalCaller>) {
   const world = new SimWorld({ seed: 1 });
   const { network, clock, timers } = world.node('server').platform;
@@ -57,14 +57,14 @@ async function callersOf(original: Partial<OriginalCaller>) {
   return callers;
 }
 
-test('its next messages are those of the other caller, who has none of the rights of the node', async () => {
+test("later requests are attributed to the client, without the proxying node's permissions", async () => {
   const [node, caller] = await callersOf({});
   expect(node).toMatchObject({ listener: 'ws', principal: { type: NODE } });
   expect(caller).toMatchObject({
     remote: '10.0.0.7:5',
     listener: 'web',
     principal: { type: 'User', name: 'ANONYMOUS' },
-    // The way from that node is not.
+    // The hop from the proxying node is not encrypted.
     isEncrypted: false,
   });
 });

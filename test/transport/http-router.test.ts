@@ -40,7 +40,7 @@ describe('a request', () => {
     ]);
   });
 
-  test('is refused with the status that says why', async () => {
+  test('is rejected with the appropriate status', async () => {
     for (const path of [
       '/',
       '',
@@ -62,7 +62,7 @@ describe('a request', () => {
     expect(calls).toEqual([]);
   });
 
-  test('has a body where the route takes one, up to its limit', async () => {
+  test('has its body read up to the limit if the route accepts one', async () => {
     await ask('PUT', '/subjects/a', '0123456789');
     expect(new TextDecoder().decode(calls[0]?.body)).toBe('0123456789');
     expect(await ask('PUT', '/subjects/a', '0123456789a')).toMatchObject({ status: 413 });
@@ -71,7 +71,7 @@ describe('a request', () => {
   });
 });
 
-test('whatever a client encodes arrives, and no path or query fails', async () => {
+test('percent-encoded values round-trip, and no path or query throws', async () => {
   const text = fc.string({ unit: 'binary', minLength: 1, maxLength: 20 });
   await fc.assert(
     fc.asyncProperty(text, text, fc.array(fc.tuple(text, text)), async (subject, version, pairs) => {

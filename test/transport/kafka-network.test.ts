@@ -19,13 +19,13 @@ function framed(body: Uint8Array): Buffer {
   return Buffer.concat([size, body]);
 }
 
-/** A body of so many bytes that no other one equals. */
+/** Returns a body of the given size whose content depends on `seed`. */
 function body(bytes: number, seed = bytes): Uint8Array {
   return Uint8Array.from({ length: bytes }, (_, index) => (index * 31 + seed) & 0xff);
 }
 
 describe('FrameReader', () => {
-  test('cuts any chunking of a stream into the same frames', () => {
+  test('returns the same frames for any chunking of the stream', () => {
     const bodies = fc.array(fc.uint8Array({ minLength: 8, maxLength: 300 }), { maxLength: 12 });
     const cuts = fc.array(fc.integer({ min: 1, max: 70 }), { minLength: 1 });
     fc.assert(
@@ -71,7 +71,7 @@ describe('FrameReader', () => {
     ['HTTP', Buffer.from('GET / HTTP/1.1\r\n\r\n'), 'looks like HTTP'],
     ['TLS', Buffer.from([0x16, 0x03, 0x01, 0x02, 0x00, 0x01, 0x00]), 'looks like TLS'],
     ['SSH', Buffer.from('SSH-2.0-OpenSSH_9.2\r\n'), 'looks like SSH'],
-  ])('%s is refused before anything is kept', (_, bytes, message) => {
+  ])('%s is rejected before anything is buffered', (_, bytes, message) => {
     const reader = new FrameReader(MESSAGE_BYTES_MAX);
     reader.push(bytes);
     expect(() => reader.next()).toThrow(FrameError);
@@ -80,7 +80,7 @@ describe('FrameReader', () => {
     expect(() => again.next()).toThrow(message);
   });
 
-  test('random bytes end in frames within the limit or in a refusal, never in anything else', () => {
+  test('random bytes yield only frames within the limit or a frame error', () => {
     fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 64 }), { maxLength: 50 }), (chunks) => {
         const reader = new FrameReader(64);
@@ -98,7 +98,7 @@ describe('FrameReader', () => {
   });
 });
 
-/** A server that answers each frame with itself. */
+/** Starts a server that echoes each frame. */
 async function echoServer(
   options: {
     readonly logger?: Logger;
@@ -162,7 +162,7 @@ describe('KafkaNetwork', () => {
     expect(received().equals(stream)).toBe(true);
   });
 
-  test('a bad size closes the connection with a line that says what it looks like', async () => {
+  test('an invalid size closes the connection and logs the likely protocol', async () => {
     const { lines, logger } = spyLogger();
     const { listener, closes } = await echoServer({ logger });
     const { socket, closed } = dial(listener.port);
@@ -173,7 +173,7 @@ describe('KafkaNetwork', () => {
     expect(lines[0]?.fields).toMatchObject({ reason: expect.stringContaining('looks like HTTP') });
   });
 
-  test('while it does not read, nothing is delivered, and the kernel pushes back', async () => {
+  test('pausing reads stops delivery and applies backpressure', async () => {
     const delivered: number[] = [];
     const { listener, accepted } = await echoServer({
       onMessage: (connection, frame) => {
@@ -203,7 +203,7 @@ describe('KafkaNetwork', () => {
     await vi.waitFor(() => expect(delivered).toHaveLength(2));
   });
 
-  test('what a slow reader has not taken is counted, and told once it has', async () => {
+  test('unsent bytes are counted, and onDrain fires once a slow reader has read them', async () => {
     let drained = 0;
     const { listener, accepted } = await echoServer({
       onMessage: (connection) => connection.send([new Uint8Array(30_000_000)]),
@@ -222,7 +222,7 @@ describe('KafkaNetwork', () => {
     await vi.waitFor(() => expect(received().length).toBe(30_000_000));
   });
 
-  test('a sender may use its bytes again when it is told so, however slow the reader is', async () => {
+  test('buffers can be reused after onSent, even with a slow reader', async () => {
     const bytes = new Uint8Array(30_000_000).fill(7);
     const onSent = vi.fn(() => bytes.fill(0));
     const { listener, accepted } = await echoServer({
@@ -238,7 +238,7 @@ describe('KafkaNetwork', () => {
     expect(onSent).toHaveBeenCalledOnce();
   });
 
-  test('what was sent before a close still arrives', async () => {
+  test('data sent before close() still arrives', async () => {
     const { listener } = await echoServer({
       onMessage: (connection, frame) => {
         connection.send([framed(frame)]);
@@ -252,14 +252,14 @@ describe('KafkaNetwork', () => {
     expect(received().equals(frame)).toBe(true);
   });
 
-  test('a connection on which nothing moves is closed', async () => {
+  test('an idle connection is closed', async () => {
     const { listener, closes } = await echoServer({ idleTimeoutMs: 20 });
     const { closed } = dial(listener.port);
     await closed;
     await vi.waitFor(() => expect(closes).toMatchObject([{ code: 'timeout' }]));
   });
 
-  test('beyond connectionsMax it accepts none', async () => {
+  test('connections above connectionsMax are refused', async () => {
     const { listener, accepted } = await echoServer({ connectionsMax: 1 });
     const first = dial(listener.port);
     await vi.waitFor(() => expect(accepted).toHaveLength(1));

@@ -1,4 +1,4 @@
-/** Messages are judged by the size that they announce, before they are buffered. */
+/** Size limits apply to a message's declared size, before the message is buffered. */
 import { once } from 'node:events';
 import type { Socket } from 'node:net';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -49,7 +49,7 @@ describe('before authentication', () => {
     ['a WebSocket frame', '', whole],
     ['the fragments of a message', '', fragments],
     ['a frame for another node', '?node=2', whole],
-  ])('the announced size of %s ends the connection', async (_, query, parts) => {
+  ])('the declared size of %s closes the connection', async (_, query, parts) => {
     const before = timesLogged('bytesBeforeLoginMax');
     const ws = new WebSocket(`${cluster.node(1).url}${query}`);
     const [[{ socket }]] = await Promise.all([once(ws, 'upgrade'), once(ws, 'open')]);
@@ -62,7 +62,7 @@ describe('before authentication', () => {
     expect(timesLogged('bytesBeforeLoginMax')).toBe(before + 1);
   });
 
-  test('the announced size of a Kafka frame ends the connection', async () => {
+  test('the declared size of a Kafka frame closes the connection', async () => {
     const before = timesLogged('bytesBeforeLoginMax');
     const peer = new KafkaPeer(cluster.node(1).kafkaAddress);
     const size = Buffer.alloc(4);

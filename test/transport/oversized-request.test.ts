@@ -9,7 +9,7 @@ import { route } from '../../src/transport/rpc-route.ts';
 import { RpcServer } from '../../src/transport/rpc-server.ts';
 import { WsNetwork } from '../../src/transport/ws-network.ts';
 
-test('a request that is larger than what the server reads is refused as such', async () => {
+test("a request above the server's size limit fails with MESSAGE_TOO_LARGE", async () => {
   const logger = createLogger({ level: 'silent' });
   const network = new WsNetwork({ logger });
   const answer = {

@@ -8,7 +8,7 @@ import { RpcServer } from '../../src/transport/rpc-server.ts';
 
 const TIMEOUT_MS = 1000;
 
-/** Calls under resets, cuts, pauses and crashes; counts how they ended. */
+/** Makes calls during resets, network partitions, pauses and crashes, and counts the outcomes. */
 async function callUnderFaults(seed: number) {
   const world = new SimWorld({ seed });
   const random = world.random.fork('test');
@@ -70,12 +70,12 @@ async function callUnderFaults(seed: number) {
   if (server.running) server.resume();
   else server.restart();
   client.close();
-  // A side that a cut left half-open notices by its ping timeout at the latest.
+  // Wait for the ping timeout, which closes connections that a partition left half-open.
   await world.run(world.nowMs + world.network.conditions.halfOpenTimeoutMs + 2000);
   return { ends, pending, open: world.network.openConnections, hash: world.traceHash };
 }
 
-test('under any faults every call ends in time, nothing leaks, and a seed replays to the bit', async () => {
+test('under faults every call settles in time, nothing leaks, and a seed replays exactly', async () => {
   let answered = 0;
   for (let seed = 1; seed <= 25; seed += 1) {
     const { ends, pending, open, hash } = await callUnderFaults(seed);

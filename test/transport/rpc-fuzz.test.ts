@@ -12,7 +12,7 @@ import { RpcServer } from '../../src/transport/rpc-server.ts';
 
 const hello = { clientSoftwareName: 'fuzz', clientSoftwareVersion: '1', catalogueVersion: 1 };
 
-/** A valid request with some of its bytes changed, or cut short, or plain noise. */
+/** Generates mutated requests, truncated requests and random bytes. */
 const frame = fc.oneof(
   fc.uint8Array({ maxLength: 200 }),
   fc
@@ -29,7 +29,7 @@ const frame = fc.oneof(
     }),
 );
 
-test('no frame crashes the server, and others are served all the same', async () => {
+test('no frame crashes the server or affects other clients', async () => {
   const world = new SimWorld({ seed: 1 });
   const { network, clock, timers, logger } = world.node('server').platform;
   const refuse = () => {
@@ -63,7 +63,7 @@ test('no frame crashes the server, and others are served all the same', async ()
   expect(world.node('server').running).toBe(true);
 });
 
-test('no answer crashes the client', async () => {
+test('no response crashes the client', async () => {
   const world = new SimWorld({ seed: 1 });
   let answers: Uint8Array[] = [];
   await world.node('server').platform.network.listen({

@@ -95,17 +95,18 @@ test('a caller that reads nothing cannot fill the memory of the server', async (
   cleanups.push(() => connection.close());
   connection.setReading(false);
   for (let id = 1; id <= 300; id += 1) connection.send(encodeRequest(Fetch, 0, id, null, fetchRequest));
-  // Others are served meanwhile; by their answers the greedy caller has had its turn too.
+  // Another client is still served. Its round trips also give the server time to process the first client's
+  // requests.
   const other = new RpcClient({ dialer: network, clock: nodeClock, timers: nodeTimers, url, clientId: null });
   cleanups.push(() => other.close());
   for (let index = 0; index < 20; index += 1) await other.call(Fetch, fetchRequest);
-  // 16 MiB of answers, one turn of starts, and what the kernels hold.
+  // The bound covers 16 MiB of responses, one scheduler iteration and the kernel buffers.
   expect(state.started - 20).toBeLessThan(64);
   connection.setReading(true);
   await expect.poll(() => received, { timeout: 10_000 }).toBe(300);
 });
 
-test('clients may fill a server, and other nodes still get through to it', async () => {
+test('nodes can connect even when clients have used all connection slots', async () => {
   const isPeer = (clientId: string | null) => clientId === 'node-2';
   const routes = [route(Fetch, () => fetchResponse([]))];
   const limits = { connectionsMax: 2 };

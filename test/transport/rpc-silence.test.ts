@@ -8,7 +8,7 @@ import { RpcServer } from '../../src/transport/rpc-server.ts';
 const REQUEST = { statesFilter: [], typesFilter: [] };
 const SILENCE_MS_MAX = 1000;
 
-/** A server that answers after `answerMs`, and a client whose connections cannot find a vanished peer by themselves. */
+/** Starts a server with the given response delay, and a client whose transport cannot detect a dead peer. */
 async function pair(answerMs: number) {
   const world = new SimWorld({ seed: 1 });
   Object.assign(world.network.conditions, { halfOpenTimeoutMs: 1e9 });
@@ -42,7 +42,7 @@ async function pair(answerMs: number) {
   return { world, server, closes, outcome };
 }
 
-test('a peer that vanishes without a word is found while an answer is awaited', async () => {
+test('a dead peer is detected while a response is pending', async () => {
   const { world, closes, outcome } = await pair(60_000);
   const call = outcome(120_000);
   await world.run(world.nowMs + 500);
@@ -52,7 +52,7 @@ test('a peer that vanishes without a word is found while an answer is awaited', 
   expect(await call).toBe('disconnected');
 });
 
-test('a peer that takes its time is asked for a sign of life, and believed', async () => {
+test('a slow peer that responds to liveness probes stays connected', async () => {
   const { world, closes, outcome } = await pair(60_000);
   const call = outcome(120_000);
   await world.run(world.nowMs + 61_000);
@@ -60,7 +60,7 @@ test('a peer that takes its time is asked for a sign of life, and believed', asy
   expect(closes).toEqual([]);
 });
 
-test('nobody asks while nothing is awaited', async () => {
+test('no probe is sent while no call is pending', async () => {
   const { world, closes, outcome } = await pair(1);
   const call = outcome(1000);
   await world.run(world.nowMs + 500);

@@ -16,7 +16,10 @@ const versions = { minVersion: 0, maxVersion: 0, access, request: fields, respon
 const Old = api({ key: 20_000, name: 'Old', ...versions });
 const New = api({ key: 20_001, name: 'New', since: 3, ...versions });
 
-/** Two nodes of these versions; the server answers with what it was asked, and says what it heard. */
+/**
+ * Starts a client and an echo server with the given protocol versions. The server records the requests that
+ * it receives.
+ */
 async function pair(clientSpeaks: number, serverSpeaks: number, link = (dialer: Dialer) => dialer) {
   const world = new SimWorld({ seed: 1 });
   const server = world.node('server').platform;
@@ -45,16 +48,19 @@ test.each([
   [3, 2, -1, -1],
   [2, 2, -1, -1],
   [4, 3, 5, 7],
-  // What a link damaged, or nobody of ours sent.
+  // An invalid version, caused by corruption or a foreign client.
   [-18, 3, -1, -1],
-])('a client of version %i and a server of %i speak what both know', async (mine, its, asked, answered) => {
-  const { world, client, heard } = await pair(mine, its);
-  const answer = await world.settle(client.call(Old, { id: 1, more: 5 }));
-  expect(heard).toEqual([{ id: 1, more: asked }]);
-  expect(answer).toEqual({ id: 1, more: answered });
-});
+])(
+  'a client of version %i and a server of version %i negotiate a common version',
+  async (mine, its, asked, answered) => {
+    const { world, client, heard } = await pair(mine, its);
+    const answer = await world.settle(client.call(Old, { id: 1, more: 5 }));
+    expect(heard).toEqual([{ id: 1, more: asked }]);
+    expect(answer).toEqual({ id: 1, more: answered });
+  },
+);
 
-test('an API is not served before the version that it came with', async () => {
+test('an API is not served below the protocol version that introduced it', async () => {
   const { world, client } = await pair(3, 2);
   await expect(world.settle(client.call(New, { id: 1, more: 5 }))).rejects.toMatchObject({
     code: 'unsupported-version',
@@ -63,7 +69,7 @@ test('an API is not served before the version that it came with', async () => {
   expect(await newest.world.settle(newest.client.call(New, { id: 1, more: 5 }))).toMatchObject({ id: 1 });
 });
 
-/** Damages the first message of the first connection: the last byte of a hello, its version, is one less. */
+/** Corrupts the first ApiVersions request by decrementing its last byte, the protocol version. */
 function damagesFirstHello(dialer: Dialer): Dialer {
   let isDamaged = false;
   return {
@@ -81,7 +87,7 @@ function damagesFirstHello(dialer: Dialer): Dialer {
   };
 }
 
-test('a damaged hello does not cost a connection its checksums', async () => {
+test('a corrupt ApiVersions request does not disable checksums', async () => {
   const { world, client, heard } = await pair(3, 3, damagesFirstHello);
   await expect(world.settle(client.call(Old, { id: 1, more: 5 }))).rejects.toMatchObject({
     code: 'disconnected',

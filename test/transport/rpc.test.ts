@@ -24,7 +24,7 @@ function produceRequest(index: number, bytes = 10, acks = -1): ProduceRequest {
   };
 }
 
-/** Answers with the number of record bytes as the offset. */
+/** Builds a response whose offset is the number of record bytes received. */
 function produceResponse({ topicData }: ProduceRequest): ProduceResponse {
   const responses = topicData.map(({ topicId, partitionData }) => ({
     topicId,
@@ -41,7 +41,7 @@ function produceResponse({ topicData }: ProduceRequest): ProduceResponse {
   return { responses, throttleTimeMs: 0 };
 }
 
-/** A connection to the server without a client on top. */
+/** Opens a raw connection to the server, without an `RpcClient`. */
 function dialRaw(world: SimWorld, onMessage: (parts: Uint8Array[]) => void) {
   const options = { messageBytesMax: 1 << 20, connectTimeoutMs: 1000 };
   const { network } = world.node('raw').platform;
@@ -79,7 +79,7 @@ async function setup(
   return { world, server, client, produce, serve };
 }
 
-/** A promise per call that the test settles, and how many were waiting at once at most. */
+/** Returns a handler that blocks each request until the test releases it. */
 function gate() {
   const waiting: (() => void)[] = [];
   const started: number[] = [];
@@ -91,14 +91,14 @@ function gate() {
 }
 
 describe('RpcClient and RpcServer', () => {
-  test('a request with record batches is answered, over one connection', async () => {
+  test('requests with record batches get responses over one connection', async () => {
     const { world, produce, server } = await setup();
     const answers = await world.settle(Promise.all([1, 2, 3].map((index) => produce(index, index * 1000))));
     expect(answers).toEqual([1000, 2000, 3000]);
     expect(server.connectionCount).toBe(1);
   });
 
-  test('requests start in the order of the calls and are answered as they complete', async () => {
+  test('requests start in call order, and responses are sent in completion order', async () => {
     const { waiting, started, handler } = gate();
     const { world, produce } = await setup(handler);
     const answered: number[] = [];
@@ -145,7 +145,7 @@ describe('RpcClient and RpcServer', () => {
     expect(started).toEqual([...started].sort((left, right) => left - right));
   });
 
-  test('a caller that does not read its answers is not read from either', async () => {
+  test('the server stops reading from a client that does not read its responses', async () => {
     let started = 0;
     const handler: ProduceHandler = (request) => {
       started += 1;
@@ -166,7 +166,7 @@ describe('RpcClient and RpcServer', () => {
     expect(started).toBe(500);
   });
 
-  test('answers under way share what a caller may be sent; more requests wait until there is room', async () => {
+  test('in-flight responses share the send buffer limit, and further requests wait for space', async () => {
     const granted: number[] = [];
     const { waiting, handler } = gate();
     const reserving: ProduceHandler = (request, context) => {
@@ -185,7 +185,7 @@ describe('RpcClient and RpcServer', () => {
     await world.settle(Promise.all(answers));
   });
 
-  test('a reservation can be given back, and is taken down to what fits', async () => {
+  test('a reservation can be released, and is capped at the free space', async () => {
     const granted: number[][] = [];
     const handler: ProduceHandler = (request, { reserveResponse }) => {
       granted.push([1500, 300, 0, 900].map((bytes) => reserveResponse(bytes)));
@@ -218,7 +218,7 @@ describe('RpcClient and RpcServer', () => {
     ]);
   });
 
-  test('an API that is not served is refused before it is sent, and a bad request by the encoder', async () => {
+  test('unsupported APIs and invalid requests fail before they are sent', async () => {
     const { world, client } = await setup();
     await expect(world.settle(client.call(ListGroups, listGroups))).rejects.toMatchObject({
       code: 'unsupported-version',
@@ -228,7 +228,7 @@ describe('RpcClient and RpcServer', () => {
     await expect(world.settle(client.call(Produce, produceRequest(1)))).resolves.toBeDefined();
   });
 
-  test('an unknown API or version is answered with UNSUPPORTED_VERSION', async () => {
+  test('an unknown API or version fails with UNSUPPORTED_VERSION', async () => {
     const { world } = await setup();
     const answers: [number, number][] = [];
     const connection = dialRaw(world, (parts) => {
@@ -244,7 +244,7 @@ describe('RpcClient and RpcServer', () => {
     ]);
   });
 
-  test('acks=0 gets no answer and costs no place in flight', async () => {
+  test('acks=0 gets no response and uses no in-flight slot', async () => {
     const seen: number[] = [];
     const handler: ProduceHandler = (request) => {
       seen.push(request.topicData[0]?.partitionData[0]?.index ?? -1);
@@ -259,7 +259,7 @@ describe('RpcClient and RpcServer', () => {
     expect(client.pendingRequests).toBe(0);
   });
 
-  test('calls time out, queued or sent, and a late answer is ignored', async () => {
+  test('queued and sent calls time out, and a late response is ignored', async () => {
     const { waiting, handler } = gate();
     const { world, client } = await setup(handler, { client: { inFlightRequestsMax: 1 } });
     const calls = [1, 2].map((index) =>
@@ -276,7 +276,7 @@ describe('RpcClient and RpcServer', () => {
     await expect(world.settle(calls[1] as Promise<unknown>)).resolves.toBeDefined();
   });
 
-  test('a lost server fails what was under way; the next call connects again', async () => {
+  test('a disconnect fails pending calls, and the next call reconnects', async () => {
     const { handler } = gate();
     const reasons: string[] = [];
     const { world, client, serve } = await setup(handler, {
@@ -302,7 +302,7 @@ describe('RpcClient and RpcServer', () => {
     expect(reasons).toEqual(['reset', 'refused']);
   });
 
-  test('a server that accepts and says nothing is given up', async () => {
+  test('connecting to a server that accepts but never responds times out', async () => {
     const { world, client, produce } = await setup();
     await world.settle(produce(1));
     client.close();
@@ -329,7 +329,7 @@ describe('RpcClient and RpcServer', () => {
     });
   });
 
-  test('closing the client fails what is under way, and the server forgets it', async () => {
+  test('closing the client fails pending calls and closes the server side', async () => {
     const { handler } = gate();
     const closed: number[] = [];
     const { world, client, server } = await setup((request, context) => {
@@ -345,7 +345,7 @@ describe('RpcClient and RpcServer', () => {
     expect(server.connectionCount).toBe(0);
   });
 
-  test('an address that is none fails the call, not the process', async () => {
+  test('an invalid URL fails the call without crashing the process', async () => {
     const { world } = await setup();
     const { network, clock, timers } = world.node('client').platform;
     const lost = new RpcClient({ dialer: network, clock, timers, url: 'nonsense', clientId: null });

@@ -14,7 +14,7 @@ const files = new StaticFiles(join(dir, 'public'), { 'x-content-type-options': '
 
 afterAll(() => rmSync(dir, { recursive: true }));
 
-test('a file comes compressed to whoever takes that, and once only', async () => {
+test('files are served with gzip if accepted, and revalidated by ETag', async () => {
   const plain = await files.answer('page.js', {});
   expect(plain).toMatchObject({ status: 200, contentType: 'text/javascript; charset=utf-8' });
   expect(String(plain.body)).toBe('hello();');
@@ -28,7 +28,7 @@ test('a file comes compressed to whoever takes that, and once only', async () =>
   expect(await files.answer('page.js', known)).toMatchObject({ status: 304, body: '' });
 });
 
-test('nothing else is served, whatever it is called', async () => {
+test('no other path is served', async () => {
   for (const name of ['../secret.js', '..', '.hidden.js', '/etc/passwd', 'page.js\0', 'none.js', 'page', ''])
     expect(await files.answer(name, {}), name).toMatchObject({ status: 404 });
 });

@@ -7,7 +7,7 @@ import { route } from '../../src/transport/rpc-route.ts';
 import { RpcServer } from '../../src/transport/rpc-server.ts';
 import { recordingLogger } from './support/recording-logger.ts';
 
-/** A server whose connections and whose turns of the event loop the test makes. */
+/** Starts a server whose connections and event loop iterations the test controls. */
 async function serve() {
   let accept: (connection: Connection) => ConnectionHandlers = () => ({ onMessage() {}, onClose() {} });
   const network: Acceptor = {
@@ -47,7 +47,7 @@ async function serve() {
   return { connect, turn, started };
 }
 
-test('however many clients ask at once, another node is served in the same turn', async () => {
+test('inter-node requests are served immediately under any client load', async () => {
   const { connect, turn, started } = await serve();
   const clients = Array.from({ length: 100 }, (_, index) => `client-${index}`);
   for (const client of clients) connect(client)();
@@ -58,7 +58,7 @@ test('however many clients ask at once, another node is served in the same turn'
   expect(started.filter((client) => client !== 'node-2')).toEqual(clients);
 });
 
-test('a client with very many requests leaves the others their turns', async () => {
+test('a client with many requests does not starve the others', async () => {
   const { connect, turn, started } = await serve();
   const greedy = connect('greedy');
   for (let requests = 0; requests < 1000; requests++) greedy();

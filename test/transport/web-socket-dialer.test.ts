@@ -10,7 +10,7 @@ const { cleanups, echoServer } = echoServers();
 const LIMITS = { messageBytesMax: 16 << 20, connectTimeoutMs: 2000 };
 
 beforeEach(() => {
-  // It has the interface of the browser's.
+  // The `ws` class implements the browser's WebSocket interface.
   vi.stubGlobal('WebSocket', WebSocket);
 });
 afterEach(() => {
@@ -37,7 +37,7 @@ function dial(url: string, limits = LIMITS) {
   return { connection, messages, state };
 }
 
-test('messages of many parts arrive whole and in order, also those sent before the connection stands', async () => {
+test('multi-part messages arrive intact and in order, including those sent while connecting', async () => {
   const { url } = await echoServer();
   const { connection, messages, state } = dial(url);
   const parts = [10, 5000, 0, 300_000].map((length, index) => new Uint8Array(length).fill(index + 1));
@@ -55,7 +55,7 @@ test('messages of many parts arrive whole and in order, also those sent before t
   await expect.poll(() => state.drained).toBeGreaterThan(0);
 });
 
-test('what comes while this side does not read waits, and is dropped when it closes', async () => {
+test('messages are queued while reading is paused, and dropped on close', async () => {
   const { url, accepted, closes } = await echoServer();
   const { connection, messages, state } = dial(url);
   await expect.poll(() => state.opened).toBe(1);
@@ -74,7 +74,7 @@ test('what comes while this side does not read waits, and is dropped when it clo
   await expect.poll(() => closes).toEqual([{ code: 'closed', message: '€'.repeat(41) }]);
 });
 
-test('a message above the limit, and a text, end the connection', async () => {
+test('an oversized message or a text message closes the connection', async () => {
   const { url, accepted } = await echoServer();
   const large = dial(url, { ...LIMITS, messageBytesMax: 1000 });
   large.connection.send([new Uint8Array(1001)]);
@@ -91,7 +91,7 @@ test('a message above the limit, and a text, end the connection', async () => {
   await expect.poll(() => text.state.closed).toMatchObject({ code: 'protocol' });
 });
 
-test('no answer in time is a timeout; a refusal is unreachable, with advice, since a page is not told why', async () => {
+test('a silent server is a timeout, and a refused connection is unreachable with advice', async () => {
   const sockets: Socket[] = [];
   const silent = createServer((socket) => sockets.push(socket));
   await new Promise<void>((resolve) => silent.listen(0, '127.0.0.1', resolve));
@@ -105,7 +105,7 @@ test('no answer in time is a timeout; a refusal is unreachable, with advice, sin
   expect(refused.state.closed?.message).toContain('allowedOrigins');
 });
 
-test('the end of the server is told as what it was', async () => {
+test('a server-side close is reported with its reason', async () => {
   const { url, listener } = await echoServer();
   const { state } = dial(url);
   await expect.poll(() => state.opened).toBe(1);

@@ -12,7 +12,7 @@ import { RpcServer } from '../../src/transport/rpc-server.ts';
 import { WsNetwork, type WsNetworkOptions } from '../../src/transport/ws-network.ts';
 import { recordingLogger } from './support/recording-logger.ts';
 
-/** What guards a node against its callers: pages from elsewhere, garbage, and those who do not read. */
+/** Tests a node's defenses against cross-origin pages, malformed input and clients that do not read. */
 
 const cleanups: (() => Promise<unknown> | unknown)[] = [];
 afterEach(async () => {
@@ -21,7 +21,7 @@ afterEach(async () => {
 
 const MIB = 2 ** 20;
 
-/** A server of one API whose every answer has a mebibyte, unless the caller hangs up before. */
+/** Starts a server with one API that returns 1 MiB responses. */
 async function serve(options: Partial<WsNetworkOptions> = {}) {
   const { logger, lines } = recordingLogger();
   const network = new WsNetwork({ logger, ...options });
@@ -57,7 +57,7 @@ async function open(url: string, origin?: string): Promise<WebSocket> {
   return ws;
 }
 
-/** The status of an upgrade that is refused. */
+/** Returns the HTTP status of a rejected WebSocket upgrade. */
 async function refusal(url: string, origin: string): Promise<number> {
   const ws = new WebSocket(url, { origin });
   ws.on('error', () => {});
@@ -71,7 +71,7 @@ const REQUEST = Buffer.concat(
 );
 
 describe('pages', () => {
-  test('a page from elsewhere is refused, and the log says which and what to set', async () => {
+  test('a foreign origin is refused, and the log names the origin and the config key', async () => {
     const { url, port, lines } = await serve();
     expect(await refusal(url, 'https://evil.example')).toBe(403);
     expect(lines).toEqual([
@@ -82,14 +82,14 @@ describe('pages', () => {
           origin: 'https://evil.example',
           configKey: 'allowedOrigins',
         },
-        message: 'A page was refused: its origin is not among the allowedOrigins of the config',
+        message: 'A browser connection was refused: its origin is not in allowedOrigins',
       },
     ]);
     await open(url);
     await open(url, `http://127.0.0.1:${port}`);
   });
 
-  test('an allowed one connects', async () => {
+  test('an allowed origin connects', async () => {
     const origins = { allowedOrigins: ['https://app.example'], ownNames: [] };
     const { url } = await serve({ origins });
     await open(url, 'https://app.example');
@@ -107,7 +107,7 @@ describe('garbage', () => {
         for (let count = 0; count < 6000; count += 1) ws.send(Uint8Array.of(1), { fin: false });
       },
     ],
-  ])('%s ends the connection with a line in the log', async (_, reason, send) => {
+  ])('%s closes the connection and is logged', async (_, reason, send) => {
     const { url, lines } = await serve();
     const ws = await open(url);
     const closed = once(ws, 'close');
@@ -117,24 +117,24 @@ describe('garbage', () => {
     expect(lines[0]).toEqual({
       level: 'warn',
       fields: { remote: expect.stringContaining('127.0.0.1:'), reason: expect.stringMatching(reason) },
-      message: 'A connection broke the protocol',
+      message: 'A connection violated the protocol',
     });
   });
 });
 
-describe('those who do not read', () => {
-  test('one connection makes the server hold a little more than its limit, then it is not served', async () => {
+describe('clients that do not read', () => {
+  test('the server stops serving a connection shortly after its buffer limit is reached', async () => {
     const budget = new BufferBudget({ bytesMax: 1000 * MIB, logger: recordingLogger().logger });
     const { url, started } = await serve({ budget });
     const ws = await open(url);
     ws.pause();
     for (let count = 0; count < 200; count += 1) ws.send(REQUEST);
     await roundTrips(url);
-    // 16 MiB per connection, and the answers of one turn; the kernels take a few more.
+    // The bounds allow for the 16 MiB connection limit plus the responses of one scheduler iteration.
     expect(budget.heldBytes).toBeGreaterThan(16 * MIB);
     expect(budget.heldBytes).toBeLessThan(34 * MIB);
     expect(started()).toBeLessThan(50);
-    // Whatever it asked for is there once it reads.
+    // All responses arrive once the client resumes reading.
     let answers = 0;
     ws.on('message', () => {
       answers += 1;
@@ -144,7 +144,7 @@ describe('those who do not read', () => {
     await expect.poll(() => budget.heldBytes).toBe(0);
   });
 
-  test('all together hold no more than the budget: the one that holds most goes', async () => {
+  test('the largest connection is closed to keep the total within the budget', async () => {
     const { logger, lines } = recordingLogger();
     const bytesMax = 40 * MIB;
     const budget = new BufferBudget({ bytesMax, logger });
@@ -158,10 +158,10 @@ describe('those who do not read', () => {
     await expect.poll(() => lines.length).toBeGreaterThanOrEqual(4);
     await roundTrips(url);
     expect(budget.heldBytes).toBeLessThanOrEqual(bytesMax);
-    expect(lines[0]?.message).toContain('it holds most');
+    expect(lines[0]?.message).toContain('the largest buffers');
   });
 
-  test('messages that never end are held against the budget too', async () => {
+  test('incomplete messages also count against the budget', async () => {
     const { logger, lines } = recordingLogger();
     const budget = new BufferBudget({ bytesMax: 20 * MIB, logger });
     const { port } = await serve({ budget });
@@ -179,7 +179,8 @@ describe('those who do not read', () => {
     });
     for (const socket of sockets) {
       await once(socket, 'data');
-      // A frame of 7 MiB (RFC 6455 section 5.2), of which one byte never comes. Pings between frames do not hide it.
+      // Send a 7 MiB frame (RFC 6455 section 5.2) without its last byte. Pings between frames must not hide
+      // it from the budget.
       const header = Buffer.from([0x82, 0xff, 0, 0, 0, 0, 0, 0x70, 0, 0, 0, 0, 0, 0]);
       socket.write(Buffer.concat([header, Buffer.alloc(7 * MIB - 1)]));
     }
@@ -189,7 +190,7 @@ describe('those who do not read', () => {
     expect(budget.heldBytes).toBeLessThanOrEqual(20 * MIB);
   });
 
-  /** Other callers are served meanwhile; several round trips later the first ones have got what they will get. */
+  /** Makes round trips on a new connection, which gives the server time to process the other connections. */
   async function roundTrips(url: string): Promise<void> {
     const other = await open(url);
     for (let count = 0; count < 20; count += 1) {

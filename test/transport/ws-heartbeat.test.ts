@@ -5,7 +5,7 @@ import type { Timers } from '../../src/platform/ports.ts';
 import { WsConnection } from '../../src/transport/ws-connection.ts';
 import { Heartbeat, type Watched } from '../../src/transport/ws-heartbeat.ts';
 
-/** Those that vitest fakes: Odradek's own are out of its reach. */
+/** Uses the global timers, since Vitest cannot fake `nodeTimers`. */
 const timers: Timers = {
   set: (delayMs, fn) => ({ timer: setTimeout(fn, delayMs) }),
   clear: ({ timer }) => clearTimeout(timer as NodeJS.Timeout),
@@ -20,7 +20,7 @@ function watched() {
   const connection: Watched = {
     ping: () => {
       state.pings += 1;
-      // Its peer answers.
+      // Simulate the peer's pong.
       if (state.ended === '' && answering.has(connection)) state.received += 6;
     },
     signsOfLife: () => state.received,
@@ -43,7 +43,7 @@ function watched() {
 
 const answering = new Set<Watched>();
 
-test('a connection that is silent for three intervals times out; one that hears anything does not', () => {
+test('a connection times out after three silent intervals, unless it receives anything', () => {
   const heartbeat = new Heartbeat(timers);
   const [silent, alive, draining, paused] = [watched(), watched(), watched(), watched()];
   paused.state.reading = false;
@@ -52,7 +52,7 @@ test('a connection that is silent for three intervals times out; one that hears 
     alive.state.received += 1;
     draining.state.drained += 1;
     vi.advanceTimersByTime(2000);
-    expect(silent.state.ended).toBe(beat === 3 ? 'nothing heard from the other side for 6000 ms' : '');
+    expect(silent.state.ended).toBe(beat === 3 ? 'nothing received from the peer for 6000 ms' : '');
   }
   expect(silent.state.pings).toBe(2);
   expect([alive, draining, paused].map(({ state }) => state.ended)).toEqual(['', '', '']);
@@ -61,10 +61,10 @@ test('a connection that is silent for three intervals times out; one that hears 
   expect(paused.state.ended).toBe('');
 });
 
-test('a peer that lives and takes nothing of what waits for it is given up; a slow one is not', () => {
+test('a peer that stops reading is disconnected, but a slow reader is not', () => {
   const heartbeat = new Heartbeat(timers);
   const [stuck, pausing, slow] = [watched(), watched(), watched()];
-  // The second one is not read from, as its queue is full: that must not keep it for ever.
+  // Reading from this connection is paused because its queue is full. It must still time out.
   pausing.state.reading = false;
   for (const { connection, state } of [stuck, pausing, slow]) {
     answering.add(connection);
@@ -74,13 +74,13 @@ test('a peer that lives and takes nothing of what waits for it is given up; a sl
   for (let beat = 1; beat <= 20; beat += 1) {
     slow.state.drained += beat % 10 === 0 ? 1 : 0;
     vi.advanceTimersByTime(2000);
-    const ended = beat >= 15 ? 'the other side took none of 1000 bytes for 30000 ms' : '';
+    const ended = beat >= 15 ? 'the peer read none of 1000 bytes for 30000 ms' : '';
     expect([stuck, pausing].map(({ state }) => state.ended)).toEqual([ended, ended]);
   }
   expect(slow.state.ended).toBe('');
 });
 
-test('a connection without messages is ended after the idle timeout, however many pings it answers', () => {
+test('an idle connection is closed even if it responds to pings', () => {
   const heartbeat = new Heartbeat(timers, 60_000);
   const [idle, polling] = [watched(), watched()];
   for (const { connection } of [idle, polling]) {
@@ -90,7 +90,7 @@ test('a connection without messages is ended after the idle timeout, however man
   for (let beat = 1; beat <= 30; beat += 1) {
     if (beat % 15 === 0) polling.state.messages += 1;
     vi.advanceTimersByTime(2000);
-    expect(idle.state.ended).toBe(beat === 30 ? 'no message either way for 60000 ms' : '');
+    expect(idle.state.ended).toBe(beat === 30 ? 'no message sent or received for 60000 ms' : '');
   }
   expect(polling.state.ended).toBe('');
 });
@@ -104,7 +104,7 @@ test('the timer stops with the last connection', () => {
   expect(vi.getTimerCount()).toBe(0);
 });
 
-test('pings, pongs and messages are signs of life where no socket counts bytes, as in Bun', () => {
+test('pings, pongs and messages show liveness without socket byte counters, as in Bun', () => {
   const ws = new EventEmitter();
   const connection = new WsConnection(ws as WebSocket, 'ws://peer', new Heartbeat(timers));
   connection.opened(undefined);

@@ -50,7 +50,7 @@ function dial(url: string, limits = LIMITS) {
 }
 
 describe('WsNetwork', () => {
-  test('a large message of many parts arrives whole, also when sent before the connection stands', async () => {
+  test('a large multi-part message arrives intact, even if sent while connecting', async () => {
     const { url } = await echoServer();
     const parts = [10, 5000, 0, 3, 200_000, 100, 4096, 4095, 8 << 20, 7].map((length, index) =>
       new Uint8Array(length).fill(index + 1),
@@ -63,7 +63,7 @@ describe('WsNetwork', () => {
     expect([...(client.messages[1] ?? [])]).toEqual([1, 2]);
   });
 
-  test('the bytes that were sent are left as they were', async () => {
+  test('send() does not modify its buffers', async () => {
     const { url } = await echoServer();
     const client = dial(url);
     const part = new Uint8Array(100_000).fill(7);
@@ -72,7 +72,7 @@ describe('WsNetwork', () => {
     expect(part.every((byte) => byte === 7)).toBe(true);
   });
 
-  test('a sender may use its bytes again when it is told so', async () => {
+  test('buffers can be reused after onSent', async () => {
     const { url, accepted } = await echoServer();
     const client = dial(url);
     await client.opened;
@@ -84,7 +84,7 @@ describe('WsNetwork', () => {
     expect(onSent).toHaveBeenCalledOnce();
   });
 
-  test('nothing listening is refused; a socket that never answers times out; others are not WebSockets', async () => {
+  test('connecting fails for a closed port, a silent socket and a non-WebSocket server', async () => {
     const silent = createServer();
     const sockets: Socket[] = [];
     silent.on('connection', (socket) => sockets.push(socket));
@@ -98,7 +98,7 @@ describe('WsNetwork', () => {
     expect(await dial('ws://name.invalid:1').closed).toMatchObject({ code: 'unreachable' });
   });
 
-  test('closing flushes what was sent, and both sides hear why', async () => {
+  test('closing flushes sent data, and both sides get the reason', async () => {
     const { url, accepted, closes } = await echoServer();
     const client = dial(url);
     await client.opened;
@@ -109,7 +109,7 @@ describe('WsNetwork', () => {
     await expect.poll(() => closes.map(({ code }) => code)).toEqual(['closed']);
   });
 
-  test('a listener that closes ends its connections and frees the port', async () => {
+  test('closing a listener closes its connections and frees the port', async () => {
     const { url, listener } = await echoServer();
     const client = dial(url);
     await client.opened;
@@ -128,14 +128,14 @@ describe('WsNetwork', () => {
     await gone;
   });
 
-  test('a connection is closed before it stands', async () => {
+  test('a connection can be closed while connecting', async () => {
     const { url } = await echoServer();
     const client = dial(url);
     client.connection.close();
     expect(await client.closed).toMatchObject({ code: 'closed' });
   });
 
-  test('a peer that falls silent is found by its missing pongs', async () => {
+  test('a silent peer is detected by missing pongs', async () => {
     const silent = createServer((socket) => {
       socket.on('error', () => {});
       socket.once('data', (request) => {
@@ -171,7 +171,7 @@ describe('WsNetwork', () => {
     await client.opened;
   });
 
-  test('a message above the limit, or a text, ends the connection', async () => {
+  test('an oversized message or a text message closes the connection', async () => {
     const { url } = await echoServer({ messageBytesMax: 1000 });
     const client = dial(url);
     client.connection.send([new Uint8Array(1001)]);
@@ -181,21 +181,21 @@ describe('WsNetwork', () => {
     expect(await new Promise((resolve) => browser.on('close', resolve))).toBe(1003);
   });
 
-  test('beyond connectionsMax a caller is told that the server is full, which is not "refused"', async () => {
+  test('above connectionsMax the close reason is a full server, not "refused"', async () => {
     const { url } = await echoServer({ connectionsMax: 1 });
     const first = dial(url);
     await first.opened;
     expect(await dial(url).closed).toEqual({ code: 'closed', message: 'the server is full' });
   });
 
-  test('a reader that stops pushes back; nothing is lost, and the sender hears of the drain', async () => {
+  test('a paused reader applies backpressure without loss, and the sender gets onDrain', async () => {
     const { url, accepted } = await echoServer();
     const client = dial(url);
     await client.opened;
     client.connection.setReading(false);
     const count = 300;
     for (let index = 0; index < count; index += 1) accepted[0]?.send([new Uint8Array(100_000).fill(index)]);
-    // Another connection makes the round trip meanwhile, so the kernels have taken what they would.
+    // A round trip on another connection gives the kernel buffers time to fill.
     const other = dial(url);
     other.connection.send([Uint8Array.of(1)]);
     await other.received(1);
@@ -231,7 +231,7 @@ describe('WsNetwork', () => {
     expect(got).toEqual(Array.from({ length: 100 }, (_, index) => index));
   });
 
-  test('HTTP is answered on the same port, and a handler that fails is a 500', async () => {
+  test('HTTP is served on the same port, and a failing handler returns 500', async () => {
     const { listener } = await echoServer({
       onHttp: async ({ method, url, headers }) => {
         if (url === '/bug') throw new Error('a bug');
@@ -244,8 +244,8 @@ describe('WsNetwork', () => {
     };
     expect(await ask('/a?b=1', { headers: { 'X-A': 'x' } })).toEqual([200, 'GET /a?b=1 x', 'c']);
     expect(await ask('/a', { method: 'HEAD' })).toEqual([200, '', 'c']);
-    expect(await ask('/bug')).toEqual([500, 'the log of the node says more\n', null]);
-    // A page elsewhere may send such a request although it could not read the answer.
+    expect(await ask('/bug')).toEqual([500, "internal error; see the node's log\n", null]);
+    // A cross-origin page can send a POST even though it cannot read the response.
     const foreign = { headers: { origin: 'https://evil.example' } };
     expect((await ask('/a', { method: 'POST', ...foreign }))[0]).toBe(403);
     expect((await ask('/a', foreign))[0]).toBe(200);
@@ -253,7 +253,7 @@ describe('WsNetwork', () => {
     expect((await fetch(`http://127.0.0.1:${other.listener.port}/healthz`)).status).toBe(404);
   });
 
-  test('a page that may connect may read answers over HTTP, too', async () => {
+  test('an allowed origin gets CORS headers on HTTP responses', async () => {
     const origin = 'https://app.example';
     const { listener } = await echoServer(
       { onHttp: async ({ method }) => ({ status: 200, body: method }) },
@@ -302,11 +302,11 @@ describe('WsNetwork', () => {
     expect(await send('content-length: 10', '', '0123456789')).toContain(' 200 ');
     expect(await send('content-length: 11', '', '')).toContain(' 413 ');
     expect(await send('transfer-encoding: chunked', '', 'b', '0123456789a', '')).toContain(' 413 ');
-    // Node.js would answer with 408 by itself, only later and without a length.
+    // The content-length header distinguishes this 408 from the one that Node.js would send later.
     expect(await send('content-length: 10', '', 'slow')).toMatch(/ 408 .*content-length: 0/s);
   });
 
-  test('a port in use is an error of listen', async () => {
+  test('listen() fails if the port is in use', async () => {
     const { listener } = await echoServer();
     await expect(echoServer({ port: listener.port })).rejects.toMatchObject({ code: 'EADDRINUSE' });
   });

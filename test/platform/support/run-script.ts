@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process';
 
-/** Runs a module in a process of its own; one that does not end by itself is killed. */
+/** Runs a module in a child process, which is killed if it does not exit in time. */
 export function runScript(script: string, stdio: 'pipe' | readonly ['pipe', number, 'pipe'] = 'pipe') {
   const built = spawnSync(
     'node_modules/.bin/esbuild',

@@ -10,12 +10,12 @@ function integer(bits: number): fc.Arbitrary<number> {
 
 const uuid = fc.uint8Array({ minLength: 16, maxLength: 16 }).map(uuidFromBytes);
 
-/** Any value that a schema allows, whole: what may be left out is there. */
+/** Generates valid values of a schema, with all optional fields present. */
 export function anyValue(schema: Schema<unknown>): fc.Arbitrary<unknown> {
   return anyField(schema, false);
 }
 
-/** Any value that a writer may give: fields that may be left out are there or not. */
+/** Generates valid values of a schema, with optional fields randomly omitted. */
 export function anyDraft(schema: Schema<unknown>): fc.Arbitrary<unknown> {
   return anyField(schema, true);
 }

@@ -1,13 +1,13 @@
 import fc from 'fast-check';
 
-/** A change of some bytes: the kind of damage that disks, networks and attackers do. */
+/** A mutation of the input, such as a disk, a network or an attacker could cause. */
 export type Corruption =
   | { readonly kind: 'set'; readonly at: number; readonly byte: number }
   | { readonly kind: 'insert'; readonly at: number; readonly bytes: Uint8Array }
   | { readonly kind: 'overwrite'; readonly at: number; readonly bytes: Uint8Array }
   | { readonly kind: 'remove'; readonly at: number; readonly count: number };
 
-/** Lengths and counts that no message can mean: in msgpack, as varints, as plain 32-bit integers. */
+/** Impossibly large lengths, encoded as msgpack, as varints and as 32-bit integers. */
 const hostile = fc.constantFrom(
   Uint8Array.of(0xdd, 0xff, 0xff, 0xff, 0xff),
   Uint8Array.of(0xdd, 0x00, 0x0f, 0xff, 0xff),
@@ -51,8 +51,8 @@ export function damage(original: Uint8Array, damages: readonly Corruption[]): Ui
 }
 
 /**
- * Runs `decode` and returns the largest array (in elements) that it asked for by a length. A decoder that believes a
- * count from the wire asks for more than the bytes that it was given can hold.
+ * Runs `decode` and returns the length of the largest array that it preallocated. This exposes decoders that
+ * trust a length from the wire.
  */
 export function largestAllocation(decode: () => void): number {
   let largest = 0;

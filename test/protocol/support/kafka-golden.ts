@@ -4,14 +4,14 @@ import type { Schema } from '../../../src/protocol/schema.ts';
 import { defaultOf } from '../../../src/protocol/schema-value.ts';
 import { kafkaView } from './kafka-view.ts';
 
-/** A message as kafka-clients encodes it, without the size in front, and what it says. */
+/** A message encoded by kafka-clients, without the size prefix, and its decoded value. */
 export interface GoldenMessage {
   readonly message: string;
   readonly version: number;
   /** Base64. */
   readonly frame: string;
   readonly value: unknown;
-  /** It has tagged fields that nobody knows, or null records: what is read, but not written. */
+  /** Set if the message has unknown tags or null records, which the codec reads but never writes. */
   readonly readOnly?: boolean;
 }
 
@@ -36,7 +36,7 @@ export function fromBase64(text: string): Uint8Array {
   return Uint8Array.from(Buffer.from(text, 'base64'));
 }
 
-/** The value that we must read, of what Kafka's JSON says: no field that we do not know, and defaults for the others. */
+/** Converts Kafka's JSON form of a message to the expected decoded value, with defaults for missing fields. */
 export function goldenValue(schema: Schema<unknown>, version: number, json: unknown): unknown {
   return kafkaView(schema, version, fromJson(schema, json));
 }

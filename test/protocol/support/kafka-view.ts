@@ -2,7 +2,10 @@ import type { Schema } from '../../../src/protocol/schema.ts';
 import { defaultOf } from '../../../src/protocol/schema-value.ts';
 import { join } from './arbitrary.ts';
 
-/** What is left of a value once it went through a version of Kafka's encoding: a plain model of the compiler. */
+/**
+ * A reference model of the Kafka codec: returns the value expected after a round trip through the given
+ * version.
+ */
 export function kafkaView({ shape, marks }: Schema<unknown>, version: number, value: unknown): unknown {
   const { nullable } = marks;
   const isEmpty = value === null || value === '' || (value as { length?: number }).length === 0;

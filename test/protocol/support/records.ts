@@ -21,7 +21,7 @@ const record: fc.Arbitrary<RecordInput> = fc.record(
   { requiredKeys: ['timestamp', 'key', 'value'], noNullPrototype: true },
 );
 
-/** Records for one batch. */
+/** Generates the records of one batch. */
 export const records = fc.array(record, { minLength: 1, maxLength: 20 });
 
 export function batchOf(input: readonly RecordInput[], producer?: ProducerStamp): Uint8Array {

@@ -4,7 +4,7 @@ import { PROTOCOL_VERSION } from '../../../src/protocol/protocol-version.ts';
 import type { Schema } from '../../../src/protocol/schema.ts';
 import { compile } from '../../../src/protocol/schema-compiler.ts';
 
-/** Packs one value by its schema, without a message around it. */
+/** Encodes a value with its schema, without message framing. */
 export function encodeValue<T>(schema: Schema<T>, name: string, value: T): Uint8Array {
   return packArrays(compile(schema, name).encode(value, [], PROTOCOL_VERSION));
 }

@@ -3,7 +3,7 @@ import { createLogger } from '../../../src/platform/logging/logger.ts';
 import type { CloseReason, Connection, ListenOptions } from '../../../src/platform/ports.ts';
 import { WsNetwork } from '../../../src/transport/ws-network.ts';
 
-/** Servers that answer each message with itself, for the tests of a file. After each test, all `cleanups` are called. */
+/** Sets up echo servers for a test file. All `cleanups` run after each test. */
 export function echoServers() {
   const network = new WsNetwork({ logger: createLogger({ level: 'silent' }) });
   const cleanups: (() => Promise<unknown> | unknown)[] = [];
@@ -11,7 +11,7 @@ export function echoServers() {
     for (const cleanup of cleanups.splice(0)) await cleanup();
   });
 
-  /** `accepted` are the server's sides of the connections. */
+  /** Starts an echo server. `accepted` collects the server side of each connection. */
   async function echoServer(options: Partial<ListenOptions> = {}, on = network) {
     const accepted: Connection[] = [];
     const closes: CloseReason[] = [];
