@@ -59,3 +59,35 @@ test('a failed scrape does not affect the next', async () => {
   fails = false;
   expect(linesOf((await meter.scrape()).body)).toEqual(['count 1']);
 });
+
+test('renders the text exposition format, with escapes, cumulative buckets and non-finite values', async () => {
+  const meter = new PrometheusMeter(clock);
+  meter.counter({ name: 'calls_total', type: 'counter', help: 'a\\b\n"c"' }).add(2);
+  const latency: Metric = { name: 'wait', type: 'histogram', help: 'Wait', labels: ['api'], buckets: [1] };
+  for (const value of [1, 2.5]) meter.histogram(latency, 'x').observe(value);
+  meter.onScrape((sample) => {
+    sample(SIZE, Number.POSITIVE_INFINITY, 'a', '0');
+    sample(SIZE, Number.NEGATIVE_INFINITY, 'a', '1');
+    sample(SIZE, Number.NaN, 'a');
+  });
+  expect(await meter.scrape()).toEqual({
+    contentType: 'text/plain; version=0.0.4; charset=utf-8',
+    body: String.raw`# HELP calls_total a\\b\n"c"
+# TYPE calls_total counter
+calls_total 2
+
+# HELP wait Wait
+# TYPE wait histogram
+wait_bucket{le="1",api="x"} 1
+wait_bucket{le="+Inf",api="x"} 2
+wait_sum{api="x"} 3.5
+wait_count{api="x"} 2
+
+# HELP size Bytes
+# TYPE size gauge
+size{topic="a",partition="0"} +Inf
+size{topic="a",partition="1"} -Inf
+size{topic="a",partition=""} NaN
+`,
+  });
+});

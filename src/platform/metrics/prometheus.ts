@@ -5,19 +5,12 @@ const SECONDS_BUCKETS = [
   0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 10,
 ];
 
-/** A series as prom-client's registry prints it. */
-interface Value {
-  /** The labels of the whole series. prom-client keeps their text while this is the same object. */
-  readonly sharedLabels: Labels;
-  /** The labels that only this line has. */
-  readonly labels: Labels;
-  readonly value: number;
-  readonly metricName?: string;
-}
+const CONTENT_TYPE = 'text/plain; version=0.0.4; charset=utf-8';
 
-/** A value that was reported at a scrape, kept for the next one. */
-interface Sampled extends Value {
+/** A series that a collector reported. It is kept so that the next scrape can reuse its formatted labels. */
+interface Sampled {
   readonly labelValues: readonly string[];
+  readonly labels: string;
   value: number;
 }
 
@@ -25,9 +18,6 @@ interface Scraped {
   readonly contentType: string;
   readonly body: string;
 }
-
-type Labels = Readonly<Record<string, string | number>>;
-const NO_LABELS: Labels = {};
 
 type Collector = (sample: Sample) => void | Promise<void>;
 
@@ -41,7 +31,7 @@ export class PrometheusMeter implements Meter {
   readonly #clock: Pick<Clock, 'monotonicMs'>;
   readonly #families = new Map<string, Family>();
   readonly #collectors: Collector[] = [];
-  #underWay: Promise<Scraped> | undefined;
+  #inFlight: Promise<Scraped> | undefined;
 
   constructor(clock: Pick<Clock, 'monotonicMs'>) {
     this.#clock = clock;
@@ -65,24 +55,20 @@ export class PrometheusMeter implements Meter {
 
   /** Concurrent calls share one scrape. */
   scrape(): Promise<Scraped> {
-    this.#underWay ??= this.#scrape().finally(() => {
-      this.#underWay = undefined;
+    this.#inFlight ??= this.#scrape().finally(() => {
+      this.#inFlight = undefined;
     });
-    return this.#underWay;
+    return this.#inFlight;
   }
 
   async #scrape(): Promise<Scraped> {
-    // Once bundled, a CommonJS package has a default export alone.
-    const { Registry } = (await import('prom-client')).default;
     for (const family of this.#families.values()) family.beginScrape();
     const sample: Sample = (metric, value, ...labels) => {
       this.#family(metric).sample(labels, value);
     };
     await Promise.all(this.#collectors.map((collect) => collect(sample)));
-    const registry = new Registry();
-    type Printable = Parameters<typeof registry.registerMetric>[0];
-    for (const family of this.#families.values()) registry.registerMetric(family as unknown as Printable);
-    return { contentType: registry.contentType, body: await registry.metrics() };
+    const blocks = [...this.#families.values()].map((family) => family.render());
+    return { contentType: CONTENT_TYPE, body: `${blocks.join('\n\n')}\n` };
   }
 
   #family(metric: Metric): Family {
@@ -96,15 +82,13 @@ export class PrometheusMeter implements Meter {
 
 /** All series of one metric. */
 class Family {
-  readonly name: string;
   readonly #metric: Metric;
-  readonly #children = new Map<string, { readonly labels: Labels; readonly child: Child }>();
+  readonly #children = new Map<string, { readonly labels: string; readonly child: Child }>();
   /** The first `#count` entries belong to the current scrape, and the rest to the previous one. */
   readonly #sampled: Sampled[] = [];
   #count = 0;
 
   constructor(metric: Metric) {
-    this.name = metric.name;
     this.#metric = metric;
   }
 
@@ -114,7 +98,7 @@ class Family {
     // A metric has a single type, so an existing child has the type that `create` returns.
     if (known) return known.child as C;
     const child = create();
-    this.#children.set(key, { labels: this.#labelled(labels), child });
+    this.#children.set(key, { labels: this.#formatLabels(labels), child });
     return child;
   }
 
@@ -131,33 +115,43 @@ class Family {
     const at = this.#count++;
     const last = this.#sampled[at];
     if (last && isSame(last.labelValues, labelValues)) last.value = value;
-    else
-      this.#sampled[at] = {
-        sharedLabels: this.#labelled(labelValues),
-        labels: NO_LABELS,
-        value,
-        labelValues,
-      };
+    else this.#sampled[at] = { labelValues, labels: this.#formatLabels(labelValues), value };
   }
 
-  #labelled(values: readonly string[]): Labels {
-    return Object.fromEntries((this.#metric.labels ?? []).map((name, i) => [name, values[i] ?? '']));
-  }
-
-  async get() {
+  render(): string {
     const { name, help, type } = this.#metric;
-    const kept = [...this.#children.values()].flatMap(({ labels, child }) => child.values(name, labels));
+    const lines = [`# HELP ${name} ${escapeHelp(help)}`, `# TYPE ${name} ${type}`];
+    for (const { labels, child } of this.#children.values()) lines.push(...child.lines(name, labels));
     this.#sampled.length = this.#count;
-    return { name, help, type, values: kept.concat(this.#sampled) };
+    for (const { labels, value } of this.#sampled) lines.push(sampleLine(name, labels, value));
+    return lines.join('\n');
   }
+
+  #formatLabels(values: readonly string[]): string {
+    const { labels = [] } = this.#metric;
+    return labels.map((name, i) => `${name}="${escapeLabel(values[i] ?? '')}"`).join(',');
+  }
+}
+
+const escapeHelp = (text: string): string => text.replaceAll('\\', '\\\\').replaceAll('\n', '\\n');
+const escapeLabel = (text: string): string => escapeHelp(text).replaceAll('"', '\\"');
+
+function sampleLine(name: string, labels: string, value: number): string {
+  return `${labels === '' ? name : `${name}{${labels}}`} ${formatNumber(value)}`;
+}
+
+function formatNumber(value: number): string {
+  if (value === Number.POSITIVE_INFINITY) return '+Inf';
+  return value === Number.NEGATIVE_INFINITY ? '-Inf' : String(value);
 }
 
 function isSame(one: readonly string[], other: readonly string[]): boolean {
   return one.length === other.length && one.every((value, i) => value === other[i]);
 }
 
+/** A counter or histogram with fixed label values. */
 interface Child {
-  values(name: string, sharedLabels: Labels): Value[];
+  lines(name: string, labels: string): string[];
 }
 
 class CounterChild implements Counter, Child {
@@ -167,8 +161,8 @@ class CounterChild implements Counter, Child {
     this.#total += amount;
   }
 
-  values(_name: string, sharedLabels: Labels): Value[] {
-    return [{ sharedLabels, labels: NO_LABELS, value: this.#total }];
+  lines(name: string, labels: string): string[] {
+    return [sampleLine(name, labels, this.#total)];
   }
 }
 
@@ -191,16 +185,17 @@ class HistogramChild implements Histogram, Child {
     this.#sum += value;
   }
 
-  values(name: string, sharedLabels: Labels): Value[] {
+  lines(name: string, labels: string): string[] {
+    const otherLabels = labels === '' ? '' : `,${labels}`;
     let count = 0;
-    const values: Value[] = [];
-    this.#counts.forEach((inBucket, i) => {
+    const buckets = Array.from(this.#counts, (inBucket, i) => {
       count += inBucket;
-      const le = this.#bounds[i] ?? '+Inf';
-      values.push({ metricName: `${name}_bucket`, sharedLabels, labels: { le }, value: count });
+      return sampleLine(`${name}_bucket`, `le="${this.#bounds[i] ?? '+Inf'}"${otherLabels}`, count);
     });
-    values.push({ metricName: `${name}_sum`, sharedLabels, labels: NO_LABELS, value: this.#sum });
-    values.push({ metricName: `${name}_count`, sharedLabels, labels: NO_LABELS, value: count });
-    return values;
+    return [
+      ...buckets,
+      sampleLine(`${name}_sum`, labels, this.#sum),
+      sampleLine(`${name}_count`, labels, count),
+    ];
   }
 }
