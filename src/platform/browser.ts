@@ -1,7 +1,7 @@
 /** The Clock, Timers and Random ports for a browser page or worker. */
 
 import type { Clock, Random, Timers } from './ports.ts';
-import { genuine } from './time/genuine.ts';
+import { genuine } from './time/unfaked.ts';
 
 /** The largest delay that browsers support. A timer with a longer delay fires immediately. */
 const DELAY_MS_MAX = 2 ** 31 - 1;

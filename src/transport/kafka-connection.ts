@@ -7,7 +7,7 @@ import type {
   Logger,
   MessageLimit,
 } from '../platform/ports.ts';
-import { nextTick, setImmediate, setTimeout } from '../platform/time/real-timers.ts';
+import { nextTick, setImmediate, setTimeout } from '../platform/time/timers.ts';
 import type { BudgetShare, BufferBudget } from './buffer-budget.ts';
 import { reasonOfSocketError } from './close-reason.ts';
 import { FrameReader, OversizedFrameError } from './kafka-frames.ts';

@@ -99,9 +99,7 @@ class KafkaListener implements Listener {
 
   #untracking(connection: KafkaConnection, handlers: ConnectionHandlers): ConnectionHandlers {
     return {
-      onMessage: (parts) => handlers.onMessage(parts),
-      onOversized: (parts, reason) => handlers.onOversized?.(parts, reason),
-      onDrain: () => handlers.onDrain?.(),
+      ...handlers,
       onClose: (reason) => {
         this.#connections.delete(connection);
         handlers.onClose(reason);

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import type { WebSocket } from 'ws';
+import { WebSocket } from 'ws';
 import type {
   CloseReason,
   Connection,
@@ -7,15 +7,16 @@ import type {
   ConnectionTls,
   MessageLimit,
 } from '../platform/ports.ts';
-import { nextTick, setImmediate } from '../platform/time/real-timers.ts';
+import { nextTick, setImmediate } from '../platform/time/timers.ts';
 import type { BudgetShare, BufferBudget } from './buffer-budget.ts';
 import { closeText, reasonOfCode, reasonOfSocketError } from './close-reason.ts';
 import { mergeSmallParts, totalBytes } from './ws-fragments.ts';
 import type { Heartbeat, Watched } from './ws-heartbeat.ts';
-import { LimitedWebSocket } from './ws-limit.ts';
 
 /** The minimum overhead of a client frame: a 2-byte header and a 4-byte mask. */
 const FRAME_HEADER_BYTES = 6;
+/** RFC 6455 section 7.4.1. */
+const MESSAGE_TOO_BIG = 1009;
 
 /** A `Connection` over an incoming or outgoing WebSocket of the `ws` package. */
 export class WsConnection implements Connection, Watched {
@@ -273,4 +274,35 @@ function reasonOf(error: Error & { code?: string; errors?: (Error & { code?: str
   // The peer went away during the handshake.
   if (message === 'socket hang up') return { code: 'reset', message };
   return reasonOfSocketError(error.errors?.[0] ?? error);
+}
+
+/**
+ * An accepted WebSocket whose message size limit can change while it is open. `ws` compares its limit with the sizes
+ * that the frames of a message announce, before it buffers them, but offers no way to change the limit or to name
+ * it in the close frame. test/transport/message-limits.test.ts fails if a release of `ws` breaks this class.
+ */
+export class LimitedWebSocket extends WebSocket {
+  declare _receiver: { _maxPayload: number } | null | undefined;
+  #limit: MessageLimit | undefined;
+  #isExceeded = false;
+
+  /** True once a message has exceeded a limit that `limitMessages` set. */
+  get isExceeded(): boolean {
+    return this.#isExceeded;
+  }
+
+  limitMessages(limit: MessageLimit): void {
+    this.#limit = limit;
+    // To `ws`, 0 means no limit.
+    if (this._receiver) this._receiver._maxPayload = Math.max(1, limit.bytesMax);
+  }
+
+  override close(code?: number, reason?: string | Buffer): void {
+    // `ws` passes a reason only when it echoes the peer's close frame, so no reason means that the local
+    // limit was exceeded.
+    if (code === MESSAGE_TOO_BIG && reason === undefined && this.#limit) {
+      this.#isExceeded = true;
+      super.close(code, closeText(this.#limit.onExceeded()));
+    } else super.close(code, reason);
+  }
 }

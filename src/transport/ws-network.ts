@@ -9,13 +9,15 @@
  * This layer handles framing and dispatch but no request semantics. It may import `security/`, `protocol/`
  * and `platform/`.
  */
+
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
-import type { AddressInfo, Server as NetServer } from 'node:net';
+import type { AddressInfo, Server as NetServer, Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { type WebSocket, WebSocketServer } from 'ws';
 import type {
   CloseReason,
   ConnectionHandlers,
+  HttpRequest,
   HttpResponse,
   Listener,
   ListenOptions,
@@ -25,22 +27,23 @@ import type {
 } from '../platform/ports.ts';
 import { nodeIn } from '../platform/text/address.ts';
 import type { BufferBudget } from './buffer-budget.ts';
-import { preflightAnswer, readableBy } from './cors.ts';
-import { BODY_TIMEOUT_MS, readBody } from './http-body.ts';
-import { HttpPipelines } from './http-pipeline.ts';
 import { mayConnect, type OriginPolicy, OWN_PAGES_ONLY } from './origin-policy.ts';
 import { limitSockets, type Sockets } from './sockets.ts';
 import { behindTls, type TlsAcceptance, tlsOf } from './tls.ts';
-import { WsConnection } from './ws-connection.ts';
+import { LimitedWebSocket, WsConnection } from './ws-connection.ts';
 import { WsDialer, type WsDialerOptions, webSocketOptions } from './ws-dialer.ts';
 import { CALLER_SILENCE_MS_MAX, Heartbeat } from './ws-heartbeat.ts';
-import { LimitedWebSocket } from './ws-limit.ts';
 
 /** The time that a caller has to send the headers of its HTTP request or upgrade. */
 const UPGRADE_TIMEOUT_MS = 5000;
 const UPGRADE_CHECK_INTERVAL_MS = 1000;
 const LISTEN_BACKLOG = 1024;
 const IDLE_TIMEOUT_MS = 10 * 60 * 1000;
+/** The time that a caller has to send the body of a request. */
+const BODY_TIMEOUT_MS = 10_000;
+/** Requests that one connection may send ahead of their responses. Real clients hardly pipeline at all. */
+const PIPELINED_REQUESTS_MAX = 100;
+const PREFLIGHT_MAX_AGE_S = 600;
 
 export interface WsNetworkOptions extends WsDialerOptions {
   readonly logger: Logger;
@@ -198,8 +201,7 @@ class WsListener implements Listener {
 
   #untracking(connection: WsConnection, handlers: ConnectionHandlers): ConnectionHandlers {
     return {
-      onMessage: (parts) => handlers.onMessage(parts),
-      onDrain: () => handlers.onDrain?.(),
+      ...handlers,
       onClose: (reason) => {
         this.#connections.delete(connection);
         this.#report(connection.remote, reason);
@@ -271,3 +273,93 @@ function refuse(socket: Duplex, status: string): void {
   socket.on('error', () => {});
   socket.end(`HTTP/1.1 ${status}\r\nconnection: close\r\ncontent-length: 0\r\n\r\n`, () => socket.destroy());
 }
+
+interface Pipeline {
+  /** Resolves when the last queued request has been served, with whether the connection stays open. */
+  last: Promise<boolean>;
+  length: number;
+}
+
+/**
+ * Serves the requests of each HTTP connection one at a time, and none after a response that closes it. Node.js
+ * starts pipelined requests together, so one connection could have any number of passwords checked at once.
+ */
+class HttpPipelines {
+  readonly #pipelines = new WeakMap<Socket, Pipeline>();
+
+  /** `serve` never rejects, and resolves to whether the connection stays open. */
+  add(socket: Socket, serve: () => Promise<boolean>): void {
+    const pipeline = this.#pipelines.get(socket) ?? { last: Promise.resolve(true), length: 0 };
+    this.#pipelines.set(socket, pipeline);
+    if (++pipeline.length > PIPELINED_REQUESTS_MAX) {
+      socket.destroy();
+      return;
+    }
+    pipeline.last = pipeline.last.then(async (isOpen) => {
+      const staysOpen = isOpen && !socket.destroyed && (await serve());
+      pipeline.length--;
+      return staysOpen;
+    });
+  }
+}
+
+/**
+ * Reads a request body, or resolves with an HTTP error status. After an error the rest of the body is read
+ * and discarded, since a client that is blocked on sending would never read the response.
+ */
+function readBody(
+  request: IncomingMessage,
+  bytesMax: number,
+  { timers, budget }: { readonly timers: Timers; readonly budget: BufferBudget | undefined },
+): ReturnType<HttpRequest['readBody']> {
+  return new Promise((resolve) => {
+    const parts: Uint8Array[] = [];
+    let bytes = 0;
+    let isOver = false;
+    const { remoteAddress, remotePort } = request.socket;
+    const share = budget?.open(`${remoteAddress}:${remotePort}`, () => request.destroy());
+    const finish = (outcome: Uint8Array | 408 | 413) => {
+      isOver = true;
+      timers.clear(timer);
+      share?.close();
+      parts.length = 0;
+      resolve(outcome);
+    };
+    const timer = timers.set(BODY_TIMEOUT_MS, () => finish(408));
+    request.on('data', (part: Uint8Array) => {
+      if (isOver) return;
+      bytes += part.length;
+      parts.push(part);
+      if (bytes > bytesMax) finish(413);
+      else share?.hold(bytes);
+    });
+    request.on('end', () => finish(Buffer.concat(parts)));
+    request.on('error', () => finish(408));
+    request.on('close', () => finish(408));
+    if (Number(request.headers['content-length']) > bytesMax) finish(413);
+  });
+}
+
+/** Returns the response to a CORS preflight request, or undefined for any other request. */
+function preflightAnswer({
+  method,
+  headers,
+}: Pick<HttpRequest, 'method' | 'headers'>): HttpResponse | undefined {
+  const asked = headers['access-control-request-method'];
+  if (method !== 'OPTIONS' || asked === undefined) return undefined;
+  const allowed = {
+    'access-control-allow-methods': asked,
+    'access-control-allow-headers': headers['access-control-request-headers'] ?? '',
+    'access-control-max-age': `${PREFLIGHT_MAX_AGE_S}`,
+  };
+  return { status: 200, body: '', headers: allowed };
+}
+
+/**
+ * A browser exposes a cross-origin response to a page only if the response names the page's
+ * origin (Fetch Standard, "CORS protocol").
+ */
+const readableBy = (origin: string, answer: HttpResponse): HttpResponse => ({
+  ...answer,
+  headers: { ...answer.headers, 'access-control-allow-origin': origin, vary: 'origin' },
+});

@@ -1,3 +1,4 @@
+/** Hash functions from `node:crypto`. Browsers use `sha256.ts` instead. */
 import { createHash, createHmac, pbkdf2, pbkdf2Sync } from 'node:crypto';
 import { promisify } from 'node:util';
 import type { Digests, Platform } from '../ports.ts';

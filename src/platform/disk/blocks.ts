@@ -10,6 +10,8 @@ export const BLOCK_BYTES = 4096;
  * padding would look like a final batch that the disk has lost.
  */
 export const PADDING_MARK = 0xff;
+/** Disks write whole sectors. After a power loss, sectors may be missing from the middle of a write. */
+const SECTOR_BYTES = 512;
 
 export const blockStart = (position: number): number => position - (position % BLOCK_BYTES);
 export const blockEnd = (position: number): number => blockStart(position + BLOCK_BYTES - 1);
@@ -22,9 +24,6 @@ export function isPadding(bytes: Uint8Array, position: number): boolean {
   const endsItsBlock = bytes.length > 0 && position + bytes.length === blockEnd(position);
   return endsItsBlock && bytes.every((byte, at) => byte === (at === 0 ? PADDING_MARK : 0));
 }
-
-/** Disks write whole sectors. After a power loss, sectors may be missing from the middle of a write. */
-const SECTOR_BYTES = 512;
 
 /**
  * Returns whether `bytes`, read from `filePosition`, contains a sector that was never written. In an

@@ -111,7 +111,7 @@ interface Undo {
  * A file of a `MemoryDisk`, with an undo log for rolling back unsynced changes. Appends, the most frequent
  * change, overwrite nothing and so need no copy.
  */
-export class MemoryFile {
+class MemoryFile {
   readonly kind = 'file';
   readonly #bytes = new GrowableBytes();
   #unsynced: Undo[] = [];

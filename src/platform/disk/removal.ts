@@ -6,7 +6,7 @@
 
 import { type FileHandle, lstat, open, readdir, rm } from 'node:fs/promises';
 import { openFilesMax } from '../process/environment.ts';
-import { setTimeout } from '../time/real-timers.ts';
+import { setTimeout } from '../time/timers.ts';
 import { isUnderWaySince, underWay } from './disk-calls.ts';
 import { diskSpace } from './disk-space.ts';
 

@@ -1,4 +1,6 @@
+/** Settings that the process inherits from its parent: environment variables and resource limits. */
 import { readFileSync } from 'node:fs';
+
 /** Gives library code access to environment variables defined by other products, such as libpq's `PGHOST`. */
 export const environment = (): NodeJS.ProcessEnv => process.env;
 

@@ -1,6 +1,6 @@
 import { performance } from 'node:perf_hooks';
 import type { Clock } from '../ports.ts';
-import { genuine } from './genuine.ts';
+import { genuine } from './unfaked.ts';
 
 const wallMs = genuine('Date', Date).now;
 /**

@@ -6,7 +6,7 @@
 import type { ChargeOverhead, Codec } from '../compression.ts';
 import { corrupt, joined, tooLarge } from './corrupt.ts';
 import { lz4BlockBound, lz4BlockLength, lz4DecodeBlock, lz4EncodeBlock } from './lz4-block.ts';
-import { xxhash32Short } from './xxhash32.ts';
+import { read32 } from './read32.ts';
 
 /** A native implementation that compresses and decompresses whole frames. */
 export interface Lz4Frames {
@@ -160,4 +160,28 @@ function encode(bytes: Uint8Array): Uint8Array {
   }
   view.setUint32(at, 0, true);
   return out.subarray(0, at + 4);
+}
+
+const PRIME_1 = 0x9e3779b1;
+const PRIME_2 = 0x85ebca77;
+const PRIME_3 = 0xc2b2ae3d;
+const PRIME_4 = 0x27d4eb2f;
+const PRIME_5 = 0x165667b1;
+
+const rotated = (value: number, bits: number): number => (value << bits) | (value >>> (32 - bits));
+
+/** The frame header checksum: 32-bit xxHash with seed 0. Supports only inputs shorter than 16 bytes. */
+function xxhash32Short(bytes: Uint8Array, start: number, end: number): number {
+  let hash = (PRIME_5 + (end - start)) | 0;
+  let at = start;
+  for (; at + 4 <= end; at += 4) {
+    const word = read32(bytes, at);
+    hash = Math.imul(rotated((hash + Math.imul(word, PRIME_3)) | 0, 17), PRIME_4);
+  }
+  for (; at < end; at++) {
+    hash = Math.imul(rotated((hash + Math.imul(bytes[at] as number, PRIME_5)) | 0, 11), PRIME_1);
+  }
+  hash = Math.imul(hash ^ (hash >>> 15), PRIME_2);
+  hash = Math.imul(hash ^ (hash >>> 13), PRIME_3);
+  return (hash ^ (hash >>> 16)) >>> 0;
 }

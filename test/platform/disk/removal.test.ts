@@ -2,8 +2,8 @@ import { link, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { underWay } from '../../src/platform/disk/disk-calls.ts';
-import { nodeDisk } from '../../src/platform/disk/node-disk.ts';
+import { underWay } from '../../../src/platform/disk/disk-calls.ts';
+import { nodeDisk } from '../../../src/platform/disk/node-disk.ts';
 
 const MEBIBYTE = 2 ** 20;
 const SIZE = 3 * MEBIBYTE + 5;

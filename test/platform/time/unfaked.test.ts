@@ -1,5 +1,5 @@
 import { afterEach, expect, test, vi } from 'vitest';
-import { genuine } from '../../src/platform/time/genuine.ts';
+import { genuine } from '../../../src/platform/time/unfaked.ts';
 
 afterEach(() => {
   vi.useRealTimers();

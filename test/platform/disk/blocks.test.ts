@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { hasUnwrittenSector } from '../../src/platform/disk/blocks.ts';
+import { hasUnwrittenSector } from '../../../src/platform/disk/blocks.ts';
 
 test('only a complete sector of zeros counts as unwritten', () => {
   const bytes = new Uint8Array(2048).fill(7);

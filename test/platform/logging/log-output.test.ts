@@ -3,9 +3,9 @@ import { closeSync, constants, existsSync, mkdtempSync, openSync, readSync, rmSy
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { LogOutput } from '../../src/platform/logging/log-output.ts';
-import { createLogger } from '../../src/platform/logging/logger.ts';
-import { runScript } from './support/run-script.ts';
+import { LogOutput } from '../../../src/platform/logging/log-output.ts';
+import { createLogger } from '../../../src/platform/logging/logger.ts';
+import { runScript } from '../support/run-script.ts';
 
 let dir = '';
 let pipe = '';

@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterAll, expect, test } from 'vitest';
-import { sse42Crc32c } from '../../src/platform/crypto/sse42-crc32c.ts';
-import { crc32cJs } from '../../src/protocol/crc32c.ts';
+import { sse42Crc32c } from '../../../src/platform/crypto/sse42-crc32c.ts';
+import { crc32cJs } from '../../../src/protocol/crc32c.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'odradek-cpu-'));
 afterAll(() => rmSync(dir, { recursive: true, force: true }));

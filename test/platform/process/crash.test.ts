@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { runScript } from './support/run-script.ts';
+import { runScript } from '../support/run-script.ts';
 
 // Opening a FIFO without a writer blocks forever, which simulates a hung disk.
 let dir = '';

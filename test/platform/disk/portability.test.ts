@@ -3,10 +3,10 @@ import { open } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { blockingDisk } from '../../src/platform/disk/blocking-disk.ts';
-import { lockDirectory } from '../../src/platform/disk/directory-lock.ts';
-import { spaceFrom } from '../../src/platform/disk/disk-space.ts';
-import { nodeDisk } from '../../src/platform/disk/node-disk.ts';
+import { blockingDisk } from '../../../src/platform/disk/blocking-disk.ts';
+import { lockDirectory } from '../../../src/platform/disk/directory-lock.ts';
+import { spaceFrom } from '../../../src/platform/disk/disk-space.ts';
+import { nodeDisk } from '../../../src/platform/disk/node-disk.ts';
 
 function temporaryDirectory(): string {
   const dir = mkdtempSync(join(tmpdir(), 'odradek-disk-'));

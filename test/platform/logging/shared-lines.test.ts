@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { SharedLines } from '../../src/platform/logging/shared-lines.ts';
-import type { Logger } from '../../src/platform/ports.ts';
+import { SharedLines } from '../../../src/platform/logging/shared-lines.ts';
+import type { Logger } from '../../../src/platform/ports.ts';
 
 test("an event on many partitions is logged once, with the first partition's fields and the count", () => {
   const lines: unknown[] = [];
