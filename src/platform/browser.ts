@@ -1,15 +1,15 @@
 /** The Clock, Timers and Random ports for a browser page or worker. */
 
 import type { Clock, Random, Timers } from './ports.ts';
-import { genuine } from './time/unfaked.ts';
+import { unfaked } from './time/unfaked.ts';
 
 /** The largest delay that browsers support. A timer with a longer delay fires immediately. */
 const DELAY_MS_MAX = 2 ** 31 - 1;
 
-const wallMs = genuine('Date', Date).now;
+const wallMs = unfaked('Date', Date).now;
 const monotonicMs = performance.now.bind(performance);
-const set = genuine('setTimeout', setTimeout);
-const clear = genuine('clearTimeout', clearTimeout);
+const set = unfaked('setTimeout', setTimeout);
+const clear = unfaked('clearTimeout', clearTimeout);
 
 export const browserClock: Clock = { wallMs: () => wallMs(), monotonicMs: () => monotonicMs() };
 
@@ -25,12 +25,12 @@ interface Channel {
 }
 
 /** Callbacks queued by `soon`. Each message on the channel runs one of them. */
-const turns: (() => void)[] = [];
+const callbacks: (() => void)[] = [];
 let channel: Channel | undefined;
 
 function openChannel(): Channel {
   const opened = new MessageChannel() as unknown as Channel;
-  opened.port1.onmessage = () => turns.shift()?.();
+  opened.port1.onmessage = () => callbacks.shift()?.();
   return opened;
 }
 
@@ -39,7 +39,7 @@ export const browserTimers: Timers = {
   clear: ({ timer }) => clear(timer as ReturnType<typeof setTimeout>),
   // Avoids setTimeout, which browsers delay by 4 ms when nested and by a second in hidden pages.
   soon: (fn) => {
-    turns.push(fn);
+    callbacks.push(fn);
     channel ??= openChannel();
     channel.port2.postMessage(null);
   },

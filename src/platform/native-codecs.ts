@@ -57,7 +57,7 @@ const hasZstd = (zlib: object): zlib is ZstdOfZlib => 'zstdCompressSync' in zlib
 export async function nativeSnappy(logger: Logger): Promise<PlainCompressor | undefined> {
   try {
     const { compressSync, uncompressSync } = await import('snappy');
-    return proven({
+    return selfTested({
       compress: (bytes) => plain(compressSync(bytes)),
       uncompress: (bytes) => plain(uncompressSync(bytes) as Buffer),
     });
@@ -71,7 +71,7 @@ export async function nativeSnappy(logger: Logger): Promise<PlainCompressor | un
 export async function nativeLz4(logger: Logger): Promise<PlainCompressor | undefined> {
   try {
     const { compressFrameSync, decompressFrameSync } = await import('lz4-napi');
-    return proven({
+    return selfTested({
       compress: (bytes) => plain(compressFrameSync(asBuffer(bytes))),
       uncompress: (bytes) => plain(decompressFrameSync(asBuffer(bytes))),
     });
@@ -82,7 +82,7 @@ export async function nativeLz4(logger: Logger): Promise<PlainCompressor | undef
 }
 
 /** Returns the codec after a round-trip test, so that a broken addon cannot corrupt records. */
-function proven(codec: PlainCompressor): PlainCompressor {
+function selfTested(codec: PlainCompressor): PlainCompressor {
   const text = new TextEncoder().encode('what goes in comes out, what goes in comes out');
   const back = codec.uncompress(codec.compress(text));
   if (back.length !== text.length || back.some((byte, i) => byte !== text[i])) {

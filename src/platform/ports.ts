@@ -224,7 +224,7 @@ export interface DiskFile {
    * A `direct` write bypasses the page cache where supported, and then leaves padding (`disk/blocks.ts`). It
    * must be an append: only padding may follow `position`, and the file must not be modified concurrently.
    */
-  writeDurably(position: number, parts: readonly Uint8Array[], way?: 'direct'): Promise<void>;
+  writeDurably(position: number, parts: readonly Uint8Array[], mode?: 'direct'): Promise<void>;
   /**
    * Calls fdatasync. After a failure the state of the file is unknown, so the caller must treat it as fatal
    * and never retry.

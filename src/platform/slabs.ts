@@ -10,7 +10,7 @@
 /** Enough for the fetches of several consumers that catch up at once. */
 const FREE_BYTES_MAX = 16 * 2 ** 20;
 const FREE_SLABS_MAX = 64;
-const RUBBISH = 0xdb;
+const POISON_BYTE = 0xdb;
 
 interface SlabOptions {
   /** Overwrites released slabs, so that tests detect use after release. */
@@ -46,7 +46,7 @@ export class Slabs {
   /** Releases the slab that backs the given view, if any. No view of that slab may be used afterwards. */
   giveBack({ buffer }: Uint8Array): void {
     if (!this.#lent.delete(buffer)) return;
-    if (this.#isSpoiling) new Uint8Array(buffer).fill(RUBBISH);
+    if (this.#isSpoiling) new Uint8Array(buffer).fill(POISON_BYTE);
     this.#free.push(buffer);
     this.#freeBytes += buffer.byteLength;
     while (this.#freeBytes > FREE_BYTES_MAX || this.#free.length > FREE_SLABS_MAX) this.#take(0);

@@ -48,7 +48,7 @@ interface InKafka<Request, Response> {
    * top-level error code or the code of each requested item. Returning `undefined` closes the connection
    * instead.
    */
-  refusal(request: Complete<Request>, refusal: Rejection): Response | undefined;
+  errorResponse(request: Complete<Request>, rejection: Rejection): Response | undefined;
 }
 
 /** Lists from which the broker removes duplicate names. Each path refers to the innermost list. */

@@ -52,7 +52,7 @@ export type RequestFrame = Infer<typeof requestHeader> & Undecoded;
 export type ResponseFrame = Infer<typeof responseHeader> &
   Undecoded & {
     /** Whether the message had a checksum, which has been verified. */
-    readonly isChecked: boolean;
+    readonly hasChecksum: boolean;
   };
 
 /** A body not yet decoded against its schema. Decode it only once, since decoding consumes `raw`. */
@@ -106,12 +106,12 @@ function encodeMessage<Header, Body>(
 ): Uint8Array[] {
   const parts: Uint8Array[] = [new Uint8Array(0)];
   const tree = [headerCodec.encode(header, parts, version), bodyCodec.encode(body, parts, version)];
-  const isChecked = version >= FEATURE_LEVEL.messageChecksums;
-  const prefixBytes = isChecked ? PREFIX_BYTES + CHECKSUM_BYTES : PREFIX_BYTES;
+  const hasChecksum = version >= FEATURE_LEVEL.messageChecksums;
+  const prefixBytes = hasChecksum ? PREFIX_BYTES + CHECKSUM_BYTES : PREFIX_BYTES;
   const head = packArrays(tree, prefixBytes);
   parts[0] = head;
-  writeInt32(head, 0, head.length - prefixBytes + (isChecked ? HAS_CHECKSUM : 0));
-  if (isChecked) writeInt32(head, PREFIX_BYTES, checksumOf(parts, prefixBytes, head.length - prefixBytes));
+  writeInt32(head, 0, head.length - prefixBytes + (hasChecksum ? HAS_CHECKSUM : 0));
+  if (hasChecksum) writeInt32(head, PREFIX_BYTES, checksumOf(parts, prefixBytes, head.length - prefixBytes));
   return parts;
 }
 
@@ -135,9 +135,9 @@ export function decodeRequestBody<Request>(
 
 /** Reads the header of a response; `decodeResponseBody` reads the rest, once the request is looked up. */
 export function decodeResponseHeader(parts: readonly Uint8Array[]): ResponseFrame {
-  const { header, body, raw, isChecked } = openMessage(parts);
+  const { header, body, raw, hasChecksum } = openMessage(parts);
   const { correlationId } = responseHeaderCodec.decode(header, raw);
-  return { correlationId, body, raw, isChecked };
+  return { correlationId, body, raw, hasChecksum };
 }
 
 export function decodeResponseBody<Response>(api: Api<unknown, Response>, frame: ResponseFrame): Response {
@@ -147,8 +147,8 @@ export function decodeResponseBody<Response>(api: Api<unknown, Response>, frame:
 function openMessage(parts: readonly Uint8Array[]) {
   const raw = new PartsReader(parts);
   let headBytes = raw.uint32();
-  const isChecked = headBytes >= HAS_CHECKSUM;
-  if (isChecked) {
+  const hasChecksum = headBytes >= HAS_CHECKSUM;
+  if (hasChecksum) {
     headBytes -= HAS_CHECKSUM;
     const expected = raw.uint32();
     if (checksumOf(parts, PREFIX_BYTES + CHECKSUM_BYTES, headBytes) !== expected)
@@ -157,7 +157,7 @@ function openMessage(parts: readonly Uint8Array[]) {
   const head = readMsgpack(raw.take(headBytes));
   if (!Array.isArray(head) || head.length < 2)
     throw new ProtocolError('the head must be a header and a body');
-  return { header: head[0] as unknown, body: head[1] as unknown, raw, isChecked };
+  return { header: head[0] as unknown, body: head[1] as unknown, raw, hasChecksum };
 }
 
 function decodeBody<Body>(codec: Compiled<Body>, name: string, { body, raw }: Undecoded): Body {

@@ -289,9 +289,9 @@ function taggedFields(present: readonly Field[]): TaggedFields {
   const ascending = [...byTag].sort(([left], [right]) => left - right);
   return {
     write(writer, source) {
-      const told = ascending.filter(([, { name, isDefault }]) => !isDefault(source[name]));
-      writer.unsignedVarint(told.length);
-      for (const [tag, { name, code }] of told) {
+      const nonDefault = ascending.filter(([, { name, isDefault }]) => !isDefault(source[name]));
+      writer.unsignedVarint(nonDefault.length);
+      for (const [tag, { name, code }] of nonDefault) {
         const inner = new KafkaWriter();
         code.write(inner, source[name]);
         const parts = inner.parts();

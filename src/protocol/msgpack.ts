@@ -96,25 +96,25 @@ class MsgpackReader {
       case 0xc6:
         return this.#copy(this.#length(4));
       case 0xca:
-        return viewOf(bytes).getFloat32(this.#pass(4));
+        return viewOf(bytes).getFloat32(this.#advance(4));
       case 0xcb:
-        return viewOf(bytes).getFloat64(this.#pass(8));
+        return viewOf(bytes).getFloat64(this.#advance(8));
       case 0xcc:
-        return bytes[this.#pass(1)];
+        return bytes[this.#advance(1)];
       case 0xcd:
-        return readInt16(bytes, this.#pass(2)) & 0xffff;
+        return readInt16(bytes, this.#advance(2)) & 0xffff;
       case 0xce:
-        return readUint32(bytes, this.#pass(4));
+        return readUint32(bytes, this.#advance(4));
       case 0xcf:
-        return Number(viewOf(bytes).getBigUint64(this.#pass(8)));
+        return Number(viewOf(bytes).getBigUint64(this.#advance(8)));
       case 0xd0:
-        return readInt8(bytes, this.#pass(1));
+        return readInt8(bytes, this.#advance(1));
       case 0xd1:
-        return readInt16(bytes, this.#pass(2));
+        return readInt16(bytes, this.#advance(2));
       case 0xd2:
-        return readInt32(bytes, this.#pass(4));
+        return readInt32(bytes, this.#advance(4));
       case 0xd3:
-        return readInt64(bytes, this.#pass(8));
+        return readInt64(bytes, this.#advance(8));
       case 0xd9:
         return this.#string(this.#length(1));
       case 0xda:
@@ -131,7 +131,7 @@ class MsgpackReader {
   }
 
   /** Skips `count` bytes, and returns the position where they begin. */
-  #pass(count: number): number {
+  #advance(count: number): number {
     const at = this.#position;
     if (count > this.#bytes.length - at) throw new ProtocolError('the message ends in the middle of a value');
     this.#position = at + count;
@@ -139,13 +139,13 @@ class MsgpackReader {
   }
 
   #length(bytes: 1 | 2 | 4): number {
-    const at = this.#pass(bytes);
+    const at = this.#advance(bytes);
     if (bytes === 1) return this.#bytes[at] as number;
     return bytes === 2 ? readInt16(this.#bytes, at) & 0xffff : readUint32(this.#bytes, at);
   }
 
   #copy(length: number): Uint8Array {
-    const at = this.#pass(length);
+    const at = this.#advance(length);
     this.#count(ELEMENTS_PER_BYTE_ARRAY);
     // The `slice` of Node's Buffer would not copy.
     const copy = new Uint8Array(length);
@@ -154,7 +154,7 @@ class MsgpackReader {
   }
 
   #string(length: number): string {
-    const at = this.#pass(length);
+    const at = this.#advance(length);
     return readUtf8(this.#bytes, at, at + length);
   }
 

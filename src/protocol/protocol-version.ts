@@ -15,6 +15,6 @@ export const OLDEST_PROTOCOL_VERSION = 2;
  * Negotiates a connection's protocol version: the lower of the two, but at least the oldest supported
  * version.
  */
-export function agreedVersion(own: number, theirs: number): number {
+export function negotiatedVersion(own: number, theirs: number): number {
   return Math.max(OLDEST_PROTOCOL_VERSION, Math.min(own, theirs));
 }

@@ -9,7 +9,7 @@ export function rejectionFor<Request, Response>(
   error: unknown,
 ): Response {
   const message = error instanceof Error ? error.message : String(error);
-  const response = api.refusal?.(request as Complete<Request>, { code: codeOf(error), message });
+  const response = api.errorResponse?.(request as Complete<Request>, { code: codeOf(error), message });
   if (response === undefined) throw error;
   return response;
 }

@@ -132,11 +132,11 @@ type Declared = readonly (readonly [name: string, field: Schema<unknown>])[];
  * follow Kafka's field order while released fields keep their wire positions.
  */
 function struct(fields: Declared, path: string): Code {
-  const declared = [...fields].sort(([, a], [, b]) => a.marks.catalogue - b.marks.catalogue);
+  const declared = [...fields].sort(([, a], [, b]) => a.marks.sinceProtocol - b.marks.sinceProtocol);
   const names = declared.map(([name]) => name);
   const codes = declared.map(([name, field]) => compileField(field, `${path}.${name}`));
   const defaults = declared.map(([, field]) => defaultOf(field));
-  const newest = declared.at(-1)?.[1].marks.catalogue ?? 0;
+  const newest = declared.at(-1)?.[1].marks.sinceProtocol ?? 0;
   return {
     encode(value, raw, version) {
       const source = structOf(value, path);
@@ -170,11 +170,11 @@ function fieldsOf(
   source: Readonly<Record<string, unknown>>,
   path: string,
 ): number {
-  const count = declared.findIndex(([, { marks }]) => marks.catalogue > version);
+  const count = declared.findIndex(([, { marks }]) => marks.sinceProtocol > version);
   for (const [name, field] of declared.slice(count)) {
-    const { catalogue, ignorable } = field.marks;
+    const { sinceProtocol, ignorable } = field.marks;
     if (ignorable || isDefaultOf(field)(source[name])) continue;
-    const message = `protocol version ${version} has no ${path}.${name}; it requires version ${catalogue}`;
+    const message = `protocol version ${version} has no ${path}.${name}; it requires version ${sinceProtocol}`;
     throw new KafkaError('UNSUPPORTED_VERSION', message);
   }
   return count;

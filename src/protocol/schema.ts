@@ -27,7 +27,7 @@ export interface Marks {
   readonly since: number;
   readonly until: number;
   /** The protocol version that added the field. The msgpack encoding omits it for older peers. */
-  readonly catalogue: number;
+  readonly sinceProtocol: number;
   /** Whether the value may be silently dropped for an older peer. */
   readonly ignorable: boolean;
   /** The tag, if this is a tagged field (KIP-482). */
@@ -54,7 +54,7 @@ interface Nullability {
 const PLAIN: Marks = {
   since: 0,
   until: Number.POSITIVE_INFINITY,
-  catalogue: 0,
+  sinceProtocol: 0,
   ignorable: false,
   optional: false,
   bare: false,
@@ -108,8 +108,8 @@ export class Schema<T, Optional extends boolean = boolean> {
    * omitted for older peers. Encoding a non-default value for such a peer fails unless the field is
    * `ignorable`.
    */
-  sinceProtocol(catalogue: number, { ignorable = false } = {}): Schema<T, Optional> {
-    return this.#with({ catalogue, ignorable });
+  sinceProtocol(version: number, { ignorable = false } = {}): Schema<T, Optional> {
+    return this.#with({ sinceProtocol: version, ignorable });
   }
 
   /** The writer may leave the field out; a reader then gets its default (see `Complete`). */

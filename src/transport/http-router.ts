@@ -27,19 +27,19 @@ interface KnownRoute {
 
 const NO_BODY = new Uint8Array(0);
 
-type AnswerAll = (request: HttpRequest) => Promise<HttpResponse>;
+type HttpHandler = (request: HttpRequest) => Promise<HttpResponse>;
 
 /** Dispatches HTTP requests to routes. If several routes match, the one added first wins. */
 export class HttpRouter {
   readonly #routes: KnownRoute[] = [];
-  readonly #mounted = new Map<string, AnswerAll>();
+  readonly #mounted = new Map<string, HttpHandler>();
 
   add(...routes: readonly HttpRoute[]): void {
     for (const route of routes) this.#routes.push({ route, pattern: route.path.split('/') });
   }
 
   /** Delegates all paths under `/<segment>` to a handler, with that prefix removed. */
-  mount(segment: string, answer: AnswerAll): void {
+  mount(segment: string, answer: HttpHandler): void {
     this.#mounted.set(segment, answer);
   }
 
@@ -51,11 +51,11 @@ export class HttpRouter {
     const [path = ''] = url.split('?', 1);
     const segments = segmentsOf(path);
     if (!segments) return { status: 400, body: 'the path is not percent-encoded UTF-8\n' };
-    const fitting = this.#routes.filter(({ pattern }) => fits(pattern, segments));
-    if (fitting.length === 0) return { status: 404, body: 'not found\n' };
-    const asked = method === 'HEAD' ? 'GET' : method;
-    const found = fitting.find(({ route }) => route.method === asked);
-    if (!found) return notAllowed(fitting.map(({ route }) => route.method));
+    const matching = this.#routes.filter(({ pattern }) => matches(pattern, segments));
+    if (matching.length === 0) return { status: 404, body: 'not found\n' };
+    const requestedMethod = method === 'HEAD' ? 'GET' : method;
+    const found = matching.find(({ route }) => route.method === requestedMethod);
+    if (!found) return notAllowed(matching.map(({ route }) => route.method));
     const { route, pattern } = found;
     const params = paramsOf(pattern, segments);
     const { bodyBytesMax } = route;
@@ -87,7 +87,7 @@ function segmentsOf(path: string): string[] | undefined {
 }
 
 /** Matches a path against a pattern. A parameter matches any non-empty segment. */
-function fits(pattern: readonly string[], segments: readonly string[]): boolean {
+function matches(pattern: readonly string[], segments: readonly string[]): boolean {
   if (pattern.length !== segments.length) return false;
   return pattern.every((name, at) => name === segments[at] || (isParam(name) && segments[at] !== ''));
 }

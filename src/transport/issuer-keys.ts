@@ -5,7 +5,7 @@ import type { Clock } from '../platform/ports.ts';
  * The minimum interval between JWKS requests, successful or not, since unauthenticated clients can trigger
  * them.
  */
-const ASK_AGAIN_MS = 10_000;
+const REFRESH_INTERVAL_MS_MIN = 10_000;
 const KEYS_AGE_MS_MAX = 10 * 60_000;
 
 /**
@@ -28,7 +28,8 @@ export function issuerKeys(url: string, clock: Pick<Clock, 'monotonicMs'>): JWTV
       fetchedAtMs = clock.monotonicMs();
     };
     const refresh = () => {
-      if (msSince(last.atMs) >= ASK_AGAIN_MS) last = { atMs: clock.monotonicMs(), outcome: reload() };
+      if (msSince(last.atMs) >= REFRESH_INTERVAL_MS_MIN)
+        last = { atMs: clock.monotonicMs(), outcome: reload() };
       return last.outcome;
     };
     if (msSince(fetchedAtMs) >= KEYS_AGE_MS_MAX) await refresh();

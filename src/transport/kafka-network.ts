@@ -3,7 +3,7 @@ import type { Acceptor, ConnectionHandlers, Listener, ListenOptions, Logger } fr
 import type { BufferBudget } from './buffer-budget.ts';
 import { KafkaConnection } from './kafka-connection.ts';
 import { limitSockets, type Sockets, systemSockets } from './sockets.ts';
-import { behindTls, type TlsAcceptance } from './tls.ts';
+import { type ListenerTls, tlsFrontServer } from './tls.ts';
 
 const LISTEN_BACKLOG = 1024;
 /** Kafka's `connections.max.idle.ms`. */
@@ -18,7 +18,7 @@ export interface KafkaNetworkOptions {
   /** Limits the total buffer memory of all connections. Unlimited by default. */
   readonly budget?: BufferBudget;
   /** Returns a listener's TLS settings, or undefined for plaintext. */
-  readonly tlsOf?: (listener: string | undefined) => TlsAcceptance | undefined;
+  readonly tlsOf?: (listener: string | undefined) => ListenerTls | undefined;
 }
 
 type Settings = KafkaNetworkOptions & Required<Omit<KafkaNetworkOptions, 'budget' | 'tlsOf'>>;
@@ -50,7 +50,7 @@ class KafkaListener implements Listener {
     const server = createServer((socket) => this.#accept(socket));
     const { tlsOf, logger } = settings;
     const tls = tlsOf?.(options.name);
-    this.#server = tls ? behindTls(server, tls, logger) : server;
+    this.#server = tls ? tlsFrontServer(server, tls, logger) : server;
     limitSockets(this.#server, options);
   }
 
@@ -94,10 +94,10 @@ class KafkaListener implements Listener {
     }
     const connection = new KafkaConnection(socket, { ...this.#settings, frameBytesMax: messageBytesMax });
     this.#connections.add(connection);
-    connection.attach(this.#untracking(connection, this.#options.onConnection(connection)));
+    connection.attach(this.#withCleanup(connection, this.#options.onConnection(connection)));
   }
 
-  #untracking(connection: KafkaConnection, handlers: ConnectionHandlers): ConnectionHandlers {
+  #withCleanup(connection: KafkaConnection, handlers: ConnectionHandlers): ConnectionHandlers {
     return {
       ...handlers,
       onClose: (reason) => {

@@ -48,18 +48,18 @@ class KafkaRequest implements WireRequest {
     return encodeKafkaResponse(api, this.apiVersion, this.correlationId, response, bytesMax);
   }
 
-  encodeRefusal(
-    refusal: Rejection,
+  encodeRejection(
+    rejection: Rejection,
     api: AnyApi | undefined,
     catalogueVersion: number,
     limits = MESSAGE_LIMITS,
   ): Uint8Array[] | undefined {
     if (api === undefined) return undefined;
-    if (api.key === ApiVersions.key && refusal.code === ERROR_CODE.UNSUPPORTED_VERSION)
+    if (api.key === ApiVersions.key && rejection.code === ERROR_CODE.UNSUPPORTED_VERSION)
       return this.#unsupportedApiVersions();
     const body = this.#decodeOnce(api, new EntryBudget(limits.requestEntriesMax));
     if (body === undefined) return undefined;
-    const response = api.refusal?.(body, refusal);
+    const response = api.errorResponse?.(body, rejection);
     try {
       return response === undefined
         ? undefined

@@ -3,15 +3,15 @@ import { ERROR_CODE, errorFor } from '../protocol/errors.ts';
 import { SaslAuthenticate } from '../protocol/messages/sasl-authenticate.ts';
 import { SaslHandshake } from '../protocol/messages/sasl-handshake.ts';
 
-type Ask = <Request, Response>(api: Api<Request, Response>, request: Request) => Promise<Response>;
+type SendRequest = <Request, Response>(api: Api<Request, Response>, request: Request) => Promise<Response>;
 
 /**
  * Authenticates a connection before other requests are sent. `serves` reports whether the server supports an
  * API. Resolves to the session lifetime in milliseconds (KIP-368), or 0 if it is unlimited.
  */
-export type Login = (ask: Ask, serves: (apiKey: number) => boolean) => Promise<number>;
+export type Login = (call: SendRequest, serves: (apiKey: number) => boolean) => Promise<number>;
 
-interface LoginOptions {
+interface SaslOptions {
   readonly mechanism: string;
   /** Starts a SASL exchange. The generator yields client messages and receives the server's responses. */
   messages(): Generator<Uint8Array, void, Uint8Array> | AsyncGenerator<Uint8Array, void, Uint8Array>;
@@ -23,10 +23,10 @@ interface LoginOptions {
  * Returns a function that authenticates with a SASL mechanism. It rejects with a KafkaError if the server
  * rejects the client, and with a ProtocolError if the server fails mutual authentication.
  */
-export function saslLogin({ mechanism, messages, isOptional = false }: LoginOptions): Login {
-  return async (ask, serves) => {
+export function saslLogin({ mechanism, messages, isOptional = false }: SaslOptions): Login {
+  return async (call, serves) => {
     if (isOptional && !serves(SaslHandshake.key)) return 0;
-    const { errorCode, mechanisms } = await ask(SaslHandshake, { mechanism });
+    const { errorCode, mechanisms } = await call(SaslHandshake, { mechanism });
     if (errorCode === ERROR_CODE.UNSUPPORTED_SASL_MECHANISM && isOptional) return 0;
     if (errorCode !== ERROR_CODE.NONE)
       throw errorFor(
@@ -36,10 +36,10 @@ export function saslLogin({ mechanism, messages, isOptional = false }: LoginOpti
     const login = messages();
     let lifetimeMs = 0;
     for (let step = await login.next(); !step.done; ) {
-      const answer = await ask(SaslAuthenticate, { authBytes: step.value });
-      if (answer.errorCode !== ERROR_CODE.NONE) throw errorFor(answer.errorCode, answer.errorMessage);
-      lifetimeMs = answer.sessionLifetimeMs;
-      step = await login.next(answer.authBytes);
+      const response = await call(SaslAuthenticate, { authBytes: step.value });
+      if (response.errorCode !== ERROR_CODE.NONE) throw errorFor(response.errorCode, response.errorMessage);
+      lifetimeMs = response.sessionLifetimeMs;
+      step = await login.next(response.authBytes);
     }
     return lifetimeMs;
   };

@@ -44,7 +44,7 @@ class MsgpackRequest implements WireRequest {
     return encodeResponse(api, this.correlationId, response, catalogueVersion, bytesMax);
   }
 
-  encodeRefusal(
+  encodeRejection(
     { code, message }: Rejection,
     _api: AnyApi | undefined,
     catalogueVersion: number,

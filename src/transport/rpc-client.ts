@@ -32,7 +32,7 @@ const CORRELATION_ID_MAX = 2 ** 31 - 1;
 interface Call {
   readonly api: AnyApi;
   readonly request: unknown;
-  readonly answered: boolean;
+  readonly expectsResponse: boolean;
   readonly deadline: Deadline;
   readonly resolve: (response: unknown) => void;
   readonly reject: (error: Error) => void;
@@ -97,7 +97,12 @@ export class RpcClient {
     this.#failAll((sent) => new RpcError('closed', `the client of ${this.url} is closed`, sent));
   }
 
-  #enqueue(api: AnyApi, request: unknown, answered: boolean, timeoutMs = this.#options.requestTimeoutMs) {
+  #enqueue(
+    api: AnyApi,
+    request: unknown,
+    expectsResponse: boolean,
+    timeoutMs = this.#options.requestTimeoutMs,
+  ) {
     return new Promise<unknown>((resolve, reject) => {
       if (this.#closed) throw new RpcError('closed', `the client of ${this.url} is closed`);
       if (this.#queue.length >= this.#options.queuedRequestsMax) {
@@ -106,27 +111,27 @@ export class RpcClient {
           `the request queue for ${this.url} is full (${this.#queue.length} calls)`,
         );
       }
-      this.#queue.push(this.#callOf({ api, request, answered, resolve, reject }, timeoutMs));
+      this.#queue.push(this.#callOf({ api, request, expectsResponse, resolve, reject }, timeoutMs));
       if (this.#session === undefined) this.#connect();
       this.#pump();
     });
   }
 
-  #callOf(asked: Omit<Call, 'deadline' | 'correlationId'>, timeoutMs: number): Call {
-    const { api, request, answered, resolve, reject } = asked;
+  #callOf(fields: Omit<Call, 'deadline' | 'correlationId'>, timeoutMs: number): Call {
+    const { api, request, expectsResponse, resolve, reject } = fields;
     const deadline = this.#deadlines.set(timeoutMs, () => this.#expire(call, timeoutMs));
-    const call: Call = { api, request, answered, resolve, reject, deadline, correlationId: undefined };
+    const call: Call = { api, request, expectsResponse, resolve, reject, deadline, correlationId: undefined };
     return call;
   }
 
   #connect(): void {
     try {
       const session: RpcSession = new RpcSession(this.#options, {
-        ask: (api, request) => this.#askFirst(session, api, request),
-        awaitsAnswer: () => this.#inFlight.size > 0,
-        onResponse: (frame) => this.#answer(frame),
+        call: (api, request) => this.#callAheadOfQueue(session, api, request),
+        awaitsResponse: () => this.#inFlight.size > 0,
+        onResponse: (frame) => this.#onResponse(frame),
         onReady: () => this.#pump(),
-        onLoginFailed: (error) => {
+        onAuthenticationFailed: (error) => {
           // Fail the queued calls with the authentication error.
           for (const call of this.#queue.splice(0)) this.#fail(call, error);
         },
@@ -145,7 +150,7 @@ export class RpcClient {
     const session = this.#session;
     while (session?.isOpen && session === this.#session) {
       if (this.#inFlight.size >= inFlightRequestsMax || session.bufferedBytes > bufferedBytesMax) return;
-      if (session.awaitsLogin()) return;
+      if (session.awaitsAuthentication()) return;
       const call = this.#queue.shift();
       if (call === undefined) return;
       this.#transmit(session, call);
@@ -153,10 +158,10 @@ export class RpcClient {
   }
 
   /** Sends a request ahead of the queue. */
-  #askFirst<Q, R>(session: RpcSession, api: Api<Q, R>, request: Q): Promise<R> {
+  #callAheadOfQueue<Q, R>(session: RpcSession, api: Api<Q, R>, request: Q): Promise<R> {
     return new Promise<unknown>((resolve, reject) => {
-      const asked = { api: api as AnyApi, request, answered: true, resolve, reject };
-      this.#transmit(session, this.#callOf(asked, this.#options.requestTimeoutMs));
+      const fields = { api: api as AnyApi, request, expectsResponse: true, resolve, reject };
+      this.#transmit(session, this.#callOf(fields, this.#options.requestTimeoutMs));
     }) as Promise<R>;
   }
 
@@ -170,15 +175,15 @@ export class RpcClient {
       this.#fail(call, error as Error);
       return;
     }
-    if (call.answered) {
+    if (call.expectsResponse) {
       call.correlationId = correlationId;
       this.#inFlight.set(correlationId, call);
     }
     session.send(correlationId, parts);
-    if (!call.answered) this.#complete(call, undefined);
+    if (!call.expectsResponse) this.#complete(call, undefined);
   }
 
-  #answer(frame: ResponseFrame): void {
+  #onResponse(frame: ResponseFrame): void {
     const isFailure = frame.correlationId < 0;
     const call = this.#take(isFailure ? ~frame.correlationId : frame.correlationId);
     // Ignore a late response to a call that has timed out.
@@ -217,8 +222,8 @@ export class RpcClient {
     this.#session = undefined;
     // The server does not say which request was too large, but the largest one must be, and it was not
     // processed. Fail it as non-retriable, since a retry would close the next connection too.
-    const refused = reason.code === 'oversized' ? this.#take(largestCorrelationId) : undefined;
-    if (refused) this.#fail(refused, new KafkaError('MESSAGE_TOO_LARGE', reason.message));
+    const oversized = reason.code === 'oversized' ? this.#take(largestCorrelationId) : undefined;
+    if (oversized) this.#fail(oversized, new KafkaError('MESSAGE_TOO_LARGE', reason.message));
     const message = `no connection to ${this.url}: ${reason.message} (${reason.code})`;
     this.#failAll((sent) => new RpcError('disconnected', message, sent, reason));
     if (!this.#closed) this.#options.onClose?.(reason, isOpen);

@@ -8,13 +8,13 @@ import type { OriginalCaller } from '../protocol/messages/proxy-connection.ts';
 import { SaslAuthenticate } from '../protocol/messages/sasl-authenticate.ts';
 import { SaslHandshake } from '../protocol/messages/sasl-handshake.ts';
 import { ProtocolError } from '../protocol/protocol-error.ts';
-import { agreedVersion } from '../protocol/protocol-version.ts';
+import { negotiatedVersion } from '../protocol/protocol-version.ts';
 import { ANONYMOUS, NODE, type Principal } from '../security/principal.ts';
 import type { Slot } from './connection-gate.ts';
 import type { ConnectionLimit } from './connection-limiter.ts';
 import type { FairScheduler } from './fair-scheduler.ts';
 import type { RequestSizes } from './request-sizes.ts';
-import type { ApiEvents, RpcEvents } from './rpc-events.ts';
+import type { ApiMetrics, RpcEvents } from './rpc-events.ts';
 import type { Caller, Route } from './rpc-route.ts';
 import type { Wire, WireRequest } from './wire.ts';
 
@@ -67,15 +67,15 @@ export interface RpcConnectionOptions {
   /** Called after authentication. Returns the per-principal limit that the connection exceeds, if any. */
   readonly onIdentified: (principal: Principal, before: Principal) => ConnectionLimit | undefined;
   readonly limits: RpcLimits;
-  readonly events: RpcEvents;
+  readonly metrics: RpcEvents;
   readonly logger: Logger;
-  readonly turns: FairScheduler;
+  readonly scheduler: FairScheduler;
   /** Starts serving this connection as that of a proxied client, and returns the new handlers. */
   readonly takeOver: (original: OriginalCaller) => ConnectionHandlers;
   readonly onClose: () => void;
 }
 
-interface Waiting {
+interface QueuedRequest {
   readonly request: WireRequest;
   readonly bytes: number;
   /** The time of arrival on the meter's clock. */
@@ -88,12 +88,12 @@ interface Waiting {
 type Outcome = Uint8Array[] | 'nothing' | 'close';
 
 /** A request that was started. */
-interface Started {
+interface InFlightRequest {
   outcome: Outcome | undefined;
   /** Undefined if the API is not supported. */
-  events: ApiEvents | undefined;
+  metrics: ApiMetrics | undefined;
   /** The time on the meter's clock at which the handler was done. */
-  answeredAt: number;
+  handledAt: number;
   reservedBytes: number;
   onSent: (() => void) | undefined;
 }
@@ -112,12 +112,12 @@ export class RpcConnection implements Caller {
   readonly #logger: Logger;
   readonly #closeListeners: (() => void)[] = [];
   /** Requests that were received but not started, because of a limit. */
-  readonly #waiting: Waiting[] = [];
+  readonly #waiting: QueuedRequest[] = [];
   /**
    * Started requests whose responses are not yet sent, in request order. Used only if the encoding requires
    * ordered responses.
    */
-  readonly #unsent: Started[] = [];
+  readonly #unsent: InFlightRequest[] = [];
   /** The size of finished responses that are waiting for earlier ones. */
   #unsentBytes = 0;
   /** The bytes that in-flight handlers have reserved for their responses. */
@@ -190,8 +190,8 @@ export class RpcConnection implements Caller {
     this.#successor = this.#options.takeOver(to);
   }
 
-  agreeOn(catalogueVersion: number): void {
-    this.#catalogueVersion = agreedVersion(this.#options.catalogueVersion, catalogueVersion);
+  negotiateVersion(catalogueVersion: number): void {
+    this.#catalogueVersion = negotiatedVersion(this.#options.catalogueVersion, catalogueVersion);
   }
 
   /** The number of requests that were received but not started, because of a limit. */
@@ -218,7 +218,7 @@ export class RpcConnection implements Caller {
   }
 
   /** Closes the connection if the client has not authenticated. Called when `loginTimeoutMs` expires. */
-  refuseIfUnknown(): void {
+  closeIfUnauthenticated(): void {
     if (!this.#closed && this.#principal === ANONYMOUS) this.#refuse('loginTimeoutMs');
   }
 
@@ -248,12 +248,12 @@ export class RpcConnection implements Caller {
   #receive(parts: Uint8Array[], rejection?: KafkaError): void {
     try {
       const bytes = parts.reduce((sum, part) => sum + part.length, 0);
-      const { events, wire, sizes } = this.#options;
-      events.bytesReceived.add(bytes);
+      const { metrics, wire, sizes } = this.#options;
+      metrics.bytesReceived.add(bytes);
       if (!sizes.admit(bytes)) return;
       const request = wire.open(parts);
       if (!this.#admit(request)) return;
-      this.#waiting.push({ request, bytes, receivedAt: events.meter.now(), rejection });
+      this.#waiting.push({ request, bytes, receivedAt: metrics.meter.now(), rejection });
     } catch (error) {
       this.#reject(error as Error);
       return;
@@ -266,7 +266,7 @@ export class RpcConnection implements Caller {
     while (!this.#closed && this.#belowLimits()) {
       const next = this.#waiting[0];
       if (next === undefined || !this.#mayStart(next.request)) break;
-      if (!this.#isPeer(next.request) && !this.#options.turns.admit(this.#pump)) break;
+      if (!this.#isPeer(next.request) && !this.#options.scheduler.admit(this.#pump)) break;
       this.#waiting.shift();
       this.#start(next);
     }
@@ -274,22 +274,22 @@ export class RpcConnection implements Caller {
     if (reading === this.#reading || this.#closed) return;
     this.#reading = reading;
     this.#connection.setReading(reading);
-    if (!reading) this.#options.events.throttles.add();
+    if (!reading) this.#options.metrics.throttles.add();
   };
 
   #mayStart(request: WireRequest): boolean {
     return this.#inFlightRequests === 0 || (!this.#isExclusive && request.mayOverlap());
   }
 
-  #start(waiting: Waiting): void {
+  #start(waiting: QueuedRequest): void {
     const { request, bytes } = waiting;
     this.#inFlightRequests += 1;
     this.#inFlightBytes += bytes;
     this.#isExclusive = !request.mayOverlap();
-    const started: Started = {
+    const started: InFlightRequest = {
       outcome: undefined,
-      events: undefined,
-      answeredAt: 0,
+      metrics: undefined,
+      handledAt: 0,
       reservedBytes: 0,
       onSent: undefined,
     };
@@ -306,7 +306,7 @@ export class RpcConnection implements Caller {
     });
   }
 
-  #reserve(started: Started, bytesMax: number): number {
+  #reserve(started: InFlightRequest, bytesMax: number): number {
     const others = this.#reservedBytes - started.reservedBytes;
     const free = this.#options.limits.bufferedBytesMax - this.bufferedBytes - others;
     started.reservedBytes = Math.max(0, Math.min(bytesMax, free));
@@ -314,7 +314,7 @@ export class RpcConnection implements Caller {
     return started.reservedBytes;
   }
 
-  #finishInOrder(started: Started, outcome: Outcome): void {
+  #finishInOrder(started: InFlightRequest, outcome: Outcome): void {
     started.outcome = outcome;
     this.#unsentBytes += bytesOf(outcome);
     for (let first = this.#unsent[0]; first?.outcome !== undefined; first = this.#unsent[0]) {
@@ -324,16 +324,16 @@ export class RpcConnection implements Caller {
     }
   }
 
-  #finish({ events: seen, answeredAt, onSent }: Started, outcome: Outcome): void {
+  #finish({ metrics: apiMetrics, handledAt, onSent }: InFlightRequest, outcome: Outcome): void {
     if (this.#closed || outcome === 'nothing') return;
     if (outcome === 'close') {
       this.#connection.close('a request failed and has no error response');
       return;
     }
     this.#connection.send(outcome, onSent);
-    const { events } = this.#options;
-    events.bytesSent.add(bytesOf(outcome));
-    seen?.sendSeconds.observe(events.meter.now() - answeredAt);
+    const { metrics } = this.#options;
+    metrics.bytesSent.add(bytesOf(outcome));
+    apiMetrics?.sendSeconds.observe(metrics.meter.now() - handledAt);
   }
 
   #belowLimits(): boolean {
@@ -346,17 +346,20 @@ export class RpcConnection implements Caller {
   }
 
   /** Calls the handler synchronously, so that requests start in order. Never rejects. */
-  async #serve({ request, receivedAt, rejection }: Waiting, started: Started): Promise<Outcome> {
-    const { events, routes } = this.#options;
-    const { meter } = events;
+  async #serve(
+    { request, receivedAt, rejection }: QueuedRequest,
+    started: InFlightRequest,
+  ): Promise<Outcome> {
+    const { metrics, routes } = this.#options;
+    const { meter } = metrics;
     const startedAt = meter.now();
     const route = routes.get(request.apiKey);
     try {
       const { api, handler } = this.#checkServed(route, request);
-      const seen = events.of(api);
-      started.events = seen;
-      seen.requests.add();
-      seen.queueSeconds.observe(startedAt - receivedAt);
+      const apiMetrics = metrics.of(api);
+      started.metrics = apiMetrics;
+      apiMetrics.requests.add();
+      apiMetrics.queueSeconds.observe(startedAt - receivedAt);
       if (rejection) throw rejection;
       const { clientId, apiVersion } = request;
       const reserveResponse = (bytesMax: number) => this.#reserve(started, bytesMax);
@@ -368,13 +371,13 @@ export class RpcConnection implements Caller {
       const limits = this.#isPeer(request) ? undefined : this.#options.limits;
       const budget = limits && new EntryBudget(limits.requestEntriesMax);
       const response = await handler(request.decode(api, budget), context);
-      started.answeredAt = meter.now();
-      seen.handleSeconds.observe(started.answeredAt - startedAt);
+      started.handledAt = meter.now();
+      apiMetrics.handleSeconds.observe(started.handledAt - startedAt);
       if (response === undefined) return 'nothing';
-      events.answered(api, response);
+      metrics.responded(api, response);
       return request.encode(api, response, this.#catalogueVersion, limits?.responseBytesMax);
     } catch (error) {
-      started.answeredAt = meter.now();
+      started.handledAt = meter.now();
       return this.#failure(request, error as Error, route?.api);
     }
   }
@@ -382,9 +385,9 @@ export class RpcConnection implements Caller {
   #failure(request: WireRequest, error: Error, api: AnyApi | undefined): Outcome {
     const { apiKey, apiVersion, clientId } = request;
     const code = codeOf(error);
-    this.#options.events.failed(api, code);
+    this.#options.metrics.failed(api, code);
     const message = error.message.slice(0, ERROR_MESSAGE_CHARS_MAX);
-    const answer = request.encodeRefusal(
+    const response = request.encodeRejection(
       { code, message },
       api,
       this.#catalogueVersion,
@@ -394,17 +397,17 @@ export class RpcConnection implements Caller {
     if (code === ERROR_CODE.UNKNOWN_SERVER_ERROR)
       this.#logger.error({ ...fields, err: error }, 'A request handler failed');
     else if (error instanceof MessageLimitError) {
-      this.#options.events.beyondLimit(error.limit);
+      this.#options.metrics.beyondLimit(error.limit);
       this.#logger.warn({ ...fields, reason: message }, 'Rejected a request that exceeds a limit');
     } else if (error instanceof ProtocolError)
       this.#logger.warn({ ...fields, err: error }, 'A message violates the protocol');
-    else if (answer === undefined)
+    else if (response === undefined)
       this.#logger.warn(
         { ...fields, reason: message },
         'Closing a connection because a failed request has no error response',
       );
     else this.#logger.debug({ ...fields, err: error }, 'A request was rejected');
-    return answer ?? 'close';
+    return response ?? 'close';
   }
 
   #checkServed(route: Route | undefined, { apiKey, apiVersion }: WireRequest): Route {

@@ -6,7 +6,7 @@ import type { ConnectionLimit } from './connection-limiter.ts';
 import { TRANSPORT_METRICS as M } from './metrics.ts';
 
 /** The metrics of one API on one listener. */
-export interface ApiEvents {
+export interface ApiMetrics {
   readonly requests: Counter;
   readonly queueSeconds: Histogram;
   readonly handleSeconds: Histogram;
@@ -21,7 +21,7 @@ export class RpcEvents {
   readonly opened: Counter;
   readonly throttles: Counter;
   readonly #listener: string;
-  readonly #apis = new Map<AnyApi, ApiEvents>();
+  readonly #apis = new Map<AnyApi, ApiMetrics>();
 
   constructor(meter: Meter, listener: string) {
     this.meter = meter;
@@ -32,7 +32,7 @@ export class RpcEvents {
     this.throttles = meter.counter(M.throttles, listener);
   }
 
-  of(api: AnyApi): ApiEvents {
+  of(api: AnyApi): ApiMetrics {
     const known = this.#apis.get(api);
     if (known) return known;
     const labels = [api.name, this.#listener] as const;
@@ -54,7 +54,7 @@ export class RpcEvents {
   }
 
   /** Counts a response's top-level error, if any. The broker counts per-item errors separately. */
-  answered(api: AnyApi, response: unknown): void {
+  responded(api: AnyApi, response: unknown): void {
     const { errorCode } = response as { readonly errorCode?: number };
     if (errorCode !== undefined && errorCode !== ERROR_CODE.NONE) this.failed(api, errorCode);
   }

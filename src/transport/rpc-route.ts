@@ -29,7 +29,7 @@ export interface Caller {
   /** The negotiated protocol version. Before ApiVersions it is the server's version. */
   readonly catalogueVersion: number;
   /** Negotiates the protocol version, given the caller's version. */
-  agreeOn(catalogueVersion: number): void;
+  negotiateVersion(catalogueVersion: number): void;
   /**
    * Calls `fn` when the connection closes, or immediately if it is closed. Use it to cancel work for this
    * caller.

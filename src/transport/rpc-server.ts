@@ -93,13 +93,13 @@ export type HttpListenOptions = Required<Pick<ListenOptions, 'name' | 'host' | '
 };
 
 /** State shared by all connections of a listener. */
-interface Accepting {
+interface ListenerState {
   readonly name: string;
   readonly wire: Wire;
   readonly routes: ReadonlyMap<number, Route>;
   readonly peers: PeerRules | undefined;
   readonly gate: ConnectionGate;
-  readonly events: RpcEvents;
+  readonly metrics: RpcEvents;
 }
 
 /** The load that one connection puts on the server. */
@@ -148,7 +148,7 @@ export class RpcServer {
   readonly #connections = new Set<Load>();
   readonly #listeners: Listener[] = [];
   readonly #names = new Set<string>();
-  readonly #turns: FairScheduler;
+  readonly #scheduler: FairScheduler;
   readonly #callerLogger: Logger;
   readonly #limiter = new ConnectionLimiter();
   readonly #refusalLines = new LineLimit();
@@ -158,7 +158,7 @@ export class RpcServer {
     this.#options = options;
     this.#limits = { ...LIMITS, ...options.limits };
     this.#callerLogger = boundedLogger(options.logger, options.clock);
-    this.#turns = new FairScheduler(options.timers);
+    this.#scheduler = new FairScheduler(options.timers);
     const { catalogueVersion = PROTOCOL_VERSION } = options;
     this.#catalogueVersion = catalogueVersion;
     this.#routes = [...options.routes].filter(({ api }) => api.since <= catalogueVersion);
@@ -185,13 +185,13 @@ export class RpcServer {
     } = this.#options;
     const peers =
       isPeerId && wire === msgpackWire && name === NODE_LISTENER ? { isPeerId, mustAuthenticate } : undefined;
-    const events = new RpcEvents(this.#options.meter ?? silentMeter, name);
+    const metrics = new RpcEvents(this.#options.meter ?? silentMeter, name);
     // Kafka listeners close over-limit sockets immediately: nodes and health checks do not use them, and the
     // protocol cannot report a reason.
-    const gate = this.#gateOf(events, wire === msgpackWire);
+    const gate = this.#gateOf(metrics, wire === msgpackWire);
     this.#names.add(name);
     const connectionsMax = () => this.#connectionLimits('').connectionsMax + CONNECTIONS_EXTRA;
-    const accepting = { name, wire, routes: this.#routesOn(wire), peers, events, gate };
+    const listenerState = { name, wire, routes: this.#routesOn(wire), peers, metrics, gate };
     const listener = await network.listen({
       ...address,
       ...gated(gate, address.onHttp),
@@ -200,13 +200,13 @@ export class RpcServer {
       get connectionsMax() {
         return connectionsMax();
       },
-      onRefused: (reason) => events.refused(reason),
+      onRefused: (reason) => metrics.refused(reason),
       onConnection: (connection) => {
         const { askedNodeId } = connection;
         const slot = gate.slotOf(connection.remote);
         if (passOn && askedNodeId !== undefined && askedNodeId !== nodeId)
-          return this.#passOn(connection, accepting, slot, (caller) => passOn(caller, askedNodeId, name));
-        return this.#serve(connection, accepting, slot);
+          return this.#passOn(connection, listenerState, slot, (caller) => passOn(caller, askedNodeId, name));
+        return this.#serve(connection, listenerState, slot);
       },
     });
     this.#listeners.push(listener);
@@ -233,7 +233,7 @@ export class RpcServer {
     return listener;
   }
 
-  #gateOf(events: RpcEvents, hasProbation: boolean): ConnectionGate {
+  #gateOf(metrics: RpcEvents, hasProbation: boolean): ConnectionGate {
     const { clock, timers, peerHandshakeMs = 0 } = this.#options;
     return new ConnectionGate({
       clock,
@@ -241,39 +241,43 @@ export class RpcServer {
       limiter: this.#limiter,
       limitsOf: (remote) => this.#connectionLimits(remote),
       probationMs: hasProbation ? Math.max(PROBATION_MS_MIN, peerHandshakeMs) : 0,
-      onRefused: (limit, remote) => this.#report(limit, remote, events),
+      onRefused: (limit, remote) => this.#report(limit, remote, metrics),
     });
   }
 
   /** Serves a connection. If it has no socket of its own, `socketSlot` is undefined and it is counted here. */
-  #serve(connection: Connection, accepting: Accepting, socketSlot: Slot | undefined): ConnectionHandlers {
-    const { name, events } = accepting;
+  #serve(
+    connection: Connection,
+    listenerState: ListenerState,
+    socketSlot: Slot | undefined,
+  ): ConnectionHandlers {
+    const { name, metrics } = listenerState;
     const { remote } = connection;
-    events.opened.add();
-    const slot = socketSlot ?? enter(accepting.gate, connection);
+    metrics.opened.add();
+    const slot = socketSlot ?? enter(listenerState.gate, connection);
     const { clock, timers, isLoginRequired } = this.#options;
-    const mustLogIn = isLoginRequired?.(name) ?? false;
+    const mustAuthenticate = isLoginRequired?.(name) ?? false;
     const rpc = new RpcConnection({
       id: this.#nextConnectionId++,
       connection,
       listener: name,
-      wire: accepting.wire,
-      routes: accepting.routes,
+      wire: listenerState.wire,
+      routes: listenerState.routes,
       catalogueVersion: this.#catalogueVersion,
-      peers: accepting.peers,
+      peers: listenerState.peers,
       slot,
-      sizes: this.#sizesOf(connection, mustLogIn, events),
-      onRefused: (limit) => this.#report(limit, remote, events),
+      sizes: this.#sizesOf(connection, mustAuthenticate, metrics),
+      onRefused: (limit) => this.#report(limit, remote, metrics),
       onIdentified: (principal, before) => {
         this.#limiter.left(before);
         return this.#limiter.identified(principal, this.#connectionLimits(remote), clock.monotonicMs());
       },
       limits: this.#limits,
-      events,
+      metrics,
       logger: this.#callerLogger,
-      turns: this.#turns,
+      scheduler: this.#scheduler,
       takeOver: (original) => {
-        const ofClient = { ...accepting, name: original.listener, peers: undefined };
+        const ofClient = { ...listenerState, name: original.listener, peers: undefined };
         return this.#serve(originalOf(connection, original), ofClient, undefined);
       },
       onClose: () => {
@@ -285,19 +289,19 @@ export class RpcServer {
     this.#connections.add(rpc);
     const shown = this.#certifiedPrincipal(connection);
     if (shown) rpc.identify(shown);
-    else if (mustLogIn) timers.set(this.#limits.loginTimeoutMs, () => rpc.refuseIfUnknown());
+    else if (mustAuthenticate) timers.set(this.#limits.loginTimeoutMs, () => rpc.closeIfUnauthenticated());
     return rpc.handlers;
   }
 
   /** Proxies a connection to another node, with the same accounting and limits as a local one. */
   #passOn(
     connection: Connection,
-    { name, events, gate }: Accepting,
+    { name, metrics, gate }: ListenerState,
     socketSlot: Slot | undefined,
     passOn: (caller: Connection) => ConnectionHandlers,
   ): ConnectionHandlers {
-    events.opened.add();
-    const passed = {
+    metrics.opened.add();
+    const load = {
       listener: name,
       waitingRequests: 0,
       inFlightRequests: 0,
@@ -305,20 +309,21 @@ export class RpcServer {
         return connection.bufferedBytes;
       },
     };
-    this.#connections.add(passed);
+    this.#connections.add(load);
     const slot = socketSlot ?? enter(gate, connection);
     if (slot.exceeded) {
       slot.reportRefusal();
       connection.close(`exceeded the server's ${slot.exceeded}`);
     }
-    const mustLogIn = this.#options.isLoginRequired?.(name) === true && !this.#certifiedPrincipal(connection);
-    const sizes = this.#sizesOf(connection, mustLogIn, events);
+    const mustAuthenticate =
+      this.#options.isLoginRequired?.(name) === true && !this.#certifiedPrincipal(connection);
+    const sizes = this.#sizesOf(connection, mustAuthenticate, metrics);
     const handlers = slot.exceeded ? undefined : limitedProxy(connection, sizes, passOn);
     return {
       onMessage: (parts) => handlers?.onMessage(parts),
       onDrain: () => handlers?.onDrain?.(),
       onClose: (reason) => {
-        this.#connections.delete(passed);
+        this.#connections.delete(load);
         slot.release();
         handlers?.onClose(reason);
       },
@@ -329,8 +334,8 @@ export class RpcServer {
     return tls?.subject === undefined ? undefined : this.#options.principalOf?.(tls.subject);
   }
 
-  #sizesOf(connection: Connection, mustAuthenticate: boolean, events: RpcEvents): RequestSizes {
-    const onExceeded = (limit: ConnectionLimit) => this.#report(limit, connection.remote, events);
+  #sizesOf(connection: Connection, mustAuthenticate: boolean, metrics: RpcEvents): RequestSizes {
+    const onExceeded = (limit: ConnectionLimit) => this.#report(limit, connection.remote, metrics);
     return new RequestSizes({ connection, limits: this.#limits, mustAuthenticate, onExceeded });
   }
 
@@ -343,8 +348,8 @@ export class RpcServer {
     return { ...this.#limits, ...this.#options.connectionLimits?.(addressOf(remote)) };
   }
 
-  #report(limit: ConnectionLimit, remote: string, events: RpcEvents): void {
-    events.refused(limit);
+  #report(limit: ConnectionLimit, remote: string, metrics: RpcEvents): void {
+    metrics.refused(limit);
     const suppressed = this.#refusalLines.admit(limit, this.#options.clock.monotonicMs());
     if (suppressed === undefined) return;
     const fields = {
@@ -378,13 +383,13 @@ export class RpcServer {
       ApiVersions,
       ({ catalogueVersion, clientSoftwareName }, { caller }): ApiVersionsResponse => {
         if (clientSoftwareName === CLIENT_SOFTWARE_NAME) caller.declareClient();
-        caller.agreeOn(catalogueVersion);
-        return answer;
+        caller.negotiateVersion(catalogueVersion);
+        return response;
       },
     );
     const all = [...served, hello];
     const { features, nodeId } = this.#options;
-    const answer = { ...features, ...apiVersions(wire, all, this.#catalogueVersion, nodeId) };
+    const response = { ...features, ...apiVersions(wire, all, this.#catalogueVersion, nodeId) };
     return new Map(all.map((each) => [each.api.key, each]));
   }
 }
@@ -414,11 +419,11 @@ function gated(
 ): Pick<ListenOptions, 'onSocket' | 'onHttp'> {
   return {
     onSocket: ({ remote, destroy, onClose }) => onClose(gate.enter(remote, destroy).release),
-    ...(onHttp && { onHttp: (request) => answerHttp(request, gate.slotOf(request.remote), onHttp) }),
+    ...(onHttp && { onHttp: (request) => serveHttp(request, gate.slotOf(request.remote), onHttp) }),
   };
 }
 
-async function answerHttp(
+async function serveHttp(
   request: HttpRequest,
   slot: Slot | undefined,
   onHttp: (request: HttpRequest) => Promise<HttpResponse>,
@@ -427,8 +432,8 @@ async function answerHttp(
   if (exceeded === undefined) return onHttp(request);
   // A health check must not fail because others have filled the listener, so one request is served.
   if (exceeded === 'connectionsMax' || exceeded === 'connectionRateMax') {
-    const answer = await onHttp(request);
-    return { ...answer, headers: { ...answer.headers, connection: 'close' } };
+    const response = await onHttp(request);
+    return { ...response, headers: { ...response.headers, connection: 'close' } };
   }
   slot?.reportRefusal();
   const body = `this address exceeds the server's limits.${exceeded}\n`;

@@ -9,7 +9,11 @@ import {
 import { errorFor } from '../protocol/errors.ts';
 import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
 import { ApiVersions, type ApiVersionsResponse } from '../protocol/messages/api-versions.ts';
-import { agreedVersion, OLDEST_PROTOCOL_VERSION, PROTOCOL_VERSION } from '../protocol/protocol-version.ts';
+import {
+  negotiatedVersion,
+  OLDEST_PROTOCOL_VERSION,
+  PROTOCOL_VERSION,
+} from '../protocol/protocol-version.ts';
 import type { Login } from './login.ts';
 import { RpcError } from './rpc-error.ts';
 import { totalBytes } from './ws-fragments.ts';
@@ -47,14 +51,14 @@ export const SESSION_DEFAULTS = {
 /** Callbacks from a session to its `RpcClient`. */
 export interface SessionHandlers {
   /** Sends a SASL request ahead of the queued calls. */
-  ask<Request, Response>(api: Api<Request, Response>, request: Request): Promise<Response>;
+  call<Request, Response>(api: Api<Request, Response>, request: Request): Promise<Response>;
   /** Returns whether any call is awaiting a response. */
-  awaitsAnswer(): boolean;
+  awaitsResponse(): boolean;
   /** Handles a response. Throws if it is malformed, which closes the session. */
   onResponse(frame: ResponseFrame): void;
   /** Called when queued calls may have become sendable. */
   onReady(): void;
-  onLoginFailed(error: Error): void;
+  onAuthenticationFailed(error: Error): void;
   /** Called once, unless the client itself closes the session. */
   onEnd(reason: CloseReason): void;
 }
@@ -91,11 +95,11 @@ export class RpcSession {
    * The monotonic time at which re-authentication is due: Infinity for never, -Infinity while it is in
    * progress.
    */
-  #loginDueMs = Number.POSITIVE_INFINITY;
+  #reauthenticateAtMs = Number.POSITIVE_INFINITY;
   /** The negotiated protocol version. The oldest is used until the ApiVersions response arrives. */
   #catalogueVersion = OLDEST_PROTOCOL_VERSION;
   /** Something was received since the last check. */
-  #heard = false;
+  #hasReceived = false;
   /** The bytes that the connection buffered at the last check. */
   #bufferedBytes = 0;
   #silentIntervals = 0;
@@ -125,7 +129,7 @@ export class RpcSession {
       timers.clear(this.#deadline);
       throw error;
     }
-    this.#sayHello();
+    this.#sendApiVersions();
   }
 
   /** True once version negotiation and authentication are complete. Until then, calls are queued. */
@@ -162,11 +166,11 @@ export class RpcSession {
   }
 
   /** Starts re-authentication if it is due, and returns whether calls must wait for it. */
-  awaitsLogin(): boolean {
-    if (this.#loginDueMs === Number.POSITIVE_INFINITY) return false;
+  awaitsAuthentication(): boolean {
+    if (this.#reauthenticateAtMs === Number.POSITIVE_INFINITY) return false;
     const { clock, loginClock = clock, login } = this.#options;
-    if (login === undefined || loginClock.monotonicMs() < this.#loginDueMs) return false;
-    if (this.#loginDueMs !== Number.NEGATIVE_INFINITY) this.#logIn(login);
+    if (login === undefined || loginClock.monotonicMs() < this.#reauthenticateAtMs) return false;
+    if (this.#reauthenticateAtMs !== Number.NEGATIVE_INFINITY) this.#authenticate(login);
     return true;
   }
 
@@ -175,7 +179,7 @@ export class RpcSession {
     this.#ended = true;
   }
 
-  #sayHello(): void {
+  #sendApiVersions(): void {
     const { clientId, catalogueVersion, isClient } = this.#options;
     const hello = {
       clientSoftwareName: isClient ? CLIENT_SOFTWARE_NAME : SOFTWARE_NAME,
@@ -190,10 +194,10 @@ export class RpcSession {
 
   #receive(parts: Uint8Array[]): void {
     if (this.#ended) return;
-    this.#heard = true;
+    this.#hasReceived = true;
     try {
       const frame = decodeResponseHeader(parts);
-      if (this.#served === undefined) this.#agree(frame);
+      if (this.#served === undefined) this.#onApiVersions(frame);
       else this.#handlers.onResponse(frame);
     } catch (error) {
       const message = `${this.#options.url} sent an invalid response: ${(error as Error).message}`;
@@ -204,19 +208,19 @@ export class RpcSession {
   }
 
   /** Handles the ApiVersions response, then authenticates if necessary and opens the session. */
-  #agree(frame: ResponseFrame): void {
+  #onApiVersions(frame: ResponseFrame): void {
     if (frame.correlationId !== HELLO_CORRELATION_ID) throw new Error('no response to ApiVersions');
-    const answer: ApiVersionsResponse = decodeResponseBody(ApiVersions, frame);
-    if (answer.errorCode !== 0) throw errorFor(answer.errorCode);
-    this.#checkServer(answer.nodeId);
-    this.#served = new Map(answer.apiKeys.map((range) => [range.apiKey, range]));
-    this.#catalogueVersion = agreedVersion(this.#options.catalogueVersion, answer.catalogueVersion);
+    const response: ApiVersionsResponse = decodeResponseBody(ApiVersions, frame);
+    if (response.errorCode !== 0) throw errorFor(response.errorCode);
+    this.#checkServer(response.nodeId);
+    this.#served = new Map(response.apiKeys.map((range) => [range.apiKey, range]));
+    this.#catalogueVersion = negotiatedVersion(this.#options.catalogueVersion, response.catalogueVersion);
     // The first request has no checksum. If corruption lowered the version in it, the server would omit
     // checksums from all its responses.
-    if (frame.isChecked !== this.#catalogueVersion >= FEATURE_LEVEL.messageChecksums)
+    if (frame.hasChecksum !== this.#catalogueVersion >= FEATURE_LEVEL.messageChecksums)
       throw new Error('the message was corrupted in transit');
     if (this.#options.login === undefined) this.#open();
-    else this.#logIn(this.#options.login);
+    else this.#authenticate(this.#options.login);
   }
 
   /** Verifies the node id, since the address may have been reassigned to another node. */
@@ -226,24 +230,24 @@ export class RpcSession {
     throw new Error(`the address belongs to node ${nodeId}, not node ${serverId}`);
   }
 
-  #logIn(login: Login): void {
+  #authenticate(login: Login): void {
     const { clock, loginClock = clock, url } = this.#options;
-    this.#loginDueMs = Number.NEGATIVE_INFINITY;
-    const ask = <Q, R>(api: Api<Q, R>, request: Q): Promise<R> =>
+    this.#reauthenticateAtMs = Number.NEGATIVE_INFINITY;
+    const call = <Q, R>(api: Api<Q, R>, request: Q): Promise<R> =>
       this.#ended
         ? Promise.reject(new RpcError('disconnected', `no connection to ${url}`))
-        : this.#handlers.ask(api, request);
-    login(ask, (apiKey) => this.#served?.has(apiKey) === true).then(
+        : this.#handlers.call(api, request);
+    login(call, (apiKey) => this.#served?.has(apiKey) === true).then(
       (lifetimeMs) => {
         if (this.#ended) return;
-        this.#loginDueMs =
+        this.#reauthenticateAtMs =
           lifetimeMs > 0 ? loginClock.monotonicMs() + lifetimeMs * RENEWAL_AT : Number.POSITIVE_INFINITY;
         if (this.#isOpen) this.#handlers.onReady();
         else this.#open();
       },
       (error: Error) => {
         if (this.#ended) return;
-        this.#handlers.onLoginFailed(error);
+        this.#handlers.onAuthenticationFailed(error);
         this.#drop({ code: 'closed', message: `authentication failed: ${error.message}` });
       },
     );
@@ -264,16 +268,17 @@ export class RpcSession {
       if (this.#ended) return;
       // A shrinking send buffer also shows that the server is alive.
       const { bufferedBytes } = this.#connection;
-      const alive = this.#heard || bufferedBytes < this.#bufferedBytes || !this.#handlers.awaitsAnswer();
+      const alive =
+        this.#hasReceived || bufferedBytes < this.#bufferedBytes || !this.#handlers.awaitsResponse();
       this.#silentIntervals = alive ? 0 : this.#silentIntervals + 1;
-      this.#heard = false;
+      this.#hasReceived = false;
       this.#bufferedBytes = bufferedBytes;
       if (this.#silentIntervals >= SILENT_INTERVALS_MAX) {
         const silentMs = this.#silentIntervals * silenceMsMax;
         this.#drop({ code: 'timeout', message: `nothing received for ${silentMs} ms` });
         return;
       }
-      if (this.#silentIntervals === 1) this.#sayHello();
+      if (this.#silentIntervals === 1) this.#sendApiVersions();
       this.#watch(silenceMsMax);
     });
   }

@@ -14,7 +14,7 @@ const TYPES: Readonly<Record<string, string>> = {
 /** A plain file name, with no path separator or leading dot. */
 const NAME = /^[\w-][\w.-]*$/;
 
-interface Kept {
+interface CachedFile {
   readonly etag: string;
   readonly plain: Uint8Array;
   readonly zipped: Uint8Array;
@@ -22,17 +22,17 @@ interface Kept {
 
 /** Serves the files of one directory. Each file is read, compressed and cached on first request. */
 export class StaticFiles {
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #headers: Readonly<Record<string, string>>;
-  readonly #kept = new Map<string, Promise<Kept | undefined>>();
+  readonly #cached = new Map<string, Promise<CachedFile | undefined>>();
 
   /** `headers` are added to every file's response. */
-  constructor(folder: string, headers: Readonly<Record<string, string>>) {
-    this.#folder = folder;
+  constructor(directory: string, headers: Readonly<Record<string, string>>) {
+    this.#directory = directory;
     this.#headers = headers;
   }
 
-  async answer(name: string, asked: Readonly<Record<string, string>>): Promise<HttpResponse> {
+  async answer(name: string, requestHeaders: Readonly<Record<string, string>>): Promise<HttpResponse> {
     const contentType = TYPES[extname(name)];
     const file = contentType && NAME.test(name) ? await this.#file(name) : undefined;
     if (!contentType || !file) return { status: 404, body: 'not found\n' };
@@ -43,27 +43,27 @@ export class StaticFiles {
       'cache-control': 'no-cache',
       vary: 'accept-encoding',
     };
-    if (asked['if-none-match'] === file.etag) return { status: 304, body: '', contentType, headers };
-    if (!/\bgzip\b/.test(asked['accept-encoding'] ?? ''))
+    if (requestHeaders['if-none-match'] === file.etag) return { status: 304, body: '', contentType, headers };
+    if (!/\bgzip\b/.test(requestHeaders['accept-encoding'] ?? ''))
       return { status: 200, body: file.plain, contentType, headers };
     const zipped = { ...headers, 'content-encoding': 'gzip' };
     return { status: 200, body: file.zipped, contentType, headers: zipped };
   }
 
-  #file(name: string): Promise<Kept | undefined> {
-    const kept = this.#kept.get(name);
-    if (kept) return kept;
-    const read = load(join(this.#folder, name)).catch(() => {
+  #file(name: string): Promise<CachedFile | undefined> {
+    const cached = this.#cached.get(name);
+    if (cached) return cached;
+    const read = load(join(this.#directory, name)).catch(() => {
       // Do not cache misses, or clients could exhaust memory by requesting arbitrary names.
-      this.#kept.delete(name);
+      this.#cached.delete(name);
       return undefined;
     });
-    this.#kept.set(name, read);
+    this.#cached.set(name, read);
     return read;
   }
 }
 
-async function load(path: string): Promise<Kept> {
+async function load(path: string): Promise<CachedFile> {
   const plain = await readFile(path);
   const hash = createHash('sha256').update(plain).digest('base64url');
   return { etag: `"${hash}"`, plain, zipped: await promisify(gzip)(plain) };

@@ -82,7 +82,7 @@ export class TlsIdentity {
   }
 }
 
-export interface TlsAcceptance {
+export interface ListenerTls {
   readonly identity: TlsIdentity;
   /** Whether plaintext connections are refused. Otherwise the port accepts both TLS and plaintext. */
   readonly isRequired: boolean;
@@ -97,9 +97,9 @@ const HANDSHAKE = 22;
  * Returns a front server that detects and terminates TLS, then passes each connection to `server`. Listen on
  * the returned server.
  */
-export function behindTls(
+export function tlsFrontServer(
   server: Server,
-  { identity, isRequired, clientCertificates }: TlsAcceptance,
+  { identity, isRequired, clientCertificates }: ListenerTls,
   logger: Logger,
 ): Server {
   const secure = createTlsServer(

@@ -38,8 +38,8 @@ export interface WireRequest {
    * Encodes an error response. `api` is set if any version of the API is supported. Returns undefined if the
    * encoding cannot express the error, in which case the connection is closed.
    */
-  encodeRefusal(
-    refusal: Rejection,
+  encodeRejection(
+    rejection: Rejection,
     api: AnyApi | undefined,
     catalogueVersion: number,
     limits?: MessageLimits,

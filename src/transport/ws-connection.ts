@@ -11,7 +11,7 @@ import { nextTick, setImmediate } from '../platform/time/timers.ts';
 import type { BudgetShare, BufferBudget } from './buffer-budget.ts';
 import { closeText, reasonOfCode, reasonOfSocketError } from './close-reason.ts';
 import { mergeSmallParts, totalBytes } from './ws-fragments.ts';
-import type { Heartbeat, Watched } from './ws-heartbeat.ts';
+import type { Heartbeat, MonitoredConnection } from './ws-heartbeat.ts';
 
 /** The minimum overhead of a client frame: a 2-byte header and a 4-byte mask. */
 const FRAME_HEADER_BYTES = 6;
@@ -19,7 +19,7 @@ const FRAME_HEADER_BYTES = 6;
 const MESSAGE_TOO_BIG = 1009;
 
 /** A `Connection` over an incoming or outgoing WebSocket of the `ws` package. */
-export class WsConnection implements Connection, Watched {
+export class WsConnection implements Connection, MonitoredConnection {
   readonly remote: string;
   readonly tls: ConnectionTls | undefined;
   readonly askedNodeId: number | undefined;
@@ -179,7 +179,7 @@ export class WsConnection implements Connection, Watched {
   }
 
   /** Counts bytes to detect progress within a large message, and frames for runtimes without byte counters. */
-  signsOfLife(): number {
+  receiveProgress(): number {
     return this.#receivedBytes() + this.#framesReceived;
   }
 

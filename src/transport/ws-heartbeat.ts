@@ -17,10 +17,10 @@ export const CALLER_SILENCE_MS_MAX = 60_000;
 const STALLED_INTERVALS_MAX = 15;
 
 /** The part of a connection that the heartbeat needs. */
-export interface Watched {
+export interface MonitoredConnection {
   ping(): void;
   /** A counter that increases with any received data, including pongs. */
-  signsOfLife(): number;
+  receiveProgress(): number;
   /** A counter that increases when a send backlog drains, which shows that the peer is reading. */
   drainedBytes(): number;
   /** Bytes not yet written to the kernel. */
@@ -33,7 +33,7 @@ export interface Watched {
 }
 
 interface State {
-  signsOfLife: number;
+  receiveProgress: number;
   drained: number;
   messages: number;
   silentIntervals: number;
@@ -46,7 +46,7 @@ interface State {
  * or has stopped reading, and idle ones if `idleTimeoutMs` is set.
  */
 export class Heartbeat {
-  readonly #watched = new Map<Watched, State>();
+  readonly #watched = new Map<MonitoredConnection, State>();
   readonly #timers: Timers;
   readonly #idleIntervalsMax: number;
   readonly #silentIntervalsMax: number;
@@ -58,9 +58,9 @@ export class Heartbeat {
     this.#idleIntervalsMax = Math.ceil(idleTimeoutMs / PING_INTERVAL_MS);
   }
 
-  add(connection: Watched): void {
+  add(connection: MonitoredConnection): void {
     this.#watched.set(connection, {
-      signsOfLife: connection.signsOfLife(),
+      receiveProgress: connection.receiveProgress(),
       drained: connection.drainedBytes(),
       messages: connection.messages,
       silentIntervals: 0,
@@ -70,7 +70,7 @@ export class Heartbeat {
     if (this.#timer === undefined) this.#arm();
   }
 
-  remove(connection: Watched): void {
+  remove(connection: MonitoredConnection): void {
     this.#watched.delete(connection);
     if (this.#watched.size > 0 || this.#timer === undefined) return;
     this.#timers.clear(this.#timer);
@@ -93,7 +93,7 @@ export class Heartbeat {
     }
   }
 
-  #causeToEnd({ bufferedBytes }: Watched, state: State): string | undefined {
+  #causeToEnd({ bufferedBytes }: MonitoredConnection, state: State): string | undefined {
     const { silentIntervals, stalledIntervals, idleIntervals } = state;
     if (silentIntervals >= this.#silentIntervalsMax)
       return `nothing received from the peer for ${silentIntervals * PING_INTERVAL_MS} ms`;
@@ -105,14 +105,15 @@ export class Heartbeat {
   }
 }
 
-function observe(connection: Watched, state: State): void {
-  const signsOfLife = connection.signsOfLife();
+function observe(connection: MonitoredConnection, state: State): void {
+  const receiveProgress = connection.receiveProgress();
   const drained = connection.drainedBytes();
   const { messages } = connection;
-  const isHeard = signsOfLife !== state.signsOfLife || drained !== state.drained || !connection.reading;
+  const isHeard =
+    receiveProgress !== state.receiveProgress || drained !== state.drained || !connection.reading;
   const isStalled = connection.bufferedBytes > 0 && drained === state.drained;
   state.silentIntervals = isHeard ? 0 : state.silentIntervals + 1;
   state.stalledIntervals = isStalled ? state.stalledIntervals + 1 : 0;
   state.idleIntervals = messages === state.messages ? state.idleIntervals + 1 : 0;
-  Object.assign(state, { signsOfLife, drained, messages });
+  Object.assign(state, { receiveProgress, drained, messages });
 }

@@ -29,7 +29,7 @@ import { nodeIn } from '../platform/text/address.ts';
 import type { BufferBudget } from './buffer-budget.ts';
 import { mayConnect, type OriginPolicy, OWN_PAGES_ONLY } from './origin-policy.ts';
 import { limitSockets, type Sockets } from './sockets.ts';
-import { behindTls, type TlsAcceptance, tlsOf } from './tls.ts';
+import { type ListenerTls, tlsFrontServer, tlsOf } from './tls.ts';
 import { LimitedWebSocket, WsConnection } from './ws-connection.ts';
 import { WsDialer, type WsDialerOptions, webSocketOptions } from './ws-dialer.ts';
 import { CALLER_SILENCE_MS_MAX, Heartbeat } from './ws-heartbeat.ts';
@@ -57,7 +57,7 @@ export interface WsNetworkOptions extends WsDialerOptions {
   /** The buffer budget shared by a node's listeners. If omitted, only per-connection limits apply. */
   readonly budget?: BufferBudget;
   /** Returns a listener's TLS settings, or undefined for plaintext. */
-  readonly tlsOf?: (listener: string | undefined) => TlsAcceptance | undefined;
+  readonly tlsOf?: (listener: string | undefined) => ListenerTls | undefined;
 }
 
 /** Implements `Network` over WebSocket. Each listener also serves plain HTTP. */
@@ -94,7 +94,7 @@ interface ListenerParts {
   readonly heartbeat: Heartbeat;
   readonly origins: OriginPolicy;
   readonly budget: BufferBudget | undefined;
-  readonly tls: TlsAcceptance | undefined;
+  readonly tls: ListenerTls | undefined;
 }
 
 class WsListener implements Listener {
@@ -118,7 +118,7 @@ class WsListener implements Listener {
     };
     const pipelines = new HttpPipelines();
     this.#http = createServer(timeouts, (request, response) =>
-      pipelines.add(request.socket, () => this.#answerHttp(request, response)),
+      pipelines.add(request.socket, () => this.#serveHttp(request, response)),
     );
     this.#webSockets = new WebSocketServer({
       ...webSocketOptions(options.messageBytesMax),
@@ -127,7 +127,7 @@ class WsListener implements Listener {
       clientTracking: false,
     });
     const { tls, logger } = parts;
-    this.#front = tls ? behindTls(this.#http, tls, logger) : this.#http;
+    this.#front = tls ? tlsFrontServer(this.#http, tls, logger) : this.#http;
     limitSockets(this.#front, options);
     // Node.js enforces the timeouts of an HTTP server only once it listens, which it never does behind TLS.
     if (tls) this.#front.once('listening', () => this.#http.emit('listening'));
@@ -195,11 +195,11 @@ class WsListener implements Listener {
     });
     this.#connections.add(connection);
     if (this.#parts.budget) connection.charge(this.#parts.budget, request.socket);
-    connection.attach(this.#untracking(connection, this.#options.onConnection(connection)));
+    connection.attach(this.#withCleanup(connection, this.#options.onConnection(connection)));
     connection.opened(request.socket);
   }
 
-  #untracking(connection: WsConnection, handlers: ConnectionHandlers): ConnectionHandlers {
+  #withCleanup(connection: WsConnection, handlers: ConnectionHandlers): ConnectionHandlers {
     return {
       ...handlers,
       onClose: (reason) => {
@@ -221,11 +221,11 @@ class WsListener implements Listener {
   }
 
   /** Resolves to whether the connection stays open. */
-  async #answerHttp(request: IncomingMessage, response: ServerResponse): Promise<boolean> {
+  async #serveHttp(request: IncomingMessage, response: ServerResponse): Promise<boolean> {
     try {
-      const answer = await this.#httpAnswer(request);
-      respond(response, answer);
-      return answer.headers?.connection !== 'close';
+      const result = await this.#httpResponse(request);
+      respond(response, result);
+      return result.headers?.connection !== 'close';
     } catch (err) {
       const { method, url } = request;
       this.#logger.error({ method, url, err }, 'An HTTP request handler failed');
@@ -234,20 +234,20 @@ class WsListener implements Listener {
     }
   }
 
-  async #httpAnswer(request: IncomingMessage): Promise<HttpResponse> {
+  async #httpResponse(request: IncomingMessage): Promise<HttpResponse> {
     const { method = '', url = '' } = request;
     const { onHttp } = this.#options;
     if (!onHttp) return { status: 404, body: 'not found\n' };
     // Node.js joins repeated headers into one string. The exception, set-cookie, belongs only in responses.
     const headers = request.headers as Readonly<Record<string, string>>;
     const { origin } = headers;
-    const isWelcome = this.#mayConnect(request);
+    const isAllowedOrigin = this.#mayConnect(request);
     // Browsers hide cross-origin responses but still send the request, so reject methods that can change
     // state (CSRF).
-    if (!isWelcome && !/^(GET|HEAD)$/.test(method))
+    if (!isAllowedOrigin && !/^(GET|HEAD)$/.test(method))
       return { status: 403, body: 'the origin of the page is not among the allowedOrigins of the config\n' };
-    const answer =
-      preflightAnswer({ method, headers }) ??
+    const result =
+      preflightResponse({ method, headers }) ??
       (await onHttp({
         method,
         url,
@@ -256,7 +256,7 @@ class WsListener implements Listener {
         isEncrypted: tlsOf(request.socket) !== undefined,
         readBody: (bytesMax) => readBody(request, bytesMax, this.#parts),
       }));
-    return isWelcome && origin !== undefined ? readableBy(origin, answer) : answer;
+    return isAllowedOrigin && origin !== undefined ? withCorsHeaders(origin, result) : result;
   }
 }
 
@@ -341,14 +341,14 @@ function readBody(
 }
 
 /** Returns the response to a CORS preflight request, or undefined for any other request. */
-function preflightAnswer({
+function preflightResponse({
   method,
   headers,
 }: Pick<HttpRequest, 'method' | 'headers'>): HttpResponse | undefined {
-  const asked = headers['access-control-request-method'];
-  if (method !== 'OPTIONS' || asked === undefined) return undefined;
+  const requestedMethod = headers['access-control-request-method'];
+  if (method !== 'OPTIONS' || requestedMethod === undefined) return undefined;
   const allowed = {
-    'access-control-allow-methods': asked,
+    'access-control-allow-methods': requestedMethod,
     'access-control-allow-headers': headers['access-control-request-headers'] ?? '',
     'access-control-max-age': `${PREFLIGHT_MAX_AGE_S}`,
   };
@@ -359,7 +359,7 @@ function preflightAnswer({
  * A browser exposes a cross-origin response to a page only if the response names the page's
  * origin (Fetch Standard, "CORS protocol").
  */
-const readableBy = (origin: string, answer: HttpResponse): HttpResponse => ({
-  ...answer,
-  headers: { ...answer.headers, 'access-control-allow-origin': origin, vary: 'origin' },
+const withCorsHeaders = (origin: string, result: HttpResponse): HttpResponse => ({
+  ...result,
+  headers: { ...result.headers, 'access-control-allow-origin': origin, vary: 'origin' },
 });

@@ -20,7 +20,7 @@ import { damage, damages, largestAllocation } from './support/fuzz.ts';
 const apis: readonly (readonly [string, AnyApi])[] = [...catalogue.values()].map((each) => [each.name, each]);
 
 /** Decodes the input and checks that any accepted message can be encoded again. */
-function survive(bytes: Uint8Array, each: AnyApi): void {
+function checkDecoding(bytes: Uint8Array, each: AnyApi): void {
   const largest = largestAllocation(() => {
     onlyProtocolErrors(() => {
       const body = decodeRequestBody(each, decodeRequestHeader([bytes]));
@@ -64,9 +64,9 @@ describe.each(apis)('%s', (_name, each) => {
     const response = anyValue(each.response).map((body) => join(encodeResponse(each, 7, body)));
     fc.assert(
       fc.property(fc.oneof(request, response), damages, (bytes, harm) => {
-        const damaged = damage(bytes, harm);
-        survive(damaged, each);
-        survive(framed(damaged.subarray(4)), each);
+        const corrupted = damage(bytes, harm);
+        checkDecoding(corrupted, each);
+        checkDecoding(framed(corrupted.subarray(4)), each);
       }),
       { numRuns: 60 },
     );
@@ -85,8 +85,8 @@ describe.each(apis)('%s', (_name, each) => {
   test('well-formed heads of another shape', () => {
     fc.assert(
       fc.property(tree, (body) => {
-        survive(framed(packArrays([[each.key, 0, 1, null], body])), each);
-        survive(framed(packArrays(body)), each);
+        checkDecoding(framed(packArrays([[each.key, 0, 1, null], body])), each);
+        checkDecoding(framed(packArrays(body)), each);
       }),
       { numRuns: 60 },
     );
@@ -97,8 +97,8 @@ test('random bytes', () => {
   const [each] = catalogue.values();
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 100 }), (bytes) => {
-      if (each) survive(bytes, each);
-      if (each) survive(framed(bytes), each);
+      if (each) checkDecoding(bytes, each);
+      if (each) checkDecoding(framed(bytes), each);
       onlyProtocolErrors(() => readMsgpack(bytes));
     }),
     { numRuns: 2000 },

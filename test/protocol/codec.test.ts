@@ -30,7 +30,7 @@ import { batchOf } from './support/records.ts';
 import { decodeValue, encodeValue } from './support/value.ts';
 
 /** Splits a message at arbitrary positions, as a network may. */
-function recut(parts: readonly Uint8Array[], cuts: readonly number[]): Uint8Array[] {
+function resplit(parts: readonly Uint8Array[], cuts: readonly number[]): Uint8Array[] {
   const whole = join(parts);
   const places = [...new Set([0, ...cuts.map((cut) => cut % (whole.length + 1)), whole.length])].sort(
     (a, b) => a - b,
@@ -49,7 +49,7 @@ describe.each(apis)('%s', (_name, each) => {
         fc.option(fc.string({ maxLength: 20 })),
         cuts,
         (body, clientId, at) => {
-          const frame = decodeRequestHeader(recut(encodeRequest(each, 0, 7, clientId, body), at));
+          const frame = decodeRequestHeader(resplit(encodeRequest(each, 0, 7, clientId, body), at));
           expect(frame).toMatchObject({ apiKey: each.key, apiVersion: 0, correlationId: 7, clientId });
           expect(decodeRequestBody(each, frame)).toEqual(body);
         },
@@ -61,7 +61,7 @@ describe.each(apis)('%s', (_name, each) => {
   test('a response round-trips with any part boundaries', () => {
     fc.assert(
       fc.property(anyValue(each.response), cuts, (body, at) => {
-        const frame = decodeResponseHeader(recut(encodeResponse(each, -1, body), at));
+        const frame = decodeResponseHeader(resplit(encodeResponse(each, -1, body), at));
         expect(frame.correlationId).toBe(-1);
         expect(decodeResponseBody(each, frame)).toEqual(body);
       }),

@@ -175,7 +175,7 @@ const Tagged = api({
     list: array(string()).nullable({ since: 1 }),
   }),
   response: struct({}),
-  refusal: () => undefined,
+  errorResponse: () => undefined,
 });
 const taggedRequest = (version: number, body: readonly number[]) =>
   decodeKafkaRequestBody(Tagged, { apiVersion: version, rest: Uint8Array.of(0, 5, 1, 1, ...body) });

@@ -84,7 +84,7 @@ describe.each(cases)('%s version %i (%i)', (_message, version, _i, golden) => {
 });
 
 /** Decodes the input and checks that any accepted message can be encoded again. */
-function survive(golden: GoldenMessage, frame: Uint8Array): void {
+function checkDecoding(golden: GoldenMessage, frame: Uint8Array): void {
   const largest = largestAllocation(() => {
     try {
       write(golden, read(golden, frame));
@@ -114,10 +114,10 @@ describe.each(versions.map((golden) => [golden.message, golden.version, golden] 
       for (let at = 0; at < frame.length; at++) {
         const flipped = frame.slice();
         flipped[at] = (flipped[at] as number) ^ (1 << ((at * 5) & 7));
-        survive(golden, flipped);
+        checkDecoding(golden, flipped);
       }
       fc.assert(
-        fc.property(damages, (harm) => survive(golden, damage(frame, harm))),
+        fc.property(damages, (harm) => checkDecoding(golden, damage(frame, harm))),
         { numRuns: 30 },
       );
     });

@@ -75,8 +75,8 @@ describe('a message for an older peer', () => {
 });
 
 describe('every declaration', () => {
-  const messages = [...catalogue.values()].flatMap(({ name, request: asked, response }) => [
-    [`${name} request`, asked] as const,
+  const messages = [...catalogue.values()].flatMap(({ name, request: requested, response }) => [
+    [`${name} request`, requested] as const,
     [`${name} response`, response] as const,
   ]);
   const records = Object.entries(RECORDS).map(([type, { fields }]) => [`${type} record`, fields] as const);
@@ -84,7 +84,9 @@ describe('every declaration', () => {
   test.each([...messages, ...records])(
     '%s marks its fields with valid protocol versions',
     (_name, schema) => {
-      const versions = structsIn(schema).flatMap((fields) => fields.map((field) => field.marks.catalogue));
+      const versions = structsIn(schema).flatMap((fields) =>
+        fields.map((field) => field.marks.sinceProtocol),
+      );
       for (const version of versions) expect(version).toBeLessThanOrEqual(PROTOCOL_VERSION);
     },
   );

@@ -45,7 +45,7 @@ function readEverything(bytes: Uint8Array): void {
 }
 
 /** Recomputes the length and CRC, so that the corruption reaches the record parser. */
-function mend(bytes: Uint8Array): Uint8Array {
+function fixLengthAndCrc(bytes: Uint8Array): Uint8Array {
   if (bytes.length < RECORD_BATCH_HEADER_BYTES) return bytes;
   writeInt32(bytes, FIELD.length, bytes.length - FIELD.partitionLeaderEpoch);
   writeInt32(bytes, FIELD.crc, crc32c(bytes, FIELD.attributes));
@@ -56,7 +56,7 @@ test('random bytes', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
       readEverything(bytes);
-      readEverything(mend(bytes));
+      readEverything(fixLengthAndCrc(bytes));
     }),
     { numRuns: 500 },
   );
@@ -67,7 +67,7 @@ test('corrupt batches', () => {
     fc.property(records, damages, (input, harm) => {
       const bytes = damage(batchOf(input), harm);
       readEverything(bytes);
-      readEverything(mend(bytes));
+      readEverything(fixLengthAndCrc(bytes));
     }),
     { numRuns: 1000 },
   );
@@ -95,7 +95,7 @@ test('a batch truncated at any byte is reported as truncated and ignored by spli
     expect(errorOf(() => decodeRecords(cut))?.code).toBe('truncated');
     expect(splitBatches(cut)).toEqual([]);
     // Decoding must also fail if the length and CRC match the truncated data.
-    const claimed = mend(cut.slice());
+    const claimed = fixLengthAndCrc(cut.slice());
     expect(errorOf(() => decodeRecords(claimed))).toBeDefined();
   }
 });
@@ -110,7 +110,7 @@ test.each([
 ])('%s', (_case, field, value) => {
   const bytes = one();
   writeInt32(bytes, field, value);
-  mend(bytes);
+  fixLengthAndCrc(bytes);
   expect(errorOf(() => verifyBatch(bytes))?.code).toBe('corrupt');
   expect(errorOf(() => decodeRecords(bytes))?.code).toBe('corrupt');
   readEverything(bytes);
@@ -131,7 +131,7 @@ test.each([
 function batchAround(recordCount: number, ...body: number[]): Uint8Array {
   const bytes = Uint8Array.of(...one().subarray(0, RECORD_BATCH_HEADER_BYTES), ...body);
   writeInt32(bytes, FIELD.recordCount, recordCount);
-  return mend(bytes);
+  return fixLengthAndCrc(bytes);
 }
 
 // A record: length, attributes, timestamp delta, offset delta, key, value, headers; 1 is the varint -1 (null).
@@ -176,7 +176,7 @@ test('older record formats are rejected with their version in the message', () =
 test.each([1, 2, 3, 4, 5, 6, 7])('compression %i without a codec', (id) => {
   const bytes = one();
   bytes[FIELD.attributes + 1] = id;
-  mend(bytes);
+  fixLengthAndCrc(bytes);
   expect(verifyBatch(bytes).attributes & ATTRIBUTE.compressionMask).toBe(id);
   expect(errorOf(() => decodeRecords(bytes))?.code).toBe('UNSUPPORTED_COMPRESSION_TYPE');
 });
@@ -204,6 +204,6 @@ test('an installed codec compresses, decompresses with a limit, and reports fail
 
 test('the test helpers produce valid batches', () => {
   const bytes = one();
-  expect(readInt32(mend(bytes), FIELD.length)).toBe(bytes.length - 12);
+  expect(readInt32(fixLengthAndCrc(bytes), FIELD.length)).toBe(bytes.length - 12);
   expect(errorOf(() => verifyBatch(bytes))).toBeUndefined();
 });

@@ -65,7 +65,7 @@ test('no frame crashes the server or affects other clients', async () => {
 
 test('no response crashes the client', async () => {
   const world = new SimWorld({ seed: 1 });
-  let answers: Uint8Array[] = [];
+  let responses: Uint8Array[] = [];
   await world.node('server').platform.network.listen({
     host: '0.0.0.0',
     port: 1,
@@ -73,7 +73,7 @@ test('no response crashes the client', async () => {
     connectionsMax: 10,
     onConnection: (connection) => ({
       onMessage: () => {
-        for (const bytes of answers) connection.send([bytes]);
+        for (const bytes of responses) connection.send([bytes]);
       },
       onClose: () => {},
     }),
@@ -81,7 +81,7 @@ test('no response crashes the client', async () => {
   const { network, clock, timers } = world.node('client').platform;
   await fc.assert(
     fc.asyncProperty(fc.array(frame, { minLength: 1, maxLength: 4 }), async (frames) => {
-      answers = frames;
+      responses = frames;
       const client = new RpcClient({
         dialer: network,
         clock,

@@ -9,14 +9,14 @@ const REQUEST = { statesFilter: [], typesFilter: [] };
 const SILENCE_MS_MAX = 1000;
 
 /** Starts a server with the given response delay, and a client whose transport cannot detect a dead peer. */
-async function pair(answerMs: number) {
+async function pair(responseDelayMs: number) {
   const world = new SimWorld({ seed: 1 });
   Object.assign(world.network.conditions, { halfOpenTimeoutMs: 1e9 });
   const server = world.node('server');
   const { network, clock, timers, logger } = server.platform;
   const answer = () =>
     new Promise<{ throttleTimeMs: number; errorCode: number; groups: never[] }>((resolve) => {
-      timers.set(answerMs, () => resolve({ throttleTimeMs: 0, errorCode: 0, groups: [] }));
+      timers.set(responseDelayMs, () => resolve({ throttleTimeMs: 0, errorCode: 0, groups: [] }));
     });
   const rpc = new RpcServer({ network, clock, timers, logger, routes: [route(ListGroups, answer)] });
   await rpc.listen({ host: '0.0.0.0', port: 1 });

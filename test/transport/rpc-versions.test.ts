@@ -70,16 +70,16 @@ test('an API is not served below the protocol version that introduced it', async
 });
 
 /** Corrupts the first ApiVersions request by decrementing its last byte, the protocol version. */
-function damagesFirstHello(dialer: Dialer): Dialer {
-  let isDamaged = false;
+function corruptFirstRequest(dialer: Dialer): Dialer {
+  let isCorrupted = false;
   return {
     connect(url, options, handlers) {
       const connection = dialer.connect(url, options, handlers);
       const send = connection.send.bind(connection);
       connection.send = (parts) => {
         const last = parts.at(-1);
-        if (!isDamaged && last) last[last.length - 1] = (last.at(-1) ?? 0) - 1;
-        isDamaged = true;
+        if (!isCorrupted && last) last[last.length - 1] = (last.at(-1) ?? 0) - 1;
+        isCorrupted = true;
         send(parts);
       };
       return connection;
@@ -88,7 +88,7 @@ function damagesFirstHello(dialer: Dialer): Dialer {
 }
 
 test('a corrupt ApiVersions request does not disable checksums', async () => {
-  const { world, client, heard } = await pair(3, 3, damagesFirstHello);
+  const { world, client, heard } = await pair(3, 3, corruptFirstRequest);
   await expect(world.settle(client.call(Old, { id: 1, more: 5 }))).rejects.toMatchObject({
     code: 'disconnected',
   });

@@ -135,12 +135,12 @@ describe('clients that do not read', () => {
     expect(budget.heldBytes).toBeLessThan(34 * MIB);
     expect(started()).toBeLessThan(50);
     // All responses arrive once the client resumes reading.
-    let answers = 0;
+    let responses = 0;
     ws.on('message', () => {
-      answers += 1;
+      responses += 1;
     });
     ws.resume();
-    await expect.poll(() => answers, { timeout: 20_000 }).toBe(200);
+    await expect.poll(() => responses, { timeout: 20_000 }).toBe(200);
     await expect.poll(() => budget.heldBytes).toBe(0);
   });
 

@@ -3,7 +3,7 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import type { WebSocket } from 'ws';
 import type { Timers } from '../../src/platform/ports.ts';
 import { WsConnection } from '../../src/transport/ws-connection.ts';
-import { Heartbeat, type Watched } from '../../src/transport/ws-heartbeat.ts';
+import { Heartbeat, type MonitoredConnection } from '../../src/transport/ws-heartbeat.ts';
 
 /** Uses the global timers, since Vitest cannot fake `nodeTimers`. */
 const timers: Timers = {
@@ -17,13 +17,13 @@ afterEach(() => void vi.useRealTimers());
 
 function watched() {
   const state = { received: 0, drained: 0, buffered: 0, messages: 0, reading: true, pings: 0, ended: '' };
-  const connection: Watched = {
+  const connection: MonitoredConnection = {
     ping: () => {
       state.pings += 1;
       // Simulate the peer's pong.
-      if (state.ended === '' && answering.has(connection)) state.received += 6;
+      if (state.ended === '' && responding.has(connection)) state.received += 6;
     },
-    signsOfLife: () => state.received,
+    receiveProgress: () => state.received,
     drainedBytes: () => state.drained,
     get bufferedBytes() {
       return state.buffered;
@@ -41,7 +41,7 @@ function watched() {
   return { state, connection };
 }
 
-const answering = new Set<Watched>();
+const responding = new Set<MonitoredConnection>();
 
 test('a connection times out after three silent intervals, unless it receives anything', () => {
   const heartbeat = new Heartbeat(timers);
@@ -67,7 +67,7 @@ test('a peer that stops reading is disconnected, but a slow reader is not', () =
   // Reading from this connection is paused because its queue is full. It must still time out.
   pausing.state.reading = false;
   for (const { connection, state } of [stuck, pausing, slow]) {
-    answering.add(connection);
+    responding.add(connection);
     state.buffered = 1000;
     heartbeat.add(connection);
   }
@@ -84,7 +84,7 @@ test('an idle connection is closed even if it responds to pings', () => {
   const heartbeat = new Heartbeat(timers, 60_000);
   const [idle, polling] = [watched(), watched()];
   for (const { connection } of [idle, polling]) {
-    answering.add(connection);
+    responding.add(connection);
     heartbeat.add(connection);
   }
   for (let beat = 1; beat <= 30; beat += 1) {
@@ -109,9 +109,9 @@ test('pings, pongs and messages show liveness without socket byte counters, as i
   const connection = new WsConnection(ws as WebSocket, 'ws://peer', new Heartbeat(timers));
   connection.opened(undefined);
   for (const [sign, ...values] of [['ping'], ['pong'], ['message', [], true]] as const) {
-    const before = connection.signsOfLife();
+    const before = connection.receiveProgress();
     ws.emit(sign, ...values);
-    expect(connection.signsOfLife(), sign).toBeGreaterThan(before);
+    expect(connection.receiveProgress(), sign).toBeGreaterThan(before);
   }
   ws.emit('close', 1000, '');
 });

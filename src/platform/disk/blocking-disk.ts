@@ -11,7 +11,7 @@ import {
 } from 'node:fs';
 import type { Disk, DiskFile } from '../ports.ts';
 import { FILE_MODE } from './file-modes.ts';
-import { attempt, nodeDisk } from './node-disk.ts';
+import { diskCall, nodeDisk } from './node-disk.ts';
 
 /**
  * A variant of `nodeDisk` that uses synchronous file I/O. It blocks the calling thread but leaves libuv's
@@ -19,10 +19,10 @@ import { attempt, nodeDisk } from './node-disk.ts';
  */
 export const blockingDisk: Disk = {
   ...nodeDisk,
-  readDir: (path) => atOnce(path, () => readdirSync(path).sort()),
+  readDir: (path) => runSync(path, () => readdirSync(path).sort()),
   open: async (path, options) => {
     const flags = constants.O_RDWR | (options?.create === true ? constants.O_CREAT : 0);
-    return new BlockingFile(path, await atOnce(path, () => openSync(path, flags, FILE_MODE)));
+    return new BlockingFile(path, await runSync(path, () => openSync(path, flags, FILE_MODE)));
   },
 };
 
@@ -36,7 +36,7 @@ class BlockingFile implements DiskFile {
   }
 
   read(position: number, length: number): Promise<Uint8Array> {
-    return atOnce(this.#path, () => {
+    return runSync(this.#path, () => {
       const bytes = new Uint8Array(length);
       let done = 0;
       for (let count = -1; done < length && count !== 0; done += count)
@@ -46,7 +46,7 @@ class BlockingFile implements DiskFile {
   }
 
   write(position: number, parts: readonly Uint8Array[]): Promise<void> {
-    return atOnce(this.#path, () => {
+    return runSync(this.#path, () => {
       let at = position;
       for (const part of parts)
         for (let done = 0; done < part.length; ) {
@@ -63,23 +63,23 @@ class BlockingFile implements DiskFile {
   }
 
   sync(): Promise<void> {
-    return atOnce(this.#path, () => fdatasyncSync(this.#descriptor));
+    return runSync(this.#path, () => fdatasyncSync(this.#descriptor));
   }
 
   truncate(length: number): Promise<void> {
-    return atOnce(this.#path, () => ftruncateSync(this.#descriptor, length));
+    return runSync(this.#path, () => ftruncateSync(this.#descriptor, length));
   }
 
   size(): Promise<number> {
-    return atOnce(this.#path, () => fstatSync(this.#descriptor).size);
+    return runSync(this.#path, () => fstatSync(this.#descriptor).size);
   }
 
   close(): Promise<void> {
-    return atOnce(this.#path, () => closeSync(this.#descriptor));
+    return runSync(this.#path, () => closeSync(this.#descriptor));
   }
 }
 
 /** Runs a synchronous operation and wraps its result or `DiskError` in a promise. */
-function atOnce<T>(path: string, act: () => T): Promise<T> {
-  return attempt(path, (async () => act())());
+function runSync<T>(path: string, act: () => T): Promise<T> {
+  return diskCall(path, (async () => act())());
 }

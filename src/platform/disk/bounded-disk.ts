@@ -6,7 +6,7 @@ import type { Disk, DiskFile } from '../ports.ts';
  * and the Raft leader would be presumed dead.
  */
 export function boundedDisk(disk: Disk, callsMax: number): Disk {
-  const calls = new Calls(callsMax);
+  const calls = new CallLimiter(callsMax);
   return {
     open: async (path, options) => new BoundedFile(await calls.run(() => disk.open(path, options)), calls),
     mkdir: (path) => calls.run(() => disk.mkdir(path)),
@@ -20,7 +20,7 @@ export function boundedDisk(disk: Disk, callsMax: number): Disk {
   };
 }
 
-class Calls {
+class CallLimiter {
   #left: number;
   /** Queued calls, in FIFO order. */
   readonly #waiting = new Set<() => void>();
@@ -37,12 +37,12 @@ class Calls {
   }
 
   #begin<T>(call: () => Promise<T>): Promise<T> {
-    const answer = call();
-    answer.then(this.#passOn, this.#passOn);
-    return answer;
+    const result = call();
+    result.then(this.#release, this.#release);
+    return result;
   }
 
-  readonly #passOn = (): void => {
+  readonly #release = (): void => {
     const [next] = this.#waiting;
     if (next === undefined) {
       this.#left += 1;
@@ -55,9 +55,9 @@ class Calls {
 
 class BoundedFile implements DiskFile {
   readonly #file: DiskFile;
-  readonly #calls: Calls;
+  readonly #calls: CallLimiter;
 
-  constructor(file: DiskFile, calls: Calls) {
+  constructor(file: DiskFile, calls: CallLimiter) {
     this.#file = file;
     this.#calls = calls;
   }
@@ -70,8 +70,8 @@ class BoundedFile implements DiskFile {
     return this.#calls.run(() => this.#file.write(position, parts));
   }
 
-  writeDurably(position: number, parts: readonly Uint8Array[], way?: 'direct'): Promise<void> {
-    return this.#calls.run(() => this.#file.writeDurably(position, parts, way));
+  writeDurably(position: number, parts: readonly Uint8Array[], mode?: 'direct'): Promise<void> {
+    return this.#calls.run(() => this.#file.writeDurably(position, parts, mode));
   }
 
   sync(): Promise<void> {

@@ -24,7 +24,7 @@ export function hasSafeDirectWrites(platform: string, release: string): boolean 
 export class DirectAppends {
   readonly #file: DiskFile;
   /** The data in the last, partial block. The next append must rewrite it. */
-  readonly #edge = new Uint8Array(BLOCK_BYTES);
+  readonly #lastBlock = new Uint8Array(BLOCK_BYTES);
   #endPosition: number | undefined;
 
   constructor(file: DiskFile) {
@@ -35,7 +35,7 @@ export class DirectAppends {
     const start = blockStart(position);
     const endPosition = parts.reduce((end, part) => end + part.length, position);
     const blocks = pages.lend(blockEnd(endPosition) - start);
-    if (position === this.#endPosition) blocks.set(this.#edge.subarray(0, position - start));
+    if (position === this.#endPosition) blocks.set(this.#lastBlock.subarray(0, position - start));
     else if (position > start) await this.#file.read(start, BLOCK_BYTES, blocks.fill(0, 0, BLOCK_BYTES));
     let at = position - start;
     for (const part of parts) {
@@ -43,15 +43,15 @@ export class DirectAppends {
       at += part.length;
     }
     pad(blocks.subarray(at));
-    this.forget();
+    this.invalidate();
     await this.#file.writeDurably(start, [blocks]);
-    this.#edge.set(blocks.subarray(blockStart(at), at));
+    this.#lastBlock.set(blocks.subarray(blockStart(at), at));
     this.#endPosition = endPosition;
     pages.giveBack(blocks);
   }
 
   /** Invalidates the cached last block. Call it whenever the file is modified other than by `append`. */
-  forget(): void {
+  invalidate(): void {
     this.#endPosition = undefined;
   }
 }

@@ -14,13 +14,13 @@ import { FILE_MODE } from './file-modes.ts';
 export async function lockDirectory(path: string): Promise<void> {
   if (process.platform !== 'linux') return;
   const { dev, ino } = await stat(path, { bigint: true });
-  const folder = await open(path);
+  const directory = await open(path);
   try {
     // Two sockets form the lock. An abstract socket is visible only within one network namespace, but two
     // containers may share the directory, so there is also a socket file. A stale file is recognized because
     // it refuses connections. The path goes through `/proc` because socket paths must be short.
-    const file = `/proc/self/fd/${folder.fd}/.lock`;
-    if (await isAnswered(file)) throw inUse(path);
+    const file = `/proc/self/fd/${directory.fd}/.lock`;
+    if (await isListening(file)) throw inUse(path);
     await claim(`\0odradek-${dev}-${ino}`, path);
     await rm(file, { force: true });
     await claim(file, path);
@@ -29,7 +29,7 @@ export async function lockDirectory(path: string): Promise<void> {
     // Remove the file on exit, since some tools cannot copy a directory that contains a socket.
     process.once('exit', () => rmSync(join(path, '.lock'), { force: true }));
   } finally {
-    await folder.close();
+    await directory.close();
   }
 }
 
@@ -45,7 +45,7 @@ function claim(name: string, path: string): Promise<void> {
   });
 }
 
-function isAnswered(name: string): Promise<boolean> {
+function isListening(name: string): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect(name, () => {
       socket.destroy();

@@ -13,30 +13,30 @@ const POLL_MS = 5;
 const calls = new Set<DiskCall>();
 
 /** Tracks a call until it is passed to `endCall`. */
-export function began(path: string): DiskCall {
+export function beginCall(path: string): DiskCall {
   const call = { path, sinceMs: performance.now() };
   calls.add(call);
   return call;
 }
 
-export function ended(call: DiskCall): void {
+export function endCall(call: DiskCall): void {
   calls.delete(call);
 }
 
 /** Tracks a call until its promise settles. */
-export async function underWay<T>(path: string, answer: Promise<T>): Promise<T> {
-  const call = began(path);
+export async function trackCall<T>(path: string, result: Promise<T>): Promise<T> {
+  const call = beginCall(path);
   try {
-    return await answer;
+    return await result;
   } finally {
-    ended(call);
+    endCall(call);
   }
 }
 
-export const isAnyUnderWay = (): boolean => calls.size > 0;
+export const hasInFlightCalls = (): boolean => calls.size > 0;
 
 /** Returns whether a call on `path` that started at or before `beganMs` is still in flight. */
-export const isUnderWaySince = (path: string, beganMs: number): boolean =>
+export const hasCallStartedBy = (path: string, beganMs: number): boolean =>
   [...calls].some((call) => call.path === path && call.sinceMs <= beganMs);
 
 /** Returns the oldest in-flight call if it is considered hung. */
@@ -47,7 +47,7 @@ export function hangingCall(): { readonly path: string; readonly waitedMs: numbe
 }
 
 /** Resolves when no call is in flight, or after `HANGING_AFTER_MS` at the latest. */
-export async function untilAnswered(): Promise<void> {
+export async function drainCalls(): Promise<void> {
   const deadlineMs = performance.now() + HANGING_AFTER_MS;
   while (calls.size > 0 && performance.now() < deadlineMs)
     await new Promise((resolve) => setTimeout(resolve, POLL_MS));

@@ -35,13 +35,13 @@ function blockSizeWithoutFrsize(
 ): Promise<number | undefined> | undefined {
   if (process.platform !== 'linux' || bsize <= PAGE_BYTES) return undefined;
   const key = `${type} ${bsize}`;
-  const blockSize = blockSizes.get(key) ?? askStat(path);
+  const blockSize = blockSizes.get(key) ?? blockSizeFromStat(path);
   blockSizes.set(key, blockSize);
   return blockSize;
 }
 
 /** Runs `stat` of coreutils or BusyBox. Resolves with undefined if that fails. */
-async function askStat(path: string): Promise<number | undefined> {
+async function blockSizeFromStat(path: string): Promise<number | undefined> {
   const { execFile } = await import('node:child_process');
   return new Promise((resolve) => {
     execFile('stat', ['-f', '-c', '%S', '--', path], { timeout: STAT_TIMEOUT_MS }, (error, output) =>

@@ -8,20 +8,20 @@ const NAMES_MAX = 10_000;
  * `entries` is the visible content of the directory. `durable` is the content guaranteed to survive a power
  * loss.
  */
-class Folder<File extends TreeFile> {
+class Directory<File extends TreeFile> {
   readonly kind = 'folder';
-  readonly entries = new Map<string, File | Folder<File>>();
-  readonly durable = new Map<string, File | Folder<File>>();
+  readonly entries = new Map<string, File | Directory<File>>();
+  readonly durable = new Map<string, File | Directory<File>>();
 }
 
 interface TreeFile {
   readonly kind: 'file';
 }
 
-type Entry<File extends TreeFile> = File | Folder<File>;
+type Entry<File extends TreeFile> = File | Directory<File>;
 
-interface Place<File extends TreeFile> {
-  readonly folder: Folder<File>;
+interface EntryLocation<File extends TreeFile> {
+  readonly directory: Directory<File>;
   readonly name: string;
 }
 
@@ -31,8 +31,8 @@ interface Place<File extends TreeFile> {
  */
 interface NameChange<File extends TreeFile> {
   readonly entry: Entry<File>;
-  readonly from?: Place<File>;
-  readonly to?: Place<File>;
+  readonly from?: EntryLocation<File>;
+  readonly to?: EntryLocation<File>;
 }
 
 /**
@@ -41,7 +41,7 @@ interface NameChange<File extends TreeFile> {
  */
 export class FileTree<File extends TreeFile> {
   readonly #newFile: () => File;
-  readonly #root = new Folder<File>();
+  readonly #root = new Directory<File>();
   #unsynced: NameChange<File>[] = [];
 
   constructor(newFile: () => File) {
@@ -69,15 +69,15 @@ export class FileTree<File extends TreeFile> {
 
   /** Lists a directory in sorted order. */
   names(path: string): string[] {
-    return [...this.#folder(path).entries.keys()].sort();
+    return [...this.#directory(path).entries.keys()].sort();
   }
 
   /** Returns all visible files by path, in a stable order. */
   files(): Map<string, File> {
     const found = new Map<string, File>();
-    const visit = (folder: Folder<File>, path: string): void => {
-      for (const name of [...folder.entries.keys()].sort()) {
-        const entry = folder.entries.get(name);
+    const visit = (directory: Directory<File>, path: string): void => {
+      for (const name of [...directory.entries.keys()].sort()) {
+        const entry = directory.entries.get(name);
         if (entry?.kind === 'folder') visit(entry, `${path}/${name}`);
         else if (entry !== undefined) found.set(`${path}/${name}`, entry);
       }
@@ -87,43 +87,43 @@ export class FileTree<File extends TreeFile> {
   }
 
   openFile(path: string, create: boolean): File {
-    const place = this.#place(path);
-    const entry = place.folder.entries.get(place.name);
+    const location = this.#location(path);
+    const entry = location.directory.entries.get(location.name);
     if (entry?.kind === 'folder') throw new DiskError('EISDIR', path, `is a directory: ${path}`);
     if (entry !== undefined) return entry;
     if (!create) throw new DiskError('ENOENT', path, `no such file: ${path}`);
     const file = this.#newFile();
-    this.#change({ entry: file, to: place });
+    this.#change({ entry: file, to: location });
     return file;
   }
 
   mkdir(path: string): void {
-    let folder = this.#root;
+    let directory = this.#root;
     const names = namesOf(path);
     for (const [index, name] of names.entries()) {
-      let entry = folder.entries.get(name);
+      let entry = directory.entries.get(name);
       if (entry === undefined) {
-        entry = new Folder<File>();
-        this.#change({ entry, to: { folder, name } });
+        entry = new Directory<File>();
+        this.#change({ entry, to: { directory, name } });
       }
       if (entry.kind !== 'folder') {
         const code = index === names.length - 1 ? 'EEXIST' : 'ENOTDIR';
         throw new DiskError(code, path, `not a directory: ${path}`);
       }
-      folder = entry;
+      directory = entry;
     }
   }
 
   rename(fromPath: string, toPath: string): void {
-    const from = this.#place(fromPath);
-    const to = this.#place(toPath);
-    const entry = from.folder.entries.get(from.name);
+    const from = this.#location(fromPath);
+    const to = this.#location(toPath);
+    const entry = from.directory.entries.get(from.name);
     if (entry === undefined) throw new DiskError('ENOENT', fromPath, `no such file: ${fromPath}`);
     if (isInside(toPath, fromPath))
       throw new DiskError('EINVAL', fromPath, `${toPath} is inside ${fromPath}`);
     if (isInside(fromPath, toPath))
       throw new DiskError('ENOTEMPTY', toPath, `directory is not empty: ${toPath}`);
-    const target = to.folder.entries.get(to.name);
+    const target = to.directory.entries.get(to.name);
     if (target === entry) return;
     if (target !== undefined && target.kind !== entry.kind) {
       const code = target.kind === 'folder' ? 'EISDIR' : 'ENOTDIR';
@@ -137,16 +137,17 @@ export class FileTree<File extends TreeFile> {
 
   /** Atomically removes a file or a directory tree. Does nothing if the path does not exist. */
   remove(path: string): void {
-    const place = this.#placeOrNone(path);
-    const entry = place?.folder.entries.get(place.name);
-    if (place !== undefined && entry !== undefined) this.#change({ entry, from: place });
+    const location = this.#locationOrNone(path);
+    const entry = location?.directory.entries.get(location.name);
+    if (location !== undefined && entry !== undefined) this.#change({ entry, from: location });
   }
 
   syncFolder(path: string): void {
-    const folder = this.#folder(path);
+    const directory = this.#directory(path);
     const left: NameChange<File>[] = [];
     for (const change of this.#unsynced) {
-      if (change.from?.folder === folder || change.to?.folder === folder) apply(change, 'durable');
+      if (change.from?.directory === directory || change.to?.directory === directory)
+        apply(change, 'durable');
       else left.push(change);
     }
     this.#unsynced = left;
@@ -160,10 +161,10 @@ export class FileTree<File extends TreeFile> {
     for (const change of this.#unsynced) if (isKept()) apply(change, 'durable');
     this.#unsynced = [];
     const files = new Set<File>();
-    const reload = (folder: Folder<File>): void => {
-      folder.entries.clear();
-      for (const [name, entry] of folder.durable) {
-        folder.entries.set(name, entry);
+    const reload = (directory: Directory<File>): void => {
+      directory.entries.clear();
+      for (const [name, entry] of directory.durable) {
+        directory.entries.set(name, entry);
         if (entry.kind === 'folder') reload(entry);
         else files.add(entry);
       }
@@ -172,28 +173,28 @@ export class FileTree<File extends TreeFile> {
     return files;
   }
 
-  #folder(path: string): Folder<File> {
-    let folder = this.#root;
+  #directory(path: string): Directory<File> {
+    let directory = this.#root;
     for (const name of namesOf(path)) {
-      const entry = folder.entries.get(name);
+      const entry = directory.entries.get(name);
       if (entry === undefined) throw new DiskError('ENOENT', path, `no such directory: ${path}`);
       if (entry.kind !== 'folder') throw new DiskError('ENOTDIR', path, `not a directory: ${path}`);
-      folder = entry;
+      directory = entry;
     }
-    return folder;
+    return directory;
   }
 
-  #place(path: string): Place<File> {
+  #location(path: string): EntryLocation<File> {
     const names = [...namesOf(path)];
     const name = names.pop();
     if (name === undefined)
       throw new DiskError('EINVAL', path, 'the root directory cannot be opened, renamed or removed');
-    return { folder: this.#folder(`/${names.join('/')}`), name };
+    return { directory: this.#directory(`/${names.join('/')}`), name };
   }
 
-  #placeOrNone(path: string): Place<File> | undefined {
+  #locationOrNone(path: string): EntryLocation<File> | undefined {
     try {
-      return this.#place(path);
+      return this.#location(path);
     } catch (error) {
       if (error instanceof DiskError && error.code === 'ENOENT') return undefined;
       throw error;
@@ -210,8 +211,9 @@ function apply<File extends TreeFile>(
   { entry, from, to }: NameChange<File>,
   view: 'entries' | 'durable',
 ): void {
-  if (from !== undefined && from.folder[view].get(from.name) === entry) from.folder[view].delete(from.name);
-  to?.folder[view].set(to.name, entry);
+  if (from !== undefined && from.directory[view].get(from.name) === entry)
+    from.directory[view].delete(from.name);
+  to?.directory[view].set(to.name, entry);
 }
 
 /** Returns whether `path` is a descendant of the directory `outer`. */

@@ -104,7 +104,7 @@ class OpenFile implements DiskFile {
 interface Undo {
   readonly length: number;
   readonly position: number;
-  readonly covered: Uint8Array;
+  readonly overwritten: Uint8Array;
 }
 
 /**
@@ -127,7 +127,7 @@ class MemoryFile {
   write(position: number, parts: readonly Uint8Array[]): void {
     const end = parts.reduce((sum, part) => sum + part.length, position);
     if (end === position) return;
-    this.#remember(position, end);
+    this.#recordUndo(position, end);
     let at = position;
     for (const part of parts) {
       this.#bytes.write(at, part);
@@ -136,7 +136,7 @@ class MemoryFile {
   }
 
   truncate(length: number): void {
-    this.#remember(length, this.length);
+    this.#recordUndo(length, this.length);
     this.#bytes.truncate(length);
   }
 
@@ -146,17 +146,17 @@ class MemoryFile {
 
   /** Returns to the state of the last sync. */
   powerLoss(): void {
-    for (const { length, position, covered } of this.#unsynced.reverse()) {
+    for (const { length, position, overwritten } of this.#unsynced.reverse()) {
       this.#bytes.truncate(length);
-      this.#bytes.write(position, covered);
+      this.#bytes.write(position, overwritten);
     }
     this.#unsynced = [];
   }
 
-  #remember(from: number, to: number): void {
+  #recordUndo(from: number, to: number): void {
     const last = this.#unsynced.at(-1);
     // Consecutive appends share one undo record, since a single truncation reverts them all.
-    if (from >= this.length && last !== undefined && last.covered.length === 0) return;
-    this.#unsynced.push({ length: this.length, position: from, covered: this.read(from, to - from) });
+    if (from >= this.length && last !== undefined && last.overwritten.length === 0) return;
+    this.#unsynced.push({ length: this.length, position: from, overwritten: this.read(from, to - from) });
   }
 }

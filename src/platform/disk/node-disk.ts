@@ -6,10 +6,10 @@ import { dirname } from 'node:path';
 import { type Disk, DiskError, type DiskFile } from '../ports.ts';
 import { openFilesMax } from '../process/environment.ts';
 import { DirectAppends, hasSafeDirectWrites } from './direct-appends.ts';
-import { began, ended, underWay } from './disk-calls.ts';
+import { beginCall, endCall, trackCall } from './disk-calls.ts';
 import { diskSpace } from './disk-space.ts';
 import { DIRECTORY_MODE, FILE_MODE } from './file-modes.ts';
-import { removeGently } from './removal.ts';
+import { removeGradually } from './removal.ts';
 
 const BOOT_ID_PATH = '/proc/sys/kernel/random/boot_id';
 /**
@@ -28,34 +28,34 @@ export const nodeDisk: Disk = {
   open: async (path, options) => {
     const isDurable = options?.durable === true && HAS_DURABLE_WRITES;
     const flags = flagsFor(isDurable) | (options?.create === true ? constants.O_CREAT : 0);
-    return new NodeFile(path, await attempt(path, open(path, flags, FILE_MODE)), isDurable);
+    return new NodeFile(path, await diskCall(path, open(path, flags, FILE_MODE)), isDurable);
   },
   mkdir: async (path) => {
-    await attempt(path, makeFolders(path));
+    await diskCall(path, makeDirectories(path));
   },
-  readDir: async (path) => (await attempt(path, readdir(path))).sort(),
+  readDir: async (path) => (await diskCall(path, readdir(path))).sort(),
   exists: async (path) => {
     try {
-      await attempt(path, access(path));
+      await diskCall(path, access(path));
       return true;
     } catch (error) {
       if (error instanceof DiskError && (error.code === 'ENOENT' || error.code === 'ENOTDIR')) return false;
       throw error;
     }
   },
-  rename: (from, to) => attempt(from, rename(from, to)),
-  remove: (path) => attempt(path, removeGently(path)),
+  rename: (from, to) => diskCall(from, rename(from, to)),
+  remove: (path) => diskCall(path, removeGradually(path)),
   syncDir: async (path) => {
     // Windows fails the sync of a directory with EPERM, and Node.js has no other way to make a new name durable there.
     if (process.platform === 'win32') return;
-    const folder = await attempt(path, open(path, constants.O_RDONLY | constants.O_DIRECTORY));
+    const directory = await diskCall(path, open(path, constants.O_RDONLY | constants.O_DIRECTORY));
     try {
-      await attempt(path, folder.sync());
+      await diskCall(path, directory.sync());
     } finally {
-      await folder.close();
+      await directory.close();
     }
   },
-  space: (path) => attempt(path, diskSpace(path)),
+  space: (path) => diskCall(path, diskSpace(path)),
   bootId,
 };
 
@@ -85,7 +85,7 @@ class NodeFile implements DiskFile {
     const buffer = into ?? Buffer.allocUnsafeSlow(length);
     let done = 0;
     while (done < length) {
-      const { bytesRead } = await this.#attempt(
+      const { bytesRead } = await this.#diskCall(
         this.#handle.read(buffer, done, length - done, position + done),
       );
       if (bytesRead === 0) break;
@@ -95,13 +95,13 @@ class NodeFile implements DiskFile {
   }
 
   async write(position: number, parts: readonly Uint8Array[]): Promise<void> {
-    this.#appends?.forget();
+    this.#appends?.invalidate();
     return this.#write((await this.#handleFor(false)) ?? this.#handle, position, parts);
   }
 
-  writeDurably(position: number, parts: readonly Uint8Array[], way?: 'direct'): Promise<void> {
-    if (way === 'direct' && HAS_DIRECT_WRITES) return this.#append(position, parts);
-    this.#appends?.forget();
+  writeDurably(position: number, parts: readonly Uint8Array[], mode?: 'direct'): Promise<void> {
+    if (mode === 'direct' && HAS_DIRECT_WRITES) return this.#append(position, parts);
+    this.#appends?.invalidate();
     return this.#isDurable ? this.#write(this.#handle, position, parts) : this.#writeDurably(position, parts);
   }
 
@@ -121,7 +121,7 @@ class NodeFile implements DiskFile {
   async #openDirect(): Promise<NodeFile | undefined> {
     if (directFilesLeft < 1) return undefined;
     directFilesLeft -= 1;
-    const handle = await openAgain(this.#handle, flagsFor(true) | constants.O_DIRECT);
+    const handle = await reopen(this.#handle, flagsFor(true) | constants.O_DIRECT);
     if (handle) this.#direct = new NodeFile(this.#path, handle, true);
     else directFilesLeft += 1;
     return this.#direct;
@@ -143,7 +143,7 @@ class NodeFile implements DiskFile {
 
   #handleFor(isDurable: boolean): FileHandle | Promise<FileHandle | undefined> {
     if (isDurable === this.#isDurable) return this.#handle;
-    this.#other ??= openAgain(this.#handle, flagsFor(isDurable));
+    this.#other ??= reopen(this.#handle, flagsFor(isDurable));
     return this.#other;
   }
 
@@ -157,38 +157,38 @@ class NodeFile implements DiskFile {
     if (bytes === 0) return Promise.resolve();
     return new Promise((resolve, reject) => {
       writev(handle.fd, parts, position, (error, written) => {
-        ended(call);
+        endCall(call);
         if (error) reject(diskError(this.#path, error));
         else if (written === bytes) resolve();
         else if (written > 0) resolve(this.#write(handle, position + written, skipBytes(parts, written)));
         else reject(new DiskError('EIO', this.#path, `nothing could be written to ${this.#path}`));
       });
-      const call = began(this.#path);
+      const call = beginCall(this.#path);
     });
   }
 
   sync(): Promise<void> {
-    return this.#attempt(this.#handle.datasync());
+    return this.#diskCall(this.#handle.datasync());
   }
 
   async truncate(length: number): Promise<void> {
     await this.#closeDirect();
-    return this.#attempt(this.#handle.truncate(length));
+    return this.#diskCall(this.#handle.truncate(length));
   }
 
   async size(): Promise<number> {
-    return (await this.#attempt(this.#handle.stat())).size;
+    return (await this.#diskCall(this.#handle.stat())).size;
   }
 
   async close(): Promise<void> {
-    await this.#attempt(this.#handle.close());
+    await this.#diskCall(this.#handle.close());
     const other = await this.#other;
-    if (other) await this.#attempt(other.close());
+    if (other) await this.#diskCall(other.close());
     await this.#closeDirect();
   }
 
-  #attempt<T>(operation: Promise<T>): Promise<T> {
-    return attempt(this.#path, operation);
+  #diskCall<T>(operation: Promise<T>): Promise<T> {
+    return diskCall(this.#path, operation);
   }
 }
 
@@ -196,7 +196,7 @@ class NodeFile implements DiskFile {
  * Reopens a file through its descriptor, since its path may now refer to another file. Returns undefined if
  * the descriptor limit is reached or the file system does not support a flag.
  */
-async function openAgain({ fd }: FileHandle, flags: number): Promise<FileHandle | undefined> {
+async function reopen({ fd }: FileHandle, flags: number): Promise<FileHandle | undefined> {
   if (!HAS_DURABLE_WRITES) return undefined;
   return open(`/proc/self/fd/${fd}`, flags).catch(() => undefined);
 }
@@ -218,28 +218,28 @@ function skipBytes(parts: readonly Uint8Array[], bytes: number): Uint8Array[] {
  * Creates a directory and its parents. Avoids Node's `recursive` option, which loops forever on file systems
  * that cannot create directories, such as `/proc`.
  */
-async function makeFolders(path: string): Promise<void> {
+async function makeDirectories(path: string): Promise<void> {
   try {
     await mkdir(path, DIRECTORY_MODE);
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
-    if (code === 'ENOENT' && dirname(path) !== path && !(await isFolder(dirname(path)))) {
-      await makeFolders(dirname(path));
-      await makeFolders(path);
-    } else if (!(await isFolder(path))) throw error;
+    if (code === 'ENOENT' && dirname(path) !== path && !(await isDirectory(dirname(path)))) {
+      await makeDirectories(dirname(path));
+      await makeDirectories(path);
+    } else if (!(await isDirectory(path))) throw error;
   }
 }
 
-const isFolder = (path: string): Promise<boolean> =>
+const isDirectory = (path: string): Promise<boolean> =>
   stat(path).then(
     (found) => found.isDirectory(),
     () => false,
   );
 
 /** Waits for an operation, and turns its error into a `DiskError`. */
-export async function attempt<T>(path: string, operation: Promise<T>): Promise<T> {
+export async function diskCall<T>(path: string, operation: Promise<T>): Promise<T> {
   try {
-    return await underWay(path, operation);
+    return await trackCall(path, operation);
   } catch (error) {
     throw diskError(path, error as NodeJS.ErrnoException);
   }

@@ -7,21 +7,21 @@
 import { type FileHandle, lstat, open, readdir, rm } from 'node:fs/promises';
 import { openFilesMax } from '../process/environment.ts';
 import { setTimeout } from '../time/timers.ts';
-import { isUnderWaySince, underWay } from './disk-calls.ts';
+import { hasCallStartedBy, trackCall } from './disk-calls.ts';
 import { diskSpace } from './disk-space.ts';
 
 const STEP_BYTES = 2 ** 20;
-const REST_MS = 2;
+const STEP_DELAY_MS = 2;
 /** Each queued file holds a descriptor. Files beyond this limit are freed in one step. */
 const WAITING_MAX = (openFilesMax() ?? 1024) / 4;
 /** Below this much free space, files are freed in one step, because the logs may already be rejecting writes. */
-const SCARCE = { bytes: 2 ** 32, share: 1 / 16 };
+const LOW_SPACE = { bytes: 2 ** 32, share: 1 / 16 };
 
 let waiting = 0;
 let lastFreed = Promise.resolve();
 
 /** Removes a file or a directory tree. The space of large files is reclaimed over the following seconds. */
-export async function removeGently(path: string): Promise<void> {
+export async function removeGradually(path: string): Promise<void> {
   const files = await openLargeFiles(path);
   try {
     await rm(path, { recursive: true, force: true });
@@ -53,7 +53,7 @@ async function free(path: string, file: FileHandle): Promise<void> {
     // Ignored: a failing disk is detected by the next log write.
   } finally {
     waiting -= 1;
-    await underWay(path, file.close()).catch(() => {});
+    await trackCall(path, file.close()).catch(() => {});
   }
 }
 
@@ -63,19 +63,19 @@ async function shrink(path: string, file: FileHandle): Promise<void> {
   if (nlink > 0) return;
   const removedMs = performance.now();
   for (let left = size - STEP_BYTES; left > 0; ) {
-    await new Promise((resolve) => setTimeout(resolve, REST_MS).unref());
+    await new Promise((resolve) => setTimeout(resolve, STEP_DELAY_MS).unref());
     // Wait for reads that started before the removal.
-    if (isUnderWaySince(path, removedMs)) continue;
-    if (await underWay(path, isScarce(file))) return;
-    await underWay(path, file.truncate(left));
+    if (hasCallStartedBy(path, removedMs)) continue;
+    if (await trackCall(path, isLowOnSpace(file))) return;
+    await trackCall(path, file.truncate(left));
     left -= STEP_BYTES;
   }
 }
 
-async function isScarce({ fd }: FileHandle): Promise<boolean> {
+async function isLowOnSpace({ fd }: FileHandle): Promise<boolean> {
   // The file is unlinked, so only `/proc` has a path to it. Without `/proc`, assume that there is enough
   // space.
   const space = await diskSpace(`/proc/${process.pid}/fd/${fd}`).catch(() => undefined);
   if (space === undefined) return false;
-  return space.usableBytes < Math.min(SCARCE.bytes, space.totalBytes * SCARCE.share);
+  return space.usableBytes < Math.min(LOW_SPACE.bytes, space.totalBytes * LOW_SPACE.share);
 }

@@ -6,12 +6,12 @@ import { nodeDisk } from './node-disk.ts';
 const READ_BYTES_MAX = 2 ** 17;
 
 /** A call that takes longer than this is assumed to have missed the page cache. */
-const COPIED_MS_MAX = 0.5;
+const CACHE_HIT_MS_MAX = 0.5;
 /**
  * The number of calls sent to the thread pool after a cache miss, so that they wait for the disk in parallel.
  */
-const ELSEWHERE = 200;
-let elsewhereLeft = 0;
+const ASYNC_CALLS_AFTER_MISS = 200;
+let asyncCallsLeft = 0;
 
 /**
  * A variant of `nodeDisk` for startup that lists directories and reads small files synchronously. Dispatching
@@ -20,16 +20,17 @@ let elsewhereLeft = 0;
  */
 export const nodeStartDisk: Disk = {
   ...nodeDisk,
-  readDir: (path) => (isElsewhere() ? nodeDisk.readDir(path) : atOnce(() => blockingDisk.readDir(path))),
+  readDir: (path) =>
+    shouldUseThreadPool() ? nodeDisk.readDir(path) : runSync(() => blockingDisk.readDir(path)),
   open: async (path, options) =>
-    options?.create === true || isElsewhere()
+    options?.create === true || shouldUseThreadPool()
       ? nodeDisk.open(path, options)
-      : new StartFile(path, await atOnce(() => blockingDisk.open(path))),
+      : new StartFile(path, await runSync(() => blockingDisk.open(path))),
 };
 
-function isElsewhere(): boolean {
-  elsewhereLeft = Math.max(0, elsewhereLeft - 1);
-  return elsewhereLeft > 0;
+function shouldUseThreadPool(): boolean {
+  asyncCallsLeft = Math.max(0, asyncCallsLeft - 1);
+  return asyncCallsLeft > 0;
 }
 
 class StartFile implements DiskFile {
@@ -42,35 +43,35 @@ class StartFile implements DiskFile {
   }
 
   read(position: number, length: number): Promise<Uint8Array> {
-    if (length > READ_BYTES_MAX) return this.#later((file) => file.read(position, length));
-    return atOnce(() => this.#file.read(position, length));
+    if (length > READ_BYTES_MAX) return this.#onThreadPool((file) => file.read(position, length));
+    return runSync(() => this.#file.read(position, length));
   }
 
   size(): Promise<number> {
-    return atOnce(() => this.#file.size());
+    return runSync(() => this.#file.size());
   }
 
   write(position: number, parts: readonly Uint8Array[]): Promise<void> {
-    return this.#later((file) => file.write(position, parts));
+    return this.#onThreadPool((file) => file.write(position, parts));
   }
 
   writeDurably(position: number, parts: readonly Uint8Array[]): Promise<void> {
-    return this.#later((file) => file.writeDurably(position, parts));
+    return this.#onThreadPool((file) => file.writeDurably(position, parts));
   }
 
   sync(): Promise<void> {
-    return this.#later((file) => file.sync());
+    return this.#onThreadPool((file) => file.sync());
   }
 
   truncate(length: number): Promise<void> {
-    return this.#later((file) => file.truncate(length));
+    return this.#onThreadPool((file) => file.truncate(length));
   }
 
   close(): Promise<void> {
-    return atOnce(() => this.#file.close());
+    return runSync(() => this.#file.close());
   }
 
-  async #later<T>(act: (file: DiskFile) => Promise<T>): Promise<T> {
+  async #onThreadPool<T>(act: (file: DiskFile) => Promise<T>): Promise<T> {
     const file = await nodeDisk.open(this.#path);
     try {
       return await act(file);
@@ -81,9 +82,9 @@ class StartFile implements DiskFile {
 }
 
 /** Runs a synchronous call, and switches to the thread pool if it missed the page cache. */
-function atOnce<T>(call: () => Promise<T>): Promise<T> {
+function runSync<T>(call: () => Promise<T>): Promise<T> {
   const startedMs = performance.now();
   const result = call();
-  if (performance.now() - startedMs > COPIED_MS_MAX) elsewhereLeft = ELSEWHERE;
+  if (performance.now() - startedMs > CACHE_HIT_MS_MAX) asyncCallsLeft = ASYNC_CALLS_AFTER_MISS;
   return result;
 }

@@ -33,8 +33,8 @@ class TimedFile implements DiskFile {
     return this.#timed(this.#meter.now(), this.#file.sync());
   }
 
-  writeDurably(position: number, parts: readonly Uint8Array[], way?: 'direct'): Promise<void> {
-    return this.#timed(this.#meter.now(), this.#file.writeDurably(position, parts, way));
+  writeDurably(position: number, parts: readonly Uint8Array[], mode?: 'direct'): Promise<void> {
+    return this.#timed(this.#meter.now(), this.#file.writeDurably(position, parts, mode));
   }
 
   read(position: number, length: number, into?: Uint8Array): Promise<Uint8Array> {

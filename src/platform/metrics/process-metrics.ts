@@ -76,7 +76,7 @@ export const PROCESS_METRICS = {
 
 /** The sampling interval of the event loop monitor. It is subtracted from each sample to get the delay. */
 const RESOLUTION_MS = 10;
-const DISK_ANSWER_MS_MAX = 500;
+const DISK_TIMEOUT_MS = 500;
 const NANOSECONDS_PER_SECOND = 1e9;
 const PERCENTILES = [50, 90, 99];
 
@@ -106,7 +106,7 @@ export function measureProcess(meter: Meter): void {
 
 /** Registers the disk space metrics of a directory, which are collected at scrape time. */
 export function measureDisk(meter: Meter, path: string): void {
-  const disk = askDisk(path);
+  const disk = diskSpaceQuery(path);
   meter.onScrape(async (sample) => {
     const found = await disk();
     if (!found) return;
@@ -120,19 +120,19 @@ export function measureDisk(meter: Meter, path: string): void {
  * scrape still succeeds. Only one query runs at a time, since each hung query occupies a thread of libuv's
  * small pool.
  */
-function askDisk(path: string): () => Promise<DiskSpace | undefined> {
-  let asked: Promise<DiskSpace | undefined> | undefined;
+function diskSpaceQuery(path: string): () => Promise<DiskSpace | undefined> {
+  let pending: Promise<DiskSpace | undefined> | undefined;
   return () => {
-    asked ??= nodeDisk
+    pending ??= nodeDisk
       .space(path)
       .catch(() => undefined)
       .finally(() => {
-        asked = undefined;
+        pending = undefined;
       });
     const tooLate = new Promise<undefined>((resolve) =>
-      setTimeout(() => resolve(undefined), DISK_ANSWER_MS_MAX).unref(),
+      setTimeout(() => resolve(undefined), DISK_TIMEOUT_MS).unref(),
     );
-    return Promise.race([asked, tooLate]);
+    return Promise.race([pending, tooLate]);
   };
 }
 

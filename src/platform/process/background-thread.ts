@@ -5,10 +5,10 @@
 
 import { parentPort, Worker } from 'node:worker_threads';
 import { asError } from '../as-error.ts';
-import { underWay } from '../disk/disk-calls.ts';
+import { trackCall } from '../disk/disk-calls.ts';
 import type { BackgroundThread } from '../ports.ts';
 
-type Answer = { readonly answer: unknown } | { readonly failure: string };
+type Reply = { readonly response: unknown } | { readonly failure: string };
 
 /**
  * Starts a worker thread that runs the script at `path`, which must install a handler with the function
@@ -18,7 +18,7 @@ export function startBackgroundThread(path: string): BackgroundThread {
   const worker = new Worker(path);
   worker.unref();
   let ended: Error | undefined;
-  let waiting: { resolve(answer: unknown): void; reject(error: Error): void } | undefined;
+  let waiting: { resolve(response: unknown): void; reject(error: Error): void } | undefined;
   const settle = (act: (waiter: NonNullable<typeof waiting>) => void) => {
     const waiter = waiting;
     waiting = undefined;
@@ -28,22 +28,22 @@ export function startBackgroundThread(path: string): BackgroundThread {
     ended ??= error;
     settle(({ reject }) => reject(error));
   };
-  worker.on('message', (message: Answer) =>
+  worker.on('message', (message: Reply) =>
     settle(({ resolve, reject }) => {
       if ('failure' in message) reject(new Error(message.failure));
-      else resolve(message.answer);
+      else resolve(message.response);
     }),
   );
   worker.on('error', (error) => fail(asError(error)));
   worker.on('exit', () => fail(new Error('the worker thread has exited')));
   return {
-    ask: (question) =>
-      underWay(
+    ask: (request) =>
+      trackCall(
         path,
         new Promise((resolve, reject) => {
           if (ended) throw ended;
           waiting = { resolve, reject };
-          worker.postMessage(question);
+          worker.postMessage(request);
         }),
       ),
     end: () => void worker.terminate(),
@@ -51,10 +51,10 @@ export function startBackgroundThread(path: string): BackgroundThread {
 }
 
 /** Installs the request handler. Call it in the worker thread. */
-export function answerQuestions(answer: (question: unknown) => Promise<unknown>): void {
-  parentPort?.on('message', async (question) => {
-    const reply: Answer = await answer(question).then(
-      (answered) => ({ answer: answered }),
+export function answerQuestions(response: (request: unknown) => Promise<unknown>): void {
+  parentPort?.on('message', async (request) => {
+    const reply: Reply = await response(request).then(
+      (result) => ({ response: result }),
       (error) => ({ failure: asError(error).message }),
     );
     parentPort?.postMessage(reply);

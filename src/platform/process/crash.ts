@@ -1,4 +1,4 @@
-import { hangingCall, isAnyUnderWay, untilAnswered } from '../disk/disk-calls.ts';
+import { drainCalls, hangingCall, hasInFlightCalls } from '../disk/disk-calls.ts';
 import { DiskError, type Logger, type Platform } from '../ports.ts';
 import { printableStack } from '../text/printable.ts';
 
@@ -51,7 +51,7 @@ export function crashOnUncaught(): void {
  * only for synced data.
  */
 export function endAtOnce(status: number): never {
-  if (isAnyUnderWay()) {
+  if (hasInFlightCalls()) {
     for (const signal of ['SIGINT', 'SIGTERM']) process.removeAllListeners(signal);
     process.kill(process.pid, status - SIGNALLED);
   }
@@ -62,7 +62,7 @@ export function endAtOnce(status: number): never {
 
 /** Waits for in-flight disk calls and exits with `status`, or with the crash status if the disk is hung. */
 export async function exitProcess(status: number): Promise<never> {
-  await untilAnswered();
+  await drainCalls();
   const call = hangingCall();
   if (!call) process.exit(status);
   process.stderr.write(`odradek: the disk has not responded for ${call.waitedMs} ms (${call.path})\n`);

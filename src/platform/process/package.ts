@@ -10,9 +10,9 @@ export const packageRoot = rootAbove(import.meta.dirname);
  * Searches upwards for package.json, since this module is at different depths in `src/` and in the build
  * output.
  */
-function rootAbove(folder: string): string {
-  const parent = dirname(folder);
-  return existsSync(join(folder, MANIFEST)) || parent === folder ? folder : rootAbove(parent);
+function rootAbove(directory: string): string {
+  const parent = dirname(directory);
+  return existsSync(join(directory, MANIFEST)) || parent === directory ? directory : rootAbove(parent);
 }
 
 export function packageVersion(): string {

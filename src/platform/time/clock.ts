@@ -1,8 +1,8 @@
 import { performance } from 'node:perf_hooks';
 import type { Clock } from '../ports.ts';
-import { genuine } from './unfaked.ts';
+import { unfaked } from './unfaked.ts';
 
-const wallMs = genuine('Date', Date).now;
+const wallMs = unfaked('Date', Date).now;
 /**
  * Fake timers can shadow `performance.now`, so prefer the prototype's method. Bun defines it only on the
  * instance.

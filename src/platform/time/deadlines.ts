@@ -53,10 +53,10 @@ export class Deadlines {
     const delayMs = Math.max(0, atMs - this.#clock.monotonicMs());
     // After a process stall, timers fire before pending I/O. Defer the check so that responses that have
     // already arrived do not time out.
-    this.#timer = this.#timers.set(delayMs, () => this.#timers.soon(() => this.#look()));
+    this.#timer = this.#timers.set(delayMs, () => this.#timers.soon(() => this.#expire()));
   }
 
-  #look(): void {
+  #expire(): void {
     this.#timer = undefined;
     this.#timerAtMs = Number.POSITIVE_INFINITY;
     const nowMs = this.#clock.monotonicMs();

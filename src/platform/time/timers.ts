@@ -1,13 +1,13 @@
 import { nextTick as tick } from 'node:process';
 import timers from 'node:timers';
 import type { Timers } from '../ports.ts';
-import { genuine } from './unfaked.ts';
+import { unfaked } from './unfaked.ts';
 
 // The real Node.js timer functions, even if a test installs fake timers.
-export const setTimeout = genuine('setTimeout', timers.setTimeout);
-export const clearTimeout = genuine('clearTimeout', timers.clearTimeout);
-export const setImmediate = genuine('setImmediate', timers.setImmediate);
-export const nextTick = genuine('nextTick', tick);
+export const setTimeout = unfaked('setTimeout', timers.setTimeout);
+export const clearTimeout = unfaked('clearTimeout', timers.clearTimeout);
+export const setImmediate = unfaked('setImmediate', timers.setImmediate);
+export const nextTick = unfaked('nextTick', tick);
 
 /** The largest delay that Node.js supports. A timer with a longer delay fires immediately. */
 const DELAY_MS_MAX = 2 ** 31 - 1;

@@ -148,10 +148,10 @@ function encode(bytes: Uint8Array): Uint8Array {
   let at = 7;
   for (let start = 0; start < bytes.length; start += BLOCK_BYTES) {
     const end = Math.min(start + BLOCK_BYTES, bytes.length);
-    const behind = lz4EncodeBlock(bytes, start, end, out, at + 4);
-    if (behind - at - 4 < end - start) {
-      view.setUint32(at, behind - at - 4, true);
-      at = behind;
+    const blockEnd = lz4EncodeBlock(bytes, start, end, out, at + 4);
+    if (blockEnd - at - 4 < end - start) {
+      view.setUint32(at, blockEnd - at - 4, true);
+      at = blockEnd;
     } else {
       view.setUint32(at, RAW_BLOCK + (end - start), true);
       out.set(bytes.subarray(start, end), at + 4);

@@ -83,7 +83,7 @@ function walkBlocks(
 ): { end: number; bytesBound: number } {
   let at = start;
   let bytesBound = 0;
-  let surely = 0;
+  let bytesMin = 0;
   for (let isLast = false; !isLast; ) {
     const block = readBlockHeader(bytes, at);
     const { kind, size } = block;
@@ -93,8 +93,8 @@ function walkBlocks(
     at = block.end;
     if (at > bytes.length) throw corrupt('a zstd frame is truncated');
     bytesBound += kind === BLOCK.compressed ? blockBytesMax : size;
-    if (kind !== BLOCK.compressed) surely += size;
-    if (surely > bytesMax) throw tooLarge(bytesMax);
+    if (kind !== BLOCK.compressed) bytesMin += size;
+    if (bytesMin > bytesMax) throw tooLarge(bytesMax);
   }
   return { end: at, bytesBound };
 }

@@ -20,5 +20,5 @@ export const AddOffsetsToTxn = api({
     groupId: string(),
   }),
   response: struct({ throttleTimeMs: int32(), errorCode: int16() }),
-  refusal: (_, { code }) => ({ throttleTimeMs: 0, errorCode: code }),
+  errorResponse: (_, { code }) => ({ throttleTimeMs: 0, errorCode: code }),
 });

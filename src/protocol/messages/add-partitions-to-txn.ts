@@ -12,11 +12,11 @@ const results = () =>
     }),
   );
 
-const refusedTopics = (
-  asked: readonly { readonly name: string; readonly partitions: readonly number[] }[],
+const rejectedTopics = (
+  requested: readonly { readonly name: string; readonly partitions: readonly number[] }[],
   partitionErrorCode: number,
 ) =>
-  asked.map(({ name, partitions }) => ({
+  requested.map(({ name, partitions }) => ({
     name,
     resultsByPartition: partitions.map((partitionIndex) => ({ partitionIndex, partitionErrorCode })),
   }));
@@ -67,14 +67,14 @@ export const AddPartitionsToTxn = api({
   }),
   // A broker that is also the coordinator calls the handler directly, so the `v3AndBelow` fields may be
   // missing.
-  refusal: ({ transactions, v3AndBelowTopics = [] }, { code }) => ({
+  errorResponse: ({ transactions, v3AndBelowTopics = [] }, { code }) => ({
     throttleTimeMs: 0,
     errorCode: code,
-    resultsByTransaction: transactions.map(({ transactionalId, topics: asked }) => ({
+    resultsByTransaction: transactions.map(({ transactionalId, topics: requested }) => ({
       transactionalId,
-      topicResults: refusedTopics(asked, code),
+      topicResults: rejectedTopics(requested, code),
     })),
-    resultsByTopicV3AndBelow: refusedTopics(v3AndBelowTopics, code),
+    resultsByTopicV3AndBelow: rejectedTopics(v3AndBelowTopics, code),
   }),
 });
 

@@ -32,7 +32,7 @@ export const AlterClientQuotas = api({
       }),
     ),
   }),
-  refusal: ({ entries }, { code, message }) => ({
+  errorResponse: ({ entries }, { code, message }) => ({
     throttleTimeMs: 0,
     entries: entries.map(({ entity }) => ({ errorCode: code, errorMessage: message, entity })),
   }),

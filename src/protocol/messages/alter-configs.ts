@@ -1,7 +1,7 @@
 import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { array, bool, int8, string, struct } from '../schema.ts';
-import { alteredResources, refuseResources } from './altered-resources.ts';
+import { alteredResources, rejectResources } from './altered-resources.ts';
 
 /** Replaces all configs of the given resources. Omitted configs revert to their defaults. */
 export const AlterConfigs = api({
@@ -24,7 +24,7 @@ export const AlterConfigs = api({
     validateOnly: bool(),
   }),
   response: alteredResources(),
-  refusal: refuseResources,
+  errorResponse: rejectResources,
 });
 
 export type AlterConfigsRequest = RequestOf<typeof AlterConfigs>;

@@ -36,7 +36,7 @@ export const AlterPartitionReassignments = api({
       }),
     ),
   }),
-  refusal: ({ allowReplicationFactorChange }, { code, message }) => ({
+  errorResponse: ({ allowReplicationFactorChange }, { code, message }) => ({
     throttleTimeMs: 0,
     allowReplicationFactorChange,
     errorCode: code,

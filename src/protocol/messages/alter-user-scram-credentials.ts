@@ -28,7 +28,7 @@ export const AlterUserScramCredentials = api({
     throttleTimeMs: int32(),
     results: array(struct({ user: string(), errorCode: int16(), errorMessage: string().nullable() })),
   }),
-  refusal: ({ deletions, upsertions }, { code, message }) => {
+  errorResponse: ({ deletions, upsertions }, { code, message }) => {
     const users = new Set([...deletions, ...upsertions].map(({ name }) => name));
     const results = [...users].map((user) => ({ user, errorCode: code, errorMessage: message }));
     return { throttleTimeMs: 0, results };

@@ -20,7 +20,7 @@ interface Resource {
   readonly resourceName: string;
 }
 
-export const refuseResources = (
+export const rejectResources = (
   { resources }: { readonly resources: readonly Resource[] },
   { code, message }: Rejection,
 ) => ({

@@ -40,7 +40,7 @@ export const ApiVersions = api({
     nodeId: int32().notInKafka().sinceProtocol(3, { ignorable: true }).default(-1).optional(),
   }),
   // The only possible error is an unsupported version, which the listener handles itself (KIP-511).
-  refusal: () => undefined,
+  errorResponse: () => undefined,
 });
 
 export type ApiVersionsResponse = ResponseOf<typeof ApiVersions>;

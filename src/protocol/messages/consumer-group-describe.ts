@@ -52,7 +52,7 @@ export const ConsumerGroupDescribe = api({
       }),
     ),
   }),
-  refusal: ({ groupIds }, { code, message }) => ({
+  errorResponse: ({ groupIds }, { code, message }) => ({
     throttleTimeMs: 0,
     groups: groupIds.map((groupId) => ({
       errorCode: code,

@@ -53,7 +53,7 @@ export const ConsumerGroupHeartbeat = api({
     /** The timeout that applies instead if the member has also lost its connection. */
     disconnectGraceMs: int32().default(-1).notInKafka(),
   }),
-  refusal: ({ memberId, memberEpoch }, { code, message }) => ({
+  errorResponse: ({ memberId, memberEpoch }, { code, message }) => ({
     throttleTimeMs: 0,
     errorCode: code,
     errorMessage: message,

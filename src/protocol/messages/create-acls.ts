@@ -28,7 +28,7 @@ export const CreateAcls = api({
     throttleTimeMs: int32(),
     results: array(struct({ errorCode: int16(), errorMessage: string().nullable() })),
   }),
-  refusal: ({ creations }, { code, message }) => ({
+  errorResponse: ({ creations }, { code, message }) => ({
     throttleTimeMs: 0,
     results: creations.map(() => ({ errorCode: code, errorMessage: message })),
   }),

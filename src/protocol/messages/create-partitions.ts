@@ -26,7 +26,7 @@ export const CreatePartitions = api({
     throttleTimeMs: int32(),
     results: array(struct({ name: string(), errorCode: int16(), errorMessage: string().nullable() })),
   }),
-  refusal: ({ topics }, { code, message }) => ({
+  errorResponse: ({ topics }, { code, message }) => ({
     throttleTimeMs: 0,
     results: topics.map(({ name }) => ({ name, errorCode: code, errorMessage: message })),
   }),

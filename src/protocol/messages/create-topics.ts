@@ -54,7 +54,7 @@ export const CreateTopics = api({
       }),
     ),
   }),
-  refusal: ({ topics }, { code, message }) => ({
+  errorResponse: ({ topics }, { code, message }) => ({
     throttleTimeMs: 0,
     topics: topics.map(({ name }) => ({
       name,

@@ -46,7 +46,7 @@ export const DeleteAcls = api({
       }),
     ),
   }),
-  refusal: ({ filters }, { code, message }) => ({
+  errorResponse: ({ filters }, { code, message }) => ({
     throttleTimeMs: 0,
     filterResults: filters.map(() => ({ errorCode: code, errorMessage: message, matchingAcls: [] })),
   }),

@@ -18,7 +18,7 @@ export const DeleteGroups = api({
     throttleTimeMs: int32(),
     results: array(struct({ groupId: string(), errorCode: int16() })),
   }),
-  refusal: ({ groupsNames }, { code }) => ({
+  errorResponse: ({ groupsNames }, { code }) => ({
     throttleTimeMs: 0,
     results: groupsNames.map((groupId) => ({ groupId, errorCode: code })),
   }),

@@ -34,15 +34,15 @@ export const DeleteTopics = api({
       2 * ARRAY_LENGTH_MAX,
     ),
   }),
-  refusal: ({ topics, topicNames }, { code, message }) => {
+  errorResponse: ({ topics, topicNames }, { code, message }) => {
     const named = topicNames.map((name) => ({ name, topicId: ZERO_UUID }));
-    const answers = [...topics, ...named].map(({ name, topicId }) => ({
+    const results = [...topics, ...named].map(({ name, topicId }) => ({
       name,
       topicId,
       errorCode: code,
       errorMessage: message,
     }));
-    return { throttleTimeMs: 0, responses: answers };
+    return { throttleTimeMs: 0, responses: results };
   },
 });
 

@@ -35,7 +35,7 @@ export const DescribeAcls = api({
       }),
     ),
   }),
-  refusal: (_, { code, message }) => ({
+  errorResponse: (_, { code, message }) => ({
     throttleTimeMs: 0,
     errorCode: code,
     errorMessage: message,

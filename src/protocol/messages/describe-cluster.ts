@@ -37,7 +37,7 @@ export const DescribeCluster = api({
     ),
     clusterAuthorizedOperations: authorizedOperations(),
   }),
-  refusal: (_, { code, message }) => ({
+  errorResponse: (_, { code, message }) => ({
     throttleTimeMs: 0,
     errorCode: code,
     errorMessage: message,

@@ -47,7 +47,7 @@ export const DescribeConfigs = api({
       }),
     ),
   }),
-  refusal: ({ resources }, { code, message }) => ({
+  errorResponse: ({ resources }, { code, message }) => ({
     throttleTimeMs: 0,
     results: resources.map(({ resourceType, resourceName }) => ({
       errorCode: code,

@@ -42,7 +42,7 @@ export const DescribeGroups = api({
       }),
     ),
   }),
-  refusal: ({ groups }, { code, message }) => ({
+  errorResponse: ({ groups }, { code, message }) => ({
     throttleTimeMs: 0,
     groups: groups.map((groupId) => ({
       errorCode: code,

@@ -47,7 +47,7 @@ export const DescribeLogDirs = api({
       }),
     ),
   }),
-  refusal: (_, { code }) => ({ throttleTimeMs: 0, errorCode: code, results: [] }),
+  errorResponse: (_, { code }) => ({ throttleTimeMs: 0, errorCode: code, results: [] }),
 });
 
 export type DescribeLogDirsResponse = ResponseOf<typeof DescribeLogDirs>;

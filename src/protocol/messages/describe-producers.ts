@@ -39,7 +39,7 @@ export const DescribeProducers = api({
       }),
     ),
   }),
-  refusal: ({ topics }, { code, message }) => ({
+  errorResponse: ({ topics }, { code, message }) => ({
     throttleTimeMs: 0,
     topics: topics.map(({ name, partitionIndexes }) => ({
       name,

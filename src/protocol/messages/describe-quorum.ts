@@ -81,7 +81,7 @@ export const DescribeQuorum = api({
     /** The nodes that block the next feature level because they have not reported support for it. */
     catalogueHeldBackBy: array(int32()).notInKafka().sinceProtocol(3, { ignorable: true }),
   }),
-  refusal: (_, { code, message }) => ({
+  errorResponse: (_, { code, message }) => ({
     errorCode: code,
     errorMessage: message,
     leaderId: -1,

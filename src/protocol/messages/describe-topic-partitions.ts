@@ -48,7 +48,7 @@ export const DescribeTopicPartitions = api({
     ),
     nextCursor: cursor(),
   }),
-  refusal: ({ topics }, { code }) => ({
+  errorResponse: ({ topics }, { code }) => ({
     throttleTimeMs: 0,
     topics: topics.map(({ name }) => ({
       errorCode: code,

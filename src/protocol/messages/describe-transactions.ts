@@ -31,7 +31,7 @@ export const DescribeTransactions = api({
       }),
     ),
   }),
-  refusal: ({ transactionalIds }, { code }) => ({
+  errorResponse: ({ transactionalIds }, { code }) => ({
     throttleTimeMs: 0,
     transactionStates: transactionalIds.map((transactionalId) => ({
       errorCode: code,

@@ -26,7 +26,7 @@ export const DescribeUserScramCredentials = api({
       }),
     ),
   }),
-  refusal: (_, { code, message }) => ({
+  errorResponse: (_, { code, message }) => ({
     throttleTimeMs: 0,
     errorCode: code,
     errorMessage: message,

@@ -36,7 +36,7 @@ export const ElectLeaders = api({
     ),
   }),
   // Version 0 has no top-level error code, so each requested partition also gets the error.
-  refusal: ({ topicPartitions }, { code, message }) => ({
+  errorResponse: ({ topicPartitions }, { code, message }) => ({
     throttleTimeMs: 0,
     errorCode: code,
     replicaElectionResults: (topicPartitions ?? []).map(({ topic, partitions }) => ({

@@ -26,7 +26,7 @@ export const EndTxn = api({
     producerId: int64().since(5).default(-1),
     producerEpoch: int16().since(5).default(-1),
   }),
-  refusal: (_, { code }) => ({ throttleTimeMs: 0, errorCode: code, producerId: -1, producerEpoch: -1 }),
+  errorResponse: (_, { code }) => ({ throttleTimeMs: 0, errorCode: code, producerId: -1, producerEpoch: -1 }),
 });
 
 export type EndTxnRequest = RequestOf<typeof EndTxn>;

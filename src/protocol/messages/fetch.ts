@@ -126,7 +126,7 @@ export const Fetch = api({
     ),
     nodeEndpoints: nodeEndpoints().since(16).tagged(0),
   }),
-  refusal: ({ topics }, { code }) => ({
+  errorResponse: ({ topics }, { code }) => ({
     throttleTimeMs: 0,
     errorCode: code,
     responses: topics.map(({ topic, topicId, partitions }) => ({

@@ -70,10 +70,14 @@ export const FindCoordinator = api({
       }),
     ).since(4),
   }),
-  refusal: ({ key, coordinatorKeys }, { code, message }) => {
-    const nobody = { errorCode: code, errorMessage: message, nodeId: -1, host: '', port: -1 };
+  errorResponse: ({ key, coordinatorKeys }, { code, message }) => {
+    const noCoordinator = { errorCode: code, errorMessage: message, nodeId: -1, host: '', port: -1 };
     const keys = coordinatorKeys.length > 0 ? coordinatorKeys : [key];
-    return { throttleTimeMs: 0, ...nobody, coordinators: keys.map((each) => ({ key: each, ...nobody })) };
+    return {
+      throttleTimeMs: 0,
+      ...noCoordinator,
+      coordinators: keys.map((each) => ({ key: each, ...noCoordinator })),
+    };
   },
 });
 

@@ -18,7 +18,7 @@ export const Heartbeat = api({
     groupInstanceId: string().since(3).nullable(),
   }),
   response: struct({ throttleTimeMs: int32().since(1), errorCode: int16() }),
-  refusal: (_, { code }) => ({ throttleTimeMs: 0, errorCode: code }),
+  errorResponse: (_, { code }) => ({ throttleTimeMs: 0, errorCode: code }),
 });
 
 export type HeartbeatRequest = RequestOf<typeof Heartbeat>;

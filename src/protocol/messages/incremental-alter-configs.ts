@@ -1,7 +1,7 @@
 import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { array, bool, int8, string, struct } from '../schema.ts';
-import { alteredResources, refuseResources } from './altered-resources.ts';
+import { alteredResources, rejectResources } from './altered-resources.ts';
 
 /**
  * Changes individual configs. `configOperation` is 0 (set), 1 (delete), 2 (append to a list) or 3 (subtract
@@ -26,7 +26,7 @@ export const IncrementalAlterConfigs = api({
     validateOnly: bool(),
   }),
   response: alteredResources(),
-  refusal: refuseResources,
+  errorResponse: rejectResources,
 });
 
 export type IncrementalAlterConfigsRequest = RequestOf<typeof IncrementalAlterConfigs>;

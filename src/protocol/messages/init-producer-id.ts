@@ -35,7 +35,7 @@ export const InitProducerId = api({
     ongoingTxnProducerId: int64().since(6).default(-1).optional(),
     ongoingTxnProducerEpoch: int16().since(6).default(-1).optional(),
   }),
-  refusal: (_, { code }) => ({
+  errorResponse: (_, { code }) => ({
     throttleTimeMs: 0,
     errorCode: code,
     producerId: -1,

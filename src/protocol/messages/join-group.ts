@@ -45,7 +45,7 @@ export const JoinGroup = api({
       struct({ memberId: string(), groupInstanceId: string().since(5).nullable(), metadata: bytes() }),
     ),
   }),
-  refusal: ({ memberId }, { code }) => ({
+  errorResponse: ({ memberId }, { code }) => ({
     throttleTimeMs: 0,
     errorCode: code,
     generationId: -1,

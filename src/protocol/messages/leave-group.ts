@@ -32,7 +32,7 @@ export const LeaveGroup = api({
       struct({ memberId: string(), groupInstanceId: string().nullable(), errorCode: int16() }),
     ).since(3),
   }),
-  refusal: (_, { code }) => ({ throttleTimeMs: 0, errorCode: code, members: [] }),
+  errorResponse: (_, { code }) => ({ throttleTimeMs: 0, errorCode: code, members: [] }),
 });
 
 export type LeaveGroupRequest = RequestOf<typeof LeaveGroup>;

@@ -24,5 +24,5 @@ export const ListConfigResources = api({
       struct({ resourceName: string(), resourceType: int8().since(1).default(CLIENT_METRICS) }),
     ),
   }),
-  refusal: (_, { code }) => ({ throttleTimeMs: 0, errorCode: code, configResources: [] }),
+  errorResponse: (_, { code }) => ({ throttleTimeMs: 0, errorCode: code, configResources: [] }),
 });

@@ -30,7 +30,7 @@ export const ListGroups = api({
       GROUPS_MAX,
     ),
   }),
-  refusal: (_, { code }) => ({ throttleTimeMs: 0, errorCode: code, groups: [] }),
+  errorResponse: (_, { code }) => ({ throttleTimeMs: 0, errorCode: code, groups: [] }),
 });
 
 export type ListGroupsRequest = RequestOf<typeof ListGroups>;

@@ -49,7 +49,7 @@ export const ListOffsets = api({
       }),
     ),
   }),
-  refusal: ({ topics }, { code }) => ({
+  errorResponse: ({ topics }, { code }) => ({
     throttleTimeMs: 0,
     topics: topics.map(({ name, partitions }) => ({
       name,

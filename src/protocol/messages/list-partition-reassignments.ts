@@ -34,7 +34,7 @@ export const ListPartitionReassignments = api({
       }),
     ),
   }),
-  refusal: (_, { code, message }) => ({
+  errorResponse: (_, { code, message }) => ({
     throttleTimeMs: 0,
     errorCode: code,
     errorMessage: message,

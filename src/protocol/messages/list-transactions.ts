@@ -32,7 +32,7 @@ export const ListTransactions = api({
       LISTED_MAX,
     ),
   }),
-  refusal: (_, { code }) => ({
+  errorResponse: (_, { code }) => ({
     throttleTimeMs: 0,
     errorCode: code,
     unknownStateFilters: [],

@@ -77,7 +77,7 @@ export const Metadata = api({
       .sinceProtocol(10, { ignorable: true })
       .optional(),
   }),
-  refusal: ({ topics }, { code }) => ({
+  errorResponse: ({ topics }, { code }) => ({
     throttleTimeMs: 0,
     brokers: [],
     clusterId: null,

@@ -50,7 +50,7 @@ export const OffsetCommit = api({
       }),
     ),
   }),
-  refusal: ({ topics }, { code }) => ({
+  errorResponse: ({ topics }, { code }) => ({
     throttleTimeMs: 0,
     topics: topics.map(({ name, topicId, partitions }) => ({
       name,

@@ -29,7 +29,7 @@ export const OffsetDelete = api({
       }),
     ),
   }),
-  refusal: ({ topics }, { code }) => ({
+  errorResponse: ({ topics }, { code }) => ({
     errorCode: code,
     throttleTimeMs: 0,
     topics: topics.map(({ name, partitions }) => ({

@@ -15,7 +15,7 @@ const fetchedPartition = () =>
 /** Identifies the topic in Kafka versions without topic ids. */
 const topicName = () => string().until(9).sinceProtocol(4, { ignorable: true }).optional();
 
-const refusedTopic = <Topic extends { readonly partitionIndexes: readonly number[] }>(
+const rejectedTopic = <Topic extends { readonly partitionIndexes: readonly number[] }>(
   { partitionIndexes, ...topic }: Topic,
   errorCode: number,
 ) => ({
@@ -82,13 +82,13 @@ export const OffsetFetch = api({
       }),
     ).since(8),
   }),
-  refusal: ({ topics, groups }, { code }) => ({
+  errorResponse: ({ topics, groups }, { code }) => ({
     throttleTimeMs: 0,
-    topics: (topics ?? []).map((topic) => refusedTopic(topic, code)),
+    topics: (topics ?? []).map((topic) => rejectedTopic(topic, code)),
     errorCode: code,
-    groups: groups.map(({ groupId, topics: asked }) => ({
+    groups: groups.map(({ groupId, topics: requested }) => ({
       groupId,
-      topics: (asked ?? []).map((topic) => refusedTopic(topic, code)),
+      topics: (requested ?? []).map((topic) => rejectedTopic(topic, code)),
       errorCode: code,
     })),
   }),

@@ -42,7 +42,7 @@ export const OffsetForLeaderEpoch = api({
       }),
     ),
   }),
-  refusal: ({ topics }, { code }) => ({
+  errorResponse: ({ topics }, { code }) => ({
     throttleTimeMs: 0,
     topics: topics.map(({ topic, partitions }) => ({
       topic,

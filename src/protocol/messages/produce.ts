@@ -68,7 +68,7 @@ export const Produce = api({
     throttleTimeMs: int32().since(1),
     nodeEndpoints: nodeEndpoints().since(10).tagged(0),
   }),
-  refusal: ({ acks, topicData }, { code, message }) => {
+  errorResponse: ({ acks, topicData }, { code, message }) => {
     // With `acks=0` the client expects no response.
     if (acks === 0) return undefined;
     return {

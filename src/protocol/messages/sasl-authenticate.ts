@@ -18,7 +18,7 @@ export const SaslAuthenticate = api({
     /** The time after which the client must re-authenticate, or 0 for never. */
     sessionLifetimeMs: int64().since(1),
   }),
-  refusal: (_, { code, message }) => ({
+  errorResponse: (_, { code, message }) => ({
     errorCode: code,
     errorMessage: message,
     authBytes: new Uint8Array(0),

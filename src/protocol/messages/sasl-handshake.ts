@@ -15,7 +15,7 @@ export const SaslHandshake = api({
   access: 'everybody',
   request: struct({ mechanism: string() }),
   response: struct({ errorCode: int16(), mechanisms: array(string()) }),
-  refusal: (_, { code }) => ({ errorCode: code, mechanisms: [] }),
+  errorResponse: (_, { code }) => ({ errorCode: code, mechanisms: [] }),
 });
 
 export type SaslHandshakeRequest = RequestOf<typeof SaslHandshake>;

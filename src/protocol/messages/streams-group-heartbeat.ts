@@ -111,7 +111,7 @@ export const StreamsGroupHeartbeat = api({
       }),
     ).nullable(),
   }),
-  refusal: ({ memberId, memberEpoch }, { code, message }) => ({
+  errorResponse: ({ memberId, memberEpoch }, { code, message }) => ({
     ...NOTHING_NEW,
     errorCode: code,
     errorMessage: message,

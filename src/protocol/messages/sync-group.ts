@@ -31,7 +31,7 @@ export const SyncGroup = api({
     protocolName: string().since(5).nullable(),
     assignment: bytes(),
   }),
-  refusal: (_, { code }) => ({
+  errorResponse: (_, { code }) => ({
     throttleTimeMs: 0,
     errorCode: code,
     protocolType: null,

@@ -47,7 +47,7 @@ export const TxnOffsetCommit = api({
       }),
     ),
   }),
-  refusal: ({ topics }, { code }) => ({
+  errorResponse: ({ topics }, { code }) => ({
     throttleTimeMs: 0,
     topics: topics.map(({ name, partitions }) => ({
       name,

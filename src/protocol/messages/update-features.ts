@@ -32,7 +32,7 @@ export const UpdateFeatures = api({
       struct({ feature: string(), errorCode: int16(), errorMessage: string().nullable() }),
     ).until(1),
   }),
-  refusal: (_, { code, message }) => ({
+  errorResponse: (_, { code, message }) => ({
     throttleTimeMs: 0,
     errorCode: code,
     errorMessage: message,

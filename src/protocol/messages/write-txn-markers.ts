@@ -40,7 +40,7 @@ export const WriteTxnMarkers = api({
       }),
     ),
   }),
-  refusal: ({ markers }, { code }) => ({
+  errorResponse: ({ markers }, { code }) => ({
     markers: markers.map(({ producerId, topics }) => ({
       producerId,
       topics: topics.map(({ name, partitionIndexes }) => ({

@@ -7,8 +7,8 @@ import { BLOCK_BYTES, isPadding } from '../../../src/platform/disk/blocks.ts';
 import { hasSafeDirectWrites } from '../../../src/platform/disk/direct-appends.ts';
 import { nodeDisk } from '../../../src/platform/disk/node-disk.ts';
 
-const folder = await mkdtemp(join(tmpdir(), 'odradek-disk-'));
-afterAll(() => rm(folder, { recursive: true }));
+const directory = await mkdtemp(join(tmpdir(), 'odradek-disk-'));
+afterAll(() => rm(directory, { recursive: true }));
 
 test.each([
   ['linux', '6.7.0', true],
@@ -24,7 +24,7 @@ test.each([
 test('direct appends mixed with other operations leave the written data, followed at most by padding', async () => {
   const bytes = fc.oneof(fc.integer({ min: 1, max: 10_000 }), fc.constantFrom(BLOCK_BYTES, 100, 100));
   const kind = fc.constantFrom('direct', 'direct', 'direct', 'synced', 'unsynced', 'cut', 'reopen');
-  const path = `${folder}/many`;
+  const path = `${directory}/many`;
   await fc.assert(
     fc.asyncProperty(fc.array(fc.tuple(kind, bytes), { minLength: 10, maxLength: 20 }), async (steps) => {
       await nodeDisk.remove(path);

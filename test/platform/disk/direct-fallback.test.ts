@@ -47,14 +47,14 @@ test.skipIf(!hasSafeDirectWrites(platform(), release())).each([
   ['the flag', 0],
   ['the writes', 0],
 ])('if the system rejects %s, appends produce the same file', async (refuses, directWrites) => {
-  const folder = await mkdtemp(join(tmpdir(), 'odradek-disk-'));
-  onTestFinished(() => rm(folder, { recursive: true }));
+  const directory = await mkdtemp(join(tmpdir(), 'odradek-disk-'));
+  onTestFinished(() => rm(directory, { recursive: true }));
   Object.assign(system, { refuses, directWrites: 0 });
-  const file = await nodeDisk.open(`${folder}/x`, { create: true });
+  const file = await nodeDisk.open(`${directory}/x`, { create: true });
   await file.writeDurably(0, [Uint8Array.of(1, 2)], 'direct');
   await file.writeDurably(2, [Uint8Array.of(3)], 'direct');
   await file.close();
-  const bytes = readFileSync(`${folder}/x`);
+  const bytes = readFileSync(`${directory}/x`);
   expect([[...bytes.subarray(0, 3)], isPadding(bytes.subarray(3), 3)]).toEqual([[1, 2, 3], true]);
   expect(system.directWrites).toBe(directWrites);
 });
@@ -62,12 +62,12 @@ test.skipIf(!hasSafeDirectWrites(platform(), release())).each([
 test.skipIf(!hasSafeDirectWrites(platform(), release()))(
   'truncating the padding closes the O_DIRECT descriptor',
   async () => {
-    const folder = await mkdtemp(join(tmpdir(), 'odradek-disk-'));
-    onTestFinished(() => rm(folder, { recursive: true }));
+    const directory = await mkdtemp(join(tmpdir(), 'odradek-disk-'));
+    onTestFinished(() => rm(directory, { recursive: true }));
     system.refuses = 'nothing';
     const descriptors = () =>
       readdirSync('/proc/self/fd').filter((fd) => existsSync(`/proc/self/fd/${fd}`) && isDirect(Number(fd)));
-    const file = await nodeDisk.open(`${folder}/x`, { create: true });
+    const file = await nodeDisk.open(`${directory}/x`, { create: true });
     await file.writeDurably(0, [Uint8Array.of(1)], 'direct');
     expect(descriptors()).toHaveLength(1);
     await file.truncate(1);

@@ -115,8 +115,8 @@ describe('the disk', () => {
   });
 
   test('a durable write goes to the opened file even if its path now refers to another', async () => {
-    const folder = await mkdtemp(join(tmpdir(), 'odradek-disk-'));
-    const path = join(folder, 'replaced');
+    const directory = await mkdtemp(join(tmpdir(), 'odradek-disk-'));
+    const path = join(directory, 'replaced');
     const file = await nodeDisk.open(path, { create: true });
     await nodeDisk.remove(path);
     const next = await nodeDisk.open(path, { create: true });
@@ -124,27 +124,27 @@ describe('the disk', () => {
     expect([await file.size(), await next.size()]).toEqual([3, 0]);
     await file.close();
     await next.close();
-    await rm(folder, { recursive: true });
+    await rm(directory, { recursive: true });
   });
 
   test('many parts are written as one, and read back', async () => {
-    const folder = await mkdtemp(join(tmpdir(), 'odradek-disk-'));
+    const directory = await mkdtemp(join(tmpdir(), 'odradek-disk-'));
     const parts = Array.from({ length: 3000 }, (_, index) => new Uint8Array(index % 7).fill(index));
-    const file = await nodeDisk.open(`${folder}/x`, { create: true });
+    const file = await nodeDisk.open(`${directory}/x`, { create: true });
     await file.write(5, parts);
     expect(Buffer.from(await file.read(5, 100_000))).toEqual(Buffer.concat(parts));
     await file.close();
-    await rm(folder, { recursive: true });
+    await rm(directory, { recursive: true });
   });
 
   test('the startup disk reads, truncates, writes and fails like the regular disk', async () => {
-    const folder = await mkdtemp(join(tmpdir(), 'odradek-disk-'));
-    const path = `${folder}/x`;
+    const directory = await mkdtemp(join(tmpdir(), 'odradek-disk-'));
+    const path = `${directory}/x`;
     const created = await nodeStartDisk.open(path, { create: true });
     await created.write(0, [new Uint8Array(200_000).fill(7)]);
     await created.close();
     const file = await nodeStartDisk.open(path);
-    expect(await nodeStartDisk.readDir(folder)).toEqual(['x']);
+    expect(await nodeStartDisk.readDir(directory)).toEqual(['x']);
     expect((await file.read(199_990, 100)).length).toBe(10);
     expect(new Set(await file.read(0, 200_000))).toEqual(new Set([7]));
     await file.truncate(10);
@@ -152,11 +152,11 @@ describe('the disk', () => {
     await file.sync();
     expect([await file.size(), (await file.read(10, 5))[0]]).toEqual([11, 1]);
     await file.close();
-    await expect(nodeStartDisk.open(`${folder}/y`)).rejects.toMatchObject({
+    await expect(nodeStartDisk.open(`${directory}/y`)).rejects.toMatchObject({
       name: 'DiskError',
       code: 'ENOENT',
     });
-    await rm(folder, { recursive: true });
+    await rm(directory, { recursive: true });
   });
 
   test('the boot id is stable', async () => {

@@ -2,18 +2,18 @@ import { link, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { underWay } from '../../../src/platform/disk/disk-calls.ts';
+import { trackCall } from '../../../src/platform/disk/disk-calls.ts';
 import { nodeDisk } from '../../../src/platform/disk/node-disk.ts';
 
 const MEBIBYTE = 2 ** 20;
 const SIZE = 3 * MEBIBYTE + 5;
-let folder: string;
+let directory: string;
 
 beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'odradek-removal-'));
+  directory = await mkdtemp(join(tmpdir(), 'odradek-removal-'));
 });
 
-afterEach(() => rm(folder, { recursive: true }));
+afterEach(() => rm(directory, { recursive: true }));
 
 /** Creates a large file and returns an open handle, as a reader would hold. */
 async function largeFile(path: string) {
@@ -26,11 +26,11 @@ const untilFreed = (file: { size(): Promise<number> }) =>
   vi.waitFor(async () => expect(await file.size()).toBeLessThanOrEqual(MEBIBYTE), { interval: 1 });
 
 test('a large file, alone or in a directory, is unlinked immediately and truncated later', async () => {
-  await nodeDisk.mkdir(`${folder}/log/inner`);
-  const files = [await largeFile(`${folder}/x`), await largeFile(`${folder}/log/inner/y`)];
-  await nodeDisk.remove(`${folder}/x`);
-  await nodeDisk.remove(`${folder}/log`);
-  expect(await nodeDisk.readDir(folder)).toEqual([]);
+  await nodeDisk.mkdir(`${directory}/log/inner`);
+  const files = [await largeFile(`${directory}/x`), await largeFile(`${directory}/log/inner/y`)];
+  await nodeDisk.remove(`${directory}/x`);
+  await nodeDisk.remove(`${directory}/log`);
+  expect(await nodeDisk.readDir(directory)).toEqual([]);
   for (const file of files) {
     await untilFreed(file);
     await file.close();
@@ -38,11 +38,11 @@ test('a large file, alone or in a directory, is unlinked immediately and truncat
 });
 
 test('a hard-linked file is not truncated', async () => {
-  const kept = await largeFile(`${folder}/x`);
-  await link(`${folder}/x`, `${folder}/backup`);
-  const freed = await largeFile(`${folder}/y`);
-  await nodeDisk.remove(`${folder}/x`);
-  await nodeDisk.remove(`${folder}/y`);
+  const kept = await largeFile(`${directory}/x`);
+  await link(`${directory}/x`, `${directory}/backup`);
+  const freed = await largeFile(`${directory}/y`);
+  await nodeDisk.remove(`${directory}/x`);
+  await nodeDisk.remove(`${directory}/y`);
   // Files are freed in order, so the linked file has been processed once this one is freed.
   await untilFreed(freed);
   expect(await kept.size()).toBe(SIZE);
@@ -51,13 +51,13 @@ test('a hard-linked file is not truncated', async () => {
 });
 
 test('truncation waits for earlier reads but not for later ones', async () => {
-  const path = `${folder}/x`;
+  const path = `${directory}/x`;
   const file = await largeFile(path);
   let end = () => {};
-  const read = underWay(path, new Promise<void>((resolve) => (end = resolve)));
+  const read = trackCall(path, new Promise<void>((resolve) => (end = resolve)));
   await nodeDisk.remove(path);
   for (let i = 0; i < 200; i++) expect(await file.size()).toBe(SIZE);
-  underWay(path, new Promise(() => {}));
+  trackCall(path, new Promise(() => {}));
   end();
   await read;
   await untilFreed(file);

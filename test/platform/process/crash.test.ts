@@ -17,9 +17,9 @@ const endWhileDiskHangs = (end: string) =>
   runScript(`
     import { open } from 'node:fs/promises';
     import { endAtOnce, exitProcess } from './src/platform/process/crash.ts';
-    import { underWay } from './src/platform/disk/disk-calls.ts';
+    import { trackCall } from './src/platform/disk/disk-calls.ts';
     process.on('SIGTERM', () => {});
-    void underWay('the pipe', open(${JSON.stringify(join(dir, 'pipe'))}, 'r'));
+    void trackCall('the pipe', open(${JSON.stringify(join(dir, 'pipe'))}, 'r'));
     await ${end};`);
 
 test('a second signal or a crash exits the process while its disk hangs', () => {
@@ -36,8 +36,8 @@ test('a graceful shutdown with a hung disk exits with the crash status and print
 test('a slow disk does not change the exit status', () => {
   const { status } = runScript(`
     import { exitProcess } from './src/platform/process/crash.ts';
-    import { underWay } from './src/platform/disk/disk-calls.ts';
-    void underWay('a file', new Promise((resolve) => setTimeout(resolve, 50)));
+    import { trackCall } from './src/platform/disk/disk-calls.ts';
+    void trackCall('a file', new Promise((resolve) => setTimeout(resolve, 50)));
     await exitProcess(1);`);
   expect(status).toBe(1);
 });

@@ -1,5 +1,5 @@
 import { afterEach, expect, test, vi } from 'vitest';
-import { genuine } from '../../../src/platform/time/unfaked.ts';
+import { unfaked } from '../../../src/platform/time/unfaked.ts';
 
 afterEach(() => {
   vi.useRealTimers();
@@ -7,9 +7,9 @@ afterEach(() => {
 
 test('returns the originals of fake timers that were installed earlier', async () => {
   const real = { setTimeout, Date };
-  expect(genuine('setTimeout', setTimeout)).toBe(real.setTimeout);
+  expect(unfaked('setTimeout', setTimeout)).toBe(real.setTimeout);
   vi.useFakeTimers();
   expect(setTimeout).not.toBe(real.setTimeout);
-  expect(genuine('setTimeout', setTimeout)).toBe(real.setTimeout);
-  expect(genuine('Date', Date)).toBe(real.Date);
+  expect(unfaked('setTimeout', setTimeout)).toBe(real.setTimeout);
+  expect(unfaked('Date', Date)).toBe(real.Date);
 });
