@@ -276,7 +276,7 @@ export interface BackgroundThread {
    * Sends a request and returns the response. Both must be plain data. Rejects if the handler throws or the
    * thread has exited.
    */
-  ask(question: unknown): Promise<unknown>;
+  ask(request: unknown): Promise<unknown>;
   end(): void;
 }
 

@@ -39,8 +39,8 @@ export class HttpRouter {
   }
 
   /** Delegates all paths under `/<segment>` to a handler, with that prefix removed. */
-  mount(segment: string, answer: HttpHandler): void {
-    this.#mounted.set(segment, answer);
+  mount(segment: string, handler: HttpHandler): void {
+    this.#mounted.set(segment, handler);
   }
 
   async answer(request: HttpRequest): Promise<HttpResponse> {

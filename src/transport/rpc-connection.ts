@@ -374,7 +374,7 @@ export class RpcConnection implements Caller {
       started.handledAt = meter.now();
       apiMetrics.handleSeconds.observe(started.handledAt - startedAt);
       if (response === undefined) return 'nothing';
-      metrics.responded(api, response);
+      metrics.answered(api, response);
       return request.encode(api, response, this.#catalogueVersion, limits?.responseBytesMax);
     } catch (error) {
       started.handledAt = meter.now();

@@ -54,7 +54,7 @@ export class RpcEvents {
   }
 
   /** Counts a response's top-level error, if any. The broker counts per-item errors separately. */
-  responded(api: AnyApi, response: unknown): void {
+  answered(api: AnyApi, response: unknown): void {
     const { errorCode } = response as { readonly errorCode?: number };
     if (errorCode !== undefined && errorCode !== ERROR_CODE.NONE) this.failed(api, errorCode);
   }

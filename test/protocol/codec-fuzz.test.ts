@@ -15,7 +15,7 @@ import { DEPTH_MAX, ELEMENTS_MAX, packArrays, readMsgpack } from '../../src/prot
 import { ProtocolError } from '../../src/protocol/protocol-error.ts';
 import { anyValue, join } from './support/arbitrary.ts';
 import { catalogue } from './support/catalogue.ts';
-import { damage, damages, largestAllocation } from './support/fuzz.ts';
+import { corrupt, corruptions, largestAllocation } from './support/fuzz.ts';
 
 const apis: readonly (readonly [string, AnyApi])[] = [...catalogue.values()].map((each) => [each.name, each]);
 
@@ -63,8 +63,8 @@ describe.each(apis)('%s', (_name, each) => {
     const request = anyValue(each.request).map((body) => join(encodeRequest(each, 0, 7, 'c', body)));
     const response = anyValue(each.response).map((body) => join(encodeResponse(each, 7, body)));
     fc.assert(
-      fc.property(fc.oneof(request, response), damages, (bytes, harm) => {
-        const corrupted = damage(bytes, harm);
+      fc.property(fc.oneof(request, response), corruptions, (bytes, mutations) => {
+        const corrupted = corrupt(bytes, mutations);
         checkDecoding(corrupted, each);
         checkDecoding(framed(corrupted.subarray(4)), each);
       }),
@@ -76,8 +76,8 @@ describe.each(apis)('%s', (_name, each) => {
     for (const body of fc.sample(anyValue(each.request), { numRuns: 3, seed: each.key })) {
       const bytes = join(encodeRequest(each, 0, 7, 'client', body));
       for (let length = 0; length < bytes.length; length += 1 + Math.floor(bytes.length / 200)) {
-        const cut = bytes.subarray(0, length);
-        expect(() => decodeRequestBody(each, decodeRequestHeader([cut]))).toThrow(ProtocolError);
+        const truncated = bytes.subarray(0, length);
+        expect(() => decodeRequestBody(each, decodeRequestHeader([truncated]))).toThrow(ProtocolError);
       }
     }
   });

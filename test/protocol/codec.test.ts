@@ -192,7 +192,7 @@ test.each([
 
 test.each([
   ['no bytes', []],
-  ['a cut prefix', [Uint8Array.of(0, 0)]],
+  ['a truncated prefix', [Uint8Array.of(0, 0)]],
   ['a head longer than the message', [Uint8Array.of(0xff, 0xff, 0xff, 0xff, 0x90)]],
   ['a head that is no pair', message([1, 0, 1, null])],
   ['a header of the wrong type', message('x', [])],
@@ -236,7 +236,7 @@ test('a message in protocol version 2 has no checksum', () => {
 });
 
 test('trailing bytes after the records are rejected', () => {
-  expect(() => reread([...encode({}), Uint8Array.of(0)])).toThrow('damaged');
+  expect(() => reread([...encode({}), Uint8Array.of(0)])).toThrow('corrupted');
 });
 
 test('integers beyond 32 bits and of any msgpack width are read', () => {

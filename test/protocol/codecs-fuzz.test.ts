@@ -24,7 +24,7 @@ const cases = Object.entries(loaders).flatMap(([kind, loader]) => {
   return names.map((name) => ({ kind, load, name }));
 });
 
-const damage = fc.array(fc.record({ at: fc.nat(), byte: fc.nat(255) }), { minLength: 1, maxLength: 8 });
+const corrupt = fc.array(fc.record({ at: fc.nat(), byte: fc.nat(255) }), { minLength: 1, maxLength: 8 });
 const seedText = 'a spool of thread rolls down the stairs, and threads of different sorts trail behind it. ';
 const plain = new TextEncoder().encode(seedText.repeat(900));
 
@@ -32,7 +32,7 @@ test.each(cases)('$name, $kind: corrupt streams', async ({ load, name }) => {
   const codec = await load(COMPRESSION[name]);
   const packed = codec.compress(plain);
   fc.assert(
-    fc.property(damage, fc.double({ min: 0, max: 1, noNaN: true }), (edits, cut) => {
+    fc.property(corrupt, fc.double({ min: 0, max: 1, noNaN: true }), (edits, cut) => {
       const bytes = packed.slice(0, Math.max(1, Math.ceil(packed.length * (cut < 0.3 ? cut * 3 : 1))));
       // Put most of the corruption in the headers at the start.
       for (const { at, byte } of edits)
@@ -69,7 +69,7 @@ test.each(cases)('$name, $kind: a corrupt batch fails with CORRUPT_MESSAGE', asy
   for (let i = 0; i < 100; i++) builder.tryAppend({ timestamp: i, key: null, value: plain.subarray(0, 300) });
   const batch = builder.build();
   fc.assert(
-    fc.property(damage, (edits) => {
+    fc.property(corrupt, (edits) => {
       const bytes = batch.slice();
       for (const { at, byte } of edits) bytes[61 + (at % (bytes.length - 61))] = byte;
       try {

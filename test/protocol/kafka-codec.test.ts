@@ -82,13 +82,13 @@ describe.each([...catalogue.values()].filter(({ kafka }) => kafka))('$name', (ea
         );
         const inKafka = readRequest(each, frame(encodeKafkaRequest(each, newest, 1, null, request)));
         expect(inKafka).toEqual(kafkaView(each.request, newest, inMsgpack));
-        const answer = decodeResponseBody(each, decodeResponseHeader(encodeResponse(each, 1, response)));
+        const decoded = decodeResponseBody(each, decodeResponseHeader(encodeResponse(each, 1, response)));
         const inKafkaToo = decodeKafkaResponse(
           each,
           newest,
           frame(encodeKafkaResponse(each, newest, 1, response)),
         );
-        expect(inKafkaToo.body).toEqual(kafkaView(each.response, newest, answer));
+        expect(inKafkaToo.body).toEqual(kafkaView(each.response, newest, decoded));
       }),
       { numRuns: 30 },
     );

@@ -16,7 +16,7 @@ import {
 import { ProtocolError } from '../../src/protocol/protocol-error.ts';
 import { join } from './support/arbitrary.ts';
 import { catalogue } from './support/catalogue.ts';
-import { damage, damages, largestAllocation } from './support/fuzz.ts';
+import { corrupt, corruptions, largestAllocation } from './support/fuzz.ts';
 import { fromBase64, type GoldenMessage, goldenValue, readGolden } from './support/kafka-golden.ts';
 
 const SIZE_BYTES = 4;
@@ -117,7 +117,7 @@ describe.each(versions.map((golden) => [golden.message, golden.version, golden] 
         checkDecoding(golden, flipped);
       }
       fc.assert(
-        fc.property(damages, (harm) => checkDecoding(golden, damage(frame, harm))),
+        fc.property(corruptions, (mutations) => checkDecoding(golden, corrupt(frame, mutations))),
         { numRuns: 30 },
       );
     });

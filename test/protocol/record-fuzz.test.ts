@@ -19,7 +19,7 @@ import {
 } from '../../src/protocol/record-batch.ts';
 import { RecordBatchBuilder } from '../../src/protocol/record-batch-builder.ts';
 import { decodeRecords, iterateRecords } from '../../src/protocol/record-decoder.ts';
-import { damage, damages, largestAllocation } from './support/fuzz.ts';
+import { corrupt, corruptions, largestAllocation } from './support/fuzz.ts';
 import { batchOf, records } from './support/records.ts';
 
 /** Returns the error that `read` throws, if any. An unexpected error type fails the test. */
@@ -64,8 +64,8 @@ test('random bytes', () => {
 
 test('corrupt batches', () => {
   fc.assert(
-    fc.property(records, damages, (input, harm) => {
-      const bytes = damage(batchOf(input), harm);
+    fc.property(records, corruptions, (input, mutations) => {
+      const bytes = corrupt(batchOf(input), mutations);
       readEverything(bytes);
       readEverything(fixLengthAndCrc(bytes));
     }),
@@ -90,12 +90,12 @@ test('a batch truncated at any byte is reported as truncated and ignored by spli
     { timestamp: 6, key: null, value: Uint8Array.of(2) },
   ]);
   for (let length = 0; length < bytes.length; length++) {
-    const cut = bytes.subarray(0, length);
-    expect(errorOf(() => verifyBatch(cut))?.code).toBe('truncated');
-    expect(errorOf(() => decodeRecords(cut))?.code).toBe('truncated');
-    expect(splitBatches(cut)).toEqual([]);
+    const truncated = bytes.subarray(0, length);
+    expect(errorOf(() => verifyBatch(truncated))?.code).toBe('truncated');
+    expect(errorOf(() => decodeRecords(truncated))?.code).toBe('truncated');
+    expect(splitBatches(truncated)).toEqual([]);
     // Decoding must also fail if the length and CRC match the truncated data.
-    const claimed = fixLengthAndCrc(cut.slice());
+    const claimed = fixLengthAndCrc(truncated.slice());
     expect(errorOf(() => decodeRecords(claimed))).toBeDefined();
   }
 });

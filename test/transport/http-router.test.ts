@@ -55,7 +55,7 @@ describe('a request', () => {
     expect(await ask('GET', '/%ff')).toMatchObject({ status: 400 });
     expect(await ask('POST', '/healthz')).toEqual({
       status: 405,
-      body: 'only GET is answered\n',
+      body: 'only GET is allowed\n',
       headers: { allow: 'GET, HEAD' },
     });
     expect((await ask('PATCH', '/subjects/a')).headers).toEqual({ allow: 'GET, HEAD, PUT, DELETE' });

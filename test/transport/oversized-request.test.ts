@@ -12,7 +12,7 @@ import { WsNetwork } from '../../src/transport/ws-network.ts';
 test("a request above the server's size limit fails with MESSAGE_TOO_LARGE", async () => {
   const logger = createLogger({ level: 'silent' });
   const network = new WsNetwork({ logger });
-  const answer = {
+  const response = {
     throttleTimeMs: 0,
     brokers: [],
     clusterId: null,
@@ -26,7 +26,7 @@ test("a request above the server's size limit fails with MESSAGE_TOO_LARGE", asy
     timers: nodeTimers,
     logger,
     limits: { requestBytesMax: 100_000 },
-    routes: [route(Metadata, () => answer)],
+    routes: [route(Metadata, () => response)],
   });
   const { port } = await server.listen({ host: '127.0.0.1', port: 0 });
   const url = `ws://127.0.0.1:${port}`;

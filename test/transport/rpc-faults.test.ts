@@ -33,12 +33,12 @@ async function callUnderFaults(seed: number) {
     clientId: null,
     connectTimeoutMs: 200,
   });
-  const ends = { answered: 0, failed: 0, calls: 0 };
+  const ends = { responded: 0, failed: 0, calls: 0 };
   const call = () => {
     ends.calls += 1;
     client.call(ListGroups, { statesFilter: [], typesFilter: [] }, { timeoutMs: TIMEOUT_MS }).then(
       () => {
-        ends.answered += 1;
+        ends.responded += 1;
       },
       (error) => {
         if (!(error instanceof RpcError)) throw error;
@@ -76,17 +76,17 @@ async function callUnderFaults(seed: number) {
 }
 
 test('under faults every call settles in time, nothing leaks, and a seed replays exactly', async () => {
-  let answered = 0;
+  let responded = 0;
   for (let seed = 1; seed <= 25; seed += 1) {
     const { ends, pending, open, hash } = await callUnderFaults(seed);
-    expect({ seed, pending, ended: ends.answered + ends.failed, open }).toEqual({
+    expect({ seed, pending, ended: ends.responded + ends.failed, open }).toEqual({
       seed,
       pending: 0,
       ended: ends.calls,
       open: 0,
     });
-    answered += ends.answered;
+    responded += ends.responded;
     if (seed % 10 === 0) expect((await callUnderFaults(seed)).hash).toBe(hash);
   }
-  expect(answered).toBeGreaterThan(1000);
+  expect(responded).toBeGreaterThan(1000);
 });

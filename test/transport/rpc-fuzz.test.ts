@@ -55,8 +55,8 @@ test('no frame crashes the server or affects other clients', async () => {
       for (const bytes of frames) connection.send([bytes]);
       await world.run(world.nowMs + 50);
       connection.close();
-      const answer = await world.settle(good.call(ApiVersions, hello));
-      expect(answer.apiKeys.map(({ apiKey }) => apiKey)).toEqual([0, 10, 16, 18]);
+      const response = await world.settle(good.call(ApiVersions, hello));
+      expect(response.apiKeys.map(({ apiKey }) => apiKey)).toEqual([0, 10, 16, 18]);
     }),
     { numRuns: 300 },
   );

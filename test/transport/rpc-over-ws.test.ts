@@ -72,8 +72,8 @@ test('records of any size come back as they were', async () => {
     clientId: null,
   });
   cleanups.push(() => client.close());
-  const answers = await Promise.all(Array.from({ length: 5 }, () => client.call(Fetch, fetchRequest)));
-  for (const { responses } of answers) {
+  const results = await Promise.all(Array.from({ length: 5 }, () => client.call(Fetch, fetchRequest)));
+  for (const { responses } of results) {
     const received = Buffer.concat([...(responses[0]?.partitions[0]?.records ?? [])]);
     expect(received.equals(Buffer.concat(records))).toBe(true);
   }

@@ -14,11 +14,11 @@ async function pair(responseDelayMs: number) {
   Object.assign(world.network.conditions, { halfOpenTimeoutMs: 1e9 });
   const server = world.node('server');
   const { network, clock, timers, logger } = server.platform;
-  const answer = () =>
+  const handler = () =>
     new Promise<{ throttleTimeMs: number; errorCode: number; groups: never[] }>((resolve) => {
       timers.set(responseDelayMs, () => resolve({ throttleTimeMs: 0, errorCode: 0, groups: [] }));
     });
-  const rpc = new RpcServer({ network, clock, timers, logger, routes: [route(ListGroups, answer)] });
+  const rpc = new RpcServer({ network, clock, timers, logger, routes: [route(ListGroups, handler)] });
   await rpc.listen({ host: '0.0.0.0', port: 1 });
   const client = world.node('client').platform;
   const dialer = {
@@ -36,7 +36,7 @@ async function pair(responseDelayMs: number) {
   });
   const outcome = (timeoutMs: number) =>
     calls.call(ListGroups, REQUEST, { timeoutMs }).then(
-      () => 'answered',
+      () => 'responded',
       (error: { code: string }) => error.code,
     );
   return { world, server, closes, outcome };
@@ -56,7 +56,7 @@ test('a slow peer that responds to liveness probes stays connected', async () =>
   const { world, closes, outcome } = await pair(60_000);
   const call = outcome(120_000);
   await world.run(world.nowMs + 61_000);
-  expect(await call).toBe('answered');
+  expect(await call).toBe('responded');
   expect(closes).toEqual([]);
 });
 
@@ -64,7 +64,7 @@ test('no probe is sent while no call is pending', async () => {
   const { world, closes, outcome } = await pair(1);
   const call = outcome(1000);
   await world.run(world.nowMs + 500);
-  expect(await call).toBe('answered');
+  expect(await call).toBe('responded');
   world.network.cut('client', 'server');
   await world.run(world.nowMs + 60_000);
   expect(closes).toEqual([]);

@@ -52,11 +52,11 @@ test.each([
   [-18, 3, -1, -1],
 ])(
   'a client of version %i and a server of version %i negotiate a common version',
-  async (mine, its, asked, answered) => {
+  async (mine, its, requested, responded) => {
     const { world, client, heard } = await pair(mine, its);
-    const answer = await world.settle(client.call(Old, { id: 1, more: 5 }));
-    expect(heard).toEqual([{ id: 1, more: asked }]);
-    expect(answer).toEqual({ id: 1, more: answered });
+    const response = await world.settle(client.call(Old, { id: 1, more: 5 }));
+    expect(heard).toEqual([{ id: 1, more: requested }]);
+    expect(response).toEqual({ id: 1, more: responded });
   },
 );
 

@@ -93,23 +93,23 @@ function gate() {
 describe('RpcClient and RpcServer', () => {
   test('requests with record batches get responses over one connection', async () => {
     const { world, produce, server } = await setup();
-    const answers = await world.settle(Promise.all([1, 2, 3].map((index) => produce(index, index * 1000))));
-    expect(answers).toEqual([1000, 2000, 3000]);
+    const results = await world.settle(Promise.all([1, 2, 3].map((index) => produce(index, index * 1000))));
+    expect(results).toEqual([1000, 2000, 3000]);
     expect(server.connectionCount).toBe(1);
   });
 
   test('requests start in call order, and responses are sent in completion order', async () => {
     const { waiting, started, handler } = gate();
     const { world, produce } = await setup(handler);
-    const answered: number[] = [];
-    for (let index = 0; index < 20; index += 1) void produce(index).then(() => answered.push(index));
+    const responded: number[] = [];
+    for (let index = 0; index < 20; index += 1) void produce(index).then(() => responded.push(index));
     await world.run(100);
     expect(started).toEqual(Array.from({ length: 20 }, (_, index) => index));
     waiting[7]?.();
     await world.run(200);
     waiting[3]?.();
     await world.run(300);
-    expect(answered).toEqual([7, 3]);
+    expect(responded).toEqual([7, 3]);
   });
 
   test('the client keeps to its in-flight cap, and queues the rest', async () => {
@@ -174,15 +174,15 @@ describe('RpcClient and RpcServer', () => {
       return handler(request, context);
     };
     const { world, produce } = await setup(reserving, { limits: { bufferedBytesMax: 1000 } });
-    const answers = [1, 2, 3].map((index) => produce(index));
+    const results = [1, 2, 3].map((index) => produce(index));
     await world.run(1000);
     expect(granted).toEqual([800, 200]);
     waiting.shift()?.();
-    await world.settle(answers[0] ?? Promise.reject());
+    await world.settle(results[0] ?? Promise.reject());
     await world.run(world.nowMs + 1000);
     expect(granted).toEqual([800, 200, 800]);
     for (const settle of waiting.splice(0)) settle();
-    await world.settle(Promise.all(answers));
+    await world.settle(Promise.all(results));
   });
 
   test('a reservation can be released, and is capped at the free space', async () => {
@@ -230,15 +230,15 @@ describe('RpcClient and RpcServer', () => {
 
   test('an unknown API or version fails with UNSUPPORTED_VERSION', async () => {
     const { world } = await setup();
-    const answers: [number, number][] = [];
+    const results: [number, number][] = [];
     const connection = dialRaw(world, (parts) => {
       const frame = decodeResponseHeader(parts);
-      answers.push([frame.correlationId, decodeResponseBody(RpcFailure, frame).errorCode]);
+      results.push([frame.correlationId, decodeResponseBody(RpcFailure, frame).errorCode]);
     });
     connection.send(encodeRequest(DeleteTopics, 0, 5, null, { topics: [], timeoutMs: 1 }));
     connection.send(encodeRequest(Produce, 99, 6, null, produceRequest(1)));
     await world.run(100);
-    expect(answers).toEqual([
+    expect(results).toEqual([
       [~5, 35],
       [~6, 35],
     ]);

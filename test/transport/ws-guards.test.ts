@@ -26,7 +26,7 @@ async function serve(options: Partial<WsNetworkOptions> = {}) {
   const { logger, lines } = recordingLogger();
   const network = new WsNetwork({ logger, ...options });
   let started = 0;
-  const answer = () => {
+  const handler = () => {
     started += 1;
     const group = { groupId: 'x'.repeat(16_384), protocolType: '', groupState: '', groupType: '' };
     return { throttleTimeMs: 0, errorCode: 0, groups: new Array(64).fill(group) };
@@ -36,7 +36,7 @@ async function serve(options: Partial<WsNetworkOptions> = {}) {
     clock: nodeClock,
     timers: nodeTimers,
     logger,
-    routes: [route(ListGroups, answer)],
+    routes: [route(ListGroups, handler)],
     limits: { requestBytesMax: 8 * MIB },
   });
   const listener = await server.listen({ host: '127.0.0.1', port: 0 });
@@ -58,7 +58,7 @@ async function open(url: string, origin?: string): Promise<WebSocket> {
 }
 
 /** Returns the HTTP status of a rejected WebSocket upgrade. */
-async function refusal(url: string, origin: string): Promise<number> {
+async function upgradeStatus(url: string, origin: string): Promise<number> {
   const ws = new WebSocket(url, { origin });
   ws.on('error', () => {});
   const [, response] = await once(ws, 'unexpected-response');
@@ -73,7 +73,7 @@ const REQUEST = Buffer.concat(
 describe('pages', () => {
   test('a foreign origin is refused, and the log names the origin and the config key', async () => {
     const { url, port, lines } = await serve();
-    expect(await refusal(url, 'https://evil.example')).toBe(403);
+    expect(await upgradeStatus(url, 'https://evil.example')).toBe(403);
     expect(lines).toEqual([
       {
         level: 'warn',
@@ -93,7 +93,7 @@ describe('pages', () => {
     const origins = { allowedOrigins: ['https://app.example'], ownNames: [] };
     const { url } = await serve({ origins });
     await open(url, 'https://app.example');
-    expect(await refusal(url, 'https://app.example:1')).toBe(403);
+    expect(await upgradeStatus(url, 'https://app.example:1')).toBe(403);
   });
 });
 
@@ -194,9 +194,9 @@ describe('clients that do not read', () => {
   async function roundTrips(url: string): Promise<void> {
     const other = await open(url);
     for (let count = 0; count < 20; count += 1) {
-      const answered = once(other, 'message');
+      const responded = once(other, 'message');
       other.send(REQUEST);
-      await answered;
+      await responded;
     }
     other.close();
     await once(other, 'close');

@@ -51,9 +51,9 @@ export function startBackgroundThread(path: string): BackgroundThread {
 }
 
 /** Installs the request handler. Call it in the worker thread. */
-export function answerQuestions(response: (request: unknown) => Promise<unknown>): void {
+export function answerQuestions(handler: (request: unknown) => Promise<unknown>): void {
   parentPort?.on('message', async (request) => {
-    const reply: Reply = await response(request).then(
+    const reply: Reply = await handler(request).then(
       (result) => ({ response: result }),
       (error) => ({ failure: asError(error).message }),
     );

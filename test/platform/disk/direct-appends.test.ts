@@ -23,7 +23,7 @@ test.each([
 
 test('direct appends mixed with other operations leave the written data, followed at most by padding', async () => {
   const bytes = fc.oneof(fc.integer({ min: 1, max: 10_000 }), fc.constantFrom(BLOCK_BYTES, 100, 100));
-  const kind = fc.constantFrom('direct', 'direct', 'direct', 'synced', 'unsynced', 'cut', 'reopen');
+  const kind = fc.constantFrom('direct', 'direct', 'direct', 'synced', 'unsynced', 'truncate', 'reopen');
   const path = `${directory}/many`;
   await fc.assert(
     fc.asyncProperty(fc.array(fc.tuple(kind, bytes), { minLength: 10, maxLength: 20 }), async (steps) => {
@@ -42,7 +42,7 @@ test('direct appends mixed with other operations leave the written data, followe
           await file.truncate(written.length);
           if (kind === 'synced') await file.writeDurably(written.length, [part]);
           if (kind === 'unsynced') await file.write(written.length, [part]);
-          if (kind !== 'cut') written = Buffer.concat([written, part]);
+          if (kind !== 'truncate') written = Buffer.concat([written, part]);
         }
         const found = await file.read(0, written.length + 2 * BLOCK_BYTES);
         const rest = found.subarray(written.length);

@@ -86,8 +86,8 @@ const rename: fc.Arbitrary<Step> = fc.tuple(name, name).map(([from, to]) => ({
   },
 }));
 
-const syncFolder: fc.Arbitrary<Step> = fc.constant({
-  label: 'sync the folder',
+const syncDirectory: fc.Arbitrary<Step> = fc.constant({
+  label: 'sync the directory',
   onDisk: (disk: MemoryDisk) => disk.syncDir('/d'),
   onModel: (model: Model) => {
     model.durableNames = new Map(model.live);
@@ -106,7 +106,7 @@ const step = fc.oneof(
   { weight: 3, arbitrary: syncFile },
   { weight: 1, arbitrary: remove },
   { weight: 1, arbitrary: rename },
-  { weight: 3, arbitrary: syncFolder },
+  { weight: 3, arbitrary: syncDirectory },
   { weight: 2, arbitrary: powerLoss },
 );
 

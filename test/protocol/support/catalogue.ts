@@ -2,9 +2,9 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { AnyApi } from '../../../src/protocol/api.ts';
 
-const folder = join(import.meta.dirname, '../../../src/protocol/messages');
+const directory = join(import.meta.dirname, '../../../src/protocol/messages');
 const files: readonly object[] = await Promise.all(
-  readdirSync(folder).map((file) => import(join(folder, file))),
+  readdirSync(directory).map((file) => import(join(directory, file))),
 );
 const isApi = (value: unknown): value is AnyApi =>
   typeof value === 'object' && value !== null && 'msgpack' in value;

@@ -25,7 +25,7 @@ const hostile = fc.constantFrom(
   Uint8Array.of(0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01),
 );
 
-export const damages: fc.Arbitrary<Corruption[]> = fc.array(
+export const corruptions: fc.Arbitrary<Corruption[]> = fc.array(
   fc.oneof(
     fc.record({ kind: fc.constant('set' as const), at: fc.nat(), byte: fc.nat(255) }),
     fc.record({
@@ -38,9 +38,9 @@ export const damages: fc.Arbitrary<Corruption[]> = fc.array(
   { minLength: 1, maxLength: 4 },
 );
 
-export function damage(original: Uint8Array, damages: readonly Corruption[]): Uint8Array {
+export function corrupt(original: Uint8Array, corruptions: readonly Corruption[]): Uint8Array {
   const bytes = [...original];
-  for (const each of damages) {
+  for (const each of corruptions) {
     const at = each.at % (bytes.length + 1);
     if (each.kind === 'set') bytes.splice(at, 1, each.byte);
     else if (each.kind === 'insert') bytes.splice(at, 0, ...each.bytes);

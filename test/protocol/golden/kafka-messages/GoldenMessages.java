@@ -25,7 +25,7 @@ import org.apache.kafka.common.protocol.ObjectSerializationCache;
 import org.apache.kafka.common.protocol.types.RawTaggedField;
 
 /**
- * Writes, for each version of some APIs, messages of random fields as kafka-clients encodes them. By hand, in this folder:
+ * Generates random messages, encoded by kafka-clients, for each version of the listed APIs. Run it in this directory:
  *
  *   mvn -q dependency:build-classpath -Dmdep.outputFile=target/classpath
  *   java -cp "$(cat target/classpath)" GoldenMessages.java
@@ -53,7 +53,7 @@ public final class GoldenMessages {
     private static final JsonNodeFactory NODES = JsonNodeFactory.instance;
     private static Random random;
     private static int arrayLengthMin;
-    /** We are to read the message, but not to write it. */
+    /** Set if the tests should decode the message but not re-encode it. */
     private static boolean readOnly;
 
     public static void main(String[] args) throws Exception {
@@ -73,7 +73,7 @@ public final class GoldenMessages {
                         arrayLengthMin = i == 0 ? 1 : 0;
                         readOnly = i == CASES;
                         boolean flexible = v >= since(schema.get("flexibleVersions").asText());
-                        // The last one has tagged fields that nobody knows.
+                        // The last message has unknown tagged fields.
                         if (i < CASES || flexible) lines.add(example(type, api + side, v));
                     }
                 }
@@ -91,7 +91,7 @@ public final class GoldenMessages {
         }
     }
 
-    /** A message as a frame without its size, and as Java reads it back. */
+    /** Returns a message's frame, without the size prefix, and the value that Java decodes from it. */
     private static ObjectNode example(ApiMessageType type, String name, short version)
             throws Exception {
         JsonNode schema = schema(name);
@@ -130,7 +130,7 @@ public final class GoldenMessages {
         return line;
     }
 
-    /** Kafka's JSON says nothing of records. */
+    /** Kafka's JSON form omits the content of records. */
     private static void copyRecords(JsonNode from, JsonNode to) {
         if (from.has("records")) ((ObjectNode) to).set("records", from.get("records"));
         for (int i = 0; from.isArray() && i < from.size(); i++) copyRecords(from.get(i), to.get(i));
@@ -157,7 +157,7 @@ public final class GoldenMessages {
             boolean nullable =
                 field.has("nullableVersions") && includes(field.get("nullableVersions").asText(), version);
             String type = field.get("type").asText();
-            // We read null records as none, and so cannot write the same bytes again.
+            // Odradek decodes null records as an empty list, so they do not round-trip.
             if (type.equals("records")) nullable = readOnly;
             boolean isNull = nullable && random.nextInt(4) == 0;
             node.set(name, isNull ? NODES.nullNode() : value(type, field, structs, version));
@@ -191,7 +191,7 @@ public final class GoldenMessages {
         }
     }
 
-    /** Now and then empty, with letters of one to four bytes, or longer than a varint of one byte counts. */
+    /** A random string, which may be empty, contain multi-byte characters, or need a two-byte varint length. */
     private static String text() {
         List<String> letters = Arrays.asList("a", "Z", "-", "0", "\u00e9", "\u20ac", "\ud83e\uddf5");
         int length = random.nextInt(30) == 0 ? 130 : random.nextInt(8);

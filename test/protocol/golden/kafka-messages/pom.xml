@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Makes ../kafka-messages.json anew: see GoldenMessages.java. -->
+<!-- Regenerates ../kafka-messages.json: see GoldenMessages.java. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>odradek.test</groupId>
