@@ -420,7 +420,7 @@ test('a node says in one line why it cannot start', async () => {
   ]);
   expect(foreign).toMatchObject({
     status: 1,
-    stderr: expect.stringMatching(/^odradek: the folder [^\n]* is in use by another process[^\n]*\n$/),
+    stderr: expect.stringMatching(/^odradek: the directory [^\n]* is in use by another process[^\n]*\n$/),
   });
   const wrong = await runBin('odradek', [...config, '--set', 'prot=1']);
   expect(wrong).toMatchObject({
