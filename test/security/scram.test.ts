@@ -69,7 +69,7 @@ describe('SCRAM', () => {
     const first = textOf(messages.next().value as Uint8Array);
     messages.next(bytesOf(`${first.slice(first.indexOf('r='))}x,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096`));
     expect(() => messages.next(bytesOf('v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4='))).toThrow(
-      'another one',
+      'the server does not know the password',
     );
   });
 

@@ -120,7 +120,7 @@ test('an IP address supports only a connection quota', async () => {
   const connect = () => world.settle(clientOn('hasty').admin().listTopics());
   for (let i = 0; i < 3; i++) await connect();
   const rejections = world.log.filter(
-    ({ message }) => message === 'A connection was refused: there are too many',
+    ({ message }) => message === 'A connection was refused: too many connections',
   );
   expect(rejections[0]?.fields).toMatchObject({ connectionRatePerAddressMax: 1 });
 });

@@ -189,7 +189,7 @@ test('listener errors are reported with their location', () => {
   ]);
   expect(of(...listener('a', 'encoding=kafak', 'port=x', 'hots=h'))).toEqual([
     '--set listeners.a.hots=h: listeners.a.hots is an unknown key; did you mean listeners.a.host?',
-    '--set listeners.a.encoding=kafak: listeners.a.encoding is websocket or kafka, not "kafak"; did you mean kafka?',
+    '--set listeners.a.encoding=kafak: listeners.a.encoding must be websocket or kafka, not "kafak"; did you mean kafka?',
     '--set listeners.a.port=x: listeners.a.port must be an integer from 0 to 65535, not "x"',
   ]);
   expect(of('listeners=x')).toEqual([
@@ -218,10 +218,10 @@ test.each([
   [{ ...minimal, voters: ['1@a:1', '1@b:2'] }, /voters: duplicate node id/],
   [{ ...minimal, voters: [] }, /voters must be a list, not \[\]/],
   [{ ...minimal, limits: { raftHeartbeatMs: 900 } }, /raftHeartbeatMs: must be at most a third/],
-  [{ ...minimal, limits: 5 }, /limits is a map/],
+  [{ ...minimal, limits: 5 }, /limits must be a map/],
   [{ ...minimal, rack: 1 }, /rack must be a string, not 1; write "1"/],
   [{ ...minimal, host: '0.0.0.0' }, /advertisedHost: 0\.0\.0\.0 cannot be advertised/],
-  [7, /a config is a map/],
+  [7, /a config must be a map/],
 ])('an invalid config is rejected with the name of the key: %j', (input, message) => {
   expect(() => nodeConfig(input)).toThrow(ConfigError);
   expect(() => nodeConfig(input)).toThrow(message);

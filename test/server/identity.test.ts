@@ -9,7 +9,7 @@ import {
   saveIdentity,
 } from '../../src/server/identity.ts';
 
-async function openFolder(disk: Disk, random: Random, dir: string, nodeId: number): Promise<Identity> {
+async function openDirectory(disk: Disk, random: Random, dir: string, nodeId: number): Promise<Identity> {
   await makeDataDirectory(disk, dir);
   return loadIdentity(disk, random, dir, nodeId);
 }
@@ -19,7 +19,7 @@ test('a data directory keeps its identity after a power loss, and rejects anothe
   const machine = world.node('n1');
   const load = (nodeId = 1) => {
     const { disk, random } = machine.running ? machine.platform : machine.restart();
-    return world.settle(openFolder(disk, random, 'data', nodeId));
+    return world.settle(openDirectory(disk, random, 'data', nodeId));
   };
   const first = await load();
   machine.powerLoss();
@@ -35,17 +35,17 @@ test('a data directory keeps its identity after a power loss, and rejects anothe
 test('a corrupt identity file is reported', async () => {
   const world = new SimWorld({ seed: 1 });
   const { disk, random } = world.node('n1').platform;
-  await world.settle(openFolder(disk, random, 'data', 1));
+  await world.settle(openDirectory(disk, random, 'data', 1));
   for (const text of ['', '{"nodeId":', '7']) {
-    const damage = async () => {
+    const corrupt = async () => {
       const file = await disk.open('data/node.json');
       await file.truncate(0);
       await file.write(0, [new TextEncoder().encode(text)]);
       await file.close();
     };
-    await world.settle(damage());
-    const opened = world.settle(openFolder(disk, random, 'data', 1));
-    await expect(opened, text).rejects.toThrow('data/node.json is damaged');
+    await world.settle(corrupt());
+    const opened = world.settle(openDirectory(disk, random, 'data', 1));
+    await expect(opened, text).rejects.toThrow('data/node.json is corrupt');
   }
 });
 
@@ -55,7 +55,7 @@ test('a data directory with newly created parents survives a power loss', async 
     const machine = world.node('n1');
     const load = () => {
       const { disk, random } = machine.running ? machine.platform : machine.restart();
-      return world.settle(openFolder(disk, random, 'srv/odradek/node-1', 1));
+      return world.settle(openDirectory(disk, random, 'srv/odradek/node-1', 1));
     };
     const first = await load();
     machine.powerLoss();

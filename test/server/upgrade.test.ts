@@ -169,7 +169,7 @@ describe('a mixed cluster', () => {
     const client = new ClientMachine(world, 'other', ['ws://n4:7001']);
     await expect(world.settle(client.client().admin().addVoter({ id: 4 }))).rejects.toMatchObject({
       code: 'UNSUPPORTED_VERSION',
-      message: expect.stringContaining('"odradek cluster describe" names'),
+      message: expect.stringMatching(/upgrade .*"odradek cluster describe"/i),
     });
     if (leader !== 1) return;
     expect(await world.settle(admin.describeQuorum())).toMatchObject({
