@@ -1,4 +1,4 @@
-/** Decides about entries of the access control list. */
+/** Handles CreateAcls and DeleteAcls. */
 
 import { type AclFilter, type AclImage, aclProblem, filterProblem, isWanted } from '../metadata/acls.ts';
 import type { MetadataImage } from '../metadata/image.ts';
@@ -10,7 +10,7 @@ import type { DeleteAclsRequest, DeleteAclsResponse } from '../protocol/messages
 import { attempt, groupBy } from './answers.ts';
 import { type Decision, Draft } from './draft.ts';
 
-/** Every node keeps all entries in memory, and reads those of a name for each request. */
+/** The number of ACLs is bounded because every node keeps them in memory and consults them for each request. */
 const ACLS_MAX = 100_000;
 
 export function createAcls(
@@ -25,7 +25,10 @@ export function createAcls(
       if (problem) throw new KafkaError('INVALID_REQUEST', problem);
       if (draft.image.acls.has(aclKey(acl))) return;
       if (draft.image.acls.size >= ACLS_MAX)
-        throw new KafkaError('POLICY_VIOLATION', `there are ${ACLS_MAX} entries, and no more may be added`);
+        throw new KafkaError(
+          'POLICY_VIOLATION',
+          `the cluster has reached its limit of ${ACLS_MAX} ACLs; delete unused ones`,
+        );
       draft.push({ type: 'AccessControlEntry', ...acl });
       draft.note(acl, 'Added an access control entry');
     }),
@@ -59,7 +62,9 @@ export function deleteAcls(
   return { draft, reply: () => ({ throttleTimeMs: 0, filterResults }) };
 }
 
-/** The filters of one request may scan the entries this often together, at the most entries that there can be. */
+/**
+ * Bounds the cost of one DeleteAcls request: its filters may examine `SCANS_MAX * ACLS_MAX` entries in total.
+ */
 const SCANS_MAX = 20;
 
 /** Returns a function that finds the entries which a filter may match. It throws once a request has scanned too many. */

@@ -1,4 +1,4 @@
-/** The parts that the answers of the controller have in common. */
+/** Helpers for building the controller's responses. */
 
 import { KafkaError } from '../protocol/errors.ts';
 
@@ -7,10 +7,13 @@ export interface Outcome {
   errorMessage: string | null;
 }
 
-/** A message may quote the request, and must still fit its field. */
+/** Error messages can quote the request, so they are truncated to fit their response field. */
 const MESSAGE_LENGTH_MAX = 1000;
 
-/** Runs one item of a request. A `KafkaError` is the item's answer; anything else is a broken invariant. */
+/**
+ * Processes one item of a request and turns a `KafkaError` into its error code. Other errors are bugs and
+ * propagate.
+ */
 export function attempt(run: () => void): Outcome {
   try {
     run();
@@ -29,7 +32,7 @@ export function unknownPartition(topic: string, index: number): KafkaError {
   return new KafkaError('UNKNOWN_TOPIC_OR_PARTITION', `there is no partition ${topic}-${index}`);
 }
 
-/** Counts how often a request names each thing. */
+/** Counts the occurrences of each name, to detect duplicates in a request. */
 export function countBy(names: readonly string[]): Map<string, number> {
   const counts = new Map<string, number>();
   for (const name of names) counts.set(name, (counts.get(name) ?? 0) + 1);

@@ -1,4 +1,4 @@
-/** Altering the configs that brokers take while they run. */
+/** Alters dynamic broker configs. */
 
 import { ALL_BROKERS, brokerConfigProblem } from '../metadata/broker-configs.ts';
 import { KafkaError } from '../protocol/errors.ts';
@@ -13,7 +13,10 @@ type NewConfig = AlterConfigsRequest['resources'][number]['configs'][number];
 const SET = 0;
 const DELETE = 1;
 
-/** Alters single configs. Kafka's tools also reset those of brokers that have none, and of brokers that are gone. */
+/**
+ * Alters individual configs. Deleting an unset config or naming an unregistered broker is allowed, because
+ * Kafka's tools do both.
+ */
 export function alterBroker(draft: Draft, brokerName: string, changes: readonly ConfigChange[]): void {
   const brokerId = idOf(brokerName);
   const before = draft.image.brokerConfigs.get(brokerId);
@@ -21,7 +24,7 @@ export function alterBroker(draft: Draft, brokerName: string, changes: readonly 
     if (configOperation !== SET && configOperation !== DELETE)
       throw new KafkaError(
         'INVALID_REQUEST',
-        `the broker config ${name} is no list: set (0) or delete (1) it`,
+        `the broker config ${name} is not a list: set (0) or delete (1) it`,
       );
     const after = configOperation === SET ? (value ?? '') : null;
     const problem = brokerConfigProblem(brokerId, name, after);
@@ -46,12 +49,12 @@ export function replaceBroker(draft: Draft, brokerName: string, configs: readonl
   ]);
 }
 
-/** The empty name stands for all brokers. */
+/** Parses a resource name into a broker id. An empty name selects the cluster-wide default. */
 function idOf(brokerName: string): number {
   if (brokerName === '') return ALL_BROKERS;
   if (/^\d{1,9}$/.test(brokerName)) return Number(brokerName);
   throw new KafkaError(
     'INVALID_REQUEST',
-    `name a broker by its id, or all by none, not ${JSON.stringify(brokerName)}`,
+    `the broker name must be a broker id, or empty for all brokers, not ${JSON.stringify(brokerName)}`,
   );
 }

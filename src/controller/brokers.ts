@@ -1,4 +1,4 @@
-/** The life of a broker: registration, heartbeats, unfencing, controlled shutdown, fencing. */
+/** The broker lifecycle: registration, heartbeats, unfencing, controlled shutdown and fencing. */
 
 import { type BrokerImage, type MetadataImage, namesOf } from '../metadata/image.ts';
 import { KafkaError } from '../protocol/errors.ts';
@@ -25,21 +25,24 @@ import {
 } from './partitions.ts';
 import type { BrokerSessions } from './sessions.ts';
 
-/** Returns the broker. @throws KafkaError unless `brokerEpoch` is that of its present registration */
+/**
+ * Looks up a broker.
+ * @throws KafkaError unless `brokerEpoch` matches its current registration
+ */
 export function brokerOfEpoch(image: MetadataImage, brokerId: number, brokerEpoch: number): BrokerImage {
   const broker = image.brokers.get(brokerId);
   if (!broker) throw new KafkaError('BROKER_ID_NOT_REGISTERED', `broker ${brokerId} is not registered`);
   if (broker.epoch !== brokerEpoch)
     throw new KafkaError(
       'STALE_BROKER_EPOCH',
-      `broker ${brokerId} has epoch ${broker.epoch}, not ${brokerEpoch}: it registered again since`,
+      `broker ${brokerId} has epoch ${broker.epoch}, not ${brokerEpoch}: it has registered again`,
     );
   return broker;
 }
 
 type OfflineReplicas = BrokerImage['offlineReplicas'];
 
-/** The most leaders that one decision elects for partitions that had none. */
+/** The maximum number of leaderless partitions that get a leader in one Raft entry. */
 const ELECTIONS_MAX = 1_000;
 
 export class Brokers {
@@ -47,19 +50,22 @@ export class Brokers {
   readonly #catalogue: FeatureLevels;
   readonly #clusterId: string;
   /**
-   * By broker id: an entry of the log. A fenced broker has to apply it before it is unfenced; before a
-   * stopping broker may stop, all others have to apply it.
+   * A metadata log index per broker id. A fenced broker must apply that entry before it is unfenced. In a
+   * controlled shutdown, all other brokers must apply it before the broker may exit.
    */
   readonly #milestones = new Map<number, number>();
-  /** The last entry applied when this controller began. Earlier controllers decided nothing after it. */
+  /** The last applied index when this controller became active. It covers all changes by earlier controllers. */
   readonly #beganAt: number;
-  /** Brokers known from the image alone: this controller has not heard whether they are alive. */
+  /** Registered brokers that have not yet sent this controller a heartbeat. */
   readonly #unheard: Set<number>;
-  /** By broker id: the machine that it runs on, as its heartbeats tell. */
+  /** The machine name that each broker reports in its heartbeats, by broker id. */
   readonly #machines = new Map<number, string | null>();
-  /** There may be partitions without a leader that an active broker could lead. */
+  /** True while a leaderless partition might have a replica on an active broker that could be elected. */
   #mayLackLeaders = true;
-  /** Unheard brokers whose old process is surely dead, since a new one asks to be registered in its place. */
+  /**
+   * Brokers in `#awaitingHeartbeat` whose old process must be dead, because a new process is trying to
+   * register.
+   */
   readonly #returning = new Set<number>();
 
   constructor(options: {
@@ -87,7 +93,7 @@ export class Brokers {
     this.#catalogue.hear(image, brokerId, request.catalogueVersion);
     const before = image.brokers.get(brokerId);
     const draft = new Draft(image);
-    // The incarnation is registered already. It asks again because the answer was lost.
+    // This incarnation is already registered. The broker is retrying because the response was lost.
     if (before?.incarnationId === incarnationId) return { draft, reply: () => registered(before.epoch) };
     if (before && before.directoryId !== directoryId && this.#sessions.isLive(brokerId))
       throw new KafkaError(
@@ -114,17 +120,18 @@ export class Brokers {
   }
 
   /**
-   * Takes brokers that died together out of the ISRs together, so that any of them may lead once it is back.
-   * One by one, the last of them would stay alone in the ISR. That one may never come back, although the
-   * others hold everything that was acknowledged.
+   * Removes brokers that crashed together from the ISRs in one step, so that any of them can be elected when
+   * it returns. Removing them one by one would leave only the last one in the ISR. If it never returned, the
+   * partition would stay offline although the others have every acknowledged record.
    *
-   * @throws KafkaError as long as it is unknown whether some other broker is alive
+   * @throws KafkaError while it is still unknown whether another broker is alive
    */
   #leaveTogether(draft: Draft, brokerId: number): void {
     this.#returning.add(brokerId);
     const unheard = draft.image.sortedBrokers().filter(({ id, fenced }) => !fenced && this.#unheard.has(id));
     const silent = unheard.find(({ id }) => !this.#returning.has(id));
-    if (silent) throw new KafkaError('BROKER_NOT_AVAILABLE', `broker ${silent.id} has yet to be heard`);
+    if (silent)
+      throw new KafkaError('BROKER_NOT_AVAILABLE', `waiting for a heartbeat from broker ${silent.id}`);
     if (unheard.some(({ id }) => id !== brokerId)) this.#fence(draft, unheard, 'all restarted');
   }
 
@@ -136,9 +143,10 @@ export class Brokers {
     const draft = new Draft(image);
     const isCaughtUp = request.currentMetadataOffset >= this.#unfenceIndex(broker);
     const shouldShutDown = request.wantShutDown && this.#stop(draft, broker);
-    if (request.wantFence && !broker.fenced && !shouldShutDown) this.#fence(draft, [broker], 'its own wish');
-    // Damaged copies are noted before the broker may lead. If it were elected for such a copy, the replicas
-    // that were in sync with it would not be trusted any more.
+    if (request.wantFence && !broker.fenced && !shouldShutDown)
+      this.#fence(draft, [broker], 'requested by the broker');
+    // Record corrupt replicas before unfencing the broker. If a corrupt replica were elected leader, the
+    // replicas that were in sync with it would lose their eligibility.
     tellDamaged(draft, broker, request.offlineReplicas);
     if (isCaughtUp && mayUnfence(broker, request)) this.#unfence(draft, broker);
     this.#machines.set(broker.id, request.machine ?? null);
@@ -146,7 +154,8 @@ export class Brokers {
     this.#tellMachines(draft);
     const isFenced = draft.image.brokers.get(broker.id)?.fenced ?? true;
     const response = { throttleTimeMs: 0, errorCode: 0, isCaughtUp, isFenced, shouldShutDown };
-    // A heartbeat without changes never waits for a slow quorum, or the broker could not send the next one.
+    // Respond immediately if nothing changed, so that a slow quorum does not delay the broker's next
+    // heartbeat.
     if (draft.records.length === 0 && !shouldShutDown)
       return { draft, reply: () => response, immediate: true };
     let release = (): void => undefined;
@@ -162,24 +171,27 @@ export class Brokers {
     };
   }
 
-  /** Records where the brokers run: of all that were heard, since the level may have risen just now. */
+  /**
+   * Stores the reported machine names. It checks all brokers, because the feature level may have just been
+   * raised.
+   */
   #tellMachines(draft: Draft): void {
     if (draft.image.catalogueLevel < FEATURE_LEVEL.machines) return;
     for (const [brokerId, machine] of this.#machines) {
       const { epoch: brokerEpoch, machine: before } = draft.image.brokers.get(brokerId) ?? {};
       if (brokerEpoch === undefined || machine === before) continue;
       draft.push({ type: 'BrokerMachine', brokerId, brokerEpoch, machine });
-      draft.note({ brokerId, machine, before }, 'A broker told of the machine that it runs on');
+      draft.note({ brokerId, machine, before }, 'A broker reported the machine that it runs on');
     }
   }
 
-  /** Takes one step of a controlled shutdown. Returns whether the broker may stop now; it is fenced then. */
+  /** Advances a controlled shutdown. Once the broker may exit, fences it and returns true. */
   #stop(draft: Draft, broker: BrokerImage): boolean {
     if (broker.fenced) return true;
     const { id: brokerId, epoch: brokerEpoch } = broker;
     if (!broker.inControlledShutdown) {
       draft.push({ type: 'BrokerChange', brokerId, brokerEpoch, fenced: false, inControlledShutdown: true });
-      draft.note({ brokerId, brokerEpoch }, 'Began the controlled shutdown of a broker');
+      draft.note({ brokerId, brokerEpoch }, 'Started the controlled shutdown of a broker');
     }
     leaveForShutdown(draft, brokerId);
     if (draft.records.length > 0) {
@@ -189,12 +201,12 @@ export class Brokers {
     if (!this.#everybodyApplied(draft.image, this.#milestones.get(brokerId) ?? this.#beganAt, brokerId))
       return false;
     const leadersLeft = countLed(draft.image, brokerId);
-    draft.note({ brokerId, brokerEpoch, leadersLeft }, 'Ended the controlled shutdown of a broker');
+    draft.note({ brokerId, brokerEpoch, leadersLeft }, 'Completed the controlled shutdown of a broker');
     this.#fence(draft, [{ ...broker, inControlledShutdown: true }], 'controlled shutdown');
     return true;
   }
 
-  /** True when all other brokers have applied the entry `index`, and so know who leads instead. */
+  /** True when all other active brokers have applied the entry at `index` and therefore know the new leaders. */
   #everybodyApplied(image: MetadataImage, index: number, exceptId: number): boolean {
     return image.sortedBrokers().every((broker) => {
       const concerned = broker.id !== exceptId && image.isActive(broker.id);
@@ -202,7 +214,9 @@ export class Brokers {
     });
   }
 
-  /** A fenced broker must have applied this entry: it then knows that it was fenced, and who leads since. */
+  /**
+   * The index that a broker must apply before it is unfenced, so that it knows which leaderships it has lost.
+   */
   #unfenceIndex(broker: BrokerImage): number {
     return Math.max(broker.epoch, this.#milestones.get(broker.id) ?? this.#beganAt);
   }
@@ -215,22 +229,22 @@ export class Brokers {
   }
 
   /**
-   * Elects leaders where there are none. To decide about thousands of partitions at once would keep this node, and those
-   * that follow it, from the heartbeats of the quorum.
+   * Elects leaders for a bounded number of leaderless partitions. Changing thousands of partitions at once
+   * would block this node and its Raft followers long enough to miss quorum heartbeats.
    */
   #electMissing(draft: Draft): void {
-    // The draft may come to nothing, so only one that finds nothing to do ends this.
+    // A draft may never be appended, so the flag is cleared only when a pass finds nothing to elect.
     this.#mayLackLeaders = electMissingLeaders(draft, ELECTIONS_MAX) > 0;
   }
 
-  /** Goes on with the elections for which an earlier decision had no room. */
+  /** Continues the elections that exceeded `ELECTIONS_MAX` in an earlier entry. */
   electMissing(image: MetadataImage): Draft {
     const draft = new Draft(image);
     if (this.#mayLackLeaders) this.#electMissing(draft);
     return draft;
   }
 
-  /** Fences the brokers whose sessions are over. Each tick tries again until that is appended. */
+  /** Fences brokers whose sessions have expired. Every tick retries until the change is appended. */
   fenceExpired(image: MetadataImage): Draft {
     const draft = new Draft(image);
     const silent = image
@@ -240,7 +254,7 @@ export class Brokers {
     return draft;
   }
 
-  /** Fences a broker whose process is surely dead, without waiting for its session to end. */
+  /** Fences a broker whose process is known to be dead, without waiting for its session to expire. */
   fenceUnreachable(image: MetadataImage, brokerId: number): Draft {
     const draft = new Draft(image);
     const broker = image.brokers.get(brokerId);
@@ -255,26 +269,26 @@ export class Brokers {
   }
 }
 
-/** A new directory means an empty disk. After an unclean stop, everything that was not synced is gone. */
+/** A new directory id means that the broker lost all data. An unclean shutdown may have lost unsynced writes. */
 function lossOf(before: BrokerImage, request: BrokerRegistrationRequest): Loss {
   if (before.directoryId !== request.directoryId) return 'all';
   return request.cleanShutdown ? 'none' : 'unsynced';
 }
 
-/** A stopping broker comes back only as a new incarnation: a late heartbeat must not revive it (KIP-841). */
+/** A broker in controlled shutdown must register again, so that a late heartbeat cannot unfence it (KIP-841). */
 function mayUnfence(broker: BrokerImage, { wantFence, wantShutDown }: BrokerHeartbeatRequest): boolean {
   return broker.fenced && !broker.inControlledShutdown && !wantFence && !wantShutDown;
 }
 
-/** Records which copies of a broker are damaged. Each heartbeat names them all; mostly nothing changed. */
+/** Stores changes to a broker's corrupt replicas. Every heartbeat carries the full list, usually unchanged. */
 function tellDamaged(draft: Draft, broker: BrokerImage, replicas: OfflineReplicas): void {
   const { id: brokerId, epoch: brokerEpoch, offlineReplicas: before } = broker;
   const replaced = without(before, replicas);
   const isSame = replaced.length === 0 && without(replicas, before).length === 0;
   if (isSame || draft.image.catalogueLevel < FEATURE_LEVEL.offlineReplicas) return;
   draft.push({ type: 'OfflineReplicas', brokerId, brokerEpoch, replicas });
-  // Fetches by the damaged copy may still be on their way. Without new epochs, they would prove that the
-  // empty copy in its place is in sync.
+  // Fetches from the corrupt replica may still be in flight. Bump the epochs so that the leader does not
+  // treat them as evidence that the empty replacement is in sync.
   const followed = replaced.flatMap(
     ({ topicId, partition }) => draft.image.partition(topicId, partition) ?? [],
   );
@@ -282,7 +296,7 @@ function tellDamaged(draft: Draft, broker: BrokerImage, replicas: OfflineReplica
   leaveDamaged(draft, brokerId);
   draft.note(
     { brokerId, brokerEpoch, replicas, before },
-    'A broker told of other damaged replicas than before',
+    'A broker reported a change in its corrupt replicas',
   );
 }
 

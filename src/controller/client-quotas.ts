@@ -1,4 +1,4 @@
-/** Setting and removing the quotas of clients. */
+/** Handles AlterClientQuotas, which sets and removes client quotas. */
 
 import { clientQuotaProblem, quotaEntityKey, quotaEntityProblem } from '../metadata/client-quotas.ts';
 import type { MetadataImage } from '../metadata/image.ts';

@@ -1,29 +1,35 @@
 /** The settings of the active controller. Every limit has its unit in its name. */
 
 export interface ControllerConfig {
-  /** A broker is fenced after this long without a heartbeat, while the controller itself was running. */
+  /**
+   * A broker is fenced after this long without a heartbeat. Time during which the controller stalls is
+   * excluded.
+   */
   readonly brokerSessionTimeoutMs: number;
   /** The interval at which sessions are checked. */
   readonly tickMs: number;
   /** The interval at which leaders are moved back to the preferred replicas. */
   readonly leaderRebalanceIntervalMs: number;
-  /** The most partitions whose leaders are moved back at once. The others follow half a second later. */
+  /** The maximum number of leaders moved back in one batch. The next batch follows half a second later. */
   readonly leaderRebalancePartitionsMax: number;
-  /** The number of partitions of a topic that is created with -1. */
+  /** The partition count of a new topic when the request specifies -1. */
   readonly defaultPartitions: number;
-  /** The number of replicas per partition of a topic that is created with -1. */
+  /** The replication factor of a new topic when the request specifies -1. */
   readonly defaultReplicationFactor: number;
   /** `min.insync.replicas` of a topic that is created without it. Kafka's own default of 1 is not stored. */
   readonly defaultMinInsyncReplicas: number;
-  /** The most partitions that one request may create. */
+  /** The maximum number of partitions that one request may create. */
   readonly partitionsPerRequestMax: number;
-  /** The most partitions in the whole cluster: fencing a broker may change them all, in one Raft entry. */
+  /**
+   * The maximum number of partitions in the cluster. Fencing a broker may change all of them in one Raft
+   * entry.
+   */
   readonly partitionsMax: number;
   /** The number of producer ids that a broker gets at once. */
   readonly producerIdBlockLength: number;
-  /** The most requests that may wait for their entries to be committed. */
+  /** The maximum number of requests waiting for their entries to commit. */
   readonly pendingRequestsMax: number;
-  /** A request whose entry is not committed within this time is answered with REQUEST_TIMED_OUT. */
+  /** A request fails with REQUEST_TIMED_OUT if its entry is not committed within this time. */
   readonly requestTimeoutMs: number;
 }
 

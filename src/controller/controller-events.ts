@@ -45,7 +45,7 @@ export class ControllerEvents {
     if (election) this.#elections.get(election)?.add();
     if (isrShrank) this.#shrinks.add();
     if (isrGrew) this.#expansions.add();
-    // New partitions are covered by the line about their topic.
+    // New partitions are not logged individually, because the change to their topic is logged.
     if (!before) return;
     const topic = image.topics.get(topicId)?.name;
     const previousLeader = before.leader;

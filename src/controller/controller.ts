@@ -1,7 +1,7 @@
 /**
- * The active controller keeps the speculative image, proposes the decisions of the core as Raft entries, and
- * answers once they are committed. There is a controller on every node, but only that of the Raft leader is
- * active. The others refuse everything with NOT_CONTROLLER.
+ * The controller's I/O shell. It keeps the speculative image, proposes the core's decisions as Raft entries,
+ * and responds once they are committed. Every node has a controller, but only the Raft leader's is active.
+ * The others reject every request with NOT_CONTROLLER.
  */
 
 import type { MetadataImage } from '../metadata/image.ts';
@@ -24,36 +24,36 @@ import type { Entropy } from './topics.ts';
 const TOPIC_ID_BYTES = 16;
 
 export interface ControllerShellOptions {
-  /** Appends an entry to the Raft log and returns its index. Throws when this node does not lead. */
+  /** Appends an entry to the Raft log and returns its index. Throws if this node is not the leader. */
   readonly propose: (payload: Uint8Array) => number;
-  /** Resolves if this node still led at the time of the call; rejects otherwise. */
+  /** Resolves if this node was still the Raft leader at the time of the call, and rejects otherwise. */
   readonly confirmLeadership: () => Promise<void>;
   /** The id of the cluster; known once there is a leader. */
   readonly clusterId: () => string;
-  /** The voters of the quorum: the catalogue level waits for them, too. */
+  /** The ids of the quorum's voters. The feature level is raised only when they support it too. */
   readonly voterIds?: () => readonly number[];
   readonly clock: Clock;
   readonly timers: Timers;
   readonly random: Random;
   readonly logger: Logger;
   readonly meter?: Meter | undefined;
-  /** A broken invariant ends the process: a wrong decision must not become an entry. */
+  /** Exits the process when an invariant is violated, so that a wrong decision never reaches the log. */
   readonly crash: (error: Error) => never;
   readonly config?: Partial<ControllerConfig>;
 }
 
 /** The sender of a request. */
 export interface ControllerRequestContext {
-  /** The broker that sent the request, where it is known. It speaks for itself alone. */
+  /** The broker that sent the request, if known. A broker may not send requests on behalf of another. */
   readonly brokerId?: number;
 }
 
-/** All that belongs to one leadership and ends with it. */
+/** The controller's state for one Raft term. It is discarded when leadership is lost. */
 interface Leadership {
   readonly epoch: number;
   readonly core: ControllerCore;
   readonly pending: PendingReplies;
-  /** The committed image with everything appended since. */
+  /** The committed image plus all entries that are appended but not yet committed. */
   speculative: MetadataImage;
   applied: MetadataImage;
   timer: Timer | undefined;
@@ -84,8 +84,8 @@ export class Controller {
   }
 
   /**
-   * Begins to lead in `epoch`. `image` holds every entry before it; the leader `before` was last heard at
-   * `contactMs`.
+   * Activates the controller for `epoch`. `image` contains all entries of earlier epochs. `before` identifies
+   * the previous leader and the time of the last contact with it.
    */
   onLeader(epoch: number, image: MetadataImage, before?: { id: number; contactMs: number }): void {
     this.onNotLeader();
@@ -105,7 +105,7 @@ export class Controller {
     logger.info({ epoch, index: image.index }, 'Became the active controller');
   }
 
-  /** Ends the leadership, if this node has it. Speculative changes are dropped. */
+  /** Deactivates the controller, if it is active, and discards uncommitted changes. */
   onNotLeader(): void {
     const lost = this.#leadership;
     if (!lost) return;
@@ -113,22 +113,22 @@ export class Controller {
     if (lost.timer) this.#options.timers.clear(lost.timer);
     this.#options.logger.info(
       { epoch: lost.epoch, pending: lost.pending.size },
-      'Ceased to be the controller',
+      'No longer the active controller',
     );
     lost.pending.rejectAll();
   }
 
-  /** Entries were committed and applied: `image` is the state after them. */
+  /** Called with the new image after committed entries have been applied. */
   onApplied(image: MetadataImage): void {
     const leadership = this.#leadership;
     if (!leadership) return;
     leadership.applied = image;
-    // Everything appended is committed, so both images are equal and one is enough.
+    // All appended entries are committed, so the two images are equal and can share one object.
     if (image.index >= leadership.speculative.index) leadership.speculative = image;
     leadership.pending.applied(image.index);
   }
 
-  /** Handles one request to the controller. Rejects with a `KafkaError` if the whole request is refused. */
+  /** Handles a controller request. Rejects with a `KafkaError` if the request fails as a whole. */
   handle<Request, Response>(
     api: Api<Request, Response>,
     request: Request,
@@ -142,10 +142,7 @@ export class Controller {
     });
   }
 
-  /**
-   * Appends records that the group coordinator decided on the basis of `speculativeImage()`; resolves once
-   * they are applied.
-   */
+  /** Appends records that a coordinator derived from `speculativeImage()`. Resolves once they are applied. */
   propose(records: readonly MetadataRecord[]): Promise<MetadataImage> {
     return this.#attempt((leadership) => {
       const draft = new Draft(leadership.speculative);
@@ -154,7 +151,10 @@ export class Controller {
     });
   }
 
-  /** Resolves if this controller still led at the time of the call. @throws KafkaError NOT_CONTROLLER */
+  /**
+   * Confirms with the quorum that this controller is still active.
+   * @throws KafkaError NOT_CONTROLLER
+   */
   confirm(): Promise<void> {
     return this.#attempt(() => this.#options.confirmLeadership());
   }
@@ -166,18 +166,27 @@ export class Controller {
     return this.#leadership.applied;
   }
 
-  /** The image for decisions: everything appended, committed or not. Throws NOT_CONTROLLER if not active. */
+  /**
+   * Returns the image including uncommitted entries.
+   * @throws KafkaError NOT_CONTROLLER
+   */
   speculativeImage(): MetadataImage {
     if (!this.#leadership) throw notController();
     return this.#leadership.speculative;
   }
 
-  /** Takes a hint that a broker's process is dead (its port refuses connections). A wrong one is harmless. */
+  /**
+   * Fences a broker whose port refuses connections, since its process is probably dead. A false report is
+   * harmless.
+   */
   brokerUnreachable(brokerId: number): void {
     this.#act((leadership) => leadership.core.brokerUnreachable(leadership.speculative, brokerId));
   }
 
-  /** The catalogue level, and the nodes that hold it back. Only the active controller knows them. */
+  /**
+   * Returns the feature level and the nodes that prevent raising it. Undefined unless this controller is
+   * active.
+   */
   catalogue(): { readonly level: number; readonly heldBackBy: readonly number[] } | undefined {
     if (!this.#leadership) return undefined;
     const { core, applied } = this.#leadership;
@@ -193,20 +202,20 @@ export class Controller {
     });
   }
 
-  /** Carries out a decision for which nobody waits. */
+  /** Makes and appends a decision that has no request waiting for it. */
   #act(decide: (leadership: Leadership) => Draft): void {
     const done = this.#attempt((leadership) => {
       const draft = decide(leadership);
       if (draft.records.length > 0) this.#append(leadership, draft);
       return Promise.resolve();
     });
-    // This node does not lead (any more), so the next controller decides for itself.
+    // If leadership was lost, the next controller makes its own decision, so a failure is only logged.
     done.catch((error: KafkaError) =>
       this.#options.logger.debug({ error: error.message }, 'Dropped a decision'),
     );
   }
 
-  /** Runs a decision. Expected failures reject; others are broken invariants and end the process. */
+  /** Runs a decision. Expected errors reject the promise. Any other error is a bug and exits the process. */
   #attempt<T>(run: (leadership: Leadership) => Promise<T>): Promise<T> {
     if (!this.#leadership) return Promise.reject(notController());
     try {
@@ -223,11 +232,11 @@ export class Controller {
     if (leadership.pending.size >= this.#config.pendingRequestsMax)
       throw new KafkaError(
         'THROTTLING_QUOTA_EXCEEDED',
-        `${leadership.pending.size} requests wait for the metadata quorum; try again later`,
+        `${leadership.pending.size} requests are waiting for the metadata quorum; try again later`,
       );
-    // An answer that changes nothing also waits for an entry, which is empty then. Once that is committed, it
-    // is certain that nobody else had taken over when the decision was made. Without it, a controller that
-    // does not know that it was replaced would answer from an outdated image (Raft thesis 6.4).
+    // A request that changes nothing still waits for an empty entry to commit, which shows that this node was
+    // the leader when it made the decision. Otherwise a deposed controller could respond from a stale image
+    // (Raft thesis 6.4).
     const index = this.#append(leadership, draft);
     onAppended?.();
     if (index <= leadership.applied.index) return Promise.resolve(reply(index));
@@ -243,7 +252,9 @@ export class Controller {
     const index = this.#proposeEntry(encodeRecords(draft.records, draft.image.catalogueLevel));
     if (this.#leadership !== leadership) throw new UndecidedChange();
     if (index <= draft.base.index)
-      throw new Error(`entry ${index} was proposed after ${draft.base.index} was: the log went back`);
+      throw new Error(
+        `entry ${index} was proposed after entry ${draft.base.index}: the log index did not advance`,
+      );
     const foreseen = index === draft.image.index;
     leadership.speculative = foreseen ? draft.image : draft.base.at(index - 1).apply(draft.records, index);
     this.#events.onAppended(draft);
@@ -267,11 +278,14 @@ export class Controller {
   }
 }
 
-/** Refuses a request in the name of another broker: its sender is confused at best. */
+/** Rejects a request that one broker sends with the id of another broker. */
 function checkSpeaksForItself(request: unknown, { brokerId }: ControllerRequestContext): void {
   if (brokerId === undefined || request === null || typeof request !== 'object') return;
   if ('brokerId' in request && request.brokerId !== brokerId)
-    throw new KafkaError('CLUSTER_AUTHORIZATION_FAILED', `broker ${brokerId} speaks for ${request.brokerId}`);
+    throw new KafkaError(
+      'CLUSTER_AUTHORIZATION_FAILED',
+      `broker ${brokerId} cannot send requests for broker ${request.brokerId}`,
+    );
 }
 
 function notController(): KafkaError {

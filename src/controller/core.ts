@@ -1,12 +1,12 @@
 /**
- * The controller layer: the decisions of the active Raft leader about brokers, topics, replicas and leaders.
- * It may import `metadata/` and below, and knows no sockets and no files. Begin reading here:
- * `ControllerCore` names the function that decides each request. Go on with `partition-change.ts`, the heart
- * of the layer. `controller.ts` carries the decisions out.
+ * The controller layer manages brokers, topics, replicas and partition leaders on the Raft leader. It may
+ * import `metadata/` and lower layers, and uses no sockets or files. Start with `ControllerCore`, which maps
+ * each request to its handler, then read the election rules in `partition-change.ts`. `controller.ts` writes
+ * the resulting decisions to the Raft log.
  *
- * Decisions need no I/O. Each one is made over the speculative image (everything appended, committed or not),
- * and consists only of records and of the answer to give once they are committed. Soft state, such as
- * sessions, is lost with the leadership.
+ * Handlers do no I/O. Each reads the speculative image, which includes uncommitted entries, and returns a
+ * decision: the records to append and the response to send once they commit. In-memory state such as broker
+ * sessions is discarded when leadership is lost.
  */
 
 import type { MetadataImage } from '../metadata/image.ts';
@@ -45,21 +45,21 @@ import { type Entropy, Topics } from './topics.ts';
 
 type Decide = (image: MetadataImage, request: unknown, entropy: Entropy) => Decision<unknown>;
 
-/** The start of a leadership. `image` holds everything that was decided before it. */
+/** The inputs of a newly active controller. `image` contains all changes made by its predecessors. */
 interface ControllerStart {
   readonly config: ControllerConfig;
   readonly clusterId: string;
-  /** Returns the present voters of the quorum. */
+  /** Returns the current voters of the quorum. */
   readonly voterIds: () => readonly number[];
   readonly image: MetadataImage;
   readonly nowMs: number;
-  /** The previous leader, and the time at which this node last heard it. */
+  /** The previous Raft leader and the time of this node's last contact with it. */
   readonly before?: { readonly id: number; readonly contactMs: number } | undefined;
 }
 
 /**
- * After a start, one node may lead thousands of partitions. They move to others a part at a time, with a pause in which clients
- * find the new leaders.
+ * After a cluster start, one node may lead thousands of partitions. Leadership is moved in batches, with this
+ * pause between them so that clients can discover the new leaders.
  */
 const REBALANCE_PAUSE_MS = 500;
 
@@ -101,7 +101,7 @@ export class ControllerCore {
     ]);
   }
 
-  /** Decides one request. Throws a `KafkaError` if the whole request is refused. */
+  /** Dispatches a request to its handler. Throws a `KafkaError` if the request fails as a whole. */
   decide<Request, Response>(
     api: Api<Request, Response>,
     image: MetadataImage,
@@ -114,8 +114,8 @@ export class ControllerCore {
   }
 
   /**
-   * Fences brokers whose sessions are over, elects leaders where there are none and, now and then, moves leaders to the
-   * preferred replicas.
+   * Runs periodic work: fences brokers with expired sessions, elects leaders for leaderless partitions, and
+   * moves leadership back to preferred replicas.
    */
   tick(image: MetadataImage, nowMs: number): Draft {
     this.#sinceRebalanceMs += this.#sessions.tick(nowMs);

@@ -1,12 +1,12 @@
 /**
- * A decision in the making: records on top of the speculative image. Each record is applied at once, so that
- * later steps of the same decision see it. A draft that is never proposed leaves no trace.
+ * A draft collects the records of one controller decision on top of the speculative image. Each record is
+ * applied immediately, so later steps of the decision see it. A draft has no effect until it is proposed.
  */
 
 import type { MetadataImage } from '../metadata/image.ts';
 import type { MetadataRecord } from '../metadata/records.ts';
 
-/** A message for the logger, once the decision is proposed. */
+/** A log line that is written once the draft is proposed. */
 export interface Note {
   readonly fields: object;
   readonly message: string;
@@ -14,7 +14,7 @@ export interface Note {
 
 export class Draft {
   readonly base: MetadataImage;
-  /** The base with all records so far, as though they were the next entry. */
+  /** The base image with the draft's records applied as the next log entry. */
   image: MetadataImage;
   readonly records: MetadataRecord[] = [];
   readonly notes: Note[] = [];
@@ -39,17 +39,19 @@ export class Draft {
   }
 }
 
-/** All records of a draft belong to one entry, and so to one index, however often records are added. */
+/** Applies records at a fixed index, because all records of a draft go into the same log entry. */
 function withRecords(image: MetadataImage, records: readonly MetadataRecord[], index: number): MetadataImage {
   return image.at(index - 1).apply(records, index);
 }
 
-/** The records to append, and the answer once they are committed. `index` is that of their entry. */
+/**
+ * The records to append and the response to send once they commit. `reply` receives the index of their entry.
+ */
 export interface Decision<Response> {
   readonly draft: Draft;
   readonly reply: (index: number) => Response;
-  /** Called once the records are appended, if they could be. */
+  /** Called after the records have been appended successfully. */
   readonly onAppended?: () => void;
-  /** The answer is given at once, because it does not depend on anything appended before. */
+  /** True to respond without waiting for a commit, because the response depends on no uncommitted entry. */
   readonly immediate?: boolean;
 }

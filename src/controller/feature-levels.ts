@@ -1,8 +1,7 @@
 /**
- * The catalogue level of the cluster: the version of the catalogue that every node can read, and that may
- * therefore be written. It rises once the last node is upgraded, and never goes back (compare KIP-584). The
- * version that each node can read is soft state: brokers tell it with their registration and with each
- * heartbeat.
+ * Tracks the cluster's feature level: the protocol version that every node can read and that may therefore be
+ * written. The level rises when the last node is upgraded and never falls (compare KIP-584). Brokers report
+ * their version when they register and in every heartbeat, and the controller keeps it only in memory.
  */
 
 import type { MetadataImage } from '../metadata/image.ts';
@@ -11,37 +10,43 @@ import type { Draft } from './draft.ts';
 
 export class FeatureLevels {
   readonly #voterIds: () => readonly number[];
-  /** The version that each node can read, as it told this controller. */
+  /** The highest protocol version that each node has reported to this controller. */
   readonly #versions = new Map<number, number>();
 
   constructor(voterIds: () => readonly number[]) {
     this.#voterIds = voterIds;
   }
 
-  /** Notes the version that a broker can read. @throws KafkaError UNSUPPORTED_VERSION if it is too old */
+  /**
+   * Records the protocol version that a broker supports.
+   * @throws KafkaError UNSUPPORTED_VERSION if it is below the feature level
+   */
   hear(image: MetadataImage, brokerId: number, version: number): void {
     const { catalogueLevel: level } = image;
     if (version < level) {
       const message =
-        `broker ${brokerId} reads version ${version} of the catalogue at most, and this cluster has reached level ${level}; ` +
+        `broker ${brokerId} supports protocol version ${version} at most, but the cluster is at feature level ${level}; ` +
         'upgrade it, or raise catalogueVersion in its config';
       throw new KafkaError('UNSUPPORTED_VERSION', message);
     }
     this.#versions.set(brokerId, version);
   }
 
-  /** Raises the level to the version that all nodes can read by now. */
+  /** Raises the feature level to the highest version that all nodes support. */
   raise(draft: Draft): void {
     const { catalogueLevel: before } = draft.image;
-    // This check is quick, because every heartbeat gets here and nearly always no node reads a newer version.
+    // Fast path: this runs on every heartbeat, and usually no node supports a newer version.
     if (Math.max(...this.#versions.values()) <= before) return;
     const level = Math.min(...this.#nodes(draft.image).map((id) => this.#versions.get(id) ?? before));
     if (level <= before) return;
     draft.push({ type: 'CatalogueLevel', level });
-    draft.note({ level, before }, 'Raised the catalogue level: every node can read it');
+    draft.note({ level, before }, 'Raised the feature level: every node supports it');
   }
 
-  /** The nodes that the next level waits for. There are none while no node reads a newer version. */
+  /**
+   * Returns the nodes that must be upgraded before the level can rise. Empty if no node supports a newer
+   * version.
+   */
   heldBackBy(image: MetadataImage): number[] {
     const { catalogueLevel } = image;
     const isAhead = (id: number) => (this.#versions.get(id) ?? catalogueLevel) > catalogueLevel;

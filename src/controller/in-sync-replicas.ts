@@ -17,8 +17,8 @@ export function alterPartition(
   request: AlterPartitionRequest,
 ): Decision<AlterPartitionResponse> {
   brokerOfEpoch(image, request.brokerId, request.brokerEpoch);
-  // All changes are pushed together at the end: each push copies the partitions of its topics, and a broker
-  // that is back joins thousands of ISRs.
+  // Push all changes at once, because each push copies the partition arrays of its topics and a restarted
+  // broker joins thousands of ISRs.
   const changes = new Map<PartitionImage, RecordOf<'Partition'>>();
   const topics = request.topics.map(({ topicId, partitions }) => ({
     topicId,
@@ -43,7 +43,8 @@ function alterOne(
   const problem = problemOf(image, brokerId, changes.get(partition) ?? partition, wanted);
   if (problem) return refused(wanted, problem);
   const isr = wanted.newIsrWithEpochs.map((member) => member.brokerId);
-  // A leader sets the same ISR again to fence an expansion that it gave up but that may still arrive.
+  // An unchanged ISR still bumps the partition epoch. Leaders use this to invalidate an abandoned ISR
+  // expansion that may still be in flight.
   const change =
     changePartition(partition, { ...goalOf(image, topic, partition), isr }) ?? fenceChanges(partition);
   changes.set(partition, change);
@@ -72,8 +73,8 @@ function problemOf(
 }
 
 /**
- * True for a member that is alive, not stopping (KIP-841) and sound, and whose present incarnation made the
- * fetches that proved it to be in sync (KIP-903).
+ * A replica may join the ISR if it is not corrupt, its broker is neither fenced nor shutting down (KIP-841),
+ * and the broker has not restarted since the fetch that showed it in sync (KIP-903).
  */
 function isEligible(
   image: MetadataImage,

@@ -1,4 +1,4 @@
-/** Elections on request (ElectLeaders), and the periodic return of leaders to the preferred replicas. */
+/** Handles ElectLeaders and the periodic preferred leader election. */
 
 import { type MetadataImage, NO_LEADER, type PartitionImage, type TopicImage } from '../metadata/image.ts';
 import type { RecordOf } from '../metadata/records.ts';
@@ -42,7 +42,7 @@ export function electLeaders(
   return { draft, reply: () => ({ throttleTimeMs: 0, errorCode: 0, replicaElectionResults }) };
 }
 
-/** Elects for all partitions. Those that need no election are left out of the answer, as in Kafka. */
+/** Runs the election for all partitions. As in Kafka, the response omits partitions that need no election. */
 function electAll(
   image: MetadataImage,
   elect: (topic: string, partition: number) => PartitionResponse,
@@ -95,7 +95,7 @@ function canMoveTo(image: MetadataImage, partition: PartitionImage, brokerId: nu
   return partition.isr.includes(brokerId) && image.isActive(brokerId) && image.serves(brokerId, partition);
 }
 
-/** Moves leaders back to preferred replicas that are in sync again, so that the load is even again. */
+/** Moves leadership back to preferred replicas that are in sync, to balance the load. */
 export function rebalanceLeaders(image: MetadataImage, partitionsMax: number): Draft {
   const draft = new Draft(image);
   changeAll(

@@ -1,4 +1,4 @@
-/** New partitions of new and existing topics, placed by the controller, or by hand and then checked. */
+/** Assigns replicas to new partitions, either automatically or by validating a manual assignment. */
 
 import { isCordoned } from '../metadata/broker-configs.ts';
 import { type MetadataImage, NO_LEADER } from '../metadata/image.ts';
@@ -9,14 +9,14 @@ import { type Load, place } from './placement.ts';
 export interface NewPartitions {
   readonly count: number;
   readonly replicationFactor: number;
-  /** The replicas of the partitions that the topic has already. */
+  /** The replicas of the topic's existing partitions. */
   readonly topicSoFar: readonly (readonly number[])[];
-  /** A number in [0, 1) that decides which of equal brokers comes first. */
+  /** A random number in [0, 1) that breaks ties between equally loaded brokers. */
   readonly start: number;
   readonly clusterLoad: ReadonlyMap<number, Load>;
 }
 
-/** Lets the controller choose the replicas, among brokers that are neither fenced nor stopping nor drained. */
+/** Chooses replicas among the brokers that are not fenced, shutting down or cordoned. */
 export function placeReplicas(image: MetadataImage, wanted: NewPartitions): number[][] {
   const sites = image.sortedBrokers().filter(({ id }) => image.isActive(id) && !isCordoned(image, id));
   if (wanted.replicationFactor > sites.length)
@@ -28,7 +28,10 @@ export function placeReplicas(image: MetadataImage, wanted: NewPartitions): numb
   return place({ ...wanted, sites, partitions: wanted.count });
 }
 
-/** Checks replicas that somebody chose by hand for one partition, which has some of them already. */
+/**
+ * Validates a manual assignment for one partition. Its current replicas (`present`) may be on cordoned
+ * brokers.
+ */
 export function checkManualReplicas(
   image: MetadataImage,
   replicas: readonly number[],
@@ -45,12 +48,12 @@ export function checkManualReplicas(
   if (unknown !== undefined) throw refuse(`${named} names broker ${unknown}, which is not registered`);
   const drained = replicas.find((id) => !present.includes(id) && isCordoned(image, id));
   if (drained !== undefined)
-    throw refuse(`${named} names broker ${drained}, which takes no new replicas (cordoned.log.dirs)`);
+    throw refuse(`${named} names broker ${drained}, which accepts no new replicas (cordoned.log.dirs)`);
   if (!replicas.some((id) => image.isActive(id)))
     throw refuse(`all brokers of ${named} are fenced or stopping`);
 }
 
-/** The first state of a partition. Every live replica is in sync, because there is nothing to miss yet. */
+/** Returns the initial state of a partition. Its log is empty, so every live replica starts in the ISR. */
 export function newPartitionRecord(
   image: MetadataImage,
   topicId: string,

@@ -1,7 +1,7 @@
 /**
- * Changes of one partition: its replicas, its leader, its ISR, and the other replicas that still hold
- * everything acknowledged (ELR, KIP-966). Every change of a partition in the cluster is made in this file, the
- * one place where its epochs rise.
+ * Computes changes to a partition's replicas, leader, ISR and eligible leader replicas (ELR, KIP-966). All
+ * partition changes go through this file, which is the only place that increments partition and leader
+ * epochs.
  */
 
 import {
@@ -14,22 +14,25 @@ import type { RecordOf } from '../metadata/records.ts';
 
 type PartitionRecord = RecordOf<'Partition'>;
 
-/** The replicas that a partition has, and the reassignment that they are a part of. */
+/** A partition's replicas and its reassignment in progress, if any. */
 export type Assignment = Pick<PartitionImage, 'replicas' | 'reassignment'>;
 
-/** The wanted state of a partition, and the limits to reaching it. */
+/** The desired state of a partition and the constraints on electing its leader. */
 export interface PartitionGoal {
-  /** Tells which brokers are alive, and whose copies are damaged: those are waited for only where there is no other. */
+  /** Shows which brokers are alive and which replicas are corrupt. */
   readonly image: MetadataImage;
-  /** The wanted ISR. If nobody can lead, `lastStanding` decides which replicas stay in the ISR. */
+  /** The desired ISR. If no leader can be elected, `leaderlessIsr` determines the ISR instead. */
   readonly isr: readonly number[];
-  /** A replica outside the wanted ISR whose copy may no longer hold everything that it acknowledged. */
+  /** A replica outside the desired ISR that may have lost records that it acknowledged. */
   readonly lost?: number;
   /** `min.insync.replicas`, which may exceed the number of replicas. */
   readonly minIsr: number;
-  /** A broker that may not go on leading, though it is alive. */
+  /** A live broker that must give up leadership. */
   readonly leaving?: number;
-  /** True when, with nobody else left, a replica may lead that may miss acknowledged records. */
+  /**
+   * Allows an unclean election: as a last resort, a replica that may lack acknowledged records becomes
+   * leader.
+   */
   readonly unclean: boolean;
 }
 
@@ -40,8 +43,8 @@ interface Election {
 }
 
 /**
- * Returns the record that brings the partition to the goal, and to other replicas if an assignment says so;
- * `undefined` when it is there already.
+ * Returns the record that moves a partition to the goal and the given assignment, or `undefined` if nothing
+ * changes.
  */
 export function changePartition(
   before: PartitionImage,
@@ -58,7 +61,7 @@ export function changePartition(
   return isSame ? undefined : partitionRecord(before, after);
 }
 
-/** Gives the partition other replicas. The leader may be none of them, until `advance` elects another. */
+/** Replaces the replica set. This may remove the current leader, in which case `advance` elects a new one. */
 function withReplicas(partition: PartitionImage, { replicas, reassignment }: Assignment): PartitionImage {
   if (replicas === partition.replicas && reassignment === partition.reassignment) return partition;
   const isKept = (id: number) => replicas.includes(id);
@@ -78,8 +81,8 @@ function advance(before: PartitionImage, wanted: PartitionGoal): PartitionImage 
   const isPossible = minIsr === wanted.minIsr && wanted.isr.every(isReplica);
   const goal = isPossible ? wanted : { ...wanted, isr: wanted.isr.filter(isReplica), minIsr };
   const { leader, isr, unclean } = elect(before, goal);
-  // Every trusted replica holds the records below the high watermark, which stands still while the ISR is
-  // smaller than min.insync.replicas.
+  // The high watermark does not advance while the ISR is below min.insync.replicas, so replicas that leave
+  // the ISR in that state still have all committed records and remain eligible.
   const elr =
     unclean || isr.length >= goal.minIsr
       ? []
@@ -88,8 +91,8 @@ function advance(before: PartitionImage, wanted: PartitionGoal): PartitionImage 
 }
 
 /**
- * Leaves the partition with its target replicas as soon as all of them are in sync (KIP-455). The others stay
- * until then, so a copy that lags delays the move and endangers nothing.
+ * Completes a reassignment once all target replicas are in sync (KIP-455). The old replicas stay until then,
+ * so a lagging replica delays the move but does not reduce durability.
  */
 function completeReassignment(partition: PartitionImage, goal: PartitionGoal): PartitionImage {
   const { reassignment, isr, leader } = partition;
@@ -106,23 +109,24 @@ export function moveLeader(before: PartitionImage, leader: number): PartitionRec
   return partitionRecord(before, { ...before, leader });
 }
 
-/** Raises the partition epoch alone, so that changes based on the previous one are refused. */
+/** Bumps only the partition epoch, so that AlterPartition requests based on the old epoch are rejected. */
 export function fenceChanges(before: PartitionImage): PartitionRecord {
   return partitionRecord(before, before);
 }
 
-/** Raises both epochs and changes nothing else, so that earlier fetches prove nothing any more. */
+/** Bumps the leader and partition epochs, so that earlier fetches no longer show a follower to be in sync. */
 export function fenceFetches(before: PartitionImage): PartitionRecord {
   return { ...partitionRecord(before, before), leaderEpoch: before.leaderEpoch + 1 };
 }
 
 function partitionRecord(before: PartitionImage, after: PartitionImage): PartitionRecord {
-  // A replica that leaves deletes its copy. Should it come back, what it had fetched before must prove nothing,
-  // and fetches count for one leader epoch only.
+  // A removed replica deletes its log. Bump the leader epoch so that its old fetches cannot make it look in
+  // sync if it is added back.
   const isRemoval = !before.replicas.every((id) => after.replicas.includes(id));
   const isNewEpoch = after.leader !== before.leader || isRemoval;
   const { topicId, partition, replicas, isr, elr, leader, reassignment } = after;
-  // Named one by one, because to copy all of them takes longer, and a failover changes thousands of partitions.
+  // Listing the fields is faster than a spread, which matters when a failover changes thousands of
+  // partitions.
   const record: PartitionRecord = {
     type: 'Partition',
     topicId,
@@ -139,15 +143,18 @@ function partitionRecord(before: PartitionImage, after: PartitionImage): Partiti
   return record;
 }
 
-/** Returns the members of the ISR and the ELR whose copies are sound: they hold everything acknowledged. */
+/**
+ * Returns the replicas known to have every acknowledged record: ISR and ELR members that are not lost or
+ * corrupt.
+ */
 function trustedReplicas(before: PartitionImage, goal: PartitionGoal): number[] {
   const isSound = (id: number) => id !== goal.lost && !goal.image.isDamaged(id, before);
   return [...before.isr, ...before.elr].filter(isSound).sort((a, b) => a - b);
 }
 
 /**
- * Keeps the present leader if it may stay. Otherwise takes one from the ISR, else from the ELR, else (only if
- * allowed) any live replica.
+ * Keeps the current leader if possible. Otherwise elects from the ISR, then from the ELR, and finally from
+ * all live replicas if unclean election is allowed.
  */
 function elect(before: PartitionImage, goal: PartitionGoal): Election {
   const { image, isr } = goal;
@@ -165,10 +172,12 @@ function elect(before: PartitionImage, goal: PartitionGoal): Election {
 }
 
 /**
- * Returns the replicas that a partition without a leader waits for, which become its ISR: the wanted ISR,
- * else the trusted members of the previous one, else one replica of the ELR. If no copy can be trusted, these
- * are damaged ones, which somebody may mend; nobody is waited for when all copies are lost. Where that leaves
- * no room for an ELR, all trusted replicas become the ISR: as long as nobody leads, they miss nothing.
+ * Returns the ISR of a leaderless partition, that is, the replicas whose return it waits for. The order of
+ * preference is the desired ISR, the trusted members of the previous ISR, and one ELR member.
+ *
+ * If that set reaches `min.insync.replicas`, the ELR is cleared, so all trusted replicas join the ISR
+ * instead. They cannot fall behind while there is no leader. If no replica is trusted, corrupt replicas stay
+ * in the ISR because they may be repaired. The ISR is empty when all of its members have lost their data.
  */
 function lastStanding(
   before: PartitionImage,
@@ -182,19 +191,19 @@ function lastStanding(
   return waiting.length < goal.minIsr ? waiting : trusted;
 }
 
-/** Checked before every write, in production too. */
+/** Asserts the partition invariants before every write, in production too. */
 function assertSound(record: PartitionRecord): void {
   const { replicas, isr, elr, leader, reassignment } = record;
   const broken =
     (leader !== NO_LEADER && !isr.includes(leader) && 'the leader is not in the ISR') ||
-    (!isr.every((id) => replicas.includes(id)) && 'the ISR has a member that is no replica') ||
-    (!elr.every((id) => replicas.includes(id)) && 'the ELR has a member that is no replica') ||
+    (!isr.every((id) => replicas.includes(id)) && 'the ISR has a member that is not a replica') ||
+    (!elr.every((id) => replicas.includes(id)) && 'the ELR has a member that is not a replica') ||
     (elr.some((id) => isr.includes(id)) && 'the ELR overlaps the ISR') ||
     (!areDistinct(isr) && 'the ISR names a replica twice') ||
     (!areDistinct(replicas) && 'a replica is named twice') ||
     (reassignment &&
       !sameSet([...new Set([...reassignment.original, ...reassignment.target])], replicas) &&
-      'the replicas are not those before and after the reassignment');
+      'the replicas are not the union of the original and target replicas');
   if (broken) throw new Error(`${broken}: ${JSON.stringify(record)}`);
 }
 

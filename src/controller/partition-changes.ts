@@ -3,15 +3,16 @@ import { NO_LEADER } from '../metadata/image.ts';
 import type { MetadataRecord } from '../metadata/records.ts';
 
 /**
- * `first`: of a new partition; `same`: the leader goes on in a new epoch; `moved`: the leader is no replica any
- * more; `none`: nobody is left to lead.
+ * Election kinds for logs and metrics. `first` is for a new partition, `same` keeps the leader in a new
+ * epoch, `moved` replaces a leader that was reassigned away, and `none` leaves the partition without a
+ * leader.
  */
 export const ELECTION_KINDS = ['first', 'failover', 'preferred', 'same', 'moved', 'unclean', 'none'] as const;
 export type ElectionKind = (typeof ELECTION_KINDS)[number];
 
 /** The effect of a decision on one partition, for logs and metrics. */
 export interface PartitionChange {
-  /** Undefined when the leader goes on in its epoch. */
+  /** Undefined when the leader epoch is unchanged. */
   readonly election: ElectionKind | undefined;
   readonly isrShrank: boolean;
   readonly isrGrew: boolean;
@@ -21,9 +22,10 @@ export interface PartitionChange {
   readonly after: PartitionImage;
 }
 
-/** Returns the elections and ISR changes among records, in their order, whatever the reason for them was. */
+/** Extracts the elections and ISR changes from a list of records, in order. */
 export function partitionChanges(base: MetadataImage, records: readonly MetadataRecord[]): PartitionChange[] {
-  // By topic id and partition: a text as the key of each would take longer than all the rest.
+  // Indexed by topic id and then partition, because building a string key per partition would dominate the
+  // cost.
   const newest = new Map<string, PartitionImage[]>();
   const changes: PartitionChange[] = [];
   for (const record of records) {
@@ -54,7 +56,7 @@ function electionOf(before: PartitionImage | undefined, after: PartitionImage): 
   if (after.leader === before.leader) return 'same';
   if (before.leader !== NO_LEADER && !after.replicas.includes(before.leader)) return 'moved';
   if (!before.isr.includes(after.leader) && !before.elr.includes(after.leader)) return 'unclean';
-  // The move was not forced if the previous leader is still in sync and could have gone on.
+  // If the previous leader is still in sync, leadership moved by choice and not because of a failure.
   const isPreferred = after.leader === after.replicas[0] && after.isr.includes(before.leader);
   return isPreferred ? 'preferred' : 'failover';
 }

@@ -1,4 +1,4 @@
-/** Changes of many partitions at once, after a broker was fenced, unfenced, is stopping, or lost its data. */
+/** Updates all affected partitions when a broker is fenced, is unfenced, shuts down or loses data. */
 
 import {
   type BrokerImage,
@@ -13,7 +13,7 @@ import type { RecordOf } from '../metadata/records.ts';
 import type { Draft } from './draft.ts';
 import { changePartition, fenceChanges, type PartitionGoal } from './partition-change.ts';
 
-/** The goal that keeps the live ISR members, and elects a leader only if the present one may not stay. */
+/** Returns the default goal: keep the live ISR members, and keep the current leader if possible. */
 export function goalOf(image: MetadataImage, topic: TopicImage, partition: PartitionImage): PartitionGoal {
   return {
     image,
@@ -23,10 +23,10 @@ export function goalOf(image: MetadataImage, topic: TopicImage, partition: Parti
   };
 }
 
-/** The copies that a returning broker has lost: none, those that it had not synced, or all (empty disk). */
+/** The data that a restarted broker has lost: none, its unsynced writes, or all of it (empty disk). */
 export type Loss = 'none' | 'unsynced' | 'all';
 
-/** Takes brokers that are fenced in the draft out of every ISR and elects others in their place. */
+/** Removes newly fenced brokers from every ISR and elects new leaders for their partitions. */
 function leaveFenced(draft: Draft, brokerIds: readonly number[]): void {
   changeAll(draft, (topic, partition) =>
     brokerIds.some((id) => partition.isr.includes(id))
@@ -35,7 +35,10 @@ function leaveFenced(draft: Draft, brokerIds: readonly number[]): void {
   );
 }
 
-/** Like `leaveFenced`, for a broker back as a new incarnation, perhaps without all it had acknowledged. */
+/**
+ * Removes a restarted broker from every ISR. Replicas that may have lost acknowledged records also leave the
+ * ELR.
+ */
 export function leaveRestarted(draft: Draft, brokerId: number, loss: Loss): void {
   changeAll(draft, (topic, partition) => {
     if (!partition.isr.includes(brokerId) && !partition.elr.includes(brokerId)) return undefined;
@@ -46,8 +49,8 @@ export function leaveRestarted(draft: Draft, brokerId: number, loss: Loss): void
 }
 
 /**
- * True when the broker's copy cannot be trusted any more. With `flush=os`, the copy of a sole replica is
- * trusted even after an unclean stop, because there is no better one (Kafka's own trade).
+ * True if the replica may have lost acknowledged records. As in Kafka, a sole replica with `flush=os` is
+ * still trusted after an unclean shutdown, because no better copy exists.
  */
 function isLost(topic: TopicImage, partition: PartitionImage, loss: Loss): boolean {
   const isSole = replicationFactorOf(partition) === 1 && partition.isr.length <= 1;
@@ -55,8 +58,8 @@ function isLost(topic: TopicImage, partition: PartitionImage, loss: Loss): boole
 }
 
 /**
- * Moves leaders away from a stopping broker, and takes the broker out of every ISR. Where nobody else can
- * lead, it goes on leading until it is fenced.
+ * Moves leadership away from a broker in controlled shutdown and removes it from every ISR. If a partition
+ * has no other eligible leader, the broker keeps leading it until it is fenced.
  */
 export function leaveForShutdown(draft: Draft, brokerId: number): number {
   return changeAll(draft, (topic, partition) => {
@@ -71,7 +74,10 @@ export function leaveForShutdown(draft: Draft, brokerId: number): number {
   });
 }
 
-/** Elects others in place of a broker's damaged copies, and its mended copies where nobody could lead. */
+/**
+ * Moves leadership away from a broker's corrupt replicas, and elects repaired replicas for leaderless
+ * partitions.
+ */
 export function leaveDamaged(draft: Draft, brokerId: number): void {
   changeAll(draft, (topic, partition) => {
     const { isr, elr, leader } = partition;
@@ -80,7 +86,7 @@ export function leaveDamaged(draft: Draft, brokerId: number): void {
   });
 }
 
-/** Elects leaders for partitions that have none, now that more brokers may lead. Returns how many it changed. */
+/** Elects leaders for leaderless partitions where possible. Returns the number of partitions changed. */
 export function electMissingLeaders(draft: Draft, countMax: number): number {
   return changeAll(
     draft,
@@ -92,15 +98,15 @@ export function electMissingLeaders(draft: Draft, countMax: number): number {
   );
 }
 
-/** Adapts a topic's ELRs and leaders to its new configs in the same entry, so nobody acts on the old ones. */
+/** Updates a topic's ELRs and leaders in the same entry as its config change, so that both apply atomically. */
 export function applyTopicConfig(draft: Draft, before: TopicImage): void {
   const topic = draft.image.topics.get(before.id);
   if (!topic) return;
   const records = topic.partitions.map((partition) => {
     const change = changePartition(partition, goalOf(draft.image, topic, partition));
-    // A leader that does not know the higher min.insync.replicas yet could shrink its ISR and go on alone.
-    // The replicas that left would be eligible (ELR), but lack what it acknowledges then. A new partition
-    // epoch makes the controller refuse such a change.
+    // A leader that has not yet seen the higher min.insync.replicas could shrink its ISR and keep
+    // acknowledging writes. The removed replicas would enter the ELR without those writes. Bumping the
+    // partition epoch makes the controller reject such a shrink.
     const isHigher = minIsrOf(topic, partition) > minIsrOf(before, partition);
     return change ?? (isHigher ? fenceChanges(partition) : undefined);
   });
@@ -115,7 +121,10 @@ export function countLed(image: MetadataImage, brokerId: number): number {
   return led;
 }
 
-/** Pushes the record that `change` returns for each partition, by topic name. Returns how many changed. */
+/**
+ * Calls `change` for each partition in topic name order and adds its records to the draft. Returns their
+ * number.
+ */
 export function changeAll(
   draft: Draft,
   change: (topic: TopicImage, partition: PartitionImage) => RecordOf<'Partition'> | undefined,
@@ -134,8 +143,8 @@ export function changeAll(
 }
 
 /**
- * Fences brokers and elects others in their place. They are fenced all at once, so that none of them is
- * elected for a moment, and so that all stay trusted where nobody else is left.
+ * Fences brokers and elects new leaders. Fencing them together prevents one of them from being elected
+ * briefly, and keeps all of them eligible for partitions that have no other replica.
  */
 export function fence(draft: Draft, brokers: readonly BrokerImage[], reason: string): void {
   for (const { id: brokerId, epoch: brokerEpoch, inControlledShutdown } of brokers) {

@@ -1,26 +1,23 @@
-/** Answers that wait until their entry is committed and applied; first come, first answered. */
+/** A FIFO queue of responses that wait for their log entry to be committed and applied. */
 
 import { KafkaError } from '../protocol/errors.ts';
 
 /**
- * The leadership was lost before the change was committed, so the next controller may have the change or not.
- * The client must not take the change for refused, which is what any other NOT_CONTROLLER means.
+ * Leadership was lost before the change committed, so its outcome is unknown: the next controller may still
+ * commit it. Every other NOT_CONTROLLER error means that the change was not made.
  */
 export class UndecidedChange extends KafkaError {
   constructor() {
-    super(
-      'NOT_CONTROLLER',
-      'the leadership was lost before the change was committed; it may be nevertheless',
-    );
+    super('NOT_CONTROLLER', 'leadership was lost before the change was committed; it may still take effect');
   }
 }
 
 export interface PendingReply {
   readonly index: number;
-  /** True when the answer tells of a change that its own request made. */
+  /** True if the request changed the metadata. */
   readonly isChange: boolean;
   readonly deadlineMs: number;
-  /** Gives the answer. */
+  /** Sends the response. */
   readonly run: () => void;
   readonly reject: (error: KafkaError) => void;
 }
@@ -36,18 +33,23 @@ export class PendingReplies {
     this.#replies.push(reply);
   }
 
-  /** Answers the requests that waited for entries up to `index`. */
+  /** Responds to the requests that were waiting for entries up to `index`. */
   applied(index: number): void {
     let done = 0;
     while (done < this.#replies.length && (this.#replies[done]?.index ?? 0) <= index) done++;
     for (const reply of this.#replies.splice(0, done)) reply.run();
   }
 
-  /** Rejects requests that waited too long. Their replies stay, and run if the entries commit later. */
+  /**
+   * Rejects requests that have timed out. They stay queued, so that `run` is still called if their entry
+   * commits.
+   */
   expire(nowMs: number): void {
     for (const reply of this.#replies) {
       if (reply.deadlineMs > nowMs) break;
-      reply.reject(new KafkaError('REQUEST_TIMED_OUT', 'the change is not committed yet; it may be later'));
+      reply.reject(
+        new KafkaError('REQUEST_TIMED_OUT', 'the change is not committed yet; it may still take effect'),
+      );
     }
   }
 

@@ -1,30 +1,29 @@
 /**
- * Chooses the brokers for new replicas, one replica after the other. Each goes where its topic has the least
- * so far, so that leaders and replicas of a topic are spread evenly, whatever else the cluster holds. The
- * load of the whole cluster only decides between equals. The replicas of one partition share no machine and no
- * rack while there are others.
+ * Places new replicas one at a time, each on the broker that has the fewest replicas of the topic. This
+ * spreads a topic's leaders and replicas evenly, and cluster-wide load only breaks ties. Replicas of the same
+ * partition go to different machines and racks whenever possible.
  */
 
 import { type MetadataImage, targetReplicasOf } from '../metadata/image.ts';
 
-/** A broker that can take replicas. */
+/** A broker that can host new replicas. */
 export interface Site {
   readonly id: number;
   readonly rack: string | null;
-  /** Its name within the rack; null when no other broker runs on it. */
+  /** The machine's name within the rack, or null if the broker has a machine to itself. */
   readonly machine: string | null;
 }
 
 export interface PlacementRequest {
-  /** At least `replicationFactor` of them. */
+  /** The available brokers. There must be at least `replicationFactor`. */
   readonly sites: readonly Site[];
   readonly partitions: number;
   readonly replicationFactor: number;
-  /** Replicas of partitions that the topic has already. */
+  /** The replicas of the topic's existing partitions. */
   readonly topicSoFar: readonly (readonly number[])[];
   /** Leaders and replicas per broker in the whole cluster, this topic included. */
   readonly clusterLoad: ReadonlyMap<number, Load>;
-  /** A number in [0, 1) that decides which of equal brokers comes first. */
+  /** A random number in [0, 1) that breaks ties between equally loaded brokers. */
   readonly start: number;
 }
 
@@ -34,15 +33,18 @@ export interface Load {
 }
 
 interface Candidate extends Site {
-  /** The position after rotation by the random start. */
+  /** The final tie-breaker: the broker's position in id order, rotated by a random offset. */
   readonly rank: number;
   readonly inTopic: Load;
   readonly inCluster: Load;
-  /** By leader: how often this broker is next in line. The load of a lost broker should go to many others. */
+  /**
+   * Counts, per leader id, the partitions with this broker as second replica. Keeping these even spreads the
+   * load after a failover.
+   */
   readonly secondTo: Map<number, number>;
 }
 
-/** The replicas of each new partition, the preferred leader first. */
+/** Returns the replicas of each new partition, with the preferred leader first. */
 export function place(request: PlacementRequest): number[][] {
   const candidates = candidatesOf(request);
   return Array.from({ length: request.partitions }, () => placeOne(candidates, request.replicationFactor));
@@ -74,7 +76,8 @@ function placeOne(candidates: readonly Candidate[], replicationFactor: number): 
   while (chosen.length < replicationFactor) {
     const free = candidates.filter((candidate) => !chosen.includes(candidate));
     const follower = least(free, (c) => [
-      // A machine is in one rack, so that a new rack always has a new machine.
+      // Comparing machines first does not hurt rack spread, because an unused rack always has an unused
+      // machine.
       chosen.filter((other) => isSameMachine(other, c)).length,
       chosen.filter((other) => other.rack === c.rack).length,
       c.inTopic.replicas,

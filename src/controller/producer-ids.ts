@@ -1,4 +1,4 @@
-/** Hands out blocks of producer ids. Each id is given out only once, whichever broker asks. */
+/** Allocates blocks of producer ids to brokers. No id is allocated twice. */
 
 import type { MetadataImage } from '../metadata/image.ts';
 import { nextProducerIdAt } from '../metadata/sections/producer-ids.ts';

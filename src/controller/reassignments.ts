@@ -1,4 +1,6 @@
-/** Moving partitions to other replicas, step by step: begun here, completed in `partition-change.ts` (KIP-455). */
+/**
+ * Partition reassignment (KIP-455). This file starts reassignments, and `partition-change.ts` completes them.
+ */
 
 import {
   type MetadataImage,
@@ -34,8 +36,8 @@ export function alterReassignments(
   if (image.catalogueLevel < FEATURE_LEVEL.reassignment)
     throw new KafkaError(
       'UNSUPPORTED_VERSION',
-      `moving partitions takes catalogue level ${FEATURE_LEVEL.reassignment}, and so the upgrade of all nodes that ` +
-        '"odradek cluster describe" names: older ones would not give their copies up',
+      `partition reassignment requires feature level ${FEATURE_LEVEL.reassignment}. Upgrade the nodes that ` +
+        '"odradek cluster describe" names: older ones would not delete removed replicas',
     );
   const { allowReplicationFactorChange, topics } = request;
   const nameOf = (topic: string, index: number) => `${topic}-${index}`;
@@ -88,7 +90,7 @@ function checkTarget(
     );
 }
 
-/** Sends a partition to its target replicas, or back to the original ones if `target` is null. */
+/** Starts a reassignment to `target`, or cancels the current one if `target` is null. */
 function reassign(
   image: MetadataImage,
   topic: TopicImage,
@@ -103,7 +105,10 @@ function reassign(
   return record;
 }
 
-/** Only the order may differ: then there is nothing to copy, and the new order is in force at once. */
+/**
+ * Returns the replica set during a reassignment. A pure reordering copies no data and takes effect
+ * immediately.
+ */
 function assignmentFor(original: readonly number[], target: readonly number[]): Assignment {
   const added = target.filter((id) => !original.includes(id));
   if (added.length === 0 && target.length === original.length)
@@ -112,8 +117,8 @@ function assignmentFor(original: readonly number[], target: readonly number[]): 
 }
 
 /**
- * True when too few good copies would be left. The replicas that a reassignment has added so far give theirs up
- * when it is cancelled or replaced, and acknowledged records may be on hardly any other.
+ * True if the change would leave too few in-sync replicas. Cancelling or replacing a reassignment deletes the
+ * replicas that it added, which may be among the last to have the acknowledged records.
  */
 function losesCopies(topic: TopicImage, before: PartitionImage, after: PartitionImage): boolean {
   const isGivenUp = [...before.isr, ...before.elr].some((id) => !after.replicas.includes(id));
@@ -128,7 +133,7 @@ function onlyCopies({ isr }: PartitionImage): KafkaError {
   );
 }
 
-/** Lists the reassignments under way: of the partitions that the request names, or of all. */
+/** Lists the reassignments in progress for the requested partitions, or for all partitions. */
 export function listReassignments(
   image: MetadataImage,
   { topics: asked }: ListPartitionReassignmentsRequest,

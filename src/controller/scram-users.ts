@@ -1,4 +1,4 @@
-/** Decides about the passwords of users. */
+/** Handles AlterUserScramCredentials. */
 
 import type { MetadataImage } from '../metadata/image.ts';
 import { credentialKey } from '../metadata/sections/scram-credentials.ts';
@@ -34,7 +34,7 @@ export function alterScramUsers(
       if (changes.some(({ mechanism }) => (named.get(`${mechanism} ${user}`) ?? 0) > 1))
         throw new KafkaError('DUPLICATE_RESOURCE');
       draft.pushAll(changes);
-      draft.note({ user }, 'Changed how a user logs in');
+      draft.note({ user }, 'Changed the SCRAM credentials of a user');
     });
     return { user, ...outcome };
   });
@@ -53,10 +53,16 @@ function credentialOf({ name: user, mechanism, iterations, salt, saltedPassword 
   const known = Object.values(SCRAM_MECHANISMS).find(({ number }) => number === mechanism);
   if (!known) throw new KafkaError('UNSUPPORTED_SASL_MECHANISM');
   if (user === '' || user.length > USER_CHARS_MAX)
-    throw new KafkaError('UNACCEPTABLE_CREDENTIAL', `a name has 1 to ${USER_CHARS_MAX} letters`);
+    throw new KafkaError(
+      'UNACCEPTABLE_CREDENTIAL',
+      `a user name must have 1 to ${USER_CHARS_MAX} characters`,
+    );
   const { min, max } = SCRAM_ITERATIONS;
   if (iterations < min || iterations > max)
-    throw new KafkaError('UNACCEPTABLE_CREDENTIAL', `iterations: ${min} to ${max}, not ${iterations}`);
+    throw new KafkaError(
+      'UNACCEPTABLE_CREDENTIAL',
+      `iterations must be from ${min} to ${max}, not ${iterations}`,
+    );
   if (salt.length === 0 || saltedPassword.length === 0)
     throw new KafkaError('UNACCEPTABLE_CREDENTIAL', 'the salt or the password is empty');
   const keys = scramKeys(nodeDigests, known.hash, saltedPassword);

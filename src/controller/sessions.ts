@@ -1,27 +1,27 @@
 /**
- * The sessions of the brokers tell which of them are alive. They are soft state of the active controller,
- * made of heartbeats. A new controller gives every registered broker a fresh session, so that one that died
- * together with the old controller is fenced in time (KAFKA-18138). It knows more only about the old
- * controller itself, whose silence was the reason for the new one.
+ * Tracks broker liveness from heartbeats, in the active controller's memory. A new controller starts a
+ * session for every registered broker, so that a broker that crashed with the old controller is still fenced
+ * (KAFKA-18138). The old controller's own session is shortened, because it is already known to be silent.
  *
- * Sessions are measured in the time during which the controller itself was running. After a pause of its own
- * (a stall, a frozen process) it cannot know who sent heartbeats meanwhile, so a late tick counts only for a
- * limited time (KAFKA-15019, KAFKA-19586).
+ * Sessions count only the time during which the controller was running. A stalled or frozen controller cannot
+ * read heartbeats, so a late tick advances the session clock by a capped amount (KAFKA-15019, KAFKA-19586).
  */
 
 interface Session {
   brokerEpoch: number;
-  /** The running time of the controller at the last sign of life. */
+  /** The controller's running time at the broker's last contact. */
   heardAtMs: number;
   /** The last metadata entry that the broker applied. */
   metadataIndex: number;
-  /** Heartbeats that wait for their answer. The broker cannot send another, so its session does not end. */
+  /**
+   * Heartbeats awaiting a response. The broker cannot send another meanwhile, so its session must not expire.
+   */
   heldHeartbeats: number;
 }
 
 /**
- * The old controller's session lasts at least this much longer. If it is alive, it hears of the new one at
- * once, and sends it a heartbeat within this time.
+ * The minimum session time left to the previous controller. If it is alive, this is enough for it to discover
+ * the new controller and send a heartbeat.
  */
 const SUCCESSION_MS = 300;
 /** A tick that comes later than this many intervals after the one before counts as a stall. */
@@ -40,7 +40,7 @@ export class BrokerSessions {
     this.#tickedAtMs = options.nowMs;
   }
 
-  /** Lets time pass. Returns how much of it the controller was surely running. */
+  /** Advances the session clock. Returns the elapsed time, capped to exclude a stall. */
   tick(nowMs: number): number {
     const elapsedMs = Math.min(Math.max(0, nowMs - this.#tickedAtMs), this.#tickMsMax);
     this.#tickedAtMs = nowMs;
@@ -48,7 +48,7 @@ export class BrokerSessions {
     return elapsedMs;
   }
 
-  /** Notes a sign of life. */
+  /** Starts or renews a broker's session. */
   touch(brokerId: number, brokerEpoch: number, metadataIndex = -1): void {
     const session = this.#sessions.get(brokerId);
     if (session?.brokerEpoch === brokerEpoch) {
@@ -64,7 +64,9 @@ export class BrokerSessions {
     });
   }
 
-  /** Notes that a heartbeat is held until an entry commits. Returns what to call when it is answered. */
+  /**
+   * Keeps a session alive while its heartbeat waits for a commit. Call the returned function when responding.
+   */
   hold(brokerId: number): () => void {
     const session = this.#sessions.get(brokerId);
     if (!session) return () => undefined;
@@ -76,8 +78,8 @@ export class BrokerSessions {
   }
 
   /**
-   * Shortens the session of the previous leader, which was silent for `silentMs`. `SUCCESSION_MS` of it
-   * remain, because it may have been this node that was paused.
+   * Shortens the previous leader's session by the time it has been silent. At least `SUCCESSION_MS` remain,
+   * because the silence may have been caused by a pause of this node.
    */
   wasSilent(brokerId: number, silentMs: number): void {
     const session = this.#sessions.get(brokerId);
@@ -94,7 +96,7 @@ export class BrokerSessions {
     return session !== undefined && !this.#isOver(session);
   }
 
-  /** The last metadata entry that the broker said it applied; -1 when it said nothing yet. */
+  /** Returns the last metadata index that the broker reported as applied, or -1 if it has reported none. */
   metadataIndex(brokerId: number): number {
     return this.#sessions.get(brokerId)?.metadataIndex ?? -1;
   }

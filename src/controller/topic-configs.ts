@@ -1,4 +1,4 @@
-/** The configs of topics: those that a new topic gets, and altering them. */
+/** Sets the configs of new topics, and handles AlterConfigs and IncrementalAlterConfigs. */
 
 import type { MetadataImage, TopicImage } from '../metadata/image.ts';
 import type { RecordOf } from '../metadata/records.ts';
@@ -27,7 +27,10 @@ const OPERATION = { set: 0, delete: 1, append: 2, subtract: 3 } as const;
 
 const MIN_INSYNC_REPLICAS = 'min.insync.replicas';
 
-/** Gives a new topic the cluster's defaults, so that changing them later changes no existing topic. */
+/**
+ * Copies the cluster's defaults into a new topic's configs, so that changing the defaults later does not
+ * affect it.
+ */
 export function withDefaults(
   configs: readonly NewConfig[],
   { defaultMinInsyncReplicas }: Pick<ControllerConfig, 'defaultMinInsyncReplicas'>,
@@ -37,7 +40,10 @@ export function withDefaults(
   return [...configs, { name: MIN_INSYNC_REPLICAS, value: String(defaultMinInsyncReplicas) }];
 }
 
-/** Makes the record that sets a config of a topic. @throws KafkaError if the topic cannot have this value */
+/**
+ * Builds the record that sets a topic config.
+ * @throws KafkaError if the value is invalid or requires a higher feature level
+ */
 export function configRecord(
   { catalogueLevel }: MetadataImage,
   topicId: string,
@@ -49,7 +55,7 @@ export function configRecord(
   if (isKept && catalogueLevel < FEATURE_LEVEL.cleanupPolicy)
     throw new KafkaError(
       'UNSUPPORTED_VERSION',
-      `cleanup.policy=${value} takes catalogue level ${FEATURE_LEVEL.cleanupPolicy}, and so the upgrade of all nodes ` +
+      `cleanup.policy=${value} requires feature level ${FEATURE_LEVEL.cleanupPolicy}. Upgrade the nodes ` +
         'that "odradek cluster describe" names: older ones would delete records',
     );
   if (
@@ -65,7 +71,7 @@ export function configRecord(
   return { type: 'Config', topicId, name, value };
 }
 
-/** Alters single configs, and leaves the others as they are. */
+/** Handles IncrementalAlterConfigs, which changes only the configs in the request. */
 export function alterConfigs(
   image: MetadataImage,
   request: IncrementalAlterConfigsRequest,
@@ -73,7 +79,10 @@ export function alterConfigs(
   return alterTopics(image, request, (_, changes: readonly ConfigChange[]) => changes, alterBroker);
 }
 
-/** Gives topics the configs that new ones would get from the same request, and brokers these alone. */
+/**
+ * Handles AlterConfigs, which replaces all configs of a resource. Topics get the same defaults as at
+ * creation.
+ */
 export function replaceConfigs(
   image: MetadataImage,
   request: AlterConfigsRequest,
@@ -131,7 +140,7 @@ const keyOf = ({ resourceType, resourceName }: Resource<unknown>) => `${resource
 
 function topicOf(image: MetadataImage, { resourceType, resourceName }: Resource<unknown>): TopicImage {
   if (resourceType !== TOPIC_RESOURCE)
-    throw new KafkaError('INVALID_REQUEST', 'topics (2) and brokers (4) have configs that can be altered');
+    throw new KafkaError('INVALID_REQUEST', 'only the configs of topics (2) and brokers (4) can be altered');
   const topic = image.topicByName(resourceName);
   if (!topic) throw unknownTopic(resourceName);
   return topic;
@@ -141,16 +150,17 @@ function alterOne(draft: Draft, topic: TopicImage, changes: readonly ConfigChang
   const records = changes.flatMap((change) => recordOf(draft.image, topic, change) ?? []);
   checkFlush(draft.image, topic, records);
   draft.pushAll(records);
-  // This joins the same entry: a lower min.insync.replicas lets the high watermark pass what the ELR holds.
+  // Update the ELR in the same entry: a lower min.insync.replicas lets the high watermark advance past ELR
+  // members.
   applyTopicConfig(draft, topic);
   const configs = changes.map(({ name }) => name);
   draft.note({ topic: topic.name, topicId: topic.id, configs }, 'Altered the configs of a topic');
 }
 
 /**
- * Refuses to change `flush` while a broker with a trusted copy is away. When the broker is back, the topic's
- * `flush` decides whether the loss of its page cache cost it records. If that is not the value with which
- * they were written, an incomplete copy would pass for complete, or a complete one for lost.
+ * Rejects a change of `flush` while an ISR or ELR member is offline. When that broker restarts, the
+ * controller uses `flush` to decide whether it may have lost records. With a value other than the one in
+ * effect at write time, it could trust an incomplete replica or discard a complete one.
  */
 function checkFlush(image: MetadataImage, topic: TopicImage, records: readonly RecordOf<'Config'>[]): void {
   const change = records.find(({ name }) => name === 'flush');
@@ -162,18 +172,22 @@ function checkFlush(image: MetadataImage, topic: TopicImage, records: readonly R
   if (away === undefined) return;
   throw new KafkaError(
     'INVALID_CONFIG',
-    `broker ${away} is away, and whether it lost records of ${topic.name} is judged by flush=${topic.config.flush}; start it first`,
+    `broker ${away} is offline, and flush=${topic.config.flush} determines whether it lost records of ${topic.name}; start it first`,
   );
 }
 
-/** Makes the record of a change; undefined where nothing changes. @throws KafkaError if the topic cannot have this value */
+/**
+ * Builds the record for a config change, or returns undefined if nothing changes.
+ * @throws KafkaError if the value is invalid
+ */
 function recordOf(
   image: MetadataImage,
   topic: TopicImage,
   { name, configOperation, value }: ConfigChange,
 ): RecordOf<'Config'> | undefined {
   if (configOperation === OPERATION.delete) {
-    // Whoever mirrors a topic deletes every config that has its default there, also those that only another release knows.
+    // Deleting an unknown config succeeds. Mirroring tools delete every config that has its default on the
+    // source cluster, including configs from other Kafka versions.
     if (!topic.configs.has(name)) return undefined;
     return { type: 'Config', topicId: topic.id, name, value: null };
   }
@@ -181,17 +195,17 @@ function recordOf(
   return configRecord(image, topic.id, { name, value: valueAfter(topic, name, configOperation, value) });
 }
 
-/** The value of a config after an operation other than its removal. */
+/** Returns the value of a config after a set, append or subtract operation. */
 function valueAfter(topic: TopicImage, name: string, operation: number, value: string): string {
   if (operation === OPERATION.set) return value;
   if (operation !== OPERATION.append && operation !== OPERATION.subtract)
     throw new KafkaError(
       'INVALID_REQUEST',
-      `topic configs are set (0), deleted (1), appended to (2) or subtracted from (3), not ${operation}`,
+      `the config operation must be set (0), delete (1), append (2) or subtract (3), not ${operation}`,
     );
   const definition = TOPIC_CONFIGS.get(name);
   if (definition && definition.type !== 'list')
-    throw new KafkaError('INVALID_CONFIG', `the topic config ${name} is no list: set it as a whole`);
+    throw new KafkaError('INVALID_CONFIG', `the topic config ${name} is not a list: set it as a whole`);
   const before = itemsOf(topic.configs.get(name) ?? definition?.default ?? '');
   const named = itemsOf(value);
   const after =

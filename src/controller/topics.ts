@@ -21,10 +21,10 @@ import { configRecord, withDefaults } from './topic-configs.ts';
 
 type NewTopic = CreateTopicsRequest['topics'][number];
 
-/** Values that the shell supplies: an id for each new topic, the start of the placement, and the time. */
+/** Nondeterministic inputs that the caller supplies so that the core stays pure: random values and the time. */
 export interface Entropy {
   readonly topicIds: readonly string[];
-  /** In [0, 1). */
+  /** A random number in [0, 1) that breaks ties in replica placement. */
   readonly start: number;
   readonly wallMs: number;
 }
@@ -32,7 +32,10 @@ export interface Entropy {
 interface Budget {
   /** The number of partitions that one request may still create. */
   left: number;
-  /** Kept up to date, since counting it again for each of thousands of topics would be quadratic. */
+  /**
+   * The load per broker. It is updated incrementally, because recounting it for each new topic would be
+   * quadratic.
+   */
   readonly clusterLoad: Map<number, Load>;
 }
 
@@ -60,7 +63,8 @@ export class Topics {
       return {
         name: topic.name,
         ...outcome,
-        // Also describes a topic that exists already: a client that missed the first answer learns its id.
+        // An existing topic is described too, so that a client that retries after a lost response still gets
+        // its id.
         ...created(
           draft.image,
           counts.get(topic.name) === 1 ? draft.image.topicByName(topic.name) : undefined,
@@ -94,9 +98,13 @@ export class Topics {
     const count = topic.numPartitions === -1 ? defaultPartitions : topic.numPartitions;
     const replicationFactor =
       topic.replicationFactor === -1 ? defaultReplicationFactor : topic.replicationFactor;
-    if (count < 1) throw new KafkaError('INVALID_PARTITIONS', `${count} is not a number of partitions`);
+    if (count < 1)
+      throw new KafkaError('INVALID_PARTITIONS', `the partition count must be at least 1, not ${count}`);
     if (replicationFactor < 1)
-      throw new KafkaError('INVALID_REPLICATION_FACTOR', `${replicationFactor} is not a replication factor`);
+      throw new KafkaError(
+        'INVALID_REPLICATION_FACTOR',
+        `the replication factor must be at least 1, not ${replicationFactor}`,
+      );
     this.#checkBudget(budget, count);
     const replicas = placeReplicas(image, {
       count,
@@ -117,7 +125,7 @@ export class Topics {
     if (sorted.some((assignment, i) => assignment.partitionIndex !== i))
       throw new KafkaError(
         'INVALID_REPLICA_ASSIGNMENT',
-        'the manual assignment does not name each partition from 0 on once',
+        'the manual assignment must list each partition exactly once, starting at 0',
       );
     const replicationFactor = sorted[0]?.brokerIds.length ?? 0;
     for (const { brokerIds } of sorted) checkManualReplicas(image, brokerIds, replicationFactor);
@@ -167,7 +175,7 @@ export class Topics {
     if (count < 1)
       throw new KafkaError(
         'INVALID_PARTITIONS',
-        `the topic ${topic.name} has ${before} partitions; it can only get more, not ${wanted.count}`,
+        `the topic ${topic.name} has ${before} partitions; the new count must be higher, not ${wanted.count}`,
       );
     this.#checkBudget(budget, count);
     const topicSoFar = topic.partitions.map(targetReplicasOf);
@@ -247,7 +255,7 @@ function created({ topicDefaults }: MetadataImage, topic: TopicImage | undefined
   };
 }
 
-/** The creator of a topic sees at once which configs it got (KIP-525). */
+/** Formats a config for the CreateTopics response, which includes the topic's effective configs (KIP-525). */
 function shown({ definition: { name }, value, source }: TopicConfigInForce) {
   return { name, value, readOnly: false, configSource: source, isSensitive: false };
 }

@@ -1,11 +1,12 @@
 /**
- * The coordinator layer: groups and their committed offsets, on the active controller. The rules are pure
- * functions, all reached by `core.ts`. This shell writes their records to the metadata log and answers once
- * they are committed. May import metadata/ and protocol/, and the ports of platform/. Begin with `core.ts`.
+ * The coordinator layer manages groups and committed offsets on the active controller. Start with `core.ts`,
+ * which holds the protocol logic and does no I/O. This shell writes the core's records to the metadata log
+ * and responds once they are committed. The layer may import metadata/, protocol/ and the interfaces of
+ * platform/.
  *
- * A coordinator that was replaced without knowing it can only refuse requests. The quorum confirms every
- * other answer, either by committing its records or by confirming that this node still leads. A refusal is
- * safe, because the refused member gives up the partitions that it has.
+ * A deposed coordinator can only return errors, because every successful response waits for the quorum to
+ * commit its records or to confirm this node's leadership. A stale error is safe: at worst, the member
+ * releases its partitions.
  */
 
 import type { MetadataImage } from '../metadata/image.ts';
@@ -55,7 +56,9 @@ const UUID_BYTES = 16;
 
 type Handles<A> = (request: RequestOf<A>) => Promise<ResponseOf<A>>;
 
-/** On any node but the active controller, every request is answered with NOT_COORDINATOR. */
+/**
+ * The group coordinator. Unless this node is the active controller, every request fails with NOT_COORDINATOR.
+ */
 export class GroupCoordinator {
   readonly #log: MetadataLog;
   readonly #clock: Clock;
@@ -94,7 +97,7 @@ export class GroupCoordinator {
     });
   }
 
-  /** Starts to coordinate as the new active controller, whose image holds all that earlier ones committed. */
+  /** Activates the coordinator. The controller's image must already contain all entries of earlier terms. */
   onLeader(predecessor: Predecessor = 'unknown'): void {
     this.onNotLeader();
     const active = new GroupLog(this.#log, this.#limits.commitsPendingMax);
@@ -106,7 +109,7 @@ export class GroupCoordinator {
     this.#schedule(active);
   }
 
-  /** Stops coordinating: another node leads, or this one stops. Safe to call at any time. */
+  /** Deactivates the coordinator after a loss of leadership or at shutdown. Safe to call at any time. */
   onNotLeader(): void {
     if (this.#timer) this.#timers.clear(this.#timer);
     this.#timer = undefined;
@@ -116,20 +119,20 @@ export class GroupCoordinator {
     this.#waiting.refuseAll(new KafkaError('NOT_COORDINATOR'));
   }
 
-  /** A heartbeat of the consumer protocol, by which a member also joins and leaves. */
+  /** Handles ConsumerGroupHeartbeat, which members also use to join and leave. */
   heartbeat(
     request: RequestOf<typeof ConsumerGroupHeartbeat>,
     client: ClientInfo,
   ): Promise<ResponseOf<typeof ConsumerGroupHeartbeat>> {
     return this.#decide(ConsumerGroupHeartbeat, request, async (active) => {
-      // In version 0 of Kafka's protocol, a member that joins is given its id (KIP-1082).
+      // In version 0 of the request, the coordinator generates the id of a joining member (KIP-1082).
       const named = { ...request, memberId: request.memberId || this.#newMemberId() };
       const decision = this.#core.heartbeat(active.image(), named, client, this.#now());
       return await this.#advance(active, named, decision);
     });
   }
 
-  /** The same for a member of Kafka Streams. */
+  /** Handles StreamsGroupHeartbeat. */
   streamsHeartbeat(
     request: RequestOf<typeof StreamsGroupHeartbeat>,
     client: ClientInfo,
@@ -158,7 +161,7 @@ export class GroupCoordinator {
     return reply;
   }
 
-  /** Reports that the connection of the member's heartbeats ended: a hint that the member is gone. */
+  /** Called when a member's heartbeat connection closes, which suggests that its process has exited. */
   memberDisconnected(groupId: string, memberId: string, connectionId: number): void {
     this.#core.disconnected(groupId, memberId, connectionId, this.#now());
   }
@@ -177,7 +180,7 @@ export class GroupCoordinator {
     });
   }
 
-  /** Resolves once the leader of the group has assigned. */
+  /** Resolves once the group leader has sent the assignment. */
   readonly sync: Handles<typeof SyncGroup> = (request) =>
     this.#decide(SyncGroup, request, (active) => {
       const outcome = this.#core.sync(active.image(), request, this.#now());
@@ -186,14 +189,14 @@ export class GroupCoordinator {
       return answered;
     });
 
-  /** Reports that nobody waits any more for the answer to a request to join, or to fetch an assignment. */
+  /** Called when the client of a pending JoinGroup or SyncGroup request disconnects. */
   abandoned(request: Answer['to']): void {
     if (!this.#waiting.forget(request) || !this.#active) return;
     const outcome = this.#core.abandoned(this.#active.image(), request, this.#now());
     this.#carryOutUnasked(this.#active, request.groupId, outcome);
   }
 
-  /** A heartbeat of the classic protocol. */
+  /** Handles a classic-protocol Heartbeat. */
   classicHeartbeat(
     request: RequestOf<typeof Heartbeat>,
     client: ClientInfo,
@@ -224,7 +227,8 @@ export class GroupCoordinator {
       this.#reportLongMetadata(groupId, response);
       if (commits.length === 0) return response;
       const offsets = { type: 'GroupOffsets', groupId, commits } as const;
-      // A new group does not wait for a batch, so that the next decision already counts it.
+      // A commit that creates a group bypasses batching, so that the next limit check already counts the
+      // group.
       await (created.length > 0 ? active.append([groupId], [...created, offsets]) : active.commit(offsets));
       return response;
     });
@@ -261,7 +265,7 @@ export class GroupCoordinator {
       this.#listings.run(listGroups(await active.read(), request, this.#phaseOf)),
     );
 
-  /** Describes groups whose partitions the coordinator assigns, and others if that is asked for. */
+  /** Handles ConsumerGroupDescribe. With `alsoClassic`, classic groups are described too. */
   describeGroups(
     request: RequestOf<typeof ConsumerGroupDescribe>,
     { alsoClassic = true } = {},
@@ -275,7 +279,7 @@ export class GroupCoordinator {
     });
   }
 
-  /** Describes groups as members of the classic protocol see them. */
+  /** Handles DescribeGroups, which presents groups of any kind in the classic protocol's format. */
   readonly describeClassicGroups: Handles<typeof DescribeGroups> = (request) =>
     this.#decide(DescribeGroups, request, async (active) => {
       const image = await active.read();
@@ -313,15 +317,18 @@ export class GroupCoordinator {
       return await run(this.#active);
     } catch (error) {
       const { groupId, memberId }: { groupId?: unknown; memberId?: unknown } = request;
-      this.#failed(error, { api: api.name, groupId, memberId }, 'Group request refused');
+      this.#failed(error, { api: api.name, groupId, memberId }, 'Group request rejected');
       return rejectionFor(api, request, error);
     }
   }
 
-  /** The name only helps people to recognize the member, so it is truncated to keep the id within its limit. */
+  /**
+   * Generates a member id. The prefix `name` is only for readability, and is truncated to fit the length
+   * limit.
+   */
   #newMemberId(name = ''): string {
     const uuid = uuidFrom(this.#random.bytes(UUID_BYTES));
-    // Half of a surrogate pair would not survive the way to the client and back.
+    // Drop a split surrogate pair, which would not survive UTF-8 encoding.
     const prefix = name
       .slice(0, this.#limits.memberIdBytesMax - uuid.length - 1)
       .replace(/[\uD800-\uDBFF]$/, '');
@@ -329,8 +336,8 @@ export class GroupCoordinator {
   }
 
   /**
-   * Appends the records of a decision about one group, and gives the answers that depend on them. On failure,
-   * those that wait are refused, and the group goes on from what is stored.
+   * Appends one group's records and then sends the responses that depend on them. If the append fails, the
+   * pending requests are rejected and the group is reloaded from its stored state.
    */
   async #carryOut(
     active: GroupLog,
@@ -356,7 +363,7 @@ export class GroupCoordinator {
     }
   }
 
-  /** The same for a decision whose failure concerns nobody but those that get the answers. */
+  /** Starts `#execute` without awaiting it. A failure reaches the pending requests and is logged. */
   #carryOutUnasked(
     active: GroupLog,
     groupId: string,
@@ -385,8 +392,7 @@ export class GroupCoordinator {
 
   #tick(active: GroupLog): void {
     const now = this.#now();
-    // Each group has an entry of its own, so a change that is too large for an entry does not hold up the
-    // other groups.
+    // Each group gets its own log entry, so that one oversized change cannot block the other groups.
     for (const due of this.#core.tick(active.image(), now)) {
       const { groupId, evictions } = due;
       const cause = evictions.length > 0 ? { reason: 'members were removed' } : {};
@@ -398,7 +404,10 @@ export class GroupCoordinator {
     this.#expireOffsets(active, now);
   }
 
-  /** Takes one step of the pass over all groups, which would block the controller if it were done at once. */
+  /**
+   * Checks the next batch of groups for expired offsets. Checking all groups at once would block the
+   * controller.
+   */
   #expireOffsets(active: GroupLog, now: Now): void {
     if (!this.#expiring && now.monotonicMs < this.#nextExpiryMs) return;
     active.appendWaiting();
@@ -413,7 +422,7 @@ export class GroupCoordinator {
     if (expired.length > 0) this.#forget(active, expired);
   }
 
-  /** Removes what expired. If that is lost with the leadership, the next controller decides the same. */
+  /** Removes expired offsets and groups. If leadership is lost first, the next coordinator removes them. */
   #forget(active: GroupLog, expired: readonly MetadataRecord[]): void {
     this.#logger.info({ removals: expired.length }, 'Committed offsets expired');
     const groupIds = new Set(expired.flatMap((record) => ('groupId' in record ? record.groupId : [])));

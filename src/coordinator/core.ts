@@ -1,14 +1,16 @@
 /**
- * All rules of groups, pure and synchronous. A request and an image yield records and a reply; the caller makes
- * the records durable before it sends the reply. This object keeps only state that can be lost with the
- * coordinator: when each member was last heard, and classic members that wait for each other.
+ * The group coordinator's logic, without I/O. Each method takes a request and an image and returns records
+ * and a response. The caller commits the records before it sends the response. This class keeps only
+ * transient state: member sessions and classic rebalances in progress.
  *
- * A group is of one of two kinds. The coordinator assigns the partitions of most groups (`consumer/`, KIP-848);
- * members of the classic protocol may take part in them. `streams/` makes such a group of the tasks of Kafka Streams.
- * A group of classic members alone assigns for itself (`classic/`). `migration.ts` leads from one kind to the other.
+ * Every group has a kind, and `group-kinds.ts` lists the differences:
+ * - In a classic group (`classic/`), the group leader assigns the partitions.
+ * - In a consumer group (`consumer/`, KIP-848), the coordinator assigns them. Classic members may take part,
+ *   and `migration.ts` converts between the two kinds.
+ * - A streams group (`streams/`, KIP-1071) builds on a consumer group to assign Kafka Streams tasks.
  *
- * The caller passes the image with everything appended, committed or not. So decisions can build on each
- * other at once, and their replies leave in the order of the log.
+ * The image includes uncommitted entries, so a decision can build on the previous one without waiting for it.
+ * Responses are sent in log order.
  */
 
 import type { MetadataImage } from '../metadata/image.ts';
@@ -45,13 +47,16 @@ import { checkCommitter, decideCommit } from './offsets.ts';
 import { StreamsGroups } from './streams/streams-groups.ts';
 import { admitGroup, checkGroupId, checkJoin, JOIN_EPOCH } from './validate.ts';
 
-/** Time has passed, and this became due in one group: members are removed, records written, waiting members answered. */
+/** The effects of expired timeouts in one group: evictions, records to append and responses to send. */
 export interface Due extends Outcome {
   readonly groupId: string;
   readonly evictions: readonly Eviction[];
 }
 
-/** The accepted commits and the response. The records in `created` go before the commits, if there are any. */
+/**
+ * The accepted commits and the response. `created` creates the group if it is new, and must precede the
+ * commits.
+ */
 type CommitDecision = ReturnType<typeof decideCommit> & { readonly created: readonly MetadataRecord[] };
 
 const NOTHING: readonly Answer[] = [];
@@ -71,13 +76,16 @@ export class GroupCoordinatorCore {
     this.#streams = new StreamsGroups(limits, this.#consumer);
   }
 
-  /** Starts afresh as the active controller. Every member of the image gets time to send a heartbeat. */
+  /** Starts a new session for every stored member when this node becomes the active controller. */
   reset(image: MetadataImage, now: Now, predecessor: Predecessor = 'unknown'): void {
     this.#consumer.reset(image, now, predecessor);
     this.#classic.reset(image, now);
   }
 
-  /** A heartbeat of the consumer protocol. The answers are to classic members that now have to join anew. */
+  /**
+   * Handles ConsumerGroupHeartbeat. If it upgrades a classic group, `responses` makes the waiting classic
+   * members rejoin.
+   */
   heartbeat(
     image: MetadataImage,
     request: ConsumerGroupHeartbeatRequest,
@@ -105,7 +113,7 @@ export class GroupCoordinatorCore {
     return { records: [...takeover, ...records], reply, answers: classic.dissolve('REBALANCE_IN_PROGRESS') };
   }
 
-  /** A heartbeat of Kafka Streams (KIP-1071). */
+  /** Handles StreamsGroupHeartbeat (KIP-1071). */
   streamsHeartbeat(
     image: MetadataImage,
     request: StreamsGroupHeartbeatRequest,
@@ -137,7 +145,8 @@ export class GroupCoordinatorCore {
     if (this.#isAssignedHere(image, groupId)) return this.#joinAssigned(image, joining, now);
     const created = this.#admit(image, groupId, joining.client.owner);
     const outcome = this.#classic.act(image, groupId, now, (group) => group.join(joining, now.monotonicMs));
-    // The group is stored at its first join, so that the limits also count those that never complete a generation.
+    // Store the group at its first join, so that the limits also count groups that never complete a
+    // rebalance.
     const isKept = this.#classic.get(groupId) !== undefined;
     return isKept ? { ...outcome, records: [...created, ...outcome.records] } : outcome;
   }
@@ -160,7 +169,7 @@ export class GroupCoordinatorCore {
     return this.#classic.act(image, groupId, now, (group) => group.sync(request, now.monotonicMs));
   }
 
-  /** A heartbeat of the classic protocol. */
+  /** Handles a classic-protocol Heartbeat. */
   classicHeartbeat(
     image: MetadataImage,
     request: HeartbeatRequest,
@@ -174,7 +183,7 @@ export class GroupCoordinatorCore {
     return { records: [], reply: { throttleTimeMs: 0, errorCode: ERROR_CODE.NONE } };
   }
 
-  /** Removes members of the classic protocol, each with an answer of its own. */
+  /** Handles LeaveGroup. Each member gets its own error code. */
   leave(image: MetadataImage, request: LeaveGroupRequest, now: Now): Outcome & { reply: LeaveGroupResponse } {
     const { groupId, members } = request;
     checkGroupId(groupId, this.#limits);
@@ -199,26 +208,26 @@ export class GroupCoordinatorCore {
       outcomes.push({ records: this.#settle(image, groupId, records, now), answers: NOTHING });
     }
     return {
-      // The last records describe the whole group.
+      // Each outcome's records contain the group's full state, so only the last set is needed.
       records: outcomes.findLast(({ records }) => records.length > 0)?.records ?? [],
       answers: outcomes.flatMap((outcome) => outcome.answers),
       reply: { throttleTimeMs: 0, errorCode: ERROR_CODE.NONE, members: answers },
     };
   }
 
-  /** Notes that the connection on which a member of the consumer protocol sent its heartbeats has ended. */
+  /** Called when the heartbeat connection of a consumer-protocol member closes. */
   disconnected(groupId: string, memberId: string, connectionId: number, now: Now): void {
     this.#consumer.disconnected(groupId, memberId, connectionId, now);
   }
 
-  /** Notes that nobody waits for the answer to a request any more. */
+  /** Drops a pending JoinGroup or SyncGroup request whose client has disconnected. */
   abandoned(image: MetadataImage, request: JoinGroupRequest | SyncGroupRequest, now: Now): Outcome {
     const { groupId } = request;
     if (!this.#classic.get(groupId)) return { records: [], answers: NOTHING };
     return this.#classic.act(image, groupId, now, (group) => group.abandoned(request, now.monotonicMs));
   }
 
-  /** Decides which commits of a request to accept. Throws a `KafkaError` when it refuses all of them. */
+  /** Validates an OffsetCommit request. Throws a `KafkaError` if the request fails as a whole. */
   commit(
     image: MetadataImage,
     request: OffsetCommitRequest,
@@ -235,7 +244,10 @@ export class GroupCoordinatorCore {
     return { ...decideCommit(image, request, now.wallMs, this.#limits), created };
   }
 
-  /** The same for offsets of a transaction. Its producer may name no member, and is not checked then (KIP-447). */
+  /**
+   * Validates a TxnOffsetCommit request. Membership is checked only if the producer identifies a member
+   * (KIP-447).
+   */
   commitInTransaction(
     image: MetadataImage,
     request: TxnOffsetCommitRequest,
@@ -254,7 +266,7 @@ export class GroupCoordinatorCore {
         if (classic) classic.checkCommit(commit);
         else checkCommitter(image, commit);
       } catch (error) {
-        // Producers do not know the epochs of the consumer protocol.
+        // Producers do not understand STALE_MEMBER_EPOCH, so return the classic protocol's equivalent.
         if (error instanceof KafkaError && error.code === 'STALE_MEMBER_EPOCH')
           throw new KafkaError('ILLEGAL_GENERATION', error.message);
         throw error;
@@ -264,7 +276,7 @@ export class GroupCoordinatorCore {
     return { ...decideCommit(image, commit, now.wallMs, this.#limits), created };
   }
 
-  /** Does what has become due, group by group. Call it often; it costs a comparison per member. */
+  /** Processes the expired timeouts of all groups. It costs one comparison per member, so it can run often. */
   tick(image: MetadataImage, now: Now): Due[] {
     const due: Due[] = [];
     const stalledMs = this.#consumer.forgiveStall(now.monotonicMs);
@@ -272,7 +284,7 @@ export class GroupCoordinatorCore {
       const records = this.#settle(image, removal.groupId, removal.records, now);
       due.push({ ...removal, records, answers: NOTHING });
     }
-    // After a stall, all groups grant their members more time.
+    // After a stall of this node, visit every group to extend its deadlines.
     for (const groupId of this.#classic.due(stalledMs > 0 ? Number.POSITIVE_INFINITY : now.monotonicMs)) {
       let silent: string[] = [];
       const outcome = this.#classic.act(image, groupId, now, (group) => {
@@ -286,7 +298,7 @@ export class GroupCoordinatorCore {
     return due;
   }
 
-  /** Forgets what could not be stored: the group goes on from what is. */
+  /** Resets a classic group to its stored state after a failed append, and fails its pending requests. */
   reload(image: MetadataImage, groupId: string, now: Now): readonly Answer[] {
     const group = this.#classic.get(groupId);
     if (!group) return NOTHING;
@@ -296,7 +308,7 @@ export class GroupCoordinatorCore {
     return group.dissolve('COORDINATOR_NOT_AVAILABLE');
   }
 
-  /** Tells what the members of a group that assigns for itself are doing. */
+  /** Returns the state of a classic group, or undefined if no such group is in memory. */
   phaseOf(groupId: string): Phase | undefined {
     return this.#classic.get(groupId)?.phase;
   }
@@ -310,7 +322,7 @@ export class GroupCoordinatorCore {
     return !this.#classic.get(groupId) && !!group && group.classic === null && group.members.size > 0;
   }
 
-  /** Lets classic members assign for themselves again when the last other one has left with these records. */
+  /** Appends a downgrade to a classic group if `records` remove the last consumer-protocol member. */
   #settle(image: MetadataImage, groupId: string, records: MetadataRecord[], now: Now): MetadataRecord[] {
     const left = records.some(({ type }) => type === 'RemoveGroupMember') ? after(image, records) : undefined;
     const group = left?.groups.get(groupId);
@@ -323,10 +335,10 @@ export class GroupCoordinatorCore {
   }
 }
 
-/** Members of Kafka's own clients cannot be stored while nodes of an older release take part. They ask again. */
+/** Rejects Kafka clients with a retriable error until the feature level allows their members to be stored. */
 function checkLevel({ catalogueLevel }: MetadataImage, since = FEATURE_LEVEL.classicGroups): void {
   if (catalogueLevel >= since) return;
-  const message = `such clients join groups once all nodes are upgraded (catalogue level ${since})`;
+  const message = `this group protocol requires feature level ${since}; upgrade all nodes`;
   throw new KafkaError('COORDINATOR_NOT_AVAILABLE', message);
 }
 
@@ -335,6 +347,6 @@ const ofStreams = (groupId: string) =>
 
 const byName = <Topic extends object>(topic: Topic) => ({ ...topic, topicId: ZERO_UUID });
 
-/** The image as it will be with these records. */
+/** Returns the image with these records applied. */
 const after = (image: MetadataImage, records: readonly MetadataRecord[]): MetadataImage =>
   image.apply(records, image.index + 1);

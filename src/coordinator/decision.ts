@@ -4,15 +4,15 @@ import type { MetadataRecord } from '../metadata/records.ts';
 export interface ClientInfo {
   readonly clientId: string;
   readonly clientHost: string;
-  /** The identity of the sender, such as `User:alice`, where rights matter. */
+  /** The sender's principal, such as `User:alice`. Set only when authorization applies. */
   readonly principal?: string;
-  /** The principal against whose limit a group counts if this request creates it. */
+  /** The principal whose group limit is charged if this request creates a group. */
   readonly owner?: string | null;
-  /** The id of the request's connection. Ids rise in the order in which connections were made. */
+  /** The id of the request's connection. Newer connections have higher ids. */
   readonly connectionId: number;
   /**
-   * The client heeds the timeouts in our answers. Kafka's clients do not know these fields, and rely on the
-   * timeouts that Apache Kafka has by default.
+   * True for Odradek's client, which applies the timeouts in heartbeat responses. Kafka's clients do not know
+   * those fields and assume Apache Kafka's defaults.
    */
   readonly heedsTimeouts: boolean;
 }

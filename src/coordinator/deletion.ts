@@ -1,4 +1,4 @@
-/** Deletes groups and committed offsets, as admin clients ask for it. Pure functions over the image. */
+/** Handles DeleteGroups and OffsetDelete as pure functions of the image. */
 
 import type { MetadataImage } from '../metadata/image.ts';
 import type { MetadataRecord } from '../metadata/records.ts';
@@ -8,7 +8,7 @@ import type { DeleteGroupsResponse } from '../protocol/messages/delete-groups.ts
 import type { OffsetDeleteRequest, OffsetDeleteResponse } from '../protocol/messages/offset-delete.ts';
 import { isEmpty, type PhaseOf, subscribedTopics } from './subscriptions.ts';
 
-/** Removes groups without members, with all their offsets. The image lacks members that are about to join. */
+/** Deletes empty groups and their offsets. `phaseOf` detects joining members that are not yet in the image. */
 export function decideDeleteGroups(
   image: MetadataImage,
   groupIds: readonly string[],
@@ -36,7 +36,10 @@ export function decideDeleteOffsets(
   if (!group) throw new KafkaError('GROUP_ID_NOT_FOUND');
   const subscribed = subscribedTopics(group, phaseOf, new Set(topics.map(({ name }) => name)));
   if (subscribed === 'unknown' && group.classic && group.classic.protocolType !== CONSUMER_PROTOCOL_TYPE)
-    throw new KafkaError('NON_EMPTY_GROUP', 'its members do not tell which topics they read');
+    throw new KafkaError(
+      'NON_EMPTY_GROUP',
+      'the members are not consumers, so their subscribed topics are unknown',
+    );
   const records: MetadataRecord[] = [];
   const answers = topics.map(({ name, partitions }) => {
     const topic = image.topicByName(name);

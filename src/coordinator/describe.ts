@@ -1,4 +1,4 @@
-/** Answers the questions of admin clients about groups. Pure functions over the image. */
+/** Lists and describes groups for admin clients, as pure functions of the image. */
 
 import type { GroupImage, MetadataImage, TopicPartitions } from '../metadata/image.ts';
 import type { GroupMemberImage } from '../metadata/sections/groups.ts';
@@ -117,8 +117,8 @@ export function describeGroup(
 }
 
 /**
- * Describes a group to clients that only know the classic protocol. They see what the members tell each other;
- * for members of the consumer protocol, that is what they would say.
+ * Describes a group in the classic protocol's format. For consumer-protocol members, the subscription and
+ * assignment bytes are synthesized.
  */
 export function describeClassicGroup(
   image: MetadataImage,
@@ -128,7 +128,7 @@ export function describeClassicGroup(
   const group = image.groups.get(groupId);
   const head = { errorMessage: null, groupId, protocolType: '', protocolData: '', members: [] };
   if (!group) {
-    // Clients of older versions take a group that does not exist for one without anything.
+    // Older clients expect a missing group to be reported with the state `Dead` and no members.
     const errorMessage = `there is no group ${groupId}`;
     return { ...head, errorMessage, errorCode: ERROR_CODE.GROUP_ID_NOT_FOUND, groupState: 'Dead' };
   }
@@ -150,10 +150,7 @@ export function describeClassicGroup(
   };
 }
 
-/**
- * The subscription and the assignment of a member, in the form in which members of the classic protocol tell them
- * each other.
- */
+/** Returns a member's subscription and assignment in the classic protocol's encoding. */
 export function wordsOf(
   member: GroupMemberImage,
   group: GroupImage,
@@ -180,7 +177,10 @@ export function wordsOf(
   return { memberMetadata, memberAssignment };
 }
 
-/** The partitions that the leader of a classic group gave a member, if they are partitions at all. */
+/**
+ * Decodes the assignment that a classic group's leader gave a member. Empty unless it is a consumer
+ * assignment.
+ */
 function assignedByLeader(
   { classic }: GroupMemberImage,
   group: GroupImage,

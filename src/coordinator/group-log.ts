@@ -1,7 +1,7 @@
 /**
- * Writes the coordinator's records to the metadata log. Offset commits are gathered: all that arrive while
- * one append is in flight form the next one (group commit). Any other decision is appended after the commits
- * that are waiting, so that the log keeps the order of arrival.
+ * Writes a coordinator's records to the metadata log. Offset commits that arrive while an append is in flight
+ * are batched into the next one. Any other change first flushes the waiting commits, so that the log
+ * preserves arrival order.
  */
 
 import type { GroupImage, MetadataImage } from '../metadata/image.ts';
@@ -19,9 +19,9 @@ export interface MetadataLog {
    * lost.
    */
   propose(records: readonly MetadataRecord[]): Promise<MetadataImage>;
-  /** Resolves with all that was committed before this call. */
+  /** Resolves with an image that contains everything committed before this call. */
   read(): Promise<MetadataImage>;
-  /** Resolves once it is certain that no newer leader had taken over by this call; rejects when one had. */
+  /** Resolves if this node was still the leader at the time of the call, and rejects otherwise. */
   confirm(): Promise<void>;
 }
 
@@ -33,7 +33,9 @@ interface Waiting {
   readonly reject: (error: unknown) => void;
 }
 
-/** Waiting commits share entries of about this size. One too large would be refused with all its commits. */
+/**
+ * The target size of a batched log entry. An oversized entry would be rejected along with all of its commits.
+ */
 const ENTRY_BYTES = 32 * 1024;
 /** The size of a commit without its metadata. */
 const COMMIT_BYTES = 64;
@@ -44,7 +46,7 @@ export class GroupLog {
   #waiting: Waiting[] = [];
   #waitingCommits = 0;
   #batchesInFlight = 0;
-  /** The members of groups that have committed offsets since these members changed. */
+  /** The member maps for which `#proposeCommits` has already reserved an offset in `__consumer_offsets`. */
   readonly #shownMembers = new WeakSet<GroupImage['members']>();
   /** For each group, the newest append of its records that is not committed yet. */
   readonly #tails = new Map<string, Promise<unknown>>();
@@ -63,9 +65,9 @@ export class GroupLog {
   }
 
   /**
-   * Appends a decision about groups. A decision without records waits for two things: the commit of whatever
-   * `image()` showed of these groups uncommitted, and the proof that no other node coordinates. Otherwise a
-   * member that returns from the next coordinator could be told outdated state.
+   * Appends records for the given groups. With no records, it still waits for those groups' earlier appends
+   * to commit and for confirmation of leadership. Otherwise a member that has already talked to a newer
+   * coordinator could receive stale state.
    */
   async append(groupIds: readonly string[], records: readonly MetadataRecord[]): Promise<void> {
     if (records.length === 0) {
@@ -82,7 +84,7 @@ export class GroupLog {
     }
   }
 
-  /** Commits offsets together with all others that wait. */
+  /** Adds an offset commit to the next batch. Resolves once the batch is committed. */
   commit(record: Offsets): Promise<MetadataImage> {
     if (this.#waitingCommits + record.commits.length > this.#commitsPendingMax) {
       const problem = `at most ${this.#commitsPendingMax} commits may wait for the metadata log`;
@@ -104,7 +106,7 @@ export class GroupLog {
     }
   }
 
-  /** Appends the waiting commits, so that `image()` shows them to a decision about offsets. */
+  /** Appends the waiting commits now, so that `image()` includes them. */
   appendWaiting(): void {
     for (const batch of inEntries(this.#take())) this.#appendBatch(batch);
   }
@@ -133,8 +135,8 @@ export class GroupLog {
   }
 
   /**
-   * The first commit after a change of members is written twice. Its first place in `__consumer_offsets` is free
-   * then, and readers find the new state of the group there.
+   * Writes the first commit after a membership change twice. The duplicate supersedes the original and frees
+   * its offset in `__consumer_offsets`, where readers of that topic are served the group's new metadata.
    */
   async #proposeCommits(records: readonly Offsets[]): Promise<MetadataImage> {
     const { groups } = this.image();
@@ -175,8 +177,7 @@ export class GroupLog {
 function asCoordinator(error: unknown): unknown {
   if (!(error instanceof KafkaError)) return error;
   if (error.code === 'NOT_CONTROLLER') return new KafkaError('NOT_COORDINATOR', undefined, { cause: error });
-  // Consumers take a throttled commit for a final failure. COORDINATOR_LOAD_IN_PROGRESS makes every client
-  // try again.
+  // Consumers treat a throttled commit as fatal, whereas every client retries COORDINATOR_LOAD_IN_PROGRESS.
   if (error.code === 'THROTTLING_QUOTA_EXCEEDED')
     return new KafkaError('COORDINATOR_LOAD_IN_PROGRESS', error.message, { cause: error });
   return error;
@@ -205,7 +206,7 @@ function bytesOf({ groupId, commits }: Offsets): number {
   );
 }
 
-/** Merges commits into one record per group. The later commit of a partition counts. */
+/** Merges commits into one record per group. The last commit for a partition wins. */
 function mergeCommits(records: readonly Offsets[]): Offsets[] {
   const byGroup = new Map<string, Map<string, Offsets['commits'][number]>>();
   for (const { groupId, commits } of records) {

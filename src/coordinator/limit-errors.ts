@@ -1,4 +1,4 @@
-/** Rejections at a configured limit of a coordinator: the error, its log line and its metric. */
+/** The error, log line and metric for requests that exceed a configured coordinator limit. */
 
 import { LineLimit } from '../platform/logging/line-limit.ts';
 import { silentMeter } from '../platform/metrics/silent-meter.ts';
@@ -8,7 +8,7 @@ import type { GroupLimits } from './limits.ts';
 import { COORDINATOR_METRICS } from './metrics.ts';
 import type { TransactionLimits } from './transactions/limits.ts';
 
-/** A config key below `limits`. */
+/** A key in the `limits` section of the config. */
 type LimitKey = keyof GroupLimits | keyof TransactionLimits;
 
 export class LimitError extends KafkaError {
@@ -26,7 +26,10 @@ interface Ports {
   readonly meter?: Meter | undefined;
 }
 
-/** Most responses of Kafka's protocol carry no error message, so the log is where an operator finds the key. */
+/**
+ * Logs and counts limit violations. Most Kafka responses have no error message, so only the log can name the
+ * limit.
+ */
 export class LimitRejections {
   readonly #ports: Ports;
   readonly #lines = new LineLimit();
@@ -43,12 +46,12 @@ export class LimitRejections {
     const shortIds = Object.fromEntries(Object.entries(ids).map(([key, id]) => [key, shortened(id)]));
     logger.warn(
       { ...shortIds, limit: `limits.${limit}`, code, reason: message, ...(suppressed > 0 && { suppressed }) },
-      'Rejected a request at a limit of the coordinator',
+      'Rejected a request that exceeds a coordinator limit',
     );
   }
 }
 
 const LOGGED_ID_LENGTH_MAX = 255;
 
-/** The length of an id may be the very reason for its rejection. */
+/** Truncates an id for logging, since it may have been rejected for being too long. */
 const shortened = (id: unknown): unknown => (typeof id === 'string' ? id.slice(0, LOGGED_ID_LENGTH_MAX) : id);

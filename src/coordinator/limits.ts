@@ -3,57 +3,61 @@
 import { REGEX_SIZE_MAX } from '../platform/text/patterns.ts';
 
 export interface GroupLimits {
-  /** A member that sends no heartbeat for this long is removed, so a crash is noticed by then. */
+  /**
+   * The minimum session timeout of Odradek's client. A member is removed after this long without a heartbeat.
+   */
   readonly groupSessionTimeoutMs: number;
-  /** The same for Kafka's clients of the consumer protocol, which are not told of it (KIP-848). */
+  /** The session timeout of Kafka clients that use the consumer protocol (KIP-848). */
   readonly groupConsumerSessionTimeoutMs: number;
-  /** The heartbeat interval for Kafka's clients in a settled group. */
+  /** The heartbeat interval for Kafka clients in a stable group. */
   readonly groupConsumerHeartbeatIntervalMs: number;
-  /** The session timeouts that members of the classic protocol may ask for. */
+  /** The range of session timeouts that classic-protocol members may request. */
   readonly groupMinSessionTimeoutMs: number;
   readonly groupMaxSessionTimeoutMs: number;
   /** The first members of an empty classic group wait this long for others, so that they rebalance only once. */
   readonly groupInitialRebalanceDelayMs: number;
-  /** A member of a classic group that has not been told its id yet is forgotten after this time. */
+  /** A new classic member is removed if its first JoinGroup request has not completed within this time. */
   readonly groupNewMemberTimeoutMs: number;
   /**
-   * A new coordinator waits this long for each member when the previous one is surely dead, since the
-   * members' connections have ended with it.
+   * The time that members have to reach a new coordinator when the previous one is known to be dead and their
+   * connections have therefore closed.
    */
   readonly groupTakeoverGraceMs: number;
   /**
-   * A member whose connection ended is removed after this time unless it is heard again. So a killed process
-   * is noticed long before its session ends, while a live one has time to reconnect.
+   * A member whose connection closed is removed after this time unless it sends another heartbeat. This
+   * detects a killed process well before its session expires, and leaves a live one time to reconnect.
    */
   readonly groupDisconnectGraceMs: number;
-  /** The heartbeat interval for a member of a settled group. */
+  /** The heartbeat interval for Odradek's client in a stable group. */
   readonly groupHeartbeatIntervalMs: number;
   /** The shorter heartbeat interval during a rebalance, which takes several heartbeats. */
   readonly groupRebalanceHeartbeatIntervalMs: number;
-  /** The longest rebalance timeout that a member may ask for. It has this time to give up partitions. */
+  /** The maximum rebalance timeout (the time allowed for revoking partitions) that a member may request. */
   readonly groupRebalanceTimeoutMsMax: number;
-  /** The rebalance timeout of a member that names none. */
+  /** The default rebalance timeout. */
   readonly groupRebalanceTimeoutMs: number;
-  /** The interval at which overdue members are looked for. */
+  /** The interval between checks for expired sessions. */
   readonly groupTickIntervalMs: number;
   readonly groupsMax: number;
-  /** The groups that one principal has created. */
+  /** The maximum number of groups that one principal may create. */
   readonly groupsPerPrincipalMax: number;
   readonly groupMembersMax: number;
   readonly groupIdBytesMax: number;
   readonly memberIdBytesMax: number;
-  /** A member of the classic protocol tells the others no more than this, under all protocols together. */
+  /** The maximum size of a classic member's JoinGroup metadata, summed over all of its protocols. */
   readonly memberMetadataBytesMax: number;
   readonly subscribedTopicsMax: number;
   readonly regexSizeMax: number;
   readonly offsetMetadataBytesMax: number;
   /**
-   * Committed offsets are kept for this long after their commit, and after the group became empty. As long as
-   * members subscribe to their topic, they do not expire.
+   * Offsets expire this long after their commit or after the group became empty, whichever is later. Offsets
+   * of subscribed topics do not expire.
    */
   readonly offsetsRetentionMs: number;
   readonly offsetsRetentionCheckIntervalMs: number;
-  /** The most commits that may wait for the append in flight. A further request is refused as retriable. */
+  /**
+   * The maximum number of offset commits waiting to be appended. Further commits fail with a retriable error.
+   */
   readonly commitsPendingMax: number;
 }
 

@@ -2,43 +2,47 @@ import type { Metric } from '../platform/ports.ts';
 
 /** These metrics are reported by the active controller alone, since it coordinates all groups. */
 export const COORDINATOR_METRICS = {
-  groups: { name: 'odradek_groups', type: 'gauge', help: 'Consumer groups; on the active controller' },
+  groups: {
+    name: 'odradek_groups',
+    type: 'gauge',
+    help: 'Number of consumer groups. Reported by the active controller',
+  },
   groupsByPrincipal: {
     name: 'odradek_principal_groups',
     type: 'gauge',
     labels: ['principal'],
-    help: 'Groups that each principal has created; on the active controller',
+    help: 'Groups created by each principal. Reported by the active controller',
   },
   limitUsage: {
     name: 'odradek_coordinator_limit_usage_ratio',
     type: 'gauge',
     labels: ['limit'],
-    help: 'The part of a limit on groups, members or transactional ids that is in use, by the largest principal or group where the limit is for each; on the active controller',
+    help: 'Used fraction of each limit on groups, members and transactional ids. Per-principal and per-group limits show the highest usage. Reported by the active controller',
     worry:
-      'it exceeds 0.8: find the application that leaves groups or transactional ids behind, or raise the key below `limits`',
+      'it exceeds 0.8: find the application that leaks groups or transactional ids, or raise the limit in the `limits` config',
   },
   limitRejections: {
     name: 'odradek_coordinator_limit_rejections_total',
     type: 'counter',
     labels: ['limit'],
-    help: 'Group and transaction requests that were rejected at a limit, by its key below `limits`',
-    worry: 'it grows: the log names the group or transactional id',
+    help: 'Group and transaction requests rejected for exceeding a limit, by its key in the `limits` config',
+    worry: 'it increases: the log names the group or transactional id',
   },
   members: {
     name: 'odradek_group_members',
     type: 'gauge',
     labels: ['group'],
-    help: 'Members of each group, with at most 10,000 empty groups; on the active controller',
+    help: 'Members per group. At most 10,000 empty groups are included. Reported by the active controller',
   },
   rebalances: {
     name: 'odradek_group_rebalances_total',
     type: 'counter',
-    help: 'Times that the partitions of a group were assigned anew',
-    worry: 'it grows while no consumer starts or stops: members do not keep up with their heartbeats',
+    help: 'Group rebalances',
+    worry: 'it increases although no consumer starts or stops: members are missing heartbeats',
   },
   evictions: {
     name: 'odradek_group_evictions_total',
     type: 'counter',
-    help: 'Members removed because they fell silent or kept a partition too long',
+    help: 'Members removed because their session timeout or rebalance timeout expired',
   },
 } satisfies Record<string, Metric>;

@@ -1,8 +1,7 @@
 /**
- * Groups that change their protocol while their members go on (KIP-848, "Migrating consumers"). When the first
- * member of the consumer protocol joins a classic group, the coordinator takes over the assignment; when the
- * last one has left, the classic members assign for themselves again. Pure functions from one form of a group
- * to the records of the other.
+ * Online migration between group protocols (KIP-848, "Migrating consumers"). A classic group is upgraded to a
+ * consumer group when the first consumer-protocol member joins, and downgraded when the last one leaves.
+ * These pure functions return the records for each conversion.
  */
 
 import type { MetadataImage } from '../metadata/image.ts';
@@ -19,9 +18,9 @@ import { electProtocol, metadataOf, NO_ASSIGNMENT } from './classic/member.ts';
 import type { Now } from './decision.ts';
 
 /**
- * Returns the records by which the coordinator takes over the assignment of a classic group.
- * @throws KafkaError GROUP_ID_NOT_FOUND, as Apache Kafka does, if its members speak something else than
- * consumers, or need what only their own assignor can say
+ * Returns the records that upgrade a classic group to a consumer group.
+ * @throws KafkaError GROUP_ID_NOT_FOUND, as in Apache Kafka, if the members are not consumers or their
+ * assignments carry custom user data
  */
 export function toConsumerGroup(
   image: MetadataImage,
@@ -30,7 +29,7 @@ export function toConsumerGroup(
   now: Now,
 ): MetadataRecord[] {
   if (state.protocolType !== CONSUMER_PROTOCOL_TYPE)
-    throw refusal(groupId, `its members speak ${state.protocolType || 'no protocol'}`);
+    throw refusal(groupId, `its members use ${state.protocolType || 'no protocol'}`);
   const records = recordsOf(groupId, state, image.groups.get(groupId), now);
   return records.flatMap((record): MetadataRecord[] => {
     if (record.type === 'Group') return [{ ...record, classic: null }];
@@ -48,7 +47,7 @@ export function toConsumerGroup(
 function assignedIn(assignment: Uint8Array, groupId: string, image: MetadataImage): TopicPartitions {
   try {
     const { assignedPartitions, userData } = readAssignment(assignment);
-    if (userData && userData.length > 0) throw refusal(groupId, 'its assignor hands out data of its own');
+    if (userData && userData.length > 0) throw refusal(groupId, 'its assignor uses custom user data');
     return assignedPartitions.flatMap(({ topic, partitions }) => {
       const topicId = topicAsked(image, ZERO_UUID, topic)?.id;
       return topicId === undefined ? [] : [{ topicId, partitions }];
@@ -62,7 +61,7 @@ function assignedIn(assignment: Uint8Array, groupId: string, image: MetadataImag
 const refusal = (groupId: string, why: string): KafkaError =>
   new KafkaError('GROUP_ID_NOT_FOUND', `the group ${groupId} cannot have members of both protocols: ${why}`);
 
-/** True when all members of a group that the coordinator assigns speak the classic protocol. */
+/** True if only classic-protocol members remain in a consumer group. */
 export const isClassicAgain = (group: GroupImage | undefined): group is GroupImage =>
   group !== undefined &&
   group.classic === null &&
@@ -70,9 +69,9 @@ export const isClassicAgain = (group: GroupImage | undefined): group is GroupIma
   group.members.every((member) => member.classic !== null);
 
 /**
- * Returns the records by which the members of such a group assign for themselves again. They stay in the
- * generation that they know, the epoch of their last assignment, so that they can commit before they join anew.
- * The group's epoch is ahead of it, which tells any coordinator that they have to.
+ * Returns the records that downgrade a consumer group to a classic group. The generation stays at the
+ * members' last assignment epoch, so they can commit before rejoining. The group epoch is higher, which
+ * signals to any coordinator that a rebalance is needed.
  */
 export function toClassicGroup(
   image: MetadataImage,
@@ -111,7 +110,7 @@ export function toClassicGroup(
     const assignment = writeAssignment({ assignedPartitions, userData: null }, subscribedBy);
     const alone = { assignedPartitions: [], partitionsPendingRevocation: [] };
     records.push(
-      // This takes its target away, too.
+      // Removing the member first also clears its target assignment.
       { type: 'RemoveGroupMember', groupId, memberId },
       { type: 'GroupMember', groupId, ...member, ...alone, classic: { protocols, assignment } },
     );

@@ -1,7 +1,4 @@
-/**
- * The rules of committed offsets: who may commit them, how they are read, and when they expire. Pure
- * functions over the image.
- */
+/** Validates, fetches and expires committed offsets, as pure functions of the image. */
 
 import type { GroupImage, GroupMemberImage, MetadataImage, TopicImage } from '../metadata/image.ts';
 import type { MetadataRecord, RecordOf } from '../metadata/records.ts';
@@ -19,12 +16,12 @@ type Commit = RecordOf<'GroupOffsets'>['commits'][number];
 type AskedGroup = OffsetFetchRequest['groups'][number];
 type FoundGroup = OffsetFetchResponse['groups'][number];
 
-/** The epoch that a client sends with a commit or fetch when it is no member. */
+/** The epoch in a commit or fetch from a client that is not a group member. */
 const NO_EPOCH = -1;
 
 /**
- * Returns the accepted commits of a request, and its response. Throws a `KafkaError` when the whole request
- * is refused. A commit by a member that has been fenced since is never accepted, because its epoch is old.
+ * Returns the accepted commits of a request and its response. The caller must first validate the member and
+ * its epoch. Throws a `KafkaError` if the request fails as a whole.
  */
 export function decideCommit(
   image: MetadataImage,
@@ -56,7 +53,7 @@ export function decideCommit(
   return { commits, response: { throttleTimeMs: 0, topics } };
 }
 
-/** Checks who commits offsets to a group that the coordinator assigns. */
+/** Validates the member id, instance id and epoch of a commit to a consumer or streams group. */
 export function checkCommitter(image: MetadataImage, request: OffsetCommitRequest): void {
   const group = image.groups.get(request.groupId);
   const { memberId, generationIdOrMemberEpoch: epoch, groupInstanceId } = request;
@@ -70,9 +67,9 @@ export function checkCommitter(image: MetadataImage, request: OffsetCommitReques
 }
 
 /**
- * True for a commit that was sent before its member learned of its current epoch, if the member has kept the
- * partitions since (KIP-1251). A member is in another epoch as soon as it gives one up, so nobody else can have
- * read them meanwhile. Of older epochs than the previous one, the image does not know what the member had.
+ * True for a commit with the member's previous epoch, if the member still owns all of its partitions
+ * (KIP-1251). Every revocation bumps the epoch, so no other member can have consumed them in between. Older
+ * epochs are not accepted, because the image does not record their assignments.
  */
 function isOvertaken(
   image: MetadataImage,
@@ -88,8 +85,8 @@ function isOvertaken(
 }
 
 /**
- * True for a consumer with manual assignment, or a tool. These are no members, whatever id they name, and may
- * commit only while the group has no members that could be consuming.
+ * True for a non-member, such as an admin tool or a consumer with manual assignment, while the group is
+ * empty. Non-members may commit only then, and their member id is ignored.
  */
 function isOutside(group: GroupImage | undefined, epoch: number): boolean {
   return epoch < 0 && (group?.members.size ?? 0) === 0;
@@ -97,7 +94,7 @@ function isOutside(group: GroupImage | undefined, epoch: number): boolean {
 
 function checkMember(group: GroupImage | undefined, memberId: string, epoch: number): void {
   const member = group?.members.get(memberId);
-  // A static member that only restarts has an epoch below 0 meanwhile.
+  // A static member that has left temporarily has a negative epoch.
   if (!member || member.memberEpoch < 0) throw new KafkaError('UNKNOWN_MEMBER_ID');
   if (epoch === member.memberEpoch) return;
   const code = member.classic ? 'ILLEGAL_GENERATION' : 'STALE_MEMBER_EPOCH';
@@ -117,13 +114,13 @@ function commitProblem(
 }
 
 /**
- * The committed offsets of one group; -1 where nothing was committed. With `requireStable`, an offset that an open
- * transaction may replace is refused (KIP-447).
+ * Returns a group's committed offsets, with -1 for partitions that have none. With `requireStable`, a
+ * partition with a pending transactional commit fails with UNSTABLE_OFFSET_COMMIT (KIP-447).
  */
 export function fetchOffsets(image: MetadataImage, asked: AskedGroup, requireStable = false): FoundGroup {
   const { groupId, memberId, memberEpoch } = asked;
   const group = image.groups.get(groupId);
-  // Members of a group that assigns for itself are not checked, as in Apache Kafka: some name no generation.
+  // As in Apache Kafka, members of classic groups are not validated, because some clients send no generation.
   const isMember = memberEpoch !== NO_EPOCH || !!memberId;
   if (isMember && !group?.classic && !isOutside(group, memberEpoch)) {
     try {
@@ -136,7 +133,7 @@ export function fetchOffsets(image: MetadataImage, asked: AskedGroup, requireSta
   const wanted = asked.topics ?? allPartitions(group);
   const topics = wanted.map(({ name, topicId, partitionIndexes }) => {
     const topic = topicAsked(image, topicId, name ?? '');
-    // A name may stand for a topic that is yet to come, while an id does not.
+    // An unknown topic id is an error. An unknown name is not, because the topic may be created later.
     const isGone = !topic && topicId !== ZERO_UUID;
     const id = topic?.id ?? topicId;
     const isPending = (partition: number) =>
@@ -169,10 +166,13 @@ function allPartitions(
     }));
 }
 
-/** The expiry of so many groups and offsets takes a few milliseconds, and fits into one entry of the metadata log. */
+/**
+ * The groups and offsets checked per step. A step takes a few milliseconds, and its removals fit in one log
+ * entry.
+ */
 const EXPIRY_CHECKS_PER_STEP = 2_000;
 
-/** Takes the groups for one step of a pass over all of them, in their current state. */
+/** Returns the current state of the next batch of groups to check for expired offsets. */
 export function nextGroups(
   image: MetadataImage,
   groupIds: Iterator<string>,
@@ -190,9 +190,9 @@ export function nextGroups(
 }
 
 /**
- * Returns the records that remove expired state: offsets that nobody has used for the retention time, offsets of
- * topics that are gone, and groups of which nothing is left. The time counts from the last commit, and for a
- * group without members also from when the last one left (KIP-211).
+ * Returns the records that remove expired offsets, offsets of deleted topics, and groups left with no members
+ * or offsets. Retention counts from the last commit or from when the group became empty, whichever is later
+ * (KIP-211).
  */
 export function expiredOffsets(
   image: MetadataImage,

@@ -11,6 +11,6 @@ export interface GroupCoordinatorOptions {
   readonly logger: Logger;
   readonly meter?: Meter | undefined;
   readonly limits?: Partial<GroupLimits>;
-  /** Keeps topics from members that subscribe by pattern and may not know of them. */
+  /** Restricts pattern subscriptions to the topics that a member is authorized to describe. */
   readonly mayKnow?: MayKnow;
 }

@@ -1,4 +1,7 @@
-/** Sets of partitions. Decisions use sets of keys; messages and records use sorted lists per topic. */
+/**
+ * Converts between sets of partition keys, used in the coordinator, and the per-topic lists in messages and
+ * records.
+ */
 
 /** The partitions of one topic, as messages and records carry them. */
 export interface TopicPartitions {
@@ -6,10 +9,10 @@ export interface TopicPartitions {
   partitions: number[];
 }
 
-/** One partition as a string, fit for a Set: the topic id, a colon, the partition. */
+/** A partition encoded as `<topicId>:<partition>`, for use in sets and maps. */
 export type PartitionKey = string;
 
-/** A shared empty set. It is a `ReadonlySet`, so that nobody adds to it. */
+/** A shared, read-only empty set. */
 export const NO_PARTITIONS: ReadonlySet<PartitionKey> = new Set();
 
 export function partitionKey(topicId: string, partition: number): PartitionKey {

@@ -5,7 +5,7 @@ import type { Timers } from '../platform/ports.ts';
 /** A job yields whenever the event loop should get a turn, and returns its result. */
 export type Steps<Result> = Generator<void, Result>;
 
-/** Visiting so many takes a few milliseconds. */
+/** The number of items to visit before yielding, which takes a few milliseconds. */
 const ITEMS_PER_STEP = 5_000;
 
 export function* visitInSteps<Item>(items: Iterable<Item>, visit: (item: Item) => void): Steps<void> {
@@ -16,7 +16,7 @@ export function* visitInSteps<Item>(items: Iterable<Item>, visit: (item: Item) =
   }
 }
 
-/** Jobs run one at a time, so that many requests do not hold a partial result each. */
+/** Runs jobs one at a time, so that concurrent requests do not each hold a large partial result in memory. */
 export class SteppedJobs {
   readonly #timers: Timers;
   #last: Promise<unknown> = Promise.resolve();
@@ -38,7 +38,8 @@ export class SteppedJobs {
     for (let stepCount = 0; ; stepCount++) {
       const { done, value } = steps.next();
       if (done && stepCount === 0) return value;
-      // A large result is encoded in a turn of its own, apart from the sorting before it and the next job.
+      // Yield after the last step too, so that sorting a large result and encoding it run in separate event
+      // loop turns.
       await new Promise<void>((resolve) => this.#timers.soon(resolve));
       if (done) return value;
     }

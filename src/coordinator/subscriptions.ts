@@ -1,20 +1,22 @@
-/** Tells whether a group has members, and which topics they read. Offsets that are in use must stay. */
+/**
+ * Determines whether a group has members and which topics they subscribe to, so that offsets in use are kept.
+ */
 
 import type { GroupImage } from '../metadata/sections/groups.ts';
 import { CONSUMER_PROTOCOL_TYPE } from '../protocol/consumer-protocol.ts';
 import type { Phase } from './classic/classic-group.ts';
 import { TopicPatterns } from './consumer/topic-patterns.ts';
 
-/** Tells what a group that assigns for itself is doing, since the image only has completed generations. */
+/** Returns the in-memory state of a classic group. The image contains only completed generations. */
 export type PhaseOf = (groupId: string) => Phase | undefined;
 
-/** False also while the first members of a classic group join, which the image does not have yet. */
+/** True if the group has neither stored members nor classic members that are still joining. */
 export const isEmpty = (group: GroupImage, phaseOf: PhaseOf): boolean =>
   group.members.size === 0 && (phaseOf(group.id) ?? 'Empty') === 'Empty';
 
 /**
- * Returns the names of the topics, of those in `among`, to which members subscribe. They are unknown while a classic group rebalances,
- * and where its members do not say them in the way of consumers.
+ * Returns the topics in `among` that members subscribe to. The result is unknown while a classic group
+ * rebalances, or if its members' metadata is not a consumer subscription.
  */
 export function subscribedTopics(
   group: GroupImage,

@@ -10,10 +10,13 @@ import { TRANSACTION_METRICS } from './transactions/metrics.ts';
 
 const { limitUsage } = COORDINATOR_METRICS;
 
-/** Each series costs every scrape some microseconds, and the monitoring system much more. */
+/**
+ * Bounds metric cardinality: each series adds microseconds to a scrape and much more to the monitoring
+ * system.
+ */
 const EMPTY_GROUPS_SAMPLED_MAX = 10_000;
 
-/** The groups that get series of their own: all with members, and a bounded number of the others. */
+/** Yields the groups that get per-group metrics: all non-empty groups and a bounded number of empty ones. */
 export function* sampledGroups({ groups }: MetadataImage): Generator<GroupImage> {
   let emptyCount = 0;
   for (const group of groups.values())
@@ -49,7 +52,7 @@ export function sampleTransactions(
   );
 }
 
-/** Returns the largest share. */
+/** Samples each principal's usage and returns the highest. */
 function sampleShares({ byOwner }: Shares, metric: Metric, sample: Sample): number {
   let largest = 0;
   for (const { owner, count } of byOwner.values()) {

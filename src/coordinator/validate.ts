@@ -1,4 +1,4 @@
-/** The checks that a request to the coordinator must pass before any group is looked at. */
+/** Validates group requests against the protocol and the configured limits. */
 
 import type { MetadataImage } from '../metadata/image.ts';
 import type { RecordOf } from '../metadata/records.ts';
@@ -15,7 +15,7 @@ import type { GroupLimits } from './limits.ts';
 export const JOIN_EPOCH = 0;
 /** The epoch that a member sends, and gets back, when it leaves. */
 export const LEAVE_EPOCH = -1;
-/** The epoch that a static member sends when it only restarts: its partitions wait for it (KIP-345). */
+/** The epoch that a static member sends to leave temporarily and keep its assignment (KIP-345). */
 export const LEAVE_FOR_A_WHILE_EPOCH = -2;
 
 export function checkGroupId(groupId: string, limits: GroupLimits): void {
@@ -31,9 +31,9 @@ export function checkGroupId(groupId: string, limits: GroupLimits): void {
 }
 
 /**
- * Returns the record that creates a group; none if the group exists, or the feature level lacks that record. The
- * first other record of the group creates it then.
- * @throws LimitError when the cluster or the owner has no room for another group
+ * Checks the group limits and returns the CreateGroup record for a new group. At feature levels without that
+ * record, it returns none, and the group's first record creates it implicitly.
+ * @throws LimitError if the cluster or the owner has reached its group limit
  */
 export function admitGroup(
   { groups, groupShares, catalogueLevel }: MetadataImage,
@@ -102,14 +102,14 @@ export function checkHeartbeat(request: ConsumerGroupHeartbeatRequest, limits: G
   if (request.serverAssignor !== null && !ASSIGNORS.has(request.serverAssignor)) {
     throw new KafkaError(
       'UNSUPPORTED_ASSIGNOR',
-      `unknown assignor ${JSON.stringify(request.serverAssignor)}; there are ${[...ASSIGNORS.keys()].join(', ')}`,
+      `unknown assignor ${JSON.stringify(request.serverAssignor)}; supported assignors: ${[...ASSIGNORS.keys()].join(', ')}`,
     );
   }
 }
 
 function heartbeatProblem(request: ConsumerGroupHeartbeatRequest): string | undefined {
   const { memberId, memberEpoch, subscribedTopicNames, subscribedTopicRegex, topicPartitions } = request;
-  if (memberId === '') return 'the member id is empty; a member chooses its own, a random uuid';
+  if (memberId === '') return 'the member id is empty; the client must generate one, such as a random UUID';
   const lowest = request.instanceId === null ? LEAVE_EPOCH : LEAVE_FOR_A_WHILE_EPOCH;
   if (memberEpoch < lowest) return `the member epoch is ${memberEpoch}; it must be ${lowest} or more`;
   if (request.instanceId === '') return 'the group instance id is empty; leave it out, or give it a name';

@@ -6,7 +6,7 @@ import type { Answer } from './classic/answers.ts';
 type Request = Answer['to'];
 type Response = Answer['response'];
 
-/** Requests of classic members that wait for the rest of their group. */
+/** Pending JoinGroup and SyncGroup requests, which wait for the other members of their group. */
 export class WaitingRequests {
   readonly #waiting = new Map<Request, (response: Response) => void>();
 
@@ -31,7 +31,7 @@ export class WaitingRequests {
     for (const request of this.#waiting.keys()) this.refuse(request, error);
   }
 
-  /** Forgets a request whose sender is gone. Returns false if it had been answered. */
+  /** Removes a request whose client has disconnected. Returns false if it was already completed. */
   forget(request: Request): boolean {
     return this.#waiting.delete(request);
   }

@@ -1,6 +1,6 @@
 /**
- * Topic configs that Kafka 4 dropped, each with what holds instead. Suggesting the config with the most similar
- * name would only mislead.
+ * Topic configs removed in Kafka 4, each with a hint for the error message. Suggesting a similarly named
+ * config would be misleading.
  */
 export const ABSENT_CONFIGS: ReadonlyMap<string, string> = new Map([
   ['message.downconversion.enable', 'consumers get batches as they are stored'],

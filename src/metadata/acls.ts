@@ -1,11 +1,11 @@
-/** Finds and checks entries of the access control list, as Kafka's administrators name them. */
+/** Matches and validates ACLs for Kafka's admin APIs. */
 
 import { CLUSTER_NAME, OPERATION, PATTERN, PERMISSION, RESOURCE, WILDCARD } from '../protocol/access.ts';
 import type { AclImage } from './sections/acls.ts';
 
 export type { AclImage } from './sections/acls.ts';
 
-/** The entries that somebody asks for. A null, or Kafka's number of `any`, lets all of them through. */
+/** Selects ACLs. A field that is null or has Kafka's ANY code matches every value. */
 export interface AclFilter {
   readonly resourceTypeFilter: number;
   readonly resourceNameFilter: string | null;
@@ -16,7 +16,7 @@ export interface AclFilter {
   readonly permissionType: number;
 }
 
-/** Returns whether an entry is among those that a filter asks for (Kafka's AclBindingFilter). */
+/** Returns whether an ACL matches a filter, like Kafka's AclBindingFilter. */
 export function isWanted(acl: AclImage, filter: AclFilter): boolean {
   return (
     fits(filter.resourceTypeFilter, acl.resourceType, RESOURCE.any) &&
@@ -36,7 +36,7 @@ function hasWantedPattern(acl: AclImage, { resourceNameFilter: name, patternType
   return type === PATTERN.match && coversName(acl, name);
 }
 
-/** Returns whether the pattern of an entry covers the resource of this name. */
+/** Returns whether an ACL's resource pattern matches a resource name. */
 function coversName({ patternType, resourceName }: AclImage, name: string): boolean {
   if (patternType === PATTERN.prefixed) return name.startsWith(resourceName);
   return resourceName === name || resourceName === WILDCARD;
@@ -45,7 +45,7 @@ function coversName({ patternType, resourceName }: AclImage, name: string): bool
 const isNumberIn = (numbers: Readonly<Record<string, number>>, number: number): boolean =>
   Object.values(numbers).includes(number);
 
-/** Finds what is wrong with a filter. */
+/** Returns an error message if the filter is invalid. */
 export function filterProblem(filter: AclFilter): string | undefined {
   if (!isNumberIn(RESOURCE, filter.resourceTypeFilter))
     return `there is no resource type ${filter.resourceTypeFilter}`;
@@ -57,22 +57,22 @@ export function filterProblem(filter: AclFilter): string | undefined {
   return undefined;
 }
 
-/** Finds what is wrong with a new entry. */
+/** Returns an error message if the ACL is invalid. */
 export function aclProblem(acl: AclImage): string | undefined {
   const { resourceType, resourceName, patternType, principal, host, operation, permissionType } = acl;
   if (!isNumberIn(RESOURCE, resourceType) || resourceType === RESOURCE.any)
-    return `resources of type ${resourceType} have no permissions; those of topics (2), groups (3), the cluster (4) and transactional ids (5) do`;
+    return `resource type ${resourceType} does not support ACLs; use topic (2), group (3), cluster (4) or transactional id (5)`;
   if (resourceName === '') return 'the name of the resource is empty';
   if (resourceType === RESOURCE.cluster && resourceName !== CLUSTER_NAME)
-    return `the cluster's name is ${CLUSTER_NAME}, not ${JSON.stringify(resourceName)}`;
+    return `the cluster resource must be named ${CLUSTER_NAME}, not ${JSON.stringify(resourceName)}`;
   if (patternType !== PATTERN.literal && patternType !== PATTERN.prefixed)
-    return `a pattern is literal (3) or prefixed (4), not ${patternType}`;
+    return `the pattern type must be literal (3) or prefixed (4), not ${patternType}`;
   if (!/^[^:]+:./.test(principal))
-    return `${JSON.stringify(principal)} is no principal; write it like User:alice, or User:* for everybody`;
-  if (host === '') return `the host is empty; ${WILDCARD} stands for any`;
+    return `${JSON.stringify(principal)} is not a valid principal; use the form User:alice, or User:* for all users`;
+  if (host === '') return `the host is empty; use ${WILDCARD} for any host`;
   if (!isNumberIn(OPERATION, operation) || operation === OPERATION.any)
     return `there is no operation ${operation}`;
   if (permissionType !== PERMISSION.allow && permissionType !== PERMISSION.deny)
-    return `an entry denies (2) or allows (3); it cannot do ${permissionType}`;
+    return `the permission type must be deny (2) or allow (3), not ${permissionType}`;
   return undefined;
 }

@@ -1,4 +1,4 @@
-/** The configs of brokers that an administrator sets while they run, under Kafka's keys. */
+/** Dynamic broker configs, which use Kafka's names and can be changed at run time. */
 
 import type { MetadataImage } from './image.ts';
 import { ALL_BROKERS } from './sections/broker-configs.ts';
@@ -7,34 +7,34 @@ import { LONG_MAX, type TopicConfigDefinition } from './topic-config-definition.
 
 export { ALL_BROKERS } from './sections/broker-configs.ts';
 
-/** The bytes a second at which a broker copies the partitions that a reassignment brings it. */
+/** The rate in bytes per second at which a broker copies partitions that are being reassigned to it. */
 export const COPY_RATE = 'follower.replication.throttled.rate';
 export const CLEANER_BACKOFF = 'log.cleaner.backoff.ms';
 export const CLEANER_RATE = 'log.cleaner.io.max.bytes.per.second';
-/** `*` on a broker that gets no new replicas (KIP-1066). */
+/** Set to `*` to keep new replicas off a broker (KIP-1066). */
 const CORDONED = 'cordoned.log.dirs';
 
 interface BrokerConfigDefinition {
   readonly type: TopicConfigDefinition['type'];
-  /** Set if it is set for one broker alone, or for all of them alone. */
+  /** Restricts the config to per-broker (`one`) or cluster-wide (`all`) use. */
   readonly only?: 'one' | 'all';
   readonly default: string;
   readonly doc: string;
-  /** The values that it takes. */
+  /** A description of the valid values. */
   readonly expects: string;
   isValid(value: string): boolean;
 }
 
-/** A number of bytes a second; without one there is no limit. */
+/** Defines a rate in bytes per second that is unlimited by default. */
 const rate = (doc: string): BrokerConfigDefinition => ({
   type: 'long',
   default: String(LONG_MAX),
   doc,
-  expects: 'bytes a second, 1 or more',
+  expects: 'a number of bytes per second, 1 or more',
   isValid: (value) => /^\d{1,19}$/.test(value) && BigInt(value) > 0n && BigInt(value) <= LONG_MAX,
 });
 
-/** A limit whose default is in the broker's own file. */
+/** Defines a limit whose default comes from the broker's config file. */
 const limit = (doc: string): BrokerConfigDefinition => ({
   type: 'int',
   default: '',
@@ -72,17 +72,20 @@ const decimal = (min: number, max: number, fallback: string, doc: string): Broke
 const NO_POOL = 'Has no effect: a node has no such thread pool.';
 const NO_BUFFER = 'Has no effect: the cleaner sizes its buffers itself.';
 
-/** The default of a topic config. All replicas of a partition have the same, so it cannot be one broker's own. */
+/**
+ * Defines the default of a topic config. It is cluster-wide, because all replicas of a partition must agree
+ * on it.
+ */
 const topicDefault = ({ name, type, default: fallback }: TopicConfigDefinition): BrokerConfigDefinition => ({
   type,
   default: fallback,
   only: 'all',
-  expects: `what the topic config ${name} takes`,
-  doc: `The \`${name}\` of all topics that do not set it themselves.`,
+  expects: `a valid value of the topic config ${name}`,
+  doc: `The default \`${name}\` for topics that do not override it.`,
   isValid: (value) => topicConfigProblem(name, value) === undefined,
 });
 
-/** The limits of a broker's connections, under the names of its own config. */
+/** Maps Kafka's connection limit configs to the corresponding keys of the node's config file. */
 export const CONNECTION_LIMITS = {
   'max.connections': 'connectionsMax',
   'max.connections.per.ip': 'connectionsPerAddressMax',
@@ -93,12 +96,12 @@ export const BROKER_CONFIGS: ReadonlyMap<string, BrokerConfigDefinition> = new M
   [
     COPY_RATE,
     rate(
-      'Bytes a second at which the broker copies partitions that are moving to it. Replicas in sync are never throttled.',
+      'The maximum bytes per second at which the broker copies partitions that are being reassigned to it. In-sync replicas are never throttled.',
     ),
   ],
   [
     'leader.replication.throttled.rate',
-    rate('Has no effect: what moves is throttled by the broker that it moves to.'),
+    rate('Has no effect: reassignments are throttled on the destination broker.'),
   ],
   ['replica.alter.log.dirs.io.max.bytes.per.second', rate('Has no effect: a broker has one log directory.')],
   [
@@ -107,21 +110,30 @@ export const BROKER_CONFIGS: ReadonlyMap<string, BrokerConfigDefinition> = new M
       type: 'list',
       default: '',
       only: 'one',
-      expects: '* or nothing, as a broker has one log directory',
-      doc: 'With *, the broker gets no new replicas; it keeps those that it has.',
+      expects: '* or empty (a broker has one log directory)',
+      doc: 'Set to * to keep new replicas off the broker. Its existing replicas stay.',
       isValid: (value) => value === '*' || value === '',
     },
   ],
-  ['max.connections', limit('Open connections of each listener; further ones are refused.')],
-  ['max.connections.per.ip', limit('Open connections from one IP address; further ones are refused.')],
-  ['max.connection.creation.rate', limit('New connections a second; further ones are refused.')],
+  [
+    'max.connections',
+    limit('The maximum number of open connections per listener. Further connections are refused.'),
+  ],
+  [
+    'max.connections.per.ip',
+    limit('The maximum number of open connections from one IP address. Further connections are refused.'),
+  ],
+  [
+    'max.connection.creation.rate',
+    limit('The maximum number of new connections per second. Further connections are refused.'),
+  ],
   [
     CLEANER_BACKOFF,
     wholeNumber(
       'long',
       0,
       '15000',
-      'The pause between two searches for logs to compact; overrides `limits.compactionCheckMs`. Values below 100 count as 100.',
+      'The interval between checks for logs to compact. Overrides `limits.compactionCheckMs`. Values below 100 are treated as 100.',
     ),
   ],
   [
@@ -130,7 +142,7 @@ export const BROKER_CONFIGS: ReadonlyMap<string, BrokerConfigDefinition> = new M
       1,
       Number.MAX_VALUE,
       '33554432',
-      'The most bytes per second that compaction reads and writes. It uses less while it keeps up with the producers. Values below 1 MiB count as 1 MiB.',
+      'The maximum bytes per second that compaction reads and writes. Compaction uses less while it keeps up with producers. Values below 1 MiB are treated as 1 MiB.',
     ),
   ],
   ['log.cleaner.threads', wholeNumber('int', 1, '1', NO_POOL)],
@@ -146,8 +158,8 @@ export const BROKER_CONFIGS: ReadonlyMap<string, BrokerConfigDefinition> = new M
 ]);
 
 /**
- * Returns the problem with setting a config of a broker, or of `ALL_BROKERS`, to `value` (null: its default), if there is
- * one.
+ * Returns an error message if the config cannot be set to `value` for `brokerId`, which may be `ALL_BROKERS`.
+ * A null value resets the config.
  */
 export function brokerConfigProblem(
   brokerId: number,
@@ -156,15 +168,15 @@ export function brokerConfigProblem(
 ): string | undefined {
   const definition = BROKER_CONFIGS.get(name);
   if (definition === undefined)
-    return `the broker config ${name} cannot be altered: brokers read theirs at start`;
+    return `the broker config ${name} cannot be altered: it is not a dynamic config`;
   if (value === null) return undefined;
   if (definition.only === (brokerId === ALL_BROKERS ? 'one' : 'all'))
-    return `the broker config ${name} is set for ${definition.only === 'one' ? 'single brokers' : 'all brokers together'}`;
+    return `the broker config ${name} can only be set ${definition.only === 'one' ? 'per broker' : 'cluster-wide'}`;
   if (definition.isValid(value)) return undefined;
-  return `the broker config ${name} takes ${definition.expects}, not ${value}`;
+  return `the broker config ${name} must be ${definition.expects}, not ${value}`;
 }
 
-/** Returns the value of a config that was set for a broker, or else for all of them. */
+/** Returns a broker's value for a dynamic config, falling back to the cluster-wide value. */
 export function brokerConfigIn(
   { brokerConfigs }: Pick<MetadataImage, 'brokerConfigs'>,
   brokerId: number,
@@ -173,7 +185,7 @@ export function brokerConfigIn(
   return brokerConfigs.get(brokerId)?.get(name) ?? brokerConfigs.get(ALL_BROKERS)?.get(name);
 }
 
-/** True for a broker that gets no new replicas, since it is or was drained. */
+/** True if the broker accepts no new replicas, for example because it is being drained. */
 export function isCordoned(
   { brokerConfigs }: Pick<MetadataImage, 'brokerConfigs'>,
   brokerId: number,

@@ -1,4 +1,4 @@
-/** The quotas that clients can have, and the entities that can have them, under Kafka's names. */
+/** Client quota keys and entity types, with Kafka's names. */
 
 import { canonicalAddress, uncompressedAddress } from '../platform/text/address.ts';
 import type { MetadataImage } from './image.ts';
@@ -11,8 +11,8 @@ const CLIENT_ID = 'client-id';
 const IP = 'ip';
 
 /**
- * Bytes a second that clients may write through one node, and read from it; the share of its time that their requests
- * may take, in percent; and the partitions a second that they may create and delete through it.
+ * The per-node quotas of users and client ids: produced and fetched bytes per second, percentage of request
+ * handling time, and partitions created or deleted per second.
  */
 const CLIENT_QUOTAS = [
   'producer_byte_rate',
@@ -20,7 +20,7 @@ const CLIENT_QUOTAS = [
   'request_percentage',
   'controller_mutation_rate',
 ] as const;
-/** The connections a second that a node takes from an IP address (KIP-612). */
+/** The number of new connections per second that a node accepts from an IP address (KIP-612). */
 const CONNECTION_RATE = 'connection_creation_rate';
 
 export type ClientQuotaKey = (typeof CLIENT_QUOTAS)[number];
@@ -28,22 +28,22 @@ export type ClientQuotaKey = (typeof CLIENT_QUOTAS)[number];
 const ENTITY_TYPES: ReadonlySet<string> = new Set([USER, CLIENT_ID, IP]);
 const IP_ADDRESS = /^(\d+(\.\d+){3}|[\da-f:]*:[\da-f:.]*)$/i;
 
-/** Returns the problem with an entity that is to have quotas, or `undefined` when there is none. */
+/** Returns an error message if the quota entity is invalid. */
 export function quotaEntityProblem(entity: readonly QuotaEntityPart[]): string | undefined {
   if (entity.length === 0) return 'name a user, a client id or both, or an IP address';
   const wrong = entity.find(({ entityType }) => !ENTITY_TYPES.has(entityType));
   if (wrong)
-    return `users, client ids and IP addresses have quotas, not entities of the type ${JSON.stringify(wrong.entityType)}`;
+    return `quotas apply to users, client ids and IP addresses, not to the entity type ${JSON.stringify(wrong.entityType)}`;
   const address = entity.find(({ entityType }) => entityType === IP);
-  if (address && entity.length > 1) return 'an IP address has quotas alone, not with a user or client id';
+  if (address && entity.length > 1) return 'an IP address cannot be combined with a user or client id';
   if (address?.entityName && !IP_ADDRESS.test(address.entityName))
-    return `${JSON.stringify(address.entityName)} is no IP address`;
+    return `${JSON.stringify(address.entityName)} is not an IP address`;
   if (new Set(entity.map(({ entityType }) => entityType)).size < entity.length)
-    return 'a type is named twice';
-  return entity.some(({ entityName }) => entityName === '') ? 'a name is empty' : undefined;
+    return 'an entity type is named twice';
+  return entity.some(({ entityName }) => entityName === '') ? 'an entity name is empty' : undefined;
 }
 
-/** Returns the problem with a quota of this key and value, or `undefined` when there is none. */
+/** Returns an error message if the quota key or value is invalid for this entity. */
 export function clientQuotaProblem(
   entity: readonly QuotaEntityPart[],
   key: string,
@@ -58,7 +58,7 @@ export function clientQuotaProblem(
   return Number.isFinite(value) && value > 0 ? undefined : `${key} must be above 0, not ${value}`;
 }
 
-/** The connections a second that a node takes from an IP address; undefined if no quota says so. */
+/** Returns the connection rate quota of an IP address, or undefined if none applies. */
 export function connectionRateOf(quotas: MetadataImage['clientQuotas'], address: string): number | undefined {
   const rateOf = (entityName: string | null) =>
     quotas.get(quotaEntityKey([{ entityType: IP, entityName }]))?.values.get(CONNECTION_RATE);
@@ -66,17 +66,17 @@ export function connectionRateOf(quotas: MetadataImage['clientQuotas'], address:
   return rateOf(address) ?? rateOf(canonical) ?? rateOf(uncompressedAddress(canonical)) ?? rateOf(null);
 }
 
-/** The clients that share one quota, and where it is set. */
+/** An entity on which a quota can be configured, and the set of clients that share that quota. */
 export interface QuotaScope {
   /** The key of the entity that has the quota. */
   readonly entityKey: string;
-  /** Names the clients that use up the quota together. */
+  /** A key that is equal for all clients that share the quota. */
   readonly sharedBy: string;
 }
 
 /**
- * Lists the entities whose quotas a client may have, the most specific first; the first one that has a quota counts
- * (KIP-13). A quota of a user counts for all its clients together, whatever their ids are.
+ * Lists the entities whose quotas can apply to a client, most specific first. The first one that has a quota
+ * applies (KIP-13). A user's quota is shared by all of that user's client ids.
  */
 export function quotaScopes(user: string, clientId: string): QuotaScope[] {
   const ofUser = (entityName: string | null) => ({ entityType: USER, entityName });

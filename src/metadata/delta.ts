@@ -9,7 +9,7 @@ export interface Delta<V> {
   readonly removed: readonly V[];
 }
 
-/** Returns the changes that lead from one map of an image to the same map of a later one. */
+/** Compares two versions of the same image map. */
 export function deltaOf<K extends string | number, V>(
   before: PersistentMap<K, V>,
   after: PersistentMap<K, V>,

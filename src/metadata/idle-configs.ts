@@ -1,14 +1,14 @@
 /**
- * Topic configs of Kafka that are accepted, stored and described, but change nothing here. `doc` says why. So
- * tools and applications that set them work as they are.
+ * Kafka topic configs that are accepted, stored and described but have no effect, so that tools and
+ * applications that set them work unchanged. Each `doc` gives the reason.
  */
 
 import { BOOLEANS, INT_MAX, LONG_MAX, type TopicConfigRow } from './topic-config-definition.ts';
 
 const NO_TIERS = 'There is no tiered storage.';
-const NO_THROTTLE = 'Whatever moves is throttled, by the rate of the broker that it moves to.';
-const AS_SENT = 'Batches are stored as producers compress them.';
-const FLUSH = 'The config `flush` decides what a replica syncs.';
+const NO_THROTTLE = 'All reassignments are throttled at the rate set on the destination broker.';
+const AS_SENT = 'Batches are stored with the compression that the producer used.';
+const FLUSH = 'The `flush` config controls when replicas sync to disk.';
 
 const long = (
   min: number,
@@ -67,7 +67,7 @@ export const IDLE_CONFIGS: Readonly<Record<string, TopicConfigRow>> = {
     type: 'boolean',
     default: 'false',
     values: ['false'],
-    doc: `${NO_TIERS} As in a Kafka cluster without it, \`true\` is refused.`,
+    doc: `${NO_TIERS} As in a Kafka cluster without it, \`true\` is rejected.`,
   },
   'remote.log.copy.disable': { type: 'boolean', default: 'false', values: BOOLEANS, doc: NO_TIERS },
   'remote.log.delete.on.disable': { type: 'boolean', default: 'false', values: BOOLEANS, doc: NO_TIERS },
@@ -77,7 +77,12 @@ export const IDLE_CONFIGS: Readonly<Record<string, TopicConfigRow>> = {
   'follower.replication.throttled.replicas': throttled,
   'flush.messages': long(1, LONG_MAX, FLUSH, 'log.flush.interval.messages'),
   'flush.ms': long(0, LONG_MAX, FLUSH, 'log.flush.interval.ms'),
-  'file.delete.delay.ms': long(0, 60_000, 'Deleted files go after a minute.', 'log.segment.delete.delay.ms'),
+  'file.delete.delay.ms': long(
+    0,
+    60_000,
+    'The files of deleted segments are removed after one minute.',
+    'log.segment.delete.delay.ms',
+  ),
   preallocate: {
     type: 'boolean',
     default: 'false',
@@ -90,8 +95,13 @@ export const IDLE_CONFIGS: Readonly<Record<string, TopicConfigRow>> = {
     default: '10485760',
     min: 4,
     max: INT_MAX,
-    doc: 'An index has no limit of its own.',
+    doc: 'Index files have no size limit.',
     brokerConfig: 'log.index.size.max.bytes',
   },
-  'segment.jitter.ms': long(0, 0, 'Segments are closed after `segment.ms`.', 'log.roll.jitter.ms'),
+  'segment.jitter.ms': long(
+    0,
+    0,
+    'Segments are rolled after `segment.ms`, without jitter.',
+    'log.roll.jitter.ms',
+  ),
 };

@@ -1,11 +1,12 @@
 /**
- * The metadata layer: records (`records.ts`), the image that they fold into (this file), its snapshots
- * (`snapshot.ts`) and the table of topic configs (`topic-config.ts`). It is pure data, and may import only
- * `protocol/` and `platform/`. Begin here: an image is an immutable value, and applying an entry makes the
- * next one, which shares everything that did not change. It is composed of sections: `sections/` has all that
- * is known of brokers, topics or groups, one file each.
+ * The metadata layer contains the metadata records (`records.ts`), the image built from them (this file), its
+ * snapshots (`snapshot.ts`) and the topic configs (`topic-config.ts`). It does no I/O and may import only
+ * `protocol/` and `platform/`.
  *
- * The maps hash their keys, so their order means nothing: sort ids wherever order matters.
+ * An image is immutable. Applying a log entry returns a new image that shares all unchanged parts. It
+ * consists of sections such as brokers, topics and groups, each defined by one file in `sections/`.
+ *
+ * The image's maps are hash maps, so sort their keys wherever order matters.
  */
 
 import { inOrder } from './in-order.ts';
@@ -34,7 +35,7 @@ interface ImageFields extends MetadataState {
   readonly index: number;
 }
 
-/** Gives an image the state of each section as properties of its own, such as `image.brokers`. */
+/** A base class that exposes each section's state as properties of the image, such as `image.brokers`. */
 const WithFields = class {
   constructor(fields: ImageFields) {
     Object.assign(this, fields);
@@ -49,7 +50,10 @@ export class MetadataImage extends WithFields {
     Object.assign({ index: 0 }, ...SECTIONS.map(({ empty }) => empty)),
   );
 
-  /** The brokers in a plain map. A decision about thousands of partitions asks for them tens of thousands of times. */
+  /**
+   * Caches the brokers in a native Map, because changing thousands of partitions needs tens of thousands of
+   * lookups.
+   */
   #brokersById: ReadonlyMap<number, BrokerImage> | undefined;
 
   broker(id: number): BrokerImage | undefined {
@@ -68,12 +72,12 @@ export class MetadataImage extends WithFields {
     return broker !== undefined && !broker.fenced && !broker.inControlledShutdown;
   }
 
-  /** True when a broker serves its copy of a partition: it is alive, and the copy is not damaged. */
+  /** True if the broker is unfenced and its replica of the partition is not corrupt. */
   serves(brokerId: number, partition: PartitionImage): boolean {
     return this.broker(brokerId)?.fenced === false && !this.isDamaged(brokerId, partition);
   }
 
-  /** True when a broker has reported that its copy of a partition is damaged. */
+  /** True if the broker has reported its replica of the partition as corrupt. */
   isDamaged(
     brokerId: number,
     { topicId, partition }: Pick<PartitionImage, 'topicId' | 'partition'>,
@@ -86,7 +90,7 @@ export class MetadataImage extends WithFields {
     return this.topics.get(topicId)?.partitions[partition];
   }
 
-  /** Returns the same state as the image of another index. */
+  /** Returns an image with the same state and a different index. */
   at(index: number): MetadataImage {
     return index === this.index ? this : new MetadataImage({ ...this, index });
   }
@@ -96,13 +100,14 @@ export class MetadataImage extends WithFields {
     return inOrder(this.brokers).map(([, broker]) => broker);
   }
 
-  /** Topics by name. */
+  /** Returns the topics sorted by name. */
   sortedTopics(): TopicImage[] {
     return byName(this.topics);
   }
 
   /**
-   * Returns the image after one more entry. Throws when a record does not fit, since the log has diverged.
+   * Applies one log entry and returns the new image. Throws if a record conflicts with the image, which means
+   * that the log has diverged.
    */
   apply(records: readonly MetadataRecord[], index: number): MetadataImage {
     if (index <= this.index)
@@ -117,7 +122,7 @@ export class MetadataImage extends WithFields {
 
 type Apply = (state: MetadataState, record: MetadataRecord, entry: Entry) => Partial<MetadataState>;
 
-/** By type of record, what each section does with it. */
+/** The sections' apply functions, by record type. */
 const APPLY = applyByType();
 
 function applyByType(): ReadonlyMap<string, readonly Apply[]> {

@@ -1,12 +1,12 @@
 import { hash } from 'immutable';
 import type { PersistentMap } from './persistent-map.ts';
 
-/** Sorting so many entries takes about a millisecond. */
+/** The largest map that is sorted in one go, which takes about a millisecond. */
 const SORTED_AT_ONCE_MAX = 1024;
 
 const byKey = <K extends string | number>([a]: [K, unknown], [b]: [K, unknown]): number => (a < b ? -1 : 1);
 
-/** Returns the entries of a map by ascending key. The maps hash their keys, so their own order means nothing. */
+/** Returns the entries of a hash map sorted by key. */
 export function inOrder<K extends string | number, V>(map: PersistentMap<K, V>): [K, V][] {
   return [...map.entries()].sort(byKey);
 }

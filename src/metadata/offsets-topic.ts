@@ -1,6 +1,6 @@
 /**
- * `__consumer_offsets`, the topic in which Kafka's clients find committed offsets. Here it has no log: the
- * commits are part of the image, so every broker can serve them.
+ * The virtual topic `__consumer_offsets`, from which Kafka's clients can read committed offsets. It has no
+ * log: the commits are part of the metadata image, so every broker can serve them.
  */
 
 import type { MetadataImage } from './image.ts';
@@ -17,8 +17,9 @@ const CONFIGS = persistentMap([['cleanup.policy', 'compact']]);
 const CONFIG = topicConfigOf(CONFIGS);
 
 /**
- * Describes the topic. Its partitions are spread over the brokers, which need not agree on who serves one. So
- * there are no leader epochs, and nobody asks where one has ended. Undefined until the cluster's level has it.
+ * Returns the virtual topic's metadata, or undefined if the feature level does not support it yet. Its
+ * partitions are spread over the brokers, which need not agree on their leaders. The leader epoch is
+ * therefore -1, which keeps clients from validating offsets by epoch.
  */
 export function offsetsTopicIn(image: MetadataImage): TopicImage | undefined {
   if (image.offsetsLogEnds.length === 0) return undefined;

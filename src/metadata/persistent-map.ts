@@ -1,9 +1,8 @@
 import { Map as ImmutableMap } from 'immutable';
 
 /**
- * A map that never changes: each change returns another one, which shares all that stayed. It is the `Map` of
- * `immutable` with the methods that are used here, because checking a program against all of that library's types
- * takes longer than against the rest of it.
+ * An immutable map with structural sharing. This is the subset of `immutable`'s `Map` that the project uses,
+ * because type-checking against the library's full types takes longer than checking the rest of the program.
  */
 export interface PersistentMap<K, V> extends Iterable<[K, V]> {
   readonly size: number;
@@ -18,9 +17,9 @@ export interface PersistentMap<K, V> extends Iterable<[K, V]> {
   keys(): IterableIterator<K>;
   values(): IterableIterator<V>;
   entries(): IterableIterator<[K, V]>;
-  /** Plain objects and arrays, all the way down. */
+  /** Deeply converts the map to plain objects and arrays. */
   toJS(): unknown;
-  /** Lets `change` set and delete many keys of one copy, at the cost of one change. */
+  /** Applies many changes to one temporary mutable copy, which is cheaper than making a new map for each. */
   withMutations(change: (next: PersistentMap<K, V>) => void): PersistentMap<K, V>;
 }
 

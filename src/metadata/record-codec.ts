@@ -1,4 +1,4 @@
-/** The encoding of the metadata log's entries, for whatever records are declared. */
+/** Encodes and decodes metadata log entries from a set of record declarations. */
 
 import { KafkaError } from '../protocol/errors.ts';
 import { PartsReader } from '../protocol/message-parts.ts';
@@ -7,7 +7,7 @@ import { ProtocolError } from '../protocol/protocol-error.ts';
 import { type Compiled, compile } from '../protocol/schema-compiler.ts';
 import type { RecordDeclarations } from './section.ts';
 
-/** Records have no fields of raw bytes behind them. */
+/** Metadata records have no trailing raw byte fields, so the decoder gets an empty reader for them. */
 const NO_RAW_BYTES = new PartsReader([]);
 
 interface Row {
@@ -35,17 +35,17 @@ export class RecordCodec<Record extends { readonly type: string }> {
   }
 
   /**
-   * Encodes the payload of one Raft entry: a list of [record id, fields] that a cluster of this level can
-   * read. Every value is checked against its schema.
-   * @throws KafkaError UNSUPPORTED_VERSION for what the level does not have
+   * Encodes the payload of one Raft entry as a list of [record id, fields], readable at feature level
+   * `level`. Every value is validated against its schema.
+   * @throws KafkaError UNSUPPORTED_VERSION if a record or field requires a higher level
    */
   encode(records: readonly Record[], level: number): Uint8Array {
     return packArrays(records.map((record) => this.#encodeRow(record, level)));
   }
 
   /**
-   * Decodes the records of one Raft entry; an empty payload (the no-op of an epoch) has none. Throws
-   * `ProtocolError`.
+   * Decodes the records of one Raft entry. The empty no-op entry of a new leader has none.
+   * @throws ProtocolError
    */
   decode(payload: Uint8Array): Record[] {
     if (payload.length === 0) return [];
@@ -61,14 +61,14 @@ export class RecordCodec<Record extends { readonly type: string }> {
     if (since > level)
       throw new KafkaError(
         'UNSUPPORTED_VERSION',
-        `catalogue level ${level} has no ${type}; it takes ${since}`,
+        `${type} requires feature level ${since}, but the cluster is at level ${level}`,
       );
     return [id, fields.encode(record, [], level)];
   }
 
   #decodeRow(encoded: unknown): Record {
     if (!Array.isArray(encoded)) throw new ProtocolError('a metadata record is not an array');
-    // A record that this release does not know cannot be skipped: its image would differ from all others.
+    // An unknown record type cannot be skipped, because this node's image would diverge from the others.
     const row = this.#ofId.get(encoded[0]);
     if (!row) throw new ProtocolError(`unknown metadata record type ${String(encoded[0])}`);
     return Object.assign(row.fields.decode(encoded[1], NO_RAW_BYTES), {

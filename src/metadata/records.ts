@@ -1,6 +1,6 @@
 /**
- * The metadata records: everything that the cluster agrees on, as changes. One Raft entry carries a list of
- * them, which are applied together, so nobody ever sees half an entry. `sections/` declares them.
+ * Metadata records describe all changes to the cluster's replicated state. A Raft entry carries a list of
+ * records that are applied atomically. The record types are declared in `sections/`.
  */
 
 import { int16, int32, struct } from '../protocol/schema.ts';
@@ -26,8 +26,8 @@ export const RECORDS: RecordDeclarations = Object.assign(
 const codec = new RecordCodec<MetadataRecord>(RECORDS);
 
 /**
- * Encodes the payload of one Raft entry, which a cluster of this level can read.
- * @throws KafkaError UNSUPPORTED_VERSION for what the level does not have
+ * Encodes the payload of one Raft entry, readable at feature level `level`.
+ * @throws KafkaError UNSUPPORTED_VERSION if a record or field requires a higher level
  */
 export function encodeRecords(records: readonly MetadataRecord[], level: number): Uint8Array {
   return codec.encode(records, level);
@@ -38,7 +38,7 @@ export function decodeRecords(payload: Uint8Array): MetadataRecord[] {
   return codec.decode(payload);
 }
 
-/** Returns the level to which these records raise the cluster, if they do. */
+/** Returns the feature level that these records set, if any. */
 export function featureLevelIn(records: readonly MetadataRecord[]): number | undefined {
   return records.find((record) => record.type === 'CatalogueLevel')?.level;
 }

@@ -1,27 +1,24 @@
 /**
- * A section is one part of the metadata, such as the brokers or the groups. Its file in `sections/` says all
- * about it: its types of records, the state that they make, and the records that make this state anew. Types
- * of state are inferred from the fields of the records, so that a new field is declared once.
+ * A section is one part of the metadata, such as the brokers or the groups. Its file in `sections/` declares
+ * its record types, how they change its state, and how that state is written to a snapshot. State types are
+ * inferred from the record fields, so a new field is declared only once.
  */
 
 import type { Infer, Schema } from '../protocol/schema.ts';
 
-/** One type of record. Fields are only appended, each with the `sinceProtocol` that it came with. */
+/** A record type. New fields must be appended and marked with `sinceProtocol`. */
 interface RecordDeclaration {
-  /** The number on the wire, which is never used for another type. */
+  /** The type's id in the encoded record. Ids are never reused. */
   readonly id: number;
-  /**
-   * The version of the catalogue that introduced the type: it must not be written before the cluster's level
-   * has reached that version.
-   */
+  /** The feature level that the cluster must reach before this record type may be written. */
   readonly since?: number;
   readonly fields: Schema<object>;
 }
 
-/** Declarations by the name of their type. */
+/** Record declarations by type name. */
 export type RecordDeclarations = Readonly<Record<string, RecordDeclaration>>;
 
-/** The fields of one type of record, as images keep them. */
+/** The read-only fields of one record type. */
 export type FieldsOf<R extends RecordDeclarations, K extends keyof R> = DeepReadonly<Infer<R[K]['fields']>>;
 
 type DeepReadonly<T> = T extends Uint8Array
@@ -32,19 +29,20 @@ type DeepReadonly<T> = T extends Uint8Array
       ? { readonly [K in keyof T]: DeepReadonly<T[K]> }
       : T;
 
-/** Any record of these declarations: its type and its fields. */
+/** The union of the record types declared in `R`. */
 export type RecordIn<R extends RecordDeclarations> = {
   [K in keyof R]: { readonly type: K } & FieldsOf<R, K>;
 }[keyof R];
 
 /**
- * Returns what a record changes in the state of a section. Throws when the record does not fit. Its fields may
- * go into the state as they are, so whoever makes a record gives it no others than its type declares.
+ * Returns the parts of a section's state that a record changes, or throws if the record conflicts with the
+ * state. Record fields may be copied into the state unfiltered, so records must not have undeclared
+ * properties.
  */
 type Apply<State, Record> = (state: State, record: Record, entry: Entry) => Partial<State>;
 
 export interface Section<State, Own extends RecordDeclarations, Others extends RecordDeclarations> {
-  /** The state before any record. Each of its properties is one of the image. */
+  /** The initial state. Each of its properties becomes a property of the image. */
   readonly empty: State;
   readonly records: Own;
   /** Records of other sections that change this one too. */
@@ -53,8 +51,8 @@ export interface Section<State, Own extends RecordDeclarations, Others extends R
     readonly [K in keyof (Own & Others)]: Apply<State, { readonly type: K } & FieldsOf<Own & Others, K>>;
   };
   /**
-   * Returns the records that make the state from nothing, in an order that depends on the state alone. They
-   * may have more properties than their type declares: only declared fields are written.
+   * Returns the snapshot records that rebuild the state, in a deterministic order. They may have undeclared
+   * properties, because only declared fields are encoded.
    */
   readonly recordsOf: (state: State) => Iterable<RecordIn<Own>>;
 }
@@ -68,7 +66,7 @@ export function section<
   return declared;
 }
 
-/** The entry whose records are applied. */
+/** The log entry that is being applied. */
 export class Entry {
   readonly index: number;
   readonly #ownArrays = new Set<readonly unknown[]>();
@@ -78,8 +76,8 @@ export class Entry {
   }
 
   /**
-   * Returns an array that this entry may change: a copy, or the array itself if it is such a copy already. So
-   * an entry with many records copies each array once.
+   * Returns a mutable copy of an array. Each array is copied only once per entry, however many records change
+   * it.
    */
   own<T>(array: readonly T[]): T[] {
     if (this.#ownArrays.has(array)) return array as T[];
@@ -89,7 +87,7 @@ export class Entry {
   }
 }
 
-/** The error for a record that does not fit the state: the log has diverged. */
+/** Builds the error for a record that conflicts with the image, which means that the log has diverged. */
 export function unfit(record: object, found: unknown): Error {
   return new Error(
     `a metadata record does not fit the image: ${JSON.stringify(record)}, found ${JSON.stringify(found)}`,

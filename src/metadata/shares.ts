@@ -3,7 +3,7 @@
 import { type PersistentMap, persistentMap } from './persistent-map.ts';
 
 interface Share {
-  /** The same string for all that the principal owns, so that a million ids do not hold a copy each. */
+  /** The interned principal name, so that a million ids do not each hold a copy. */
   readonly owner: string;
   readonly count: number;
 }

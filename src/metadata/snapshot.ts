@@ -1,6 +1,6 @@
 /**
- * Snapshots of the image: the records that make it from nothing, in chunks, each preceded by its length
- * (u32). Their order depends on the ids alone, so equal images have equal bytes on every node.
+ * A metadata snapshot is the list of records that rebuilds the image, in chunks prefixed with their length
+ * (u32). The record order depends only on ids, so equal images produce identical bytes on every node.
  */
 
 import { ProtocolError } from '../protocol/protocol-error.ts';
@@ -15,18 +15,18 @@ const CHUNK_RECORDS_MAX = 512;
 const LENGTH_BYTES = 4;
 const NOTHING = new Uint8Array(0);
 
-/** The catalogue's level comes with the header, before any record that needs it. */
+/** The feature level is written in the header chunk, before any record that depends on it. */
 const [LEVEL, ...OTHER_SECTIONS] = SECTIONS;
 
 /**
- * Encodes the snapshot in parts, to be written one after the other; some are empty. Each request for a
- * part encodes one chunk at most, so that the caller can do other work in between. With a million committed
- * offsets, encoding all of them at once would take seconds.
+ * Encodes a snapshot as a sequence of buffers, some of them empty. Each iteration encodes at most one chunk,
+ * so that the caller can yield in between. Encoding a million committed offsets at once would block for
+ * seconds.
  */
 export function* encodeSnapshot(image: MetadataImage): Generator<Uint8Array> {
   const level = [...LEVEL.recordsOf(image)];
   let recordCount = level.length;
-  // The header comes first and counts the records, so the parts behind it are held back.
+  // The header contains the record count, so the body is buffered until all records are encoded.
   const body: Uint8Array[] = [];
   for (const chunk of chunksFor(image)) {
     recordCount += chunk.length;
@@ -95,8 +95,8 @@ export function decodeSnapshotRecords(bytes: Uint8Array): MetadataRecord[] {
 }
 
 /**
- * Returns the catalogue level of a snapshot, even when the rest of it holds records that this release does
- * not know. Throws `ProtocolError`.
+ * Returns the feature level of a snapshot, even if its body has record types that this release does not know.
+ * @throws ProtocolError
  */
 export function snapshotLevel(bytes: Uint8Array): number {
   const [head = new Uint8Array(0)] = chunksOf(bytes);
@@ -108,9 +108,9 @@ function* chunksOf(bytes: Uint8Array): Generator<Uint8Array> {
   let position = 0;
   while (position < bytes.length) {
     const start = position + LENGTH_BYTES;
-    if (start > bytes.length) throw new ProtocolError('the snapshot is cut inside a length');
+    if (start > bytes.length) throw new ProtocolError('the snapshot is truncated inside a length prefix');
     position = start + view.getUint32(start - LENGTH_BYTES);
-    if (position > bytes.length) throw new ProtocolError('the snapshot is cut inside a chunk');
+    if (position > bytes.length) throw new ProtocolError('the snapshot is truncated inside a chunk');
     yield bytes.subarray(start, position);
   }
 }

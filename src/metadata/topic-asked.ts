@@ -2,14 +2,14 @@ import { ZERO_UUID } from '../protocol/uuid.ts';
 import type { MetadataImage, TopicImage } from './image.ts';
 import { OFFSETS_TOPIC_ID, OFFSETS_TOPIC_NAME, offsetsTopicIn } from './offsets-topic.ts';
 
-/** The topic that a client means: found by its id, or by its name when the id is zero. */
+/** Finds a topic by id, or by name if the id is zero. Includes the virtual topic `__consumer_offsets`. */
 export function topicAsked(image: MetadataImage, topicId: string, name: string): TopicImage | undefined {
   if (topicId === OFFSETS_TOPIC_ID || (topicId === ZERO_UUID && name === OFFSETS_TOPIC_NAME))
     return offsetsTopicIn(image);
   return topicId === ZERO_UUID ? image.topicByName(name) : image.topics.get(topicId);
 }
 
-/** Every topic that clients see. */
+/** Returns all topics, including the virtual topic `__consumer_offsets`. */
 export function allTopics(image: MetadataImage): TopicImage[] {
   const offsetsTopic = offsetsTopicIn(image);
   return offsetsTopic ? [offsetsTopic, ...image.sortedTopics()] : image.sortedTopics();
@@ -20,7 +20,7 @@ export function unknownTopic(topicId: string): 'UNKNOWN_TOPIC_ID' | 'UNKNOWN_TOP
   return topicId === ZERO_UUID ? 'UNKNOWN_TOPIC_OR_PARTITION' : 'UNKNOWN_TOPIC_ID';
 }
 
-/** The partitions that a request names. It may name a topic more than once. */
+/** Groups a request's partitions by topic, merging topics that are listed more than once. */
 export function partitionsByTopic(
   named: readonly (readonly [topic: string, partitions: readonly number[]])[],
 ): ReadonlyMap<string, ReadonlySet<number>> {

@@ -6,12 +6,12 @@ interface ConfigCommon {
   readonly brokerConfig?: string;
 }
 
-/** The values that a config takes. `type` says how their text is read. */
+/** The valid values of a config. `type` determines how the string is parsed. */
 type ConfigValues =
   | { readonly type: 'long' | 'int' | 'double'; readonly min: number; readonly max: number | bigint }
-  /** One of these texts. */
+  /** One of a fixed set of values. */
   | { readonly type: 'enum' | 'boolean' | 'int'; readonly values: readonly string[] }
-  /** Any number of items, with commas between them. `form` describes one to people. */
+  /** A comma-separated list. `form` describes an item in messages and docs. */
   | { readonly type: 'list'; readonly item: RegExp; readonly form: string };
 
 /** One topic config. */
@@ -25,7 +25,7 @@ export const LONG_MAX = 2n ** 63n - 1n;
 export const INT_MAX = 2 ** 31 - 1;
 export const BOOLEANS = ['true', 'false'] as const;
 
-/** The items of a list, such as `compact,delete`. An empty text has none. */
+/** Splits a list value such as `compact,delete`. An empty string is an empty list. */
 export function itemsOf(list: string): string[] {
   return list
     .split(',')

@@ -1,6 +1,6 @@
 /**
- * The configs of topics, under Kafka's keys: their types, defaults, valid values and meanings. This table is
- * the only place that knows them, and the documentation is made from it.
+ * Defines the topic configs under Kafka's names, with their types, defaults, valid values and descriptions.
+ * The reference documentation is generated from this table.
  */
 import { nearest } from '../platform/text/nearest.ts';
 import { ABSENT_CONFIGS } from './absent-configs.ts';
@@ -14,10 +14,10 @@ import {
   type TopicConfigRow,
 } from './topic-config-definition.ts';
 
-/** How the subject of a topic's keys or values is named. */
+/** The strategy for deriving the schema registry subject of a topic's keys or values. */
 export type SubjectStrategy = 'topic' | 'record' | 'topicRecord';
 
-/** The strategy of each part of a record that is validated. */
+/** The subject strategy for keys and for values. Undefined for a part that is not validated. */
 export type SchemaValidation = Readonly<Record<'key' | 'value', SubjectStrategy | undefined>>;
 
 const STRATEGY_PACKAGE = 'io.confluent.kafka.serializers.subject';
@@ -63,7 +63,7 @@ const TABLE = {
     default: '1073741824',
     min: 1024,
     max: INT_MAX,
-    doc: 'A segment is closed, and a new one begun, before it grows beyond this.',
+    doc: 'The maximum size of a segment. A new segment is rolled before this size is exceeded.',
     brokerConfig: 'log.segment.bytes',
   },
   'segment.ms': {
@@ -71,7 +71,7 @@ const TABLE = {
     default: '604800000',
     min: 1,
     max: LONG_MAX,
-    doc: 'A segment is closed at the latest after this time, so that retention can delete it.',
+    doc: 'The maximum time before a segment is rolled, so that retention can delete it.',
     brokerConfig: 'log.roll.ms',
   },
   'max.message.bytes': {
@@ -79,7 +79,7 @@ const TABLE = {
     default: '1048588',
     min: 0,
     max: INT_MAX,
-    doc: 'The largest record batch, compressed, that is accepted.',
+    doc: 'The maximum size of a record batch, after compression.',
     brokerConfig: 'message.max.bytes',
   },
   'min.insync.replicas': {
@@ -87,28 +87,28 @@ const TABLE = {
     default: '1',
     min: 1,
     max: INT_MAX,
-    doc: 'With acks=all, a record is acknowledged only while at least so many replicas are in sync and hold it.',
+    doc: 'The minimum number of in-sync replicas that must have a record before a write with acks=all is acknowledged.',
     brokerConfig: 'min.insync.replicas',
   },
   flush: {
     type: 'enum',
     default: 'sync',
     values: ['sync', 'os'],
-    doc: "sync: a replica counts what it has fdatasynced. os: what the operating system took (Kafka's own way).",
+    doc: 'With sync, a replica acknowledges records after fdatasync. With os, it acknowledges them once they are in the page cache, as Kafka does.',
   },
   'index.interval.bytes': {
     type: 'int',
     default: '4096',
     min: 1,
     max: INT_MAX,
-    doc: 'An entry of the offset index is written about once in so many bytes.',
+    doc: 'The approximate number of log bytes between two offset index entries.',
     brokerConfig: 'log.index.interval.bytes',
   },
   'message.timestamp.type': {
     type: 'enum',
     default: 'CreateTime',
     values: ['CreateTime', 'LogAppendTime'],
-    doc: "Whether a record carries the producer's time or that of the append.",
+    doc: 'Whether record timestamps are set by the producer or by the broker at append time.',
     brokerConfig: 'log.message.timestamp.type',
   },
   'message.timestamp.before.max.ms': {
@@ -116,7 +116,7 @@ const TABLE = {
     default: String(LONG_MAX),
     min: 0,
     max: LONG_MAX,
-    doc: "A record whose own time is further behind the broker's clock is refused.",
+    doc: "A record is rejected if its timestamp is more than this far behind the broker's clock.",
     brokerConfig: 'log.message.timestamp.before.max.ms',
   },
   'message.timestamp.after.max.ms': {
@@ -124,14 +124,14 @@ const TABLE = {
     default: '3600000',
     min: 0,
     max: LONG_MAX,
-    doc: "A record whose own time is further ahead of the broker's clock is refused: retention would never come to it.",
+    doc: "A record is rejected if its timestamp is more than this far ahead of the broker's clock. Future timestamps would block retention.",
     brokerConfig: 'log.message.timestamp.after.max.ms',
   },
   'unclean.leader.election.enable': {
     type: 'boolean',
     default: 'false',
     values: BOOLEANS,
-    doc: 'Whether a replica that may miss acknowledged records can lead when no other is left. Loses records.',
+    doc: 'Whether an out-of-sync replica may become leader as a last resort. This can lose acknowledged records.',
     brokerConfig: 'unclean.leader.election.enable',
   },
   'cleanup.policy': {
@@ -140,8 +140,8 @@ const TABLE = {
     item: /^(compact|delete)$/,
     form: '`delete`, `compact`',
     doc:
-      'delete: retention.ms and retention.bytes apply. compact: of each key, the newest record stays, so every record ' +
-      'needs a key; a record without a value deletes its key. Both may be set; with neither, all records stay.',
+      'With delete, retention.ms and retention.bytes apply. With compact, the latest record of each key is kept, every record ' +
+      'needs a key, and a null value (tombstone) deletes its key. Both can be set. With neither, all records are kept.',
     brokerConfig: 'log.cleanup.policy',
   },
   'delete.retention.ms': {
@@ -149,7 +149,7 @@ const TABLE = {
     default: '86400000',
     min: 0,
     max: LONG_MAX,
-    doc: 'Compaction keeps the deletion of a key for this long after it first found it. A reader that takes longer from start to end may miss it.',
+    doc: 'The time for which a tombstone is kept after compaction first sees it. A consumer that takes longer to read the whole log may miss the deletion.',
     brokerConfig: 'log.cleaner.delete.retention.ms',
   },
   'min.cleanable.dirty.ratio': {
@@ -157,7 +157,7 @@ const TABLE = {
     default: '0.5',
     min: 0,
     max: 1,
-    doc: 'A log is compacted once more than this part of its closed segments is new.',
+    doc: 'A log is compacted when the uncompacted fraction of its closed segments exceeds this ratio.',
     brokerConfig: 'log.cleaner.min.cleanable.ratio',
   },
   'min.compaction.lag.ms': {
@@ -165,7 +165,7 @@ const TABLE = {
     default: '0',
     min: 0,
     max: LONG_MAX,
-    doc: 'Compaction leaves records alone that are younger than this.',
+    doc: 'The minimum age of a record before it can be compacted.',
     brokerConfig: 'log.cleaner.min.compaction.lag.ms',
   },
   'max.compaction.lag.ms': {
@@ -173,7 +173,7 @@ const TABLE = {
     default: String(LONG_MAX),
     min: 1,
     max: LONG_MAX,
-    doc: 'A log with a record that has waited for longer is compacted, however little is new. Its segments are closed after this time at the latest.',
+    doc: 'A log is compacted regardless of its dirty ratio once a record has been uncompacted for this long. Segments are also rolled after at most this time.',
     brokerConfig: 'log.cleaner.max.compaction.lag.ms',
   },
   'confluent.key.schema.validation': validationOf('key'),
@@ -184,7 +184,7 @@ const TABLE = {
 
 type TopicConfigName = keyof typeof TABLE;
 
-/** Every definition, by name: those that are in force, then those without effect. */
+/** All topic config definitions by name, with the configs that have no effect last. */
 export const TOPIC_CONFIGS: ReadonlyMap<string, TopicConfigDefinition> = new Map(
   Object.entries<TopicConfigRow>({ ...TABLE, ...IDLE_CONFIGS }).map(([name, row]) => [
     name,
@@ -193,12 +193,12 @@ export const TOPIC_CONFIGS: ReadonlyMap<string, TopicConfigDefinition> = new Map
 );
 
 /**
- * Configs that decide which records are kept and safe. A topic has those that it was created with, whatever the cluster's
- * defaults become.
+ * Configs that affect durability and data loss. They have no dynamic cluster-wide default, so that changing a
+ * default cannot affect existing topics.
  */
 const OF_EACH_TOPIC = new Set(['min.insync.replicas', 'unclean.leader.election.enable', 'cleanup.policy']);
 
-/** The configs whose default is set for all topics at once, by Kafka's names of the broker configs that do it. */
+/** Topic configs that have a dynamic cluster-wide default, keyed by the Kafka broker config that sets it. */
 export const TOPIC_DEFAULTS: ReadonlyMap<string, TopicConfigDefinition> = new Map(
   Object.entries<TopicConfigRow>(TABLE).flatMap(([name, row]) =>
     row.brokerConfig === undefined || OF_EACH_TOPIC.has(name) ? [] : [[row.brokerConfig, { name, ...row }]],
@@ -237,7 +237,7 @@ export const CONFIG_SOURCE = {
   default: 5,
 } as const;
 
-/** One config of a topic, with the value that is in force. */
+/** A topic config with its effective value. */
 export interface TopicConfigInForce {
   readonly definition: TopicConfigDefinition;
   readonly value: string;
@@ -261,7 +261,7 @@ export function topicConfigsInForce(configs: Configs, defaults: Configs): TopicC
   });
 }
 
-/** Returns the problem with setting `name` to `value`, or `undefined` when there is none. */
+/** Returns an error message if the topic config `name` cannot be set to `value`. */
 export function topicConfigProblem(name: string, value: string | null): string | undefined {
   const definition = TOPIC_CONFIGS.get(name);
   const instead = ABSENT_CONFIGS.get(name);
@@ -270,10 +270,10 @@ export function topicConfigProblem(name: string, value: string | null): string |
     return `unknown topic config ${JSON.stringify(name)}; did you mean ${nearest(name, TOPIC_CONFIGS.keys())}?`;
   if (value === null) return `the topic config ${name} needs a value`;
   const problem = valueProblem(definition, value);
-  return problem && `the topic config ${name} is ${problem}`;
+  return problem && `the topic config ${name} must be ${problem}`;
 }
 
-/** Returns the values that a definition allows and the one that it does not, or `undefined` if `value` is fine. */
+/** Returns the "X, not Y" part of an error message if `value` is invalid. */
 function valueProblem(definition: TopicConfigDefinition, value: string): string | undefined {
   const given = JSON.stringify(value);
   if ('values' in definition) {

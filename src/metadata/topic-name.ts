@@ -1,6 +1,6 @@
 /**
- * Kafka's rules for topic names. Here no name becomes a file name or an object key, but other tools use them
- * so.
+ * Kafka's rules for topic names. Odradek does not use the names as file names or object keys, but other tools
+ * do.
  */
 
 const TOPIC_NAME_CHARS_MAX = 249;
@@ -8,7 +8,7 @@ const LEGAL_CHARS = /^[a-zA-Z0-9._-]+$/;
 /** The names of Kafka's internal topics, which are reserved. */
 const RESERVED: ReadonlySet<string> = new Set(['__consumer_offsets', '__transaction_state']);
 
-/** Returns the reason why a name is refused, or `undefined` when it is valid. */
+/** Returns an error message if the topic name is invalid. */
 export function topicNameProblem(name: string): string | undefined {
   if (name === '') return 'the topic name is empty';
   if (name === '.' || name === '..') return `the topic name cannot be "${name}"`;

@@ -13,32 +13,32 @@ import { rejectionFor } from '../../protocol/rejection.ts';
 import { JoinRefusal } from './joining.ts';
 import { type ClassicMember, type ClassicState, metadataOf } from './member.ts';
 
-/** An answer to a request, which may have waited for it. */
+/** A JoinGroup or SyncGroup response, paired with the request that is waiting for it. */
 export type Answer =
   | { readonly to: JoinGroupRequest; readonly response: JoinGroupResponse }
   | { readonly to: SyncGroupRequest; readonly response: SyncGroupResponse };
 
-/** Refuses to let a member join. */
+/** Builds the error response to a JoinGroup request. */
 export function refusedJoin(request: JoinGroupRequest, error: KafkaError): Answer {
   const memberId = error instanceof JoinRefusal ? error.memberId : request.memberId;
   return { to: request, response: rejectionFor(JoinGroup, { ...request, memberId }, error) };
 }
 
 /**
- * The answers of one classic group to its members, whose requests wait until the others have joined and the
- * leader has assigned. An answered member has to be heard again within its session.
+ * Collects a classic group's JoinGroup and SyncGroup responses, which are delayed until all members have
+ * joined or the leader has sent the assignment. A successful response restarts the member's session timeout.
  */
 export class Answers {
   #due: Answer[] = [];
 
-  /** Returns the answers that are due, once. */
+  /** Removes and returns the responses that are ready to send. */
   take(): readonly Answer[] {
     const due = this.#due;
     this.#due = [];
     return due;
   }
 
-  /** Welcomes a member to the current generation. */
+  /** Completes a member's pending JoinGroup request with the current generation. */
   join(member: ClassicMember, state: ClassicState, skipAssignment: boolean, nowMs: number): void {
     const { joining, memberId, sessionTimeoutMs } = member;
     if (!joining) return;
@@ -48,7 +48,7 @@ export class Answers {
     this.#due.push({ to: joining, response: joinAnswer(state, memberId, skipAssignment) });
   }
 
-  /** Hands a member its assignment, if it has asked for it. */
+  /** Completes a member's pending SyncGroup request, if any, with its assignment. */
   sync(member: ClassicMember, { protocolType, protocolName }: ClassicState, nowMs: number): void {
     const { syncing, assignment, sessionTimeoutMs } = member;
     if (!syncing) return;
@@ -75,7 +75,7 @@ export class Answers {
       this.#due.push({ to: syncing, response: rejectionFor(SyncGroup, syncing, new KafkaError(code)) });
   }
 
-  /** Refuses whatever a member waits for. */
+  /** Fails a member's pending JoinGroup and SyncGroup requests. */
   refuse(member: ClassicMember, code: ErrorName): void {
     const { joining } = member;
     member.joining = undefined;
@@ -84,7 +84,10 @@ export class Answers {
   }
 }
 
-/** The leader learns of all members, to assign for them. */
+/**
+ * Builds a JoinGroup response. Only the leader receives the member list, which it needs to compute the
+ * assignment.
+ */
 function joinAnswer(
   { generation, protocolType, protocolName, leaderId, members }: ClassicState,
   memberId: string,

@@ -1,12 +1,12 @@
 /**
- * One group of Kafka's classic protocol. Its members negotiate in generations: all of them join, one of them
- * (the leader) assigns the partitions, and each fetches its assignment. The coordinator only keeps them in
- * step, and never looks into what they tell each other.
+ * The state machine of a group that uses Kafka's classic protocol. In each generation all members join, the
+ * group leader assigns the partitions, and each member fetches its assignment. The coordinator only
+ * synchronizes the members and relays their metadata.
  *
- *     Empty -> PreparingRebalance (members join) -> CompletingRebalance (the leader assigns) -> Stable -> ...
+ * Empty -> PreparingRebalance (members join) -> CompletingRebalance (the leader assigns) -> Stable -> ...
  *
- * A generation that was completed is stored; one that is being negotiated is lost with the coordinator, and
- * its members join again at the next one.
+ * Only completed generations are stored. If the coordinator fails during a rebalance, the members rejoin at
+ * the new coordinator.
  */
 
 import { type ErrorName, KafkaError } from '../../protocol/errors.ts';
@@ -29,9 +29,9 @@ export type Phase = 'Empty' | 'PreparingRebalance' | 'CompletingRebalance' | 'St
 
 export interface ClassicLimits {
   readonly groupMembersMax: number;
-  /** The first members of an empty group wait this long for others, so that they need not rebalance at once. */
+  /** The first rebalance of an empty group waits this long for more members, to avoid repeated rebalances. */
   readonly groupInitialRebalanceDelayMs: number;
-  /** A member that has not been told its id yet is forgotten after this time. */
+  /** A new member is removed if its first JoinGroup request has not completed within this time. */
   readonly groupNewMemberTimeoutMs: number;
 }
 
@@ -39,22 +39,25 @@ export class ClassicGroup {
   readonly #limits: ClassicLimits;
   readonly #members: Roster;
   readonly #answers = new Answers();
-  /** The ids that were given out to clients which have yet to join with them, and when they are forgotten. */
+  /** Member ids issued with MEMBER_ID_REQUIRED that have not joined yet, with their expiry times. */
   readonly #promised = new Map<string, number>();
   #phase: Phase;
   #generation: number;
-  /** The next generation is at least this. */
+  /** The lower bound for the next generation id. */
   readonly #epochMin: number;
   #protocolType: string;
   #protocolName: string | null;
   #leaderId: string | null;
-  /** The time at which joining, or fetching the assignment, ends for those that have not done it. */
+  /** The deadline for members to send JoinGroup or SyncGroup in the current rebalance. */
   #deadlineMs = Number.POSITIVE_INFINITY;
-  /** While the first members wait for others: the latest end of that, and whether somebody came lately. */
+  /**
+   * Set during the initial rebalance delay: its latest end, and whether a member joined since it was last
+   * extended.
+   */
   #firstRound: { readonly endMs: number; hasNewcomer: boolean } | undefined;
   #isStored = true;
   #dueMs = Number.NEGATIVE_INFINITY;
-  /** The reason of the last rebalance, for the log. */
+  /** The reason for the last rebalance, for logging. */
   reason = '';
 
   constructor(limits: ClassicLimits, stored?: ClassicState) {
@@ -83,17 +86,20 @@ export class ClassicGroup {
     };
   }
 
-  /** Nothing is known of the group that would be missed. */
+  /** True if the group has no members or pending member ids, so it can be dropped from memory. */
   get isIdle(): boolean {
     return this.#members.size === 0 && this.#promised.size === 0;
   }
 
-  /** `tick` has nothing to do before this time. Heartbeats only put it off. */
+  /**
+   * The earliest time at which `tick` can have work. Heartbeats only postpone deadlines, so they need not
+   * update it.
+   */
   get dueMs(): number {
     return this.#dueMs;
   }
 
-  /** Takes the answers that are due, and whether the group has changed in a way that must be stored first. */
+  /** Drains the ready responses, and reports whether the group's state must be stored before they are sent. */
   takeEffects(): { readonly answers: readonly Answer[]; readonly mustStore: boolean } {
     const mustStore = !this.#isStored;
     this.#isStored = true;
@@ -157,7 +163,7 @@ export class ClassicGroup {
     if (this.#phase === 'PreparingRebalance') throw new KafkaError('REBALANCE_IN_PROGRESS');
   }
 
-  /** Removes a member, also by the name of a static one alone. */
+  /** Removes a member. A static member can be identified by its instance id alone. */
   leave(request: MemberNamed, nowMs: number): void {
     const { memberId, groupInstanceId } = request;
     if (this.#promised.delete(memberId)) {
@@ -168,7 +174,10 @@ export class ClassicGroup {
     }
   }
 
-  /** Checks who commits offsets. Members of the old generation may do so until all have joined the next. */
+  /**
+   * Validates the sender of an offset commit. The old generation may still commit until all members have
+   * rejoined.
+   */
   checkCommit(request: MemberNamed & { readonly generationIdOrMemberEpoch: number }): void {
     const { memberId, groupInstanceId, generationIdOrMemberEpoch: generation } = request;
     if (generation < 0 && this.#phase === 'Empty') return;
@@ -180,8 +189,8 @@ export class ClassicGroup {
   }
 
   /**
-   * Refuses a commit on an older connection than the member's last one. The member gave the older connection up
-   * and committed again, so the late commit would undo the newer one.
+   * Rejects a commit from an older connection than the member's last commit. The member has reconnected and
+   * committed again, so the delayed request would overwrite a newer offset.
    */
   checkOrder(memberId: string, connectionId: number): void {
     const member = this.#members.get(memberId);
@@ -189,58 +198,64 @@ export class ClassicGroup {
     if (connectionId < (member.committedBy ?? connectionId))
       throw new KafkaError(
         'COORDINATOR_NOT_AVAILABLE',
-        'the member has committed by a newer connection since',
+        'the member has since committed on a newer connection',
       );
     member.committedBy = connectionId;
   }
 
-  /** Commits may still be under way from an earlier term of this node. */
+  /**
+   * Carries over each member's last commit connection, since commits from this node's earlier term may be in
+   * flight.
+   */
   keepOrder(earlier: ClassicGroup): void {
     for (const member of this.#members)
       member.committedBy = earlier.#members.get(member.memberId)?.committedBy;
   }
 
-  /** The connection on which the request waits has ended, so nobody will read its answer. */
+  /** Drops a pending JoinGroup or SyncGroup request whose connection has closed. */
   abandoned(request: object, nowMs: number): void {
     const member = this.#members.find(({ joining, syncing }) => joining === request || syncing === request);
     if (!member) return;
     member.joining = undefined;
     member.syncing = undefined;
-    if (member.isNew) this.#remove([member], 'a joining member hung up', nowMs);
+    if (member.isNew) this.#remove([member], 'a joining member disconnected', nowMs);
     else member.expiresAtMs = nowMs + member.sessionTimeoutMs;
   }
 
-  /** Does what has become due. Returns the ids of members that fell silent. */
+  /** Processes expired timeouts. Returns the ids of the members whose sessions expired. */
   tick(nowMs: number): string[] {
     for (const [memberId, untilMs] of this.#promised) if (untilMs <= nowMs) this.#promised.delete(memberId);
     const silent = this.#members.filter(
       (member) => member.expiresAtMs <= nowMs && (member.isNew || !isWaiting(member)),
     );
-    if (silent.length > 0) this.#remove(silent, 'members fell silent', nowMs);
+    if (silent.length > 0) this.#remove(silent, 'member sessions expired', nowMs);
     else this.#completeWhenAllJoined(nowMs);
     if (this.#deadlineMs <= nowMs) this.#onDeadline(nowMs);
     return silent.map(({ memberId }) => memberId);
   }
 
-  /** Has the members join anew, because the coordinator assigned the partitions until now. */
+  /** Starts a rebalance after the group has been downgraded from the consumer protocol. */
   restart(nowMs: number): void {
     this.#rebalance('the last member of the consumer protocol left', nowMs);
   }
 
-  /** Grants all members more time, because this node stood still. */
+  /** Extends all deadlines to compensate for a stall of this node. */
   extend(ms: number): void {
     for (const member of this.#members) member.expiresAtMs += ms;
     for (const [memberId, untilMs] of this.#promised) this.#promised.set(memberId, untilMs + ms);
     this.#deadlineMs += ms;
   }
 
-  /** Ends the group's negotiation: whoever waits has to ask again. */
+  /** Fails all pending JoinGroup and SyncGroup requests with `code`, so that the members retry. */
   dissolve(code: ErrorName): readonly Answer[] {
     for (const member of this.#members) this.#answers.refuse(member, code);
     return this.#answers.take();
   }
 
-  /** A client that keeps asking for ids without joining must not fill the memory: the oldest id is dropped. */
+  /**
+   * Registers a pending member id. At the limit the oldest is dropped, so clients that never join cannot
+   * exhaust memory.
+   */
   #promise(memberId: string, untilMs: number): void {
     const [oldest] = this.#promised.keys();
     if (oldest !== undefined && this.#promised.size >= this.#limits.groupMembersMax)
@@ -261,7 +276,7 @@ export class ClassicGroup {
     const members = [...this.#members];
     const others = members.filter((each) => each.memberId !== memberId);
     checkProtocols(request, others, others.length === 0 ? request.protocolType : this.#protocolType);
-    // While the group joins, whoever comes first stays; so a lowered limit takes effect.
+    // During a rebalance only members that have rejoined count, so a lowered size limit shrinks the group.
     const taken = this.#phase === 'PreparingRebalance' ? members.filter(({ joining }) => joining) : members;
     const isIn = taken.some((each) => each.memberId === memberId);
     if (!isIn && taken.length >= this.#limits.groupMembersMax)
@@ -271,7 +286,8 @@ export class ClassicGroup {
   #joinAgain(known: ClassicMember, joining: Joining, nowMs: number): void {
     const { request } = joining;
     const isUnchanged = sameProtocols(known.protocols, request.protocols);
-    // The leader joins again to have partitions assigned anew, for instance because a topic has grown.
+    // A JoinGroup from the leader of a stable group is not a retry: it requests a rebalance, for example
+    // after a topic gained partitions.
     const isRepeated =
       this.#phase === 'CompletingRebalance' ||
       (this.#phase === 'Stable' && known.memberId !== this.#leaderId);
@@ -281,7 +297,7 @@ export class ClassicGroup {
     else this.#rebalance(request.reason || 'a member joined again', nowMs);
   }
 
-  /** A static member that comes back takes the place of its predecessor, which is fenced. */
+  /** Replaces a static member with its restarted instance and fences the old member id. */
   #replace(known: ClassicMember, joining: Joining, nowMs: number): void {
     const { request, newMemberId, canSkipAssignment } = joining;
     this.#answers.refuse(known, 'FENCED_INSTANCE_ID');
@@ -298,7 +314,7 @@ export class ClassicGroup {
       this.#isStored = false;
       this.#welcome(member, nowMs, canSkipAssignment ? undefined : leaderBefore);
     } else {
-      this.#rebalance('a static member came back', nowMs);
+      this.#rebalance('a static member rejoined', nowMs);
     }
   }
 
@@ -323,14 +339,15 @@ export class ClassicGroup {
     this.#rebalance(request.reason || 'a member joined', nowMs);
   }
 
-  /** Answers a member with the current generation. */
+  /** Responds to a member's JoinGroup request with the current generation. */
   #welcome(member: ClassicMember, nowMs: number, leaderTold = this.#leaderId): void {
-    // In a stable group, only a static member that came back is told that it leads.
+    // A leader reaches this point in a stable group only as a restarted static member, which must not
+    // reassign.
     const skipAssignment = this.#phase === 'Stable';
     this.#answers.join(member, { ...this.state, leaderId: leaderTold }, skipAssignment, nowMs);
   }
 
-  /** Begins to gather all members, unless that is under way. */
+  /** Starts a rebalance unless one is already in progress. */
   #rebalance(reason: string, nowMs: number): void {
     if (this.#phase !== 'PreparingRebalance') {
       for (const member of this.#members) this.#answers.refuseSync(member, 'REBALANCE_IN_PROGRESS');
@@ -365,7 +382,7 @@ export class ClassicGroup {
     if (missing.length > 0) this.#remove(missing, 'members did not fetch their assignment', nowMs);
   }
 
-  /** Begins the next generation with those that have joined, and with static members, which may come back. */
+  /** Starts the next generation. Members that did not rejoin are removed, except for static members. */
   #completeJoin(nowMs: number): void {
     for (const { memberId, joining, instanceId } of this.#members)
       if (!joining && instanceId === null) this.#members.delete(memberId);

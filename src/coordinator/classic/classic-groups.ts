@@ -9,15 +9,15 @@ import { ClassicGroup } from './classic-group.ts';
 import type { ClassicState } from './member.ts';
 import { type ClassicMember, topicsOf } from './member.ts';
 
-/** The records to store, and the answers that are due once they are. */
+/** The records to append, and the responses to send once they are committed. */
 export interface Outcome {
-  /** The reason for the records, for the log. */
+  /** The reason for the change, for logging. */
   readonly reason?: string;
   readonly records: MetadataRecord[];
   readonly answers: readonly Answer[];
 }
 
-/** All groups that assign for themselves, as the active controller holds them. */
+/** The in-memory state of all classic groups on the active controller. */
 export class ClassicGroups {
   readonly #limits: GroupLimits;
   readonly #groups = new Map<string, ClassicGroup>();
@@ -26,7 +26,7 @@ export class ClassicGroups {
     this.#limits = limits;
   }
 
-  /** Starts afresh as the active controller, with the generations that were completed. */
+  /** Loads the last completed generation of each group when this node becomes the active controller. */
   reset(image: MetadataImage, now: Now): void {
     const before = new Map(this.#groups);
     this.#groups.clear();
@@ -34,7 +34,7 @@ export class ClassicGroups {
       if (group.classic && group.members.size > 0) this.load(groupId, group, now, before.get(groupId));
   }
 
-  /** Takes a group over as it is stored. This node may have known it as `earlier`. */
+  /** Loads a group from its stored state. `earlier` is this node's previous in-memory copy, if any. */
   load(groupId: string, group: GroupImage | undefined, now: Now, earlier?: ClassicGroup): ClassicGroup {
     const loaded = new ClassicGroup(this.#limits, stateOf(group, now.monotonicMs));
     if (earlier) loaded.keepOrder(earlier);
@@ -48,7 +48,7 @@ export class ClassicGroups {
     return this.#groups.get(groupId);
   }
 
-  /** Refuses a commit that was overtaken by a later one of the same member. */
+  /** Rejects a delayed commit that arrives after a newer commit from the same member. */
   checkOrder({ groupId, memberId }: OffsetCommitRequest, connectionId: number): void {
     this.#groups.get(groupId)?.checkOrder(memberId, connectionId);
   }
@@ -57,7 +57,7 @@ export class ClassicGroups {
     this.#groups.delete(groupId);
   }
 
-  /** Lets a group act, which is made if it does not exist yet. What `act` throws is passed on. */
+  /** Runs `act` on a group, creating the group if necessary, and returns the resulting records and responses. */
   act(image: MetadataImage, groupId: string, now: Now, act: (group: ClassicGroup) => void): Outcome {
     const stored = image.groups.get(groupId);
     const group = this.#groups.get(groupId) ?? this.load(groupId, stored, now);
@@ -71,7 +71,7 @@ export class ClassicGroups {
     }
   }
 
-  /** The ids of the groups in which something is due by this time. */
+  /** Returns the ids of the groups with a deadline at or before `byMs`. */
   due(byMs: number): string[] {
     const groupIds: string[] = [];
     for (const [groupId, { dueMs }] of this.#groups) if (dueMs <= byMs) groupIds.push(groupId);
@@ -79,7 +79,7 @@ export class ClassicGroups {
   }
 }
 
-/** The state of a group as the image has it. One that was assigned by the coordinator is empty, if it is here. */
+/** Converts a stored group to classic state. A group of another kind is only passed in when it is empty. */
 function stateOf(group: GroupImage | undefined, nowMs: number): ClassicState | undefined {
   if (!group) return undefined;
   const { classic, groupEpoch: epoch, assignmentEpoch: generation, members } = group;
@@ -100,7 +100,7 @@ function stateOf(group: GroupImage | undefined, nowMs: number): ClassicState | u
   };
 }
 
-/** The records that turn a stored group into this one. */
+/** Returns the records that update the stored group to `state`. */
 export function recordsOf(
   groupId: string,
   state: ClassicState,

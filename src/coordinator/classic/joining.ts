@@ -1,23 +1,26 @@
-/** A member asks to join a classic group: its request, the conditions, and the member that it makes. */
+/** Validates JoinGroup requests and builds classic members from them. */
 
 import { type ErrorName, KafkaError } from '../../protocol/errors.ts';
 import type { JoinGroupRequest } from '../../protocol/messages/join-group.ts';
 import type { ClientInfo } from '../decision.ts';
 import { type ClassicMember, type MemberProtocol, speaks } from './member.ts';
 
-/** A request to join, with what its sender understands. */
+/** A JoinGroup request and the capabilities of the client that sent it. */
 export interface Joining {
   readonly request: JoinGroupRequest;
   readonly client: ClientInfo;
   /** The id that the member gets if it has none. */
   readonly newMemberId: string;
-  /** The client first asks for an id, and joins with it then, so that lost answers leave no member behind. */
+  /**
+   * The client handles MEMBER_ID_REQUIRED and rejoins with the issued id, so a lost response leaves no
+   * orphaned member.
+   */
   readonly asksForId: boolean;
-  /** The client knows `skipAssignment` (KIP-814). */
+  /** The client supports `skipAssignment` (KIP-814). */
   readonly canSkipAssignment: boolean;
 }
 
-/** A refusal that tells the member another id than the one that it named. */
+/** A JoinGroup error whose response carries a different member id than the request. */
 export class JoinRefusal extends KafkaError {
   readonly memberId: string;
 
@@ -27,7 +30,7 @@ export class JoinRefusal extends KafkaError {
   }
 }
 
-/** Throws unless the member speaks of what the group does, and in a protocol that all others know. */
+/** Throws unless the member has the group's protocol type and shares a protocol with all other members. */
 export function checkProtocols(
   { protocolType, protocols }: JoinGroupRequest,
   others: readonly { readonly protocols: readonly MemberProtocol[] }[],
@@ -38,13 +41,13 @@ export function checkProtocols(
     throw new KafkaError('INCONSISTENT_GROUP_PROTOCOL');
 }
 
-/** The part of a member that stays when it joins again. */
+/** The fields of a member that are preserved when it rejoins. */
 type Known = Pick<
   ClassicMember,
   'memberId' | 'instanceId' | 'clientId' | 'clientHost' | 'assignment' | 'syncing' | 'hasSynced'
 >;
 
-/** The member with what it now says of itself. Its request waits for the others. */
+/** Returns the member updated from its JoinGroup request, which stays pending until the join completes. */
 export function joined(known: Known, request: JoinGroupRequest, nowMs: number): ClassicMember {
   const { sessionTimeoutMs, rebalanceTimeoutMs, protocols } = request;
   return {

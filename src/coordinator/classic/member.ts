@@ -3,16 +3,16 @@ import type { JoinGroupRequest } from '../../protocol/messages/join-group.ts';
 import type { SyncGroupRequest } from '../../protocol/messages/sync-group.ts';
 import { ProtocolError } from '../../protocol/protocol-error.ts';
 
-/** A member names each protocol that it can speak, and tells the others something under that name. */
+/** A protocol that a member supports, such as an assignor, with the member's metadata for it. */
 export interface MemberProtocol {
   readonly name: string;
   readonly metadata: Uint8Array;
 }
 
-/** A member of a classic group. Only `memberId` to `assignment` are stored. */
+/** A member of a classic group. The fields after `assignment` are kept only in memory. */
 export interface ClassicMember {
   readonly memberId: string;
-  /** The name of a static member, which survives its restarts (KIP-345). */
+  /** The `group.instance.id` of a static member (KIP-345). */
   readonly instanceId: string | null;
   readonly clientId: string;
   readonly clientHost: string;
@@ -24,12 +24,12 @@ export interface ClassicMember {
   joining: JoinGroupRequest | undefined;
   /** The member's SyncGroup request while it waits for the leader's assignment. */
   syncing: SyncGroupRequest | undefined;
-  /** The member has asked for its assignment of this generation. */
+  /** True once the member has sent SyncGroup in this generation. */
   hasSynced: boolean;
-  /** The member has not been told its id yet, so it cannot send heartbeats. */
+  /** True until the member's first JoinGroup completes. It cannot send heartbeats before then. */
   isNew: boolean;
   expiresAtMs: number;
-  /** The newest connection by which the member has committed offsets to this node. */
+  /** The id of the newest connection on which the member has committed offsets to this node. */
   committedBy?: number | undefined;
 }
 
@@ -37,8 +37,8 @@ export interface ClassicMember {
 export interface ClassicState {
   readonly generation: number;
   /**
-   * The group's epoch. It is ahead of the generation while members have to join anew because the coordinator
-   * assigned for them until now; the next generation is not below it.
+   * The group epoch, a lower bound for the next generation. It exceeds `generation` after a downgrade from
+   * the consumer protocol, until the members have rejoined.
    */
   readonly epoch: number;
   readonly protocolType: string;
@@ -49,11 +49,11 @@ export interface ClassicState {
 
 export const NO_ASSIGNMENT = new Uint8Array(0);
 
-/** The member waits for an answer of ours, so its silence is no failure. */
+/** True if the member has a pending JoinGroup or SyncGroup request and so is not expected to send heartbeats. */
 export const isWaiting = ({ joining, syncing }: ClassicMember): boolean =>
   joining !== undefined || syncing !== undefined;
 
-/** The protocol that all members can speak and most prefer; in a tie, the one that the earlier members prefer. */
+/** Selects the most preferred protocol among those that all members support. Earlier members win a tie. */
 export function electProtocol(members: Iterable<Pick<ClassicMember, 'protocols'>>): string | undefined {
   const all = [...members];
   const votes = new Map<string, number>();
@@ -81,8 +81,8 @@ export function sameProtocols(a: readonly MemberProtocol[], b: readonly MemberPr
 }
 
 /**
- * True unless consumers subscribe to other topics. The rest of what they tell changes with each restart, such
- * as the partitions that they owned.
+ * Checks whether a member's subscription is unchanged. For consumers only the topics are compared, because
+ * other metadata, such as the owned partitions, changes with every restart.
  */
 export function sameTopics(
   protocolType: string,
@@ -93,7 +93,7 @@ export function sameTopics(
   return String(topicsOf(before)) === String(topicsOf(after));
 }
 
-/** The topics to which a consumer subscribes; none if it does not say so in the way of consumers. */
+/** Returns a member's subscribed topics, or an empty list if its metadata is not a consumer subscription. */
 export function topicsOf([preferred]: readonly MemberProtocol[]): string[] {
   try {
     return preferred ? readSubscription(preferred.metadata).topics.sort() : [];

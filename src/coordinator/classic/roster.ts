@@ -1,13 +1,13 @@
 import { KafkaError } from '../../protocol/errors.ts';
 import type { ClassicMember } from './member.ts';
 
-/** A member as a request names it. */
+/** The fields that identify a member in a request. */
 export interface MemberNamed {
   readonly memberId: string;
   readonly groupInstanceId: string | null;
 }
 
-/** The members of a classic group, in the order in which they came. */
+/** The members of a classic group, in join order. */
 export class Roster implements Iterable<ClassicMember> {
   readonly #members = new Map<string, ClassicMember>();
 
@@ -52,22 +52,25 @@ export class Roster implements Iterable<ClassicMember> {
     return this.find((member) => !test(member)) === undefined;
   }
 
-  /** The static member of that name (KIP-345). */
+  /** Finds a static member by its instance id (KIP-345). */
   static(instanceId: string | null): ClassicMember | undefined {
     return instanceId === null ? undefined : this.find((member) => member.instanceId === instanceId);
   }
 
-  /** @throws KafkaError FENCED_INSTANCE_ID if a later process took the name over, or UNKNOWN_MEMBER_ID */
+  /** @throws KafkaError FENCED_INSTANCE_ID if another member now has the instance id, or UNKNOWN_MEMBER_ID */
   named({ memberId, groupInstanceId }: MemberNamed): ClassicMember {
     const holder = this.static(groupInstanceId);
     if (holder && holder.memberId !== memberId)
-      throw new KafkaError('FENCED_INSTANCE_ID', `${groupInstanceId} is now ${holder.memberId}`);
+      throw new KafkaError(
+        'FENCED_INSTANCE_ID',
+        `the instance id ${groupInstanceId} now belongs to member ${holder.memberId}`,
+      );
     const member = this.#members.get(memberId);
     if (!member || (groupInstanceId !== null && !holder)) throw new KafkaError('UNKNOWN_MEMBER_ID');
     return member;
   }
 
-  /** The longest time that a member asks for, to finish what it does before it joins again. */
+  /** Returns the largest rebalance timeout of any member. */
   rebalanceTimeoutMs(): number {
     return Math.max(0, ...Array.from(this, ({ rebalanceTimeoutMs }) => rebalanceTimeoutMs));
   }

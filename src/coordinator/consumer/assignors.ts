@@ -1,17 +1,17 @@
 /**
- * Server-side assignors (KIP-848) compute which member should own which partition once the group has settled.
- * They are pure functions of the members, the topics and the previous target.
+ * Server-side assignors (KIP-848) compute a group's target assignment. They are pure functions of the
+ * members, the topics and the previous target assignment.
  */
 
 import { type PartitionKey, partitionKey } from '../partitions.ts';
 
 export interface AssignorMember {
   readonly memberId: string;
-  /** The name of a static member, which keeps it when it comes back under another id. */
+  /** The `group.instance.id` of a static member. Unlike the member id, it survives restarts. */
   readonly instanceId: string | null;
   /** Ids of the topics that exist and that the member subscribed to. */
   readonly topicIds: ReadonlySet<string>;
-  /** The partitions that the previous target gave the member. */
+  /** The member's partitions in the previous target assignment. */
   readonly previous: ReadonlySet<PartitionKey>;
 }
 
@@ -24,7 +24,7 @@ export type Assignor = (
   counts: PartitionCounts,
 ) => Map<string, Set<PartitionKey>>;
 
-/** The assignors that a member may ask for by name. The first is the default. */
+/** The assignors that members can request by name. The first is the default. */
 export const ASSIGNORS: ReadonlyMap<string, Assignor> = new Map([
   ['uniform', assignUniform],
   ['range', assignRange],
@@ -32,9 +32,9 @@ export const ASSIGNORS: ReadonlyMap<string, Assignor> = new Map([
 export const DEFAULT_ASSIGNOR = 'uniform';
 
 /**
- * Gives each member a contiguous range of every topic. So partition i of topics with equal partition counts and
- * subscribers goes to the same member. Static members come first, in the order of their names, since a change of
- * the order would move partitions.
+ * Gives each member a contiguous range of every topic, so co-partitioned topics with the same subscribers are
+ * assigned alike. Static members come first, sorted by instance id, so that a restart does not move
+ * partitions.
  */
 export function assignRange(
   members: readonly AssignorMember[],
@@ -58,7 +58,7 @@ export function assignRange(
   return target;
 }
 
-/** Balances to within one partition (for equal subscriptions), and moves no partition without need. */
+/** A sticky, balanced assignor. With equal subscriptions, members' partition counts differ by at most one. */
 export function assignUniform(
   members: readonly AssignorMember[],
   counts: PartitionCounts,
@@ -73,8 +73,8 @@ export function assignUniform(
 }
 
 /**
- * Assigns when all members subscribe to the same topics: each member keeps partitions up to its quota, and
- * the others are dealt out in turn.
+ * Handles equal subscriptions: each member keeps its partitions up to its quota, and the rest are assigned
+ * round-robin.
  */
 function assignEqual(
   members: readonly AssignorMember[],
@@ -85,7 +85,7 @@ function assignEqual(
   const quota = Math.floor(free.size / members.length);
   let extras = free.size % members.length;
   const held = retained(members, free);
-  // The members that hold most get the extra partitions, so that no partition moves because of them.
+  // Give the larger quotas to the members that already own the most partitions, to minimize movement.
   const ranked = byId(members).sort((a, b) => sizeOf(held, b) - sizeOf(held, a));
   const quotas = new Map(ranked.map(({ memberId }) => [memberId, quota + (extras-- > 0 ? 1 : 0)]));
   for (const { memberId } of ranked) {
@@ -140,7 +140,7 @@ function assignMixed(
     target.get(member.memberId)?.add(key);
     owners.set(key, member.memberId);
   }
-  // Each move lowers the sum of the squared loads, so this ends.
+  // Each move lowers the sum of the squared loads, so the loop terminates.
   for (let moved = true; moved; ) {
     moved = false;
     for (const [key, topicId] of partitions) {

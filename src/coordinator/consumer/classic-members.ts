@@ -1,8 +1,7 @@
 /**
- * Members of the classic protocol in a group whose partitions the coordinator assigns, as a group has them
- * while it moves to the consumer protocol (KIP-848, "Migrating consumers"). To such a member the group looks
- * like one that somebody else leads: it joins, fetches its assignment, and is told by a heartbeat when it has
- * to join again.
+ * Serves classic-protocol members of a consumer group during an online migration (KIP-848, "Migrating
+ * consumers"). The coordinator computes the assignment, so these members never become group leader. They use
+ * JoinGroup and SyncGroup as usual, and a heartbeat error makes them rejoin when their assignment changes.
  */
 
 import type { MetadataImage } from '../../metadata/image.ts';
@@ -29,7 +28,7 @@ import type { ConsumerGroups } from './consumer-groups.ts';
 import { membersOf } from './group.ts';
 import type { Member } from './member.ts';
 
-/** A member that is known to speak the classic protocol. */
+/** A member that uses the classic protocol. */
 type ClassicMember = Member & { readonly classic: NonNullable<Member['classic']> };
 
 export class ClassicMembers {
@@ -46,7 +45,8 @@ export class ClassicMembers {
     const subscription = subscriptionOf(request, members.values());
     if (request.memberId === '' && groupInstanceId === null && asksForId)
       throw new JoinRefusal('MEMBER_ID_REQUIRED', newMemberId);
-    // A static member that has an id was removed, or fenced, if the name is not its own any more (KIP-345).
+    // A static member that rejoins with a member id must still own its instance id. Otherwise this throws
+    // (KIP-345).
     if (request.memberId !== '' && groupInstanceId !== null) memberOf(image, request);
     const memberId = request.memberId || newMemberId;
     const known = members.get(memberId);
@@ -84,7 +84,8 @@ export class ClassicMembers {
   sync(image: MetadataImage, request: SyncGroupRequest): SyncGroupResponse {
     const group = image.groups.get(request.groupId);
     const member = memberOf(image, request, request.generationId);
-    // A member that has partitions to give up learns of that by its assignment, and joins again by itself.
+    // A member with partitions to revoke must receive its reduced assignment, after which it rejoins by
+    // itself.
     if (member.memberEpoch !== group?.groupEpoch && member.pendingRevocation.size === 0)
       throw new KafkaError('REBALANCE_IN_PROGRESS');
     const [preferred] = member.classic.protocols;
@@ -114,7 +115,7 @@ export class ClassicMembers {
   }
 }
 
-/** The classic member that a request names. */
+/** Looks up the classic member that sent a request, and validates its instance id and generation. */
 export function memberOf(
   image: MetadataImage,
   named: MemberNamed & { readonly groupId: string },
@@ -136,7 +137,7 @@ export function memberOf(
 
 const isClassic = (member: Member | undefined): member is ClassicMember => !!member?.classic;
 
-/** Returns the subscription of a consumer, if the other classic members of the group can speak with it. */
+/** Decodes a member's subscription. Throws unless it shares a protocol with the other classic members. */
 function subscriptionOf(request: JoinGroupRequest, members: Iterable<Member>): ConsumerSubscription {
   const others = [...members].flatMap(({ memberId, classic }) =>
     classic && memberId !== request.memberId ? [classic] : [],

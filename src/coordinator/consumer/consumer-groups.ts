@@ -1,11 +1,11 @@
 /**
- * The rules of consumer groups (KIP-848), pure and synchronous. A request and an image yield records and a
- * reply; the caller makes the records durable before it sends the reply. Membership, epochs and assignments
- * live in the image. This object keeps only state that can be lost: when each member was last heard, and
- * which partitions it last reported to own.
+ * The consumer group protocol (KIP-848), without I/O. Each method takes a request and an image and returns
+ * records and a response. The caller commits the records before it sends the response. Membership, epochs and
+ * assignments live in the image. This class keeps only transient state: the members' sessions and the
+ * partitions that they last reported as owned.
  *
- * The caller passes the image with everything appended, committed or not. So decisions can build on each
- * other at once, and their replies leave in the order of the log.
+ * The image includes uncommitted entries, so a decision can build on the previous one without waiting for it.
+ * Responses are sent in log order.
  */
 
 import type { MetadataImage } from '../../metadata/image.ts';
@@ -34,19 +34,19 @@ import { type Overdue, type Predecessor, Sessions } from './sessions.ts';
 import { fenced, holderOf, predecessorOf } from './static-members.ts';
 import { type MayKnow, TopicPatterns } from './topic-patterns.ts';
 
-/** A member that was removed because its session expired or it kept the others waiting. */
+/** A member that was removed because its session or its rebalance timeout expired. */
 export interface Eviction extends Overdue {
   readonly groupId: string;
 }
 
-/** The members that one group loses in one tick, and the records that remove them. */
+/** The members evicted from one group in one tick, and the records that remove them. */
 export interface Removal {
   readonly groupId: string;
   readonly records: MetadataRecord[];
   readonly evictions: Eviction[];
 }
 
-/** The most groups that one tick changes, so that this node stays responsive when all members vanish. */
+/** Limits the groups changed per tick, so that the node stays responsive when many sessions expire at once. */
 const REMOVALS_PER_TICK = 200;
 
 type HeartbeatRequest = ConsumerGroupHeartbeatRequest;
@@ -58,8 +58,8 @@ export class ConsumerGroups {
   readonly #patterns: TopicPatterns;
   readonly #mayKnow: MayKnow | undefined;
   /**
-   * For each group (by its `members` object), the parts of the image that its target was last compared with.
-   * The same parts need no second comparison.
+   * Caches, per group, the topics and targets at which its target assignment was last found up to date. The
+   * key is the group's immutable `members` map.
    */
   readonly #fresh = new WeakMap<object, { topics: unknown; targets: unknown }>();
 
@@ -70,15 +70,15 @@ export class ConsumerGroups {
     this.#sessions = new Sessions(limits);
   }
 
-  /** Starts afresh as the active controller. Every member of the image gets time to send a heartbeat. */
+  /** Starts a new session for every stored member when this node becomes the active controller. */
   reset(image: MetadataImage, now: Now, predecessor: Predecessor = 'unknown'): void {
     const assignedHere = image.groups.filter(({ classic, members }) => classic === null && members.size > 0);
     this.#sessions.reset(assignedHere, now.monotonicMs, predecessor);
   }
 
   /**
-   * Handles a heartbeat, by which a member joins, stays alive, reconciles its partitions or leaves. Throws a
-   * `KafkaError` when the request is refused.
+   * Handles a heartbeat, which a member uses to join, stay alive, reconcile its assignment or leave.
+   * @throws KafkaError if the request is rejected
    */
   heartbeat(
     image: MetadataImage,
@@ -122,7 +122,7 @@ export class ConsumerGroups {
       client.heedsTimeouts && classic === null,
     );
     const owned = ownedPartitions(request, session.reported);
-    // While it joins, a classic member touches no partition but those that it names.
+    // A rejoining classic member has released every partition that it does not list as owned.
     const joined = classic && owned ? withOnly(updated, owned) : updated;
 
     group.put(joined);
@@ -145,9 +145,9 @@ export class ConsumerGroups {
         memberId: member.memberId,
         memberEpoch: member.memberEpoch,
         heartbeatIntervalMs: this.#heartbeatIntervalMs(settled, client),
-        // The assignment is repeated until the member reports exactly this, since a response may have been
-        // lost. It is also sent when it has only just become equal to the reported partitions: an earlier
-        // response may have granted more, which the member has not taken up yet.
+        // Responses can be lost, so the assignment is resent until the member reports owning exactly that. It
+        // is also sent if it has just changed to match the report, because the member may still be about to
+        // apply a larger assignment from an earlier response.
         assignment:
           session.reported &&
           sameKeys(session.reported, member.assigned) &&
@@ -161,8 +161,8 @@ export class ConsumerGroups {
   }
 
   /**
-   * Notes that a member of the classic protocol lives. The reply tells whether it has to join again, because
-   * that is its only way to learn what it should own.
+   * Renews the session of a classic-protocol member. The reply is true if the member must rejoin, which is
+   * its only way to receive a new assignment.
    */
   keepAlive(
     image: MetadataImage,
@@ -182,38 +182,38 @@ export class ConsumerGroups {
       member.memberEpoch !== group.epoch ||
       member.pendingRevocation.size > 0 ||
       [...group.target(memberId)].some((key) => !member.assigned.has(key) && !held.has(key));
-    // It has as long for this as for giving up partitions, which it does when it joins.
+    // Classic members revoke partitions by rejoining, so the rebalance timeout applies to the rejoin.
     if (mustJoin) session.revokeByMs ??= now.monotonicMs + member.rebalanceTimeoutMs;
     return { records: group.records(), reply: mustJoin };
   }
 
-  /** Gives the members of a group that was taken over a full session each. */
+  /** Starts a session for each member of a group that was just upgraded from the classic protocol. */
   expect(image: MetadataImage, groupId: string, now: Now): void {
     for (const member of membersOf(image.groups.get(groupId)).values())
       this.#sessions.touch(groupId, member, -1, now.monotonicMs);
   }
 
-  /** Notes that the connection on which a member sent its heartbeats has ended. */
+  /** Called when a member's heartbeat connection closes. */
   disconnected(groupId: string, memberId: string, connectionId: number, now: Now): void {
     this.#sessions.disconnected(groupId, memberId, connectionId, now.monotonicMs);
   }
 
-  /** Stops to watch a group whose members assign for themselves from now on. */
+  /** Drops the sessions of a group that was downgraded to the classic protocol. */
   forget(groupId: string): void {
     this.#sessions.forget(groupId);
   }
 
-  /** Refuses a commit that was overtaken by a later one of the same member. */
+  /** Rejects a delayed commit that arrives after a newer commit from the same member. */
   checkOrder({ groupId, memberId }: OffsetCommitRequest, connectionId: number): void {
     this.#sessions.checkOrder(groupId, memberId, 'commit', connectionId);
   }
 
-  /** Extends all sessions if this node stood still; returns for how long it did. */
+  /** Extends all sessions if this node has stalled. Returns the duration of the stall. */
   forgiveStall(nowMs: number): number {
     return this.#sessions.forgiveStall(nowMs);
   }
 
-  /** Removes members at their own wish. */
+  /** Removes the members named in a LeaveGroup request. */
   leave(image: MetadataImage, groupId: string, memberIds: readonly string[], now: Now): MetadataRecord[] {
     const group = new Group(groupId, image.groups.get(groupId), this.#patterns, this.#mayKnow);
     for (const memberId of memberIds) group.remove(memberId);
@@ -221,15 +221,15 @@ export class ConsumerGroups {
     return group.records();
   }
 
-  /** Removes members whose time is up, group by group. Call it often; it costs a comparison per member. */
+  /** Removes members whose sessions have expired. It costs one comparison per member, so it can run often. */
   tick(image: MetadataImage, now: Now): Removal[] {
     const removals: Removal[] = [];
     for (const { groupId, members } of this.#sessions.overdue(now.monotonicMs)) {
       const group = new Group(groupId, image.groups.get(groupId), this.#patterns, this.#mayKnow);
       const evictions: Eviction[] = [];
       for (const member of members) {
-        // The session is dropped only once the image no longer has the member, because the log may refuse the
-        // records of this removal.
+        // Keep the session until the member is gone from the image, so that the removal is retried if its
+        // append fails.
         if (group.remove(member.memberId)) evictions.push({ groupId, ...member });
         else this.#sessions.drop(groupId, member.memberId);
       }
@@ -248,7 +248,7 @@ export class ConsumerGroups {
       : this.#limits.groupConsumerHeartbeatIntervalMs;
   }
 
-  /** The times for which a member may go on without an answer. */
+  /** Returns the timeouts for which a member may keep consuming without a response from the coordinator. */
   #patience(member: Member): { readonly sessionTimeoutMs: number; readonly disconnectGraceMs: number } {
     const { groupSessionTimeoutMs, groupDisconnectGraceMs } = this.#limits;
     const sessionTimeoutMs = member.sessionTimeoutMs < 0 ? groupSessionTimeoutMs : member.sessionTimeoutMs;
@@ -266,8 +266,8 @@ export class ConsumerGroups {
     const member = group.members.get(memberId);
     if (!member) throw holderOf(group, request) ? fenced(request) : unknownMember(memberId);
     if (memberEpoch === LEAVE_FOR_A_WHILE_EPOCH) {
-      // It has given up everything. Its target stays, so it gets the same partitions when it is back; its
-      // session has the time until then.
+      // A static member that leaves temporarily releases its partitions but keeps its target assignment. It
+      // gets the same partitions back if it returns within its session timeout.
       group.put({ ...member, ...NOTHING_HELD, memberEpoch });
       this.#sessions.touch(groupId, member, connectionId, now.monotonicMs).revokeByMs = undefined;
     } else {
@@ -339,14 +339,14 @@ function checkMemberEpoch(member: Member, request: HeartbeatRequest): void {
   if (missedTheRaise) return;
   throw new KafkaError(
     'FENCED_MEMBER_EPOCH',
-    `the member is in epoch ${member.memberEpoch}, not ${request.memberEpoch}: give up all partitions and join again`,
+    `the member is in epoch ${member.memberEpoch}, not ${request.memberEpoch}: revoke all partitions and rejoin`,
   );
 }
 
 /**
- * The partitions that the member owns; null when they are unknown. A null list in the request means "as last
- * reported". That is trusted only while `reported` is set, which means that nothing was granted since: the
- * member may be taking up a grant right now.
+ * Returns the partitions that the member owns, or null if they are unknown. A null list in the request means
+ * "unchanged". That is reliable only if nothing was assigned since the last report (`reported` is set),
+ * because the member could be applying a new assignment right now.
  */
 function ownedPartitions(
   request: HeartbeatRequest,
@@ -358,19 +358,16 @@ function ownedPartitions(
 }
 
 /**
- * The member joins again under its id, because it was fenced or missed the response. It owns nothing now, but
- * this request may be an old one that was delayed. So the partitions that it was to give up stay held until a
- * heartbeat in the new epoch confirms that they are free, and a heartbeat in an older epoch is fenced.
+ * Moves a member that rejoins with its old id, after being fenced or losing a response, to a new epoch. A
+ * rejoining member owns nothing, but the request could be an old, delayed one. Partitions pending revocation
+ * therefore stay reserved until a heartbeat in the new epoch releases them, and older epochs are fenced.
  */
 function rejoined(group: Group, member: Member): Member {
   group.epoch += 1;
   return { ...member, memberEpoch: group.epoch, previousMemberEpoch: -1 };
 }
 
-/**
- * True for a join and for what Kafka calls a full request. It restates everything, because the member does
- * not know what the coordinator knows.
- */
+/** True for a join or a full heartbeat, in which a member resends all of its state to resynchronize. */
 function isFull({ memberEpoch, subscribedTopicNames, topicPartitions }: HeartbeatRequest): boolean {
   return memberEpoch === JOIN_EPOCH || (subscribedTopicNames !== null && topicPartitions !== null);
 }

@@ -1,6 +1,6 @@
 /**
- * One group while a decision is made: a draft of its image that can be changed, and the records that lead
- * from the image to the draft. Parts that did not change are not written.
+ * A mutable working copy of one group, used while a request is handled. `records()` returns the changes from
+ * the stored group as metadata records.
  */
 
 import type { GroupImage, GroupMemberImage, MetadataImage } from '../../metadata/image.ts';
@@ -23,7 +23,7 @@ export class Group {
   assignorName: string;
   /** The wall-clock time at which the last member left; -1 while there are members. */
   emptySinceMs: number;
-  /** The application of a group of Kafka Streams; null for consumers. */
+  /** The topology of a streams group. Null for a consumer group. */
   topology: GroupImage['topology'];
   #members: Members;
   #targets: Targets;
@@ -65,7 +65,7 @@ export class Group {
     this.#members = new Map(this.#members).set(member.memberId, member);
   }
 
-  /** Gives the place of a static member, and what it should own, to its successor. */
+  /** Removes a static member and transfers its target assignment to the member that replaces it. */
   replace(predecessor: Member, memberId: string): void {
     const targets = new Map(this.#targets).set(memberId, this.target(predecessor.memberId));
     targets.delete(predecessor.memberId);
@@ -80,7 +80,7 @@ export class Group {
     return members.delete(memberId);
   }
 
-  /** The partitions of members other than `memberId`, including those not yet confirmed as given up. */
+  /** Returns the partitions owned by other members, including those pending revocation. */
   heldByOthers(memberId: string): Set<PartitionKey> {
     const held = new Set<PartitionKey>();
     for (const other of this.members.values()) {
@@ -140,7 +140,7 @@ export class Group {
     return missing !== 0;
   }
 
-  /** The records that turn the image into the draft. */
+  /** Returns the records that update the stored group to this working copy. */
   records(): MetadataRecord[] {
     const { groupId } = this;
     const records: MetadataRecord[] = [];
@@ -154,7 +154,7 @@ export class Group {
         type: 'Group',
         groupId,
         groupEpoch: this.epoch,
-        // The target is always computed in the same step that begins its epoch.
+        // The target assignment is computed whenever the group epoch is bumped, so the two epochs are equal.
         assignmentEpoch: this.epoch,
         assignorName: this.assignorName,
         emptySinceMs: this.emptySinceMs,
@@ -176,7 +176,7 @@ export class Group {
     return records;
   }
 
-  /** What the tasks of a Kafka Streams application read; nothing until all its topics are there. */
+  /** Returns the source topics of a streams group's tasks. Empty until all of its topics are ready. */
   #taskSources(topics: MetadataImage): readonly TaskSource[] | undefined {
     if (!this.topology) return undefined;
     const { sources, status } = arrange(this.topology, topics);
@@ -195,8 +195,8 @@ export class Group {
   }
 
   /**
-   * The names of all topics that any of these members subscribes to, by name or by pattern. As in Kafka, a pattern does
-   * not match what the member may not know of.
+   * Returns the topics that these members subscribe to by name or by pattern. As in Kafka, a pattern matches
+   * only topics that the member is authorized to describe.
    */
   #subscribedTopics(members: readonly Member[], { topicIds }: MetadataImage): string[] {
     const subscribers = new Map(
@@ -215,7 +215,7 @@ export class Group {
     return [...new Set([...members.flatMap(({ subscribedTopicNames }) => subscribedTopicNames), ...matches])];
   }
 
-  /** The assignor that most members ask for. In a tie the first by name wins. */
+  /** Selects the assignor that most members request. Ties are broken alphabetically. */
   #electAssignor(): string {
     const votes = new Map<string, number>();
     for (const { serverAssignor } of this.members.values()) {

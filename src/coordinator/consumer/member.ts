@@ -1,4 +1,4 @@
-/** A member of a group that the coordinator assigns, and what a heartbeat changes in it. */
+/** A member of a consumer or streams group, and the functions that update it from a heartbeat. */
 
 import type { GroupMemberImage } from '../../metadata/image.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
@@ -19,11 +19,11 @@ export interface Member extends Holding, Subscription {
   readonly rebalanceTimeoutMs: number;
   readonly serverAssignor: string | null;
   readonly sessionTimeoutMs: number;
-  /** Set for a member that speaks the classic protocol. */
+  /** Set if the member uses the classic protocol. */
   readonly classic: GroupMemberImage['classic'];
 }
 
-/** A member of the classic protocol says this of itself besides. */
+/** The additional fields that a classic-protocol member supplies when it joins. */
 export type ClassicPart = Pick<Member, 'sessionTimeoutMs' | 'classic'>;
 
 /** The state of a member that has no partitions, as when it is new. */
@@ -68,17 +68,20 @@ export function withHeartbeat(
   return known && isSame(known, member) ? known : member;
 }
 
-/** True when partitions have to be assigned anew, since the member asks for others than before. */
+/** True if the member is new or changed its subscription or assignor, which requires a new target assignment. */
 export const asksForOthers = (known: Member | undefined, member: Member): boolean =>
   known === undefined || known.serverAssignor !== member.serverAssignor || !sameSubscription(known, member);
 
-/** The member without the partitions that it does not own. */
+/** Returns the member with its assigned and revoking partitions restricted to `owned`. */
 export function withOnly(member: Member, owned: ReadonlySet<string>): Member {
   const kept = (keys: ReadonlySet<string>) => new Set([...keys].filter((key) => owned.has(key)));
   return { ...member, assigned: kept(member.assigned), pendingRevocation: kept(member.pendingRevocation) };
 }
 
-/** Our own client chooses its session timeout, within limits. -1 stands for the shortest. */
+/**
+ * Returns the session timeout to store. Only Odradek's client can request one. -1 means the minimum,
+ * `groupSessionTimeoutMs`.
+ */
 function sessionTimeoutOf(
   { sessionTimeoutMs: asked = -1 }: ConsumerGroupHeartbeatRequest,
   { heedsTimeouts }: ClientInfo,
@@ -93,9 +96,8 @@ function sessionTimeoutOf(
 }
 
 /**
- * The rebalance timeout is never below the session timeout. A member that is fenced for keeping a partition
- * must have had the chance to hear that it should give it up, and after a session without an answer it
- * gives up everything by itself.
+ * The rebalance timeout is at least the session timeout. By then a member has either received the request to
+ * revoke a partition, or has had no response for a whole session and released all partitions by itself.
  */
 function rebalanceTimeoutMs(
   known: Member | undefined,

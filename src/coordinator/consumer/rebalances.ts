@@ -9,10 +9,7 @@ export interface Rebalance {
   readonly assignor: string;
 }
 
-/**
- * Finds the groups that `records`, decided on the image `before`, move to a new epoch. Their partitions are
- * assigned anew.
- */
+/** Finds the rebalances in `records`: the groups whose epoch differs from that in the image `before`. */
 export function rebalancesIn(before: MetadataImage, records: readonly MetadataRecord[]): Rebalance[] {
   const rebalances: Rebalance[] = [];
   for (const record of records) {
@@ -30,7 +27,7 @@ export function rebalancesIn(before: MetadataImage, records: readonly MetadataRe
   return rebalances;
 }
 
-/** Says why a heartbeat with this epoch may have begun a rebalance. */
+/** Infers the reason for a rebalance from the member epoch of the heartbeat that triggered it. */
 export function reasonOf(memberEpoch: number): string {
   if (memberEpoch === JOIN_EPOCH) return 'a member joined';
   return memberEpoch <= LEAVE_EPOCH ? 'a member left' : 'its subscription or the topics changed';

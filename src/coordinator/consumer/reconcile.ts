@@ -1,7 +1,7 @@
 /**
- * The one step that moves a member towards its target (KIP-848, "Reconciliation Process"). Partitions change
- * owners only here: a partition is granted when no other member holds it, and a member holds it until it has
- * confirmed that it gave it up.
+ * Moves a member one step towards its target assignment (KIP-848, "Reconciliation Process"). Partitions
+ * change owners only here. A partition is assigned only when no other member owns it, and a member owns a
+ * partition until it acknowledges the revocation.
  */
 
 import { isSubset, NO_PARTITIONS, overlaps, type PartitionKey } from '../partitions.ts';
@@ -9,20 +9,23 @@ import { isSubset, NO_PARTITIONS, overlaps, type PartitionKey } from '../partiti
 /** The partitions that a member holds, and its epoch. */
 export interface Holding {
   readonly memberEpoch: number;
-  /** The epoch before. It is still accepted: the member may have missed the response that raised it. */
+  /** The previous epoch is still accepted, because the member may have missed the response that bumped it. */
   readonly previousMemberEpoch: number;
   /** The partitions that the member may own. */
   readonly assigned: ReadonlySet<PartitionKey>;
-  /** The partitions that the member has yet to confirm as given up. No other member may have them. */
+  /**
+   * Partitions whose revocation the member has not yet acknowledged. They cannot be assigned to another
+   * member.
+   */
   readonly pendingRevocation: ReadonlySet<PartitionKey>;
 }
 
 export interface ReconcileInput {
   readonly target: ReadonlySet<PartitionKey>;
   readonly targetEpoch: number;
-  /** The partitions that the member reports to own; null when it did not say. */
+  /** The partitions that the member reports as owned, or null if they are unknown. */
   readonly owned: ReadonlySet<PartitionKey> | null;
-  /** The partitions that other members are assigned or have yet to give up. */
+  /** The partitions that other members are assigned or are still revoking. */
   readonly heldByOthers: ReadonlySet<PartitionKey>;
 }
 
@@ -30,11 +33,10 @@ export interface ReconcileInput {
 export function reconcile<H extends Holding>(member: H, input: ReconcileInput): H {
   let { memberEpoch } = member;
   if (member.pendingRevocation.size > 0) {
-    // Only a report that answers the order to revoke counts, hence one from a later heartbeat than the one
-    // that gave the order.
+    // A revocation completes only when a later heartbeat reports that the member no longer owns the
+    // partitions.
     if (input.owned === null || overlaps(input.owned, member.pendingRevocation)) return member;
-    // From here on, a commit still under way for the partitions that were given up has an old epoch and is
-    // refused.
+    // Bump the epoch so that in-flight commits for the revoked partitions are rejected.
     memberEpoch += 1;
   }
   const { target, targetEpoch } = input;

@@ -1,6 +1,6 @@
 /**
- * The sessions of members: the time by which each must be heard again. This state is lost with the
- * controller, and the next one starts afresh.
+ * Tracks the heartbeat deadlines of group members. Sessions are kept only in memory, so a new coordinator
+ * restarts them.
  */
 
 import { KafkaError } from '../../protocol/errors.ts';
@@ -17,34 +17,37 @@ export interface Overdue {
 type Ordered = 'heartbeat' | 'commit';
 
 export interface Session {
-  /** The member is removed unless it is heard by then. */
+  /** The member is removed unless it sends a heartbeat by this time. */
   expiresAtMs: number;
   /**
-   * Its process has surely stopped using its partitions unless it is heard by then. From there on, another
-   * process may take the place of a static member (KIP-345).
+   * Without a heartbeat by this time, the member has stopped consuming its partitions. Another process may
+   * then take over a static member's instance id (KIP-345).
    */
   silentAtMs: number;
   /** The connection of the last heartbeat to this coordinator; undefined before the first. */
   heardBy: number | undefined;
-  /** The session is cut short when the connection ends. */
+  /** True if closing the connection shortens the session. */
   endsWithConnection: boolean;
-  /** For each kind of request, the newest connection that it came on, over all terms of this node. */
+  /**
+   * The newest connection id seen for each kind of request. It is preserved across this node's terms as
+   * coordinator.
+   */
   readonly connectionIds: Record<Ordered, number>;
-  /** The time by which the member must have given up partitions; undefined when it need not. */
+  /** The deadline for revoking partitions, or undefined if no revocation is pending. */
   revokeByMs: number | undefined;
-  /** The partitions that the member has to give up by then. */
+  /** The partitions that must be revoked by `revokeByMs`. */
   revoking: ReadonlySet<PartitionKey>;
-  /** The partitions that the member last reported to own; undefined when it was granted more since. */
+  /** The partitions that the member last reported as owned. Undefined if it has been assigned more since. */
   reported: ReadonlySet<PartitionKey> | undefined;
 }
 
-/** The state of the previous coordinator. It is `dead` only when its process is surely gone. */
+/** The state of the previous coordinator: `dead` only if its process is known to have exited. */
 export type Predecessor = 'dead' | 'unknown';
 
 interface Heard {
   readonly memberId: string;
   readonly instanceId: string | null;
-  /** -1 for members of our own client that have the shortest session, `groupSessionTimeoutMs`. */
+  /** -1 for an Odradek client that uses the minimum session timeout, `groupSessionTimeoutMs`. */
   readonly sessionTimeoutMs: number;
   /** Null unless the member uses the classic protocol. */
   readonly classic: object | null;
@@ -64,9 +67,9 @@ export class Sessions {
   }
 
   /**
-   * Gives every member of the image a full session, since the previous coordinator may have answered it just
-   * now. If that one is dead, its members' connections ended with it, and a short grace period is enough for
-   * those with the shortest session to find this one.
+   * Gives every stored member a full session, because the previous coordinator may have just renewed it. If
+   * that coordinator is dead, its connections are closed, so members with the minimum session timeout get
+   * only a short grace period to reconnect.
    */
   reset(groups: Groups, nowMs: number, predecessor: Predecessor): void {
     const before = new Map(this.#groups);
@@ -77,19 +80,20 @@ export class Sessions {
       for (const member of [...members.values()].sort((a, b) => (a.memberId < b.memberId ? -1 : 1))) {
         const { memberId } = member;
         const session = this.#session(id, memberId);
-        // The others may sleep or block between their heartbeats, whatever becomes of their connections.
+        // Members with longer sessions may block between heartbeats and not notice that their connection
+        // closed.
         const isShort = predecessor === 'dead' && member.sessionTimeoutMs < 0;
         session.silentAtMs = nowMs + (isShort ? groupTakeoverGraceMs : this.#silenceMs(member));
         session.expiresAtMs =
           member.instanceId === null ? session.silentAtMs : nowMs + this.#timeoutMs(member);
-        // If this node coordinated before, requests on connections that the member gave up then may still be
-        // under way.
+        // Keep the connection ids from this node's earlier term, because requests on old connections may
+        // still be in flight.
         Object.assign(session.connectionIds, before.get(id)?.get(memberId)?.connectionIds);
       }
     }
   }
 
-  /** Notes a heartbeat of the member on this connection. See `ClientInfo` for `heedsTimeouts`. */
+  /** Renews a member's session after a heartbeat. See `ClientInfo` for `heedsTimeouts`. */
   touch(
     groupId: string,
     member: Heard,
@@ -106,7 +110,7 @@ export class Sessions {
     return session;
   }
 
-  /** A static member has the time that a process needs to start again, since its partitions wait for it. */
+  /** A static member gets a session long enough for a process restart, during which it keeps its partitions. */
   #timeoutMs(member: Heard): number {
     if (member.instanceId === null || member.classic !== null) return this.#silenceMs(member);
     return Math.max(this.#silenceMs(member), this.#limits.groupConsumerSessionTimeoutMs);
@@ -134,15 +138,18 @@ export class Sessions {
   }
 
   /**
-   * Refuses a request on an older connection than the last one of its kind. The member gave up the older
-   * connection and asked again on a new one. TCP keeps the order only within one connection, and a late
-   * request would undo what was done since.
+   * Rejects a request from an older connection than the last request of its kind. The member has reconnected
+   * and retried. TCP orders requests only within a connection, so the delayed request could undo newer
+   * changes.
    */
   checkOrder(groupId: string, memberId: string, kind: Ordered, connectionId: number): void {
     const session = this.#groups.get(groupId)?.get(memberId);
     if (session === undefined) return;
     if (connectionId < session.connectionIds[kind])
-      throw new KafkaError('COORDINATOR_NOT_AVAILABLE', 'the member has asked by a newer connection since');
+      throw new KafkaError(
+        'COORDINATOR_NOT_AVAILABLE',
+        'the member has since sent a request on a newer connection',
+      );
     session.connectionIds[kind] = connectionId;
     if (kind === 'heartbeat') session.heardBy = connectionId;
   }
@@ -154,9 +161,9 @@ export class Sessions {
   }
 
   /**
-   * Notes that the member's connection ended, unless it was heard on a newer one. That shortens its session,
-   * if it knows of this and does not keep its partitions while it restarts. Kafka's clients do not know of it,
-   * but a static one whose place is taken meanwhile is fenced by its next heartbeat.
+   * Handles the close of a member's current heartbeat connection. For a dynamic member that uses Odradek's
+   * client, this shortens the session. Kafka's clients keep their full session, but a static member's
+   * instance id can be taken over after the grace period, in which case its next heartbeat is fenced.
    */
   disconnected(groupId: string, memberId: string, connectionId: number, nowMs: number): void {
     const session = this.#groups.get(groupId)?.get(memberId);
@@ -166,8 +173,8 @@ export class Sessions {
   }
 
   /**
-   * Starts the rebalance timer when the member has partitions to give up, and stops it when it has none. When
-   * it is told to give up more partitions meanwhile, it gets the full time again.
+   * Starts the rebalance timeout when the member has partitions to revoke, and clears it when it has none.
+   * Revoking additional partitions restarts the timeout.
    */
   awaitRevocation(
     session: Session,
@@ -181,19 +188,19 @@ export class Sessions {
   }
 
   /**
-   * Refuses a member that took too long to give up partitions. Other members get them only once it has joined
-   * again or its session has ended, because it goes on using them until it hears of this.
+   * Fences a member that exceeded its rebalance timeout. Its partitions are reassigned only after it rejoins
+   * or its session expires, because it keeps consuming them until it receives this error.
    */
   checkRevocation(groupId: string, memberId: string, nowMs: number): void {
     const session = this.#groups.get(groupId)?.get(memberId);
     if (session !== undefined && isOverstaying(session, nowMs))
       throw new KafkaError(
         'FENCED_MEMBER_EPOCH',
-        'the member took longer than its rebalance timeout: give up all partitions and join again',
+        'the member took longer than its rebalance timeout: revoke all partitions and rejoin',
       );
   }
 
-  /** The members whose time is up, by group. */
+  /** Returns the members whose sessions have expired, by group. */
   overdue(nowMs: number): { groupId: string; members: Overdue[] }[] {
     const found: { groupId: string; members: Overdue[] }[] = [];
     for (const [groupId, sessions] of this.#groups) {
@@ -219,9 +226,9 @@ export class Sessions {
   }
 
   /**
-   * Extends all sessions after this node itself stood still (a pause, an overload). Heartbeats then wait
-   * unread in its sockets, so the members were not silent (KAFKA-15019). The threshold is half of the
-   * shortest time that any member ever has. Returns the time that was forgiven.
+   * Extends all sessions after this node was paused or overloaded, because heartbeats may be waiting unread
+   * in its sockets (KAFKA-15019). A gap counts as a stall from half of the shortest member deadline,
+   * `groupDisconnectGraceMs`. Returns the extension in milliseconds.
    */
   forgiveStall(nowMs: number): number {
     const stalledMs = nowMs - (this.#checkedAtMs ?? nowMs);

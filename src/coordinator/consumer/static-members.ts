@@ -1,6 +1,6 @@
 /**
- * Static members (KIP-345) have a name that outlives their process. Their partitions wait for them while they
- * restart, and one process at a time has the name.
+ * Static membership (KIP-345). A static member has a `group.instance.id` and keeps its partitions across
+ * restarts. Only one process at a time can use an instance id.
  */
 
 import { KafkaError } from '../../protocol/errors.ts';
@@ -11,7 +11,7 @@ import type { Member } from './member.ts';
 
 type Named = Pick<ConsumerGroupHeartbeatRequest, 'memberId' | 'memberEpoch' | 'instanceId'>;
 
-/** The other member that has the static name of the request, if there is one. */
+/** Finds another member that has the request's instance id. */
 export function holderOf(group: Group, { memberId, instanceId }: Named): Member | undefined {
   if (instanceId === null) return undefined;
   return [...group.members.values()].find(
@@ -23,8 +23,8 @@ export const fenced = ({ instanceId }: Named): KafkaError =>
   new KafkaError('FENCED_INSTANCE_ID', `another process has taken over ${instanceId} (group.instance.id)`);
 
 /**
- * Returns the member whose place the request takes, if it takes one. `isInUse` tells whether the process that
- * has the name may still use its partitions.
+ * Returns the static member that the joining member replaces, if any. `isInUse` reports whether the current
+ * holder of the instance id may still be consuming.
  */
 export function predecessorOf(
   group: Group,
@@ -34,12 +34,13 @@ export function predecessorOf(
   const holder = holderOf(group, request);
   if (!holder) return undefined;
   if (request.memberEpoch !== JOIN_EPOCH) throw fenced(request);
-  // The classic protocol gives the name to the newest process. So a static member can be upgraded from it.
+  // In the classic protocol the newest process always wins the instance id. Keeping that rule for classic
+  // holders lets a static member upgrade to the consumer protocol.
   const isReleased = holder.memberEpoch === LEAVE_FOR_A_WHILE_EPOCH || holder.classic !== null;
   if (!isReleased && isInUse(holder))
     throw new KafkaError(
       'UNRELEASED_INSTANCE_ID',
-      `the member ${holder.memberId} is named ${request.instanceId} (group.instance.id), and alive`,
+      `the group.instance.id ${request.instanceId} is in use by the live member ${holder.memberId}`,
     );
   return holder;
 }

@@ -1,15 +1,18 @@
-/** A member subscribes to topics by name, and to a pattern besides. */
+/** A member's subscription: a list of topic names and an optional pattern. */
 
 import type { ConsumerGroupHeartbeatRequest } from '../../protocol/messages/consumer-group-heartbeat.ts';
 import { JOIN_EPOCH } from '../validate.ts';
 
 export interface Subscription {
   readonly subscribedTopicNames: readonly string[];
-  /** A pattern of topic names besides the list. */
+  /** A pattern that matches additional topic names. */
   readonly subscribedTopicRegex: string | null;
 }
 
-/** A join states the whole subscription. Later heartbeats leave out what stays, and say '' for no pattern. */
+/**
+ * A join carries the full subscription. Later heartbeats omit unchanged fields, and send '' to clear the
+ * pattern.
+ */
 export function subscriptionOf(
   request: ConsumerGroupHeartbeatRequest,
   known: Subscription | undefined,

@@ -1,41 +1,41 @@
 /**
- * Subscriptions by pattern (KIP-848): which topics match. Patterns come from outside, so they are in the
- * syntax of RE2, and their cost is bounded. As in Kafka, a pattern has to match the whole name.
+ * Resolves regex subscriptions (KIP-848) to topics. Patterns are untrusted input, so they use RE2 syntax and
+ * their cost is bounded. As in Kafka, a pattern must match the whole name.
  */
 
 import { OFFSETS_TOPIC_NAME } from '../../metadata/offsets-topic.ts';
 import { compilePattern, PatternError, REGEX_SIZE_MAX } from '../../platform/text/patterns.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 
-/** The names of all topics. It is another object as soon as a topic was created or deleted. */
+/** An immutable set of all topic names. Creating or deleting a topic produces a new object. */
 export interface TopicNames {
   readonly size: number;
   has(name: string): boolean;
   keys(): Iterable<string>;
 }
 
-/** Returns whether a member may know of a topic. */
+/** Returns whether a member is authorized to describe a topic. */
 export type MayKnow = (
   member: { readonly principal?: string | null; readonly clientHost: string },
   topic: string,
 ) => boolean;
 
 interface Resolved {
-  /** The topics among which `matches` were looked for. */
+  /** The set of topics from which `matches` was computed. */
   readonly topics: TopicNames;
   readonly matches: readonly string[];
   /** The reason why the pattern is rejected. It then matches nothing. */
   readonly problem?: string;
 }
 
-/** The memory for patterns and their matches. Beyond it, the oldest ones are dropped, and matched again when needed. */
+/** The size limit of the cache of patterns and their matches. The oldest entries are evicted first. */
 const CACHE_BYTES_MAX = 32 * 2 ** 20;
 
 const NO_TOPICS: TopicNames = new Set<string>();
 
 /**
- * The form in which our client sends a RegExp. Like a `Pattern` of Java's consumer (`exclude.internal.topics`), it does
- * not match internal topics. Every other pattern does, as in Kafka.
+ * Recognizes a pattern that Odradek's client built from a RegExp. Like a `Pattern` in the Java consumer
+ * (`exclude.internal.topics`), it excludes internal topics. All other patterns include them, as in Kafka.
  */
 const FROM_REGEXP = /^(\(\?i\))?\.\*\(\?:.*\)\.\*$/s;
 
@@ -50,8 +50,9 @@ export class TopicPatterns {
   }
 
   /**
-   * Rejects a pattern that `matches` could not resolve. A stored pattern may be such a one too, under a lower limit or
-   * among more topics than when it was accepted. @throws KafkaError INVALID_REGULAR_EXPRESSION
+   * Throws if `matches` could not resolve the pattern. A previously accepted pattern can fail too, if the
+   * limit was lowered or the number of topics has grown.
+   * @throws KafkaError INVALID_REGULAR_EXPRESSION
    */
   check(pattern: string): void {
     const problem = this.problemOf(pattern);
@@ -85,7 +86,9 @@ export class TopicPatterns {
     }
   }
 
-  /** All patterns ask for the same change in turn, so the last one is remembered. */
+  /**
+   * Returns the topics created between two images. The last result is cached, because every pattern needs it.
+   */
   #created(from: TopicNames, to: TopicNames): readonly string[] {
     if (this.#change.from !== from || this.#change.to !== to)
       this.#change = { from, to, created: [...to.keys()].filter((name) => !from.has(name)) };
@@ -109,6 +112,9 @@ export class TopicPatterns {
   }
 }
 
-/** An estimate. The names belong to the image; a kilobyte stands for the entry and its version of the topics. */
+/**
+ * Estimates the size of a cache entry. Topic names are shared with the image, and 1 KiB covers the fixed
+ * overhead.
+ */
 const bytesOf = (pattern: string, { matches, problem = '' }: Resolved): number =>
   1024 + 2 * (pattern.length + problem.length) + 8 * matches.length;

@@ -1,7 +1,7 @@
 /**
- * Groups of Kafka Streams (KIP-1071). Each is a consumer group whose members subscribe to all topics that their
- * application reads, so that epochs, sessions, reconciliation and offsets are the same; the assignor alone knows of tasks.
- * There are no standby tasks, which are off by default in Apache Kafka as well.
+ * Streams groups (KIP-1071). Each is implemented as a consumer group whose members subscribe to all source
+ * topics of the topology, so only the assignor deals with tasks. Standby tasks are not supported. Apache
+ * Kafka disables them by default too.
  */
 
 import type { MetadataImage } from '../../metadata/image.ts';
@@ -23,13 +23,13 @@ import { JOIN_EPOCH } from '../validate.ts';
 import { partitionsOf, tasksOf } from './tasks.ts';
 import { type Arrangement, arrange, topologyProblem } from './topology.ts';
 
-/** Settings of Apache Kafka for warm-up tasks, which its clients want to be told. */
+/** Apache Kafka's settings for warm-up tasks, which its clients expect in the response. */
 const WARMUP = { acceptableRecoveryLag: 10_000, taskOffsetIntervalMs: 60_000 };
 
 export class StreamsGroups {
   readonly #limits: GroupLimits;
   readonly #consumer: ConsumerGroups;
-  /** The groups of which a member wants all others to stop as well. */
+  /** The groups in which a member has requested the shutdown of the whole application. */
   readonly #stopping = new Set<string>();
 
   constructor(limits: GroupLimits, consumer: ConsumerGroups) {
@@ -37,7 +37,7 @@ export class StreamsGroups {
     this.#consumer = consumer;
   }
 
-  /** The first member of a group brings the topology. Returns the record that keeps it. */
+  /** Validates the topology of a joining member. For the first member, returns the record that stores it. */
   begin(image: MetadataImage, request: StreamsGroupHeartbeatRequest): RecordOf<'GroupTopology'>[] {
     const { groupId, memberEpoch, topology } = request;
     const group = image.groups.get(groupId);
@@ -47,13 +47,13 @@ export class StreamsGroups {
         `the members of ${groupId} are consumers, not Kafka Streams`,
       );
     if (memberEpoch !== JOIN_EPOCH) return [];
-    if (!topology) throw new KafkaError('INVALID_REQUEST', 'a member that joins must say its topology');
+    if (!topology) throw new KafkaError('INVALID_REQUEST', 'a joining member must send its topology');
     if (group?.topology) {
       if (canonical(group.topology) === canonical(topology)) return [];
       const message = 'the other members run another topology: stop them all, then start the new one';
       throw new KafkaError('STREAMS_INVALID_TOPOLOGY', message);
     }
-    // No release of Kafka Streams sends them yet.
+    // No release of Kafka Streams sends source topic patterns yet.
     if (topology.subtopologies.some(({ sourceTopicRegex }) => sourceTopicRegex.length > 0))
       throw new KafkaError('STREAMS_INVALID_TOPOLOGY', 'source topics must be named, not given by a pattern');
     const problem = topologyProblem(topology);
@@ -95,7 +95,7 @@ export class StreamsGroups {
         errorCode,
         memberId,
         memberEpoch,
-        // The topics are there in a moment.
+        // Missing internal topics are about to be created, so have the member send its next heartbeat soon.
         heartbeatIntervalMs:
           arranged.missing.length > 0 ? this.#limits.groupRebalanceHeartbeatIntervalMs : heartbeatIntervalMs,
         status: this.#stopping.has(groupId) ? [...arranged.status, STOPPING] : [...arranged.status],
@@ -107,10 +107,10 @@ export class StreamsGroups {
 
 const STOPPING = {
   statusCode: STREAMS_STATUS.shutdownApplication,
-  statusDetail: 'a member has asked for the shutdown of the whole application',
+  statusDetail: 'a member has requested the shutdown of the whole application',
 };
 
-/** The heartbeat that a consumer would send. */
+/** Translates a streams heartbeat into the equivalent consumer heartbeat. */
 function asConsumer(
   request: StreamsGroupHeartbeatRequest,
   group: GroupImage,
@@ -132,7 +132,7 @@ function asConsumer(
   };
 }
 
-/** A text that is the same for equal topologies, whose lists may come in any order. */
+/** Serializes a topology for comparison, ignoring the order of lists and keys. */
 const canonical = (value: unknown): string =>
   Array.isArray(value)
     ? `[${value.map(canonical).sort().join()}]`

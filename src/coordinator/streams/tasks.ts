@@ -1,6 +1,6 @@
 /**
- * Tasks of Kafka Streams, and the partitions that they read. A member is assigned partitions, like any consumer, but all
- * those of a task together.
+ * Maps Kafka Streams tasks to the partitions that they read. Members are assigned partitions like any
+ * consumer, but the partitions of one task always stay together.
  */
 
 import type { Tasks } from '../../protocol/messages/streams-group-heartbeat.ts';
@@ -8,12 +8,13 @@ import { type AssignorMember, assignUniform } from '../consumer/assignors.ts';
 import { type PartitionKey, parseKey, partitionKey } from '../partitions.ts';
 import type { TaskSource } from './topology.ts';
 
-/** Spreads the tasks evenly, and moves none without need, since each has state to restore. */
+/** Balances tasks with as few moves as possible, because a moved task must restore its state. */
 export function assignTasks(
   members: readonly AssignorMember[],
   sources: readonly TaskSource[],
 ): Map<string, Set<PartitionKey>> {
-  // The widest topic of a subtopology has a partition for each task, and stands for it.
+  // Represent each subtopology by its source topic with the most partitions, which has one partition per
+  // task.
   const widest = new Map(
     sources.flatMap((source) => widestOf(source) ?? []).map(({ id, count }) => [id, count]),
   );
@@ -27,7 +28,10 @@ export function assignTasks(
   );
 }
 
-/** The first ones are kept. In this order they are of all subtopologies, of which some have more to do than others. */
+/**
+ * Interleaves subtopologies by sorting on the partition number. The assignor keeps a member's first tasks, so
+ * the member retains a mix of cheap and expensive subtopologies.
+ */
 const inTurn = (keys: ReadonlySet<PartitionKey>): Set<PartitionKey> =>
   new Set([...keys].sort().sort((a, b) => parseKey(a).partition - parseKey(b).partition));
 
@@ -40,7 +44,7 @@ export function partitionsOf(tasks: Readonly<Tasks>, sources: readonly TaskSourc
     for (const partition of partitions) known.add(partition);
     named.set(subtopologyId, known);
   }
-  // A member may name any number of tasks, so this iterates the partitions that exist.
+  // The request may list arbitrarily many tasks, so iterate over the existing partitions to bound the cost.
   for (const { subtopologyId, counts } of sources) {
     const partitions = named.get(subtopologyId);
     if (!partitions) continue;

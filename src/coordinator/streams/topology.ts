@@ -1,6 +1,6 @@
 /**
- * Works out what the tasks of a Kafka Streams application read, and which internal topics it needs (KIP-1071). Pure
- * functions of its topology and the topics that exist.
+ * Derives the source partitions and internal topics of a Kafka Streams application (KIP-1071), as pure
+ * functions of its topology and the existing topics.
  */
 
 import type { StreamsTopology } from '../../metadata/sections/groups.ts';
@@ -31,10 +31,10 @@ interface Status {
 }
 
 export interface Arrangement {
-  /** The names of the topics that all tasks read together, whether they exist or not. */
+  /** The names of all source topics, including ones that do not exist. */
   readonly topicNames: readonly string[];
   readonly sources: readonly TaskSource[];
-  /** What keeps all tasks from running. */
+  /** The problems that prevent task assignment. Empty when the topology is ready. */
   readonly status: readonly Status[];
   /** The internal topics that do not exist yet. */
   readonly missing: readonly InternalTopic[];
@@ -48,7 +48,7 @@ export function statusDetailOf(items: readonly string[], separator: string): str
   return [...items.slice(0, LISTED_MAX), ...more].join(separator);
 }
 
-/** The names of all topics that an application reads or writes on its own behalf. */
+/** Returns the names of a topology's source, repartition and changelog topics. */
 export const topicNamesOf = ({ subtopologies }: StreamsTopology): string[] =>
   subtopologies.flatMap((subtopology) => [
     ...sourcesOf(subtopology),
@@ -57,8 +57,8 @@ export const topicNamesOf = ({ subtopologies }: StreamsTopology): string[] =>
   ]);
 
 /**
- * Finds what Kafka Streams itself never builds. If subtopologies could share a source, a few bytes for each would
- * multiply the tasks of a large topic.
+ * Returns why a topology is invalid, if it is. Kafka Streams never builds such topologies. Shared source
+ * topics are rejected because a small request could otherwise multiply the tasks of a large topic.
  */
 export function topologyProblem(topology: StreamsTopology): string | undefined {
   const invalid = topicNamesOf(topology).find((name) => topicNameProblem(name) !== undefined);
@@ -69,7 +69,7 @@ export function topologyProblem(topology: StreamsTopology): string | undefined {
   return ids.size < topology.subtopologies.length ? 'two subtopologies have the same id' : undefined;
 }
 
-/** Arranges the tasks of an application by the topics that there are. */
+/** Resolves a topology against the existing topics. */
 export function arrange(topology: StreamsTopology, topics: Topics): Arrangement {
   const partitions = new Partitions(topology, topics);
   const sources = topology.subtopologies.map((subtopology) => ({
@@ -113,12 +113,15 @@ export function arrange(topology: StreamsTopology, topics: Topics): Arrangement 
   return { topicNames, sources, status: [], missing };
 }
 
-/** Decides how many partitions the internal topics have, as members of the classic protocol do. */
+/**
+ * Computes the partition counts of internal topics, as Kafka Streams does client-side with the classic
+ * protocol.
+ */
 class Partitions {
   readonly #subtopologies: readonly Subtopology[];
   readonly #topics: Topics;
   readonly #repartition: ReadonlySet<string>;
-  /** The numbers of repartition topics. */
+  /** The partition count of each repartition topic. */
   readonly #decided = new Map<string, number>();
   /** The subtopologies that write to each repartition topic. */
   readonly #writers = new Map<string, Subtopology[]>();
@@ -138,14 +141,14 @@ class Partitions {
     }
   }
 
-  /** The topics that the application wants to be there. */
+  /** Returns the external source topics that do not exist. */
   absentSources(): string[] {
     return this.#subtopologies.flatMap(({ sourceTopics }) =>
       sourceTopics.filter((name) => !this.#topics.topicByName(name)),
     );
   }
 
-  /** Gives topics that are joined as many partitions as each other. Returns those for which that is not possible. */
+  /** Gives co-partitioned topics the same partition count. Returns the topics whose fixed counts conflict. */
   copartition(): string[] {
     this.#decideRepartitionTopics();
     return this.#subtopologies.flatMap((subtopology) =>
@@ -164,7 +167,7 @@ class Partitions {
     );
   }
 
-  /** The repartition topics and changelogs, each with its number. */
+  /** Returns the repartition and changelog topics with their partition counts. */
   internalTopics(): InternalTopic[] {
     return this.#subtopologies.flatMap((subtopology) => {
       const sources = new Set(sourcesOf(subtopology));
@@ -174,7 +177,7 @@ class Partitions {
           ...topic,
           partitions: this.#count(topic.name),
         })),
-        // A table can be restored from the topic that it is made of.
+        // A source topic that doubles as a table's changelog is not an internal topic.
         ...subtopology.stateChangelogTopics
           .filter(({ name }) => !sources.has(name))
           .map((topic) => ({ ...topic, partitions: number })),
@@ -183,8 +186,8 @@ class Partitions {
   }
 
   /**
-   * A repartition topic has as many partitions as the widest topic that its writers read. This visits each subtopology
-   * once, after those that it depends on, and with a stack of its own, since a chain of them can be long.
+   * Gives each repartition topic the largest partition count among its writers' source topics. Subtopologies
+   * are visited in dependency order with an explicit stack, because the chain can be too long for recursion.
    */
   #decideRepartitionTopics(): void {
     const widths = new Map<Subtopology, number>();
@@ -203,7 +206,7 @@ class Partitions {
             writers.reduce((widest, writer) => Math.max(widest, widths.get(writer) ?? 0), 0),
           );
       } else if (!entered.has(node)) {
-        // A topology that reads what it writes gets no further, since it has been entered.
+        // Each node is entered only once, so the traversal terminates on a cyclic topology.
         entered.add(node);
         stack.push({ node, isLeaving: true });
         const before =

@@ -1,8 +1,8 @@
 /**
- * The transaction coordinator, beside the active controller. The rules are pure functions: `producers.ts` gives
- * out ids and epochs, `joining.ts` adds partitions and offsets, `ending.ts` decides. This shell writes their
- * records to the metadata log, answers once they are committed, and has the markers written that follow from
- * each decision (`markers.ts`).
+ * The transaction coordinator, which runs on the active controller. Its logic is in pure functions:
+ * `producers.ts` allocates ids and epochs, `add-to-transaction.ts` adds partitions and groups, and
+ * `end-transaction.ts` commits and aborts. This shell writes their records to the metadata log, responds once
+ * they are committed, and sends transaction markers to the partition leaders (`markers.ts`).
  */
 
 import type { MetadataImage } from '../../metadata/image.ts';
@@ -45,9 +45,9 @@ type Handles<A> = (request: RequestOf<A>) => Promise<ResponseOf<A>>;
 
 export interface TransactionCoordinatorOptions {
   readonly log: MetadataLog;
-  /** Decides about offsets of groups, which only it knows the members of. */
+  /** The group coordinator, which validates transactional offset commits against group membership. */
   readonly groups: Pick<GroupCoordinator, 'decideTransactionalCommit'>;
-  /** Asks the leader of partitions to write markers; rejects when it does not answer in time. */
+  /** Sends WriteTxnMarkers to a partition leader. Rejects if there is no response within the timeout. */
   readonly writeMarkers: (
     leaderId: number,
     request: WriteTxnMarkersRequest,
@@ -60,19 +60,19 @@ export interface TransactionCoordinatorOptions {
   readonly limits?: Partial<TransactionLimits>;
 }
 
-/** All that belongs to one term as the active controller, so that nothing leaks into the next. */
+/** The transaction coordinator's state for one Raft term. It is discarded when leadership is lost. */
 interface Term {
   readonly log: GroupLog;
   readonly markers: Markers;
   readonly idleIds: IdleIds;
-  /** By transactional id, requests that wait until the markers of its last transaction are written. */
+  /** Requests waiting for the markers of the previous transaction to be written, by transactional id. */
   readonly waiting: Map<string, Set<() => void>>;
   nextCheckMs: number;
 }
 
 type Outcome = 'committed' | 'aborted' | 'forced';
 
-/** On any node but the active controller, every request is answered with NOT_COORDINATOR. */
+/** Unless this node is the active controller, every request fails with NOT_COORDINATOR. */
 export class TransactionCoordinator {
   readonly #options: TransactionCoordinatorOptions;
   readonly #limits: TransactionLimits;
@@ -97,7 +97,7 @@ export class TransactionCoordinator {
     });
   }
 
-  /** Starts to coordinate as the new active controller. It has the markers written that its predecessor owed. */
+  /** Activates the coordinator and resumes writing the markers that the previous coordinator left unfinished. */
   onLeader(epoch: number): void {
     this.onNotLeader();
     const term: Term = {
@@ -118,7 +118,7 @@ export class TransactionCoordinator {
     this.#schedule(term);
   }
 
-  /** Stops coordinating: another node leads, or this one stops. Safe to call at any time. */
+  /** Deactivates the coordinator after a loss of leadership or at shutdown. Safe to call at any time. */
   onNotLeader(): void {
     if (this.#timer) this.#options.timers.clear(this.#timer);
     const term = this.#term;
@@ -126,7 +126,7 @@ export class TransactionCoordinator {
     for (const waiting of term?.waiting.values() ?? []) for (const resume of waiting) resume();
   }
 
-  /** @param owner The principal against whose limit the transactional id counts if it is new */
+  /** @param owner The principal whose limit is charged if the transactional id is new */
   initProducer(
     request: RequestOf<typeof InitProducerId>,
     owner: string | null = null,
@@ -152,7 +152,7 @@ export class TransactionCoordinator {
     });
   }
 
-  /** Each transaction of the request gets its own answer. */
+  /** Handles AddPartitionsToTxn. Each transaction in the request succeeds or fails independently. */
   readonly addPartitions: Handles<typeof AddPartitionsToTxn> = (request) =>
     this.#handle(AddPartitionsToTxn, request, async (term) => {
       const resultsByTransaction = await Promise.all(
@@ -187,9 +187,9 @@ export class TransactionCoordinator {
     });
 
   /**
-   * Stores offsets that count once the transaction commits.
-   * @param joins True for clients that do not announce the group before (KIP-890)
-   * @param owner The principal against whose limit the group counts if it is new
+   * Stores offsets that take effect when the transaction commits.
+   * @param joins True to add the group implicitly, for clients that skip AddOffsetsToTxn (KIP-890)
+   * @param owner The principal whose limit is charged if the group is new
    */
   commitOffsets(
     request: RequestOf<typeof TxnOffsetCommit>,
@@ -214,7 +214,7 @@ export class TransactionCoordinator {
     );
   }
 
-  /** @param raisesEpoch True for clients that go on with the id and epoch of the answer (KIP-890) */
+  /** @param raisesEpoch True for clients that adopt the producer id and epoch in the response (KIP-890) */
   end(request: RequestOf<typeof EndTxn>, raisesEpoch: boolean): Promise<ResponseOf<typeof EndTxn>> {
     const { transactionalId, committed } = request;
     return this.#handle(EndTxn, request, async (term) => {
@@ -241,7 +241,7 @@ export class TransactionCoordinator {
       return { throttleTimeMs: 0, transactionStates };
     });
 
-  /** Lets `run` handle a request as the coordinator. Its failure becomes the API's own refusal. */
+  /** Runs a request handler if the coordinator is active and the feature level supports transactions. */
   async #handle<Request extends object, Response>(
     api: Api<Request, Response>,
     request: Request,
@@ -252,7 +252,7 @@ export class TransactionCoordinator {
       if (this.#term.log.image().catalogueLevel < FEATURE_LEVEL.transactions)
         throw new KafkaError(
           'COORDINATOR_NOT_AVAILABLE',
-          `transactions take the upgrade of all nodes (catalogue level ${FEATURE_LEVEL.transactions})`,
+          `transactions require feature level ${FEATURE_LEVEL.transactions}; upgrade all nodes`,
         );
       return await run(this.#term);
     } catch (error) {
@@ -263,8 +263,8 @@ export class TransactionCoordinator {
   }
 
   /**
-   * Decides about a transactional id, and returns the reply once the records are committed. While partitions
-   * still lack the marker of its last transaction, it waits for them and decides then.
+   * Runs `decide` and returns its reply once the records are committed. If markers of the id's previous
+   * transaction are outstanding, waits up to `markerWaitMs` for them and runs `decide` again.
    */
   async #carryOut<Reply>(
     term: Term,
@@ -289,7 +289,9 @@ export class TransactionCoordinator {
     }
   }
 
-  /** Appends the records of a decision. Once they are committed, the markers of a decided transaction follow. */
+  /**
+   * Appends records. If they commit or abort a transaction, sends its markers once the records are committed.
+   */
   async #append(term: Term, transactionalId: string, records: readonly MetadataRecord[]): Promise<void> {
     await term.log.append([transactionalId], records);
     if (this.#term !== term) throw new KafkaError('NOT_COORDINATOR');
@@ -329,7 +331,7 @@ export class TransactionCoordinator {
     for (const { transactionalId } of term.markers.finished(term.log.image())) {
       const transaction = term.log.image().transactions.get(transactionalId);
       if (!transaction || !isPrepared(transaction)) continue;
-      // Requests that wait go on right behind this code. In this order, what they append shares its write to the disk.
+      // Resume the waiting requests first, so that their records share a disk write with the append below.
       for (const resume of term.waiting.get(transactionalId) ?? []) resume();
       term.log.append([transactionalId], complete(transaction, clock.wallMs())).catch((error: unknown) => {
         logger.debug({ transactionalId, error }, 'The end of a transaction was not committed');
@@ -370,7 +372,7 @@ export class TransactionCoordinator {
     const { clock } = this.#options;
     if (term.markers.size > 0) {
       this.#writeMarkers(term);
-      // The topics of the missing markers may have been deleted.
+      // A transaction can also complete because the topics with outstanding markers were deleted.
       this.#finish(term);
     }
     const isDue = clock.monotonicMs() >= term.nextCheckMs;
@@ -400,7 +402,7 @@ export class TransactionCoordinator {
       .catch((error: unknown) => this.#refused(error, { removals: removals.length }));
   }
 
-  /** If this is lost with the leadership, the next controller decides the same. */
+  /** Appends without waiting. If leadership is lost first, the next coordinator makes the same change. */
   #appendUnasked(term: Term, transactionalId: string, records: readonly MetadataRecord[]): void {
     this.#append(term, transactionalId, records).catch((error: unknown) =>
       this.#refused(error, { transactionalId }),
@@ -420,7 +422,7 @@ export class TransactionCoordinator {
     const { logger } = this.#options;
     if (error instanceof LimitError) this.#rejections.report(error, ids);
     else if (error instanceof KafkaError)
-      logger.debug({ ...ids, code: error.code, reason: error.message }, 'Transaction request refused');
-    else logger.error({ ...ids, error }, 'Transaction request refused');
+      logger.debug({ ...ids, code: error.code, reason: error.message }, 'Transaction request rejected');
+    else logger.error({ ...ids, error }, 'Transaction request rejected');
   }
 }

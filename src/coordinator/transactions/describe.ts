@@ -1,4 +1,4 @@
-/** Shows transactions to administrators (KIP-664). Pure functions over the image. */
+/** Handles ListTransactions and DescribeTransactions (KIP-664) as pure functions of the image. */
 
 import type { MetadataImage } from '../../metadata/image.ts';
 import { OFFSETS_TOPIC_NAME } from '../../metadata/offsets-topic.ts';
@@ -21,7 +21,7 @@ const STATES: ReadonlySet<string> = new Set<TransactionImage['state']>([
   ...(['Empty', 'Ongoing', 'PrepareCommit', 'PrepareAbort', 'CompleteCommit', 'CompleteAbort'] as const),
 ]);
 
-/** Throws a `KafkaError` when the pattern is no valid one, or too many transactional ids match. */
+/** Throws a `KafkaError` if the pattern is invalid or too many transactional ids match. */
 export function* listTransactions(
   image: MetadataImage,
   { stateFilters, producerIdFilters, durationFilter, transactionalIdPattern }: ListTransactionsRequest,
@@ -61,7 +61,7 @@ export function* listTransactions(
   };
 }
 
-/** Describes a transaction. Groups show as the partitions of `__consumer_offsets` that have their commits. */
+/** Describes a transaction. Each of its groups is reported as that group's partition of `__consumer_offsets`. */
 export function describeTransaction(image: MetadataImage, transactionalId: string): Described {
   const transaction = image.transactions.get(transactionalId);
   const {

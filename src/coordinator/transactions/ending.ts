@@ -1,4 +1,4 @@
-/** Decides transactions: by request of the producer, by force, and at last by their markers. */
+/** Commits and aborts transactions, and completes them once their markers are written. */
 
 import type { MetadataImage } from '../../metadata/image.ts';
 import type { MetadataRecord } from '../../metadata/records.ts';
@@ -16,14 +16,15 @@ import {
   transactionOf,
 } from './transaction.ts';
 
-/** The version of the protocol in which each decision raises the epoch (KIP-890). */
+/** The transaction version in which every commit or abort bumps the producer epoch (KIP-890). */
 const RAISES_EPOCH = 2;
 
 /**
- * Ends a transaction at the request of its producer, which goes on as the producer in the reply. A repeated
- * request is answered like the first one.
+ * Handles EndTxn. The reply is the producer id and epoch to use next. A retry gets the same reply as the
+ * original request.
  *
- * @param raisesEpoch True for producers that heed the reply: no late request of the old epoch does any harm.
+ * @param raisesEpoch True to bump the epoch, which fences delayed requests. The producer must adopt the
+ * reply.
  */
 export function endTransaction(
   image: MetadataImage,
@@ -42,15 +43,16 @@ export function endTransaction(
     return { records, reply: marker };
   }
   if (isDecided(transaction) && transactionVersion < RAISES_EPOCH) return repeated(transaction, request);
-  // The producer has had its new epoch since the last decision, so it means a transaction without records.
+  // The request has the epoch issued by the last EndTxn, so it is not a retry: it refers to a new, empty
+  // transaction.
   if (isPrepared(transaction)) throw new KafkaError('CONCURRENT_TRANSACTIONS');
   if (raisesEpoch && !request.committed) return decideAndRaise(image, transaction, false, wallMs);
   throw new KafkaError('INVALID_TXN_STATE', 'no transaction is open');
 }
 
 /**
- * Aborts an open transaction under a higher epoch, so that its producer is fenced.
- * @param previous The producer itself, if it asked for this.
+ * Aborts an open transaction with a bumped epoch, which fences its producer.
+ * @param previous The producer's old id and epoch, if it requested the epoch bump itself
  */
 export function abortByForce(
   transaction: TransactionImage,
@@ -63,7 +65,7 @@ export function abortByForce(
   return decide(transaction, false, changes, wallMs);
 }
 
-/** Transactions that are open for longer than their producer allowed. */
+/** Returns the ongoing transactions that have exceeded their timeout. */
 export const overdue = (image: MetadataImage, wallMs: number): TransactionImage[] =>
   [...image.openTransactions.values()].filter(
     ({ state, startedMs, timeoutMs }) => state === 'Ongoing' && startedMs + timeoutMs < wallMs,
@@ -94,8 +96,8 @@ function decideAndRaise(
 }
 
 /**
- * Returns the records of a decision, which belong into one entry: the offsets of the transaction count from
- * then on, or are dropped.
+ * Returns the records that commit or abort a transaction. They must go into one log entry, so that its
+ * pending offsets are applied or dropped atomically.
  */
 function decide(
   transaction: TransactionImage,

@@ -1,10 +1,10 @@
 /**
- * Finds transactional ids without an open transaction: those that have expired, and the longest-idle ones, which
- * make room for new ids. A million ids cannot be scanned or sorted at once without blocking the controller, so a
- * pass over them takes many short steps.
+ * Finds idle transactional ids, both to expire them and to evict the oldest when a new id needs room.
+ * Scanning or sorting a million ids at once would block the controller, so each pass runs in many short
+ * steps.
  *
- * A change only ever makes an id younger. So the ids that a pass found oldest remain the oldest, apart from those
- * that have changed since.
+ * Using an id only makes it more recent. The oldest ids found by a pass therefore remain the oldest, except
+ * for those used since.
  */
 
 import type { MetadataImage } from '../../metadata/image.ts';
@@ -17,7 +17,7 @@ import type { TransactionLimits } from './limits.ts';
 
 /** A step takes a few milliseconds, and the removals of one step fit into one entry of the metadata log. */
 const IDS_PER_STEP = 5_000;
-/** The number of ids that can be evicted between two passes, from the cluster and from each principal. */
+/** The number of eviction candidates that a pass keeps, for the cluster and for each principal. */
 const CANDIDATES_MAX = 10_000;
 
 type Removal = RecordOf<'RemoveTransaction'>;
@@ -63,14 +63,14 @@ export class IdleIds {
     const isOverShare = owner !== null && shareOf(all, owner) + weight > transactionalIdsPerPrincipalMax;
     if (!isOverShare && all.total + weight <= transactionalIdsMax) return [];
     if (isOverShare && shareOf(open, owner) + weight > transactionalIdsPerPrincipalMax) {
-      const problem = `${owner} may have ${transactionalIdsPerPrincipalMax} transactional ids, and they have open transactions`;
+      const problem = `${owner} has reached its limit of ${transactionalIdsPerPrincipalMax} transactional ids, and they have open transactions`;
       throw new LimitError('POLICY_VIOLATION', 'transactionalIdsPerPrincipalMax', problem);
     }
     if (!isOverShare && open.total + weight > transactionalIdsMax) {
-      const problem = `the cluster may have ${transactionalIdsMax} transactional ids, and they have open transactions`;
+      const problem = `the cluster has reached its limit of ${transactionalIdsMax} transactional ids, and they have open transactions`;
       throw new LimitError('POLICY_VIOLATION', 'transactionalIdsMax', problem);
     }
-    // One new id frees no more than it needs itself, even when a limit was lowered far below the current count.
+    // Evict only enough for this id, even if the limit was lowered far below the current count.
     const needed = Math.min(
       weight,
       Math.max(
@@ -81,7 +81,7 @@ export class IdleIds {
     const evict = () => this.#oldest.get(isOverShare ? owner : null)?.evict(image, needed);
     const known = evict();
     if (known) return known;
-    // One step is a whole pass unless there are thousands of ids.
+    // No candidates are left, so scan now. One step completes a pass unless there are thousands of ids.
     this.#scan(image);
     const found = evict();
     if (found) return found;
@@ -114,7 +114,7 @@ export class IdleIds {
   }
 }
 
-/** Keeps the oldest of the ids that it is offered. */
+/** A bounded collection of the least recently used transactional ids. */
 class Oldest {
   /** Once sorted, the oldest is the last. */
   #candidates: TransactionImage[] = [];

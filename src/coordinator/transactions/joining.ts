@@ -15,7 +15,7 @@ import { changed, isPrepared, type Sender, transactionOf } from './transaction.t
 type Asked = AddPartitionsToTxnRequest['transactions'][number];
 type TopicResults = AddPartitionsToTxnResponse['resultsByTransaction'][number]['topicResults'];
 
-/** Adds partitions to a transaction: all of them, or none when there is one that does not exist. */
+/** Adds partitions to a transaction. If any partition does not exist, none is added. */
 export function addPartitions(image: MetadataImage, asked: Asked, wallMs: number): Decision<TopicResults> {
   const transaction = openTransactionOf(image, asked);
   const keys = toKeys(transaction.partitions);
@@ -45,7 +45,7 @@ export function addPartitions(image: MetadataImage, asked: Asked, wallMs: number
   return { records: [continued(transaction, { partitions: toTopics(keys) }, wallMs)], reply };
 }
 
-/** Announces that a transaction will commit offsets of a group. */
+/** Adds a group to a transaction, so that the transaction can commit offsets for it. */
 export function addGroup(
   image: MetadataImage,
   sender: Sender & { readonly groupId: string },
@@ -57,7 +57,7 @@ export function addGroup(
   return [continued(transaction, { groupIds: [...groupIds, sender.groupId] }, wallMs)];
 }
 
-/** Checks that the group was announced. Returns no records, since nothing is added. */
+/** Throws unless the group was already added to the transaction. Returns no records. */
 export function checkGroup(
   image: MetadataImage,
   sender: Sender & { readonly groupId: string },
@@ -66,14 +66,14 @@ export function checkGroup(
   throw new KafkaError('INVALID_TXN_STATE', `group ${sender.groupId} was not added to the transaction`);
 }
 
-/** Finds the transaction to which its producer adds something, be it the first thing. */
+/** Returns the producer's transaction state. Throws while its previous transaction is still being completed. */
 function openTransactionOf(image: MetadataImage, sender: Sender): TransactionImage {
   const transaction = transactionOf(image, sender);
   if (isPrepared(transaction)) throw new KafkaError('CONCURRENT_TRANSACTIONS');
   return transaction;
 }
 
-/** Adds something to a transaction, which begins it unless it is open. */
+/** Returns the record that adds partitions or groups to a transaction, starting the transaction if necessary. */
 function continued(
   transaction: TransactionImage,
   added: Partial<TransactionImage>,

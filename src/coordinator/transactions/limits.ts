@@ -3,23 +3,26 @@
 import { REGEX_SIZE_MAX } from '../../platform/text/patterns.ts';
 
 export interface TransactionLimits {
-  /** The longest time that a producer may ask for to leave a transaction open. */
+  /** The maximum `transaction.timeout.ms` that a producer may request. */
   readonly transactionMaxTimeoutMs: number;
-  /** A transactional id without any change is forgotten after this time. */
+  /** An unused transactional id expires after this time. */
   readonly transactionalIdExpirationMs: number;
-  /** The interval at which overdue transactions and forgotten ids are looked for. */
+  /** The interval between checks for timed-out transactions and expired ids. */
   readonly transactionCheckIntervalMs: number;
-  /** A partition that could not write its marker is asked again after this time. */
+  /** The delay before a failed marker write is retried. */
   readonly markerRetryIntervalMs: number;
   readonly markerTimeoutMs: number;
   readonly regexSizeMax: number;
-  /** A request that meets an unfinished transaction waits for its markers this long. */
+  /**
+   * The time a request waits for the previous transaction's markers before failing with
+   * CONCURRENT_TRANSACTIONS.
+   */
   readonly markerWaitMs: number;
   readonly transactionalIdsMax: number;
-  /** The transactional ids that one principal has created. */
+  /** The maximum number of transactional ids that one principal may create. */
   readonly transactionalIdsPerPrincipalMax: number;
   readonly transactionalIdLengthMax: number;
-  /** The transactional ids in one response to ListTransactions, which is encoded in one piece. */
+  /** The maximum number of ids in a ListTransactions response, which is encoded without yielding. */
   readonly transactionsListedMax: number;
 }
 

@@ -1,7 +1,7 @@
 /**
- * The markers that are still to be written: which partition leader has to be asked for which, and when again.
- * Pure and synchronous. It can be lost with the coordinator, since a new one finds in the image which
- * transactions are unfinished, and has all their markers written again.
+ * Tracks outstanding transaction markers and schedules the WriteTxnMarkers requests for them, without I/O.
+ * This state is kept only in memory: a new coordinator finds the unfinished transactions in the image and
+ * resends all of their markers.
  */
 
 import type { MetadataImage } from '../../metadata/image.ts';
@@ -15,7 +15,7 @@ import { producerOf } from './transaction.ts';
 export type WriteTxnMarkersRequest = RequestOf<typeof WriteTxnMarkers>;
 export type WriteTxnMarkersResponse = ResponseOf<typeof WriteTxnMarkers>;
 
-/** Each term of a coordinator has room for so many epochs of its own. */
+/** The number of coordinator epochs reserved for each Raft term. */
 const EPOCHS_PER_TERM = 4096;
 
 /** Partitions of one leader that lack the marker of a transaction. */
@@ -24,7 +24,7 @@ interface Asked {
   readonly keys: PartitionKey[];
 }
 
-/** A request to the leader of partitions. */
+/** A WriteTxnMarkers request for one broker. */
 export interface MarkerRequest {
   readonly leaderId: number;
   readonly asked: readonly Asked[];
@@ -33,14 +33,15 @@ export interface MarkerRequest {
 
 interface Unfinished {
   readonly transaction: TransactionImage;
-  /** The partitions without a marker, each with the time from which on its leader may be asked. */
+  /** The partitions that still need a marker, each with the earliest time for the next attempt. */
   readonly unwritten: Map<PartitionKey, number>;
 }
 
 export class Markers {
   /**
-   * Partitions refuse a marker of a lower epoch than the last one. So the epoch rises when a request got no answer:
-   * should it arrive late, it must not end the next transaction of a producer whose own epoch does not rise.
+   * Partitions reject markers with an old coordinator epoch, so the epoch is bumped whenever a request gets
+   * no response. Otherwise a delayed marker could end the next transaction of a producer that keeps its
+   * epoch.
    */
   #coordinatorEpoch: number;
   readonly #lastEpoch: number;
@@ -48,7 +49,7 @@ export class Markers {
   /** By transactional id. */
   readonly #unfinished = new Map<string, Unfinished>();
 
-  /** @param term The term of the coordinator as the active controller */
+  /** @param term The Raft term in which this coordinator is active */
   constructor(term: number, retryIntervalMs: number) {
     this.#coordinatorEpoch = term * EPOCHS_PER_TERM;
     this.#lastEpoch = this.#coordinatorEpoch + EPOCHS_PER_TERM - 1;
@@ -60,13 +61,13 @@ export class Markers {
     return this.#unfinished.size;
   }
 
-  /** Takes in a transaction whose decision is committed. */
+  /** Queues the markers of a transaction whose outcome is committed to the metadata log. */
   add(transaction: TransactionImage): void {
     const unwritten = new Map(Array.from(toKeys(transaction.partitions), (key) => [key, 0]));
     this.#unfinished.set(transaction.transactionalId, { transaction, unwritten });
   }
 
-  /** Returns a request for each leader that has markers to write now. They are not asked for twice at a time. */
+  /** Returns one request per leader for the markers that are due, and marks those markers as in flight. */
   take(image: MetadataImage, nowMs: number): MarkerRequest[] {
     const byLeader = new Map<number, Asked[]>();
     for (const { transaction, unwritten } of this.#unfinished.values()) {
@@ -88,7 +89,7 @@ export class Markers {
     }));
   }
 
-  /** Takes in an answer, or that there was none. Markers that were not written are asked for again a little later. */
+  /** Processes a response, or `undefined` for a failed request, and schedules a retry for unwritten markers. */
   answered(
     { asked }: MarkerRequest,
     answer: WriteTxnMarkersResponse | undefined,

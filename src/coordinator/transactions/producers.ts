@@ -1,4 +1,7 @@
-/** Gives transactional producers their ids and epochs, by which a new one fences the one before (KIP-98, KIP-360). */
+/**
+ * Allocates ids and epochs to transactional producers. A new epoch fences the previous producer (KIP-98,
+ * KIP-360).
+ */
 
 import type { MetadataImage } from '../../metadata/image.ts';
 import type { RequestOf } from '../../protocol/api.ts';
@@ -20,10 +23,10 @@ import {
 } from './transaction.ts';
 
 /**
- * Makes the sender the producer of a transactional id. The reply is undefined when that first takes an end of
- * the transaction of its predecessor: the request is to be decided again after it.
+ * Handles InitProducerId for a transactional id. If an open transaction must be aborted first, the reply is
+ * undefined, and the caller calls again once the abort has completed.
  *
- * @param owner The principal against whose limit a new id counts. The caller makes room for it.
+ * @param owner The principal whose limit is charged for a new id. The caller enforces that limit.
  */
 export function initProducer(
   image: MetadataImage,
@@ -57,7 +60,8 @@ export function initProducer(
     } as const;
     return { records: [...allocation, first], reply: next };
   }
-  // A producer that goes on after an error names itself, lest it fence its successor.
+  // A producer recovering from an error sends its current id and epoch, so that it cannot fence a newer
+  // producer.
   const self = request.producerId < 0 ? null : producerOf(request);
   const isRepeated = self !== null && isSame(self, known.previous);
   if (self && !isRepeated && !isSame(self, known)) throw new KafkaError('PRODUCER_FENCED');

@@ -1,4 +1,4 @@
-/** The steps that the rules of transactions have in common. */
+/** Types and helpers shared by the transaction handlers. */
 
 import type { MetadataImage } from '../../metadata/image.ts';
 import type { RecordOf } from '../../metadata/records.ts';
@@ -6,13 +6,13 @@ import { nextProducerIdAt } from '../../metadata/sections/producer-ids.ts';
 import type { TransactionImage } from '../../metadata/sections/transactions.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 
-/** A producer as its record batches name it. */
+/** The producer id and epoch, as they appear in record batches. */
 export interface Producer {
   readonly producerId: number;
   readonly producerEpoch: number;
 }
 
-/** The sender of a request about its transaction. */
+/** The producer that sent a transactional request. */
 export interface Sender extends Producer {
   readonly transactionalId: string;
 }
@@ -29,12 +29,12 @@ export const isSame = (a: Producer, b: Producer | null): boolean =>
 export const isPrepared = ({ state }: TransactionImage): boolean =>
   state === 'PrepareCommit' || state === 'PrepareAbort';
 
-/** Finds the transaction of a producer. Throws a `KafkaError` when another producer took its place. */
+/** Looks up a producer's transaction. Throws a `KafkaError` if the producer is unknown or fenced. */
 export function transactionOf(image: MetadataImage, sender: Sender): TransactionImage {
   const transaction = image.transactions.get(sender.transactionalId);
   if (transaction?.producerId !== sender.producerId) throw new KafkaError('INVALID_PRODUCER_ID_MAPPING');
   if (transaction.producerEpoch !== sender.producerEpoch)
-    throw new KafkaError('PRODUCER_FENCED', `the epoch is ${transaction.producerEpoch}`);
+    throw new KafkaError('PRODUCER_FENCED', `the current producer epoch is ${transaction.producerEpoch}`);
   return transaction;
 }
 
@@ -44,12 +44,12 @@ export const changed = (
   wallMs: number,
 ): RecordOf<'Transaction'> => ({ type: 'Transaction', ...transaction, ...changes, changedMs: wallMs });
 
-/** The highest epoch of a producer. One more is left to fence it. */
+/** The highest epoch issued to a producer. The last int16 value is reserved for fencing it. */
 const EPOCH_MAX = 32_766;
 
 /**
- * Returns the next epoch of a producer, or a new producer id when there is none, together with the record that
- * this takes.
+ * Returns a producer's next epoch. If its epochs are exhausted, returns a new producer id and the record that
+ * allocates it.
  */
 export function successorOf(
   { producerId, producerEpoch }: Producer,

@@ -4,12 +4,12 @@ import { inOrder } from '../in-order.ts';
 import { type PersistentMap, persistentMap } from '../persistent-map.ts';
 import { type FieldsOf, section } from '../section.ts';
 
-/** The fields of an entry, with Kafka's numbers (`protocol/access.ts`). All of them together are its identity. */
+/** The fields of an ACL, with Kafka's numeric codes (`protocol/access.ts`). Together they form its key. */
 const fields = struct({
   resourceType: int8(),
   resourceName: string(),
   patternType: int8(),
-  /** Such as `User:alice`; `User:*` is everybody. */
+  /** For example `User:alice`. `User:*` matches all users. */
   principal: string(),
   /** An IP address, or `*`. */
   host: string(),
@@ -30,7 +30,7 @@ export const aclKey = (acl: AclImage): string =>
     ...[acl.operation, acl.permissionType],
   ]);
 
-/** The access control list: who may do what, by entries that allow or deny. */
+/** The cluster's ACLs. */
 export const acls = section({
   empty: { acls: persistentMap() as PersistentMap<string, AclImage> },
   records,

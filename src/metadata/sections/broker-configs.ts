@@ -6,16 +6,16 @@ import { section } from '../section.ts';
 
 const NONE = persistentMap<string, string>();
 
-/** Stands for all brokers that do not have a config themselves. */
+/** The pseudo broker id under which cluster-wide defaults are stored. */
 export const ALL_BROKERS = -1;
 
-/** Configs of brokers, which outlast their registrations. */
+/** Dynamic broker configs. They are kept when a broker registers again. */
 export const brokerConfigs = section({
   /** By broker id (or `ALL_BROKERS`), then by name. */
   empty: { brokerConfigs: persistentMap() as PersistentMap<number, PersistentMap<string, string>> },
 
   records: {
-    /** A null removes the config, so that its default is in force. */
+    /** A null value resets the config to its default. */
     BrokerConfig: {
       id: 24,
       since: FEATURE_LEVEL.brokerConfigs,

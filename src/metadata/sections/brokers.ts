@@ -16,7 +16,7 @@ const records = {
       listeners: array(struct({ name: string(), host: string(), port: int32() })),
       rack: string().nullable(),
       cleanShutdown: bool(),
-      /** -1 in a proposed record, which stands for the index of its entry. Snapshots carry the number. */
+      /** In the log this is -1, and the epoch is the index of the entry. Snapshots store the actual epoch. */
       brokerEpoch: int64().default(-1),
     }),
   },
@@ -25,12 +25,15 @@ const records = {
     fields: struct({
       brokerId: int32(),
       brokerEpoch: int64(),
-      /** A fenced broker leads nothing, and is in no ISR except as its last member. */
+      /** A fenced broker leads no partition, and stays in an ISR only if no live member remains. */
       fenced: bool(),
       inControlledShutdown: bool(),
     }),
   },
-  /** All damaged replicas of a broker. They can be neither read nor followed until they are rebuilt. */
+  /**
+   * The full list of a broker's corrupt replicas. They serve neither consumers nor followers until they are
+   * rebuilt.
+   */
   OfflineReplicas: {
     id: 17,
     since: FEATURE_LEVEL.offlineReplicas,
@@ -46,7 +49,7 @@ const records = {
     fields: struct({
       brokerId: int32(),
       brokerEpoch: int64(),
-      /** Within its rack. Null when the broker has a machine of its own. */
+      /** The machine's name within the rack, or null if the broker has a machine to itself. */
       machine: string().nullable(),
     }),
   },
@@ -60,7 +63,7 @@ export interface BrokerImage
   readonly id: number;
   /** The index of the entry that registered this incarnation. */
   readonly epoch: number;
-  /** The replicas whose copy on this broker is damaged, as it reports (compare KIP-858). Mostly empty. */
+  /** The replicas that this broker reports as corrupt (compare KIP-858). Usually empty. */
   readonly offlineReplicas: FieldsOf<typeof records, 'OfflineReplicas'>['replicas'];
   readonly machine: string | null;
 }
@@ -103,7 +106,7 @@ export const brokers = section({
   },
 });
 
-/** Returns the broker that a record is about, which is still the same incarnation. */
+/** Returns the broker that a record refers to. Throws if the broker epoch does not match. */
 function registeredIn(
   brokers: Brokers,
   record: { readonly brokerId: number; readonly brokerEpoch: number },
@@ -116,8 +119,8 @@ function registeredIn(
 const namesOfLists = new WeakMap<BrokerImage['offlineReplicas'], ReadonlySet<string>>();
 
 /**
- * Returns the replicas as a set of `<topicId>-<partition>`. The set is kept for each list, because a lost
- * folder damages all copies of a broker, and each partition looks for its own.
+ * Returns the replicas as a set of `<topicId>-<partition>`. The set is cached per list, because a lost data
+ * directory puts all of a broker's replicas on the list, and each partition then needs a lookup.
  */
 export function namesOf(replicas: BrokerImage['offlineReplicas']): ReadonlySet<string> {
   const known = namesOfLists.get(replicas);

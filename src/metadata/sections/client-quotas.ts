@@ -4,7 +4,7 @@ import { inOrder } from '../in-order.ts';
 import { type PersistentMap, persistentMap } from '../persistent-map.ts';
 import { section } from '../section.ts';
 
-/** One part of the name of an entity. A null stands for all of this type that have no quota of their own. */
+/** One component of a quota entity. A null name selects the default for that entity type. */
 export interface QuotaEntityPart {
   readonly entityType: string;
   readonly entityName: string | null;
@@ -16,13 +16,13 @@ export interface ClientQuotaImage {
   readonly values: PersistentMap<string, number>;
 }
 
-/** Names an entity, in whatever order its parts come. */
+/** Returns a map key for an entity that does not depend on the order of its components. */
 export const quotaEntityKey = (entity: readonly QuotaEntityPart[]): string =>
   JSON.stringify(entity.map(({ entityType, entityName }) => [entityType, entityName]).sort());
 
 /** The quotas of clients (KIP-13, KIP-124). */
 export const clientQuotas = section({
-  /** By the keys of their entities. */
+  /** Keyed by `quotaEntityKey`. */
   empty: { clientQuotas: persistentMap() as PersistentMap<string, ClientQuotaImage> },
 
   records: {

@@ -2,9 +2,11 @@ import { OLDEST_PROTOCOL_VERSION } from '../../protocol/protocol-version.ts';
 import { int16, struct } from '../../protocol/schema.ts';
 import { section, unfit } from '../section.ts';
 
-/** The version of the catalogue whose records and fields may be written: every node can read them. */
+/**
+ * The cluster's feature level: the newest protocol version that every node can read, and that may be written.
+ */
 export const catalogueLevel = section({
-  /** It never decreases. */
+  /** The level starts at the oldest protocol version and never decreases. */
   empty: { catalogueLevel: OLDEST_PROTOCOL_VERSION },
 
   records: { CatalogueLevel: { id: 16, since: 3, fields: struct({ level: int16() }) } },
@@ -16,7 +18,7 @@ export const catalogueLevel = section({
     },
   },
 
-  /** The oldest level has no record. */
+  /** The oldest level is implicit and needs no snapshot record. */
   recordsOf: ({ catalogueLevel: level }) =>
     level > OLDEST_PROTOCOL_VERSION ? [{ type: 'CatalogueLevel', level }] : [],
 });

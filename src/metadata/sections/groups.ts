@@ -1,8 +1,8 @@
 /**
- * Consumer groups: epochs, members, target assignments and committed offsets.
+ * Groups with their epochs, members, target assignments and committed offsets.
  *
- * Kafka's clients can read the commits as the compacted topic `__consumer_offsets`, so each has an offset of
- * its own there. The partitions count their commits for that.
+ * Kafka's clients can read the commits as the compacted topic `__consumer_offsets`. This section therefore
+ * tracks a log end offset for each partition of that topic and assigns every commit a log offset.
  */
 
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
@@ -24,7 +24,7 @@ const commit = {
   topicId: uuid(),
   partition: int32(),
   offset: int64(),
-  /** The epoch of the record before the offset, or -1 when the client did not give it. */
+  /** The leader epoch of the last consumed record, or -1 if the client did not send it. */
   leaderEpoch: int32(),
   metadata: string(),
   commitTimestampMs: int64(),
@@ -44,8 +44,8 @@ const records = {
       /** The time (wall clock) when the last member left; -1 while there are members, or never were any. */
       emptySinceMs: int64().default(-1),
       /**
-       * Set while the members assign the partitions themselves, by Kafka's classic protocol. Their generation is
-       * the assignment epoch; the group epoch is ahead of it while they have to join anew.
+       * Set for a classic group. Its generation is stored as `assignmentEpoch`, and a higher `groupEpoch`
+       * means that the members must rejoin.
        */
       classic: struct({
         protocolType: string(),
@@ -71,21 +71,24 @@ const records = {
       rebalanceTimeoutMs: int32(),
       assignedPartitions: topicPartitions,
       partitionsPendingRevocation: topicPartitions,
-      /** The assignor that the member asks for. Null stands for the default. */
+      /** The assignor that the member requests, or null for the default. */
       serverAssignor: string().nullable(),
-      /** The member may be silent for so long; -1 stands for the time that the coordinator tells our own clients. */
+      /** The member's session timeout. -1 means the default for Odradek's client, `groupSessionTimeoutMs`. */
       sessionTimeoutMs: int32().default(-1).sinceProtocol(FEATURE_LEVEL.classicGroups),
-      /** Set for a member that speaks the classic protocol. */
+      /** Set if the member uses the classic protocol. */
       classic: struct({
         protocols: array(struct({ name: string(), metadata: bytes() })),
-        /** The leader's assignment, in a group that assigns for itself. */
+        /** The assignment from the group leader. Used only in classic groups. */
         assignment: bytes(),
       })
         .nullable()
         .sinceProtocol(FEATURE_LEVEL.classicGroups),
-      /** A pattern of topic names besides the list, in the syntax of RE2. */
+      /** An RE2 pattern that matches additional topic names. */
       subscribedTopicRegex: string().nullable().sinceProtocol(FEATURE_LEVEL.patternSubscriptions),
-      /** The identity by whose rights the pattern is resolved, such as `User:alice`; null where rights do not matter. */
+      /**
+       * The principal whose ACLs filter the pattern's matches, such as `User:alice`. Null without
+       * authorization.
+       */
       principal: string()
         .nullable()
         .sinceProtocol(FEATURE_LEVEL.memberPrincipals, { ignorable: true })
@@ -93,14 +96,14 @@ const records = {
     }),
   },
   RemoveGroupMember: { id: 11, fields: struct({ groupId: string(), memberId: string() }) },
-  /** The partitions that a member should own in the end. */
+  /** A member's target assignment. */
   GroupTarget: {
     id: 12,
     fields: struct({ groupId: string(), memberId: string(), partitions: topicPartitions }),
   },
   RemoveGroup: { id: 13, fields: struct({ groupId: string() }) },
   RemoveGroupOffsets: { id: 14, fields: struct({ groupId: string(), topicId: uuid(), partition: int32() }) },
-  /** Committed offsets in a snapshot, each with its place in `__consumer_offsets`. */
+  /** Committed offsets in a snapshot, each with its log offset in `__consumer_offsets`. */
   LoggedGroupOffsets: {
     id: 18,
     since: FEATURE_LEVEL.offsetsTopic,
@@ -111,25 +114,25 @@ const records = {
     since: FEATURE_LEVEL.offsetsTopic,
     fields: struct({ logEndOffsets: array(int64()) }),
   },
-  /** Offsets that count once their transaction commits. */
+  /** Offsets that take effect when their transaction commits. */
   PendingOffsets: {
     id: 22,
     since: FEATURE_LEVEL.transactions,
     fields: struct({ groupId: string(), transactionalId: string(), commits: array(struct(commit)) }),
   },
-  /** The transaction is decided: its offsets count from now on, or are dropped. */
+  /** Applies a transaction's pending offsets on commit, or drops them on abort. */
   EndPendingOffsets: {
     id: 23,
     since: FEATURE_LEVEL.transactions,
     fields: struct({ groupId: string(), transactionalId: string(), isCommitted: bool() }),
   },
-  /** The application that a group of Kafka Streams runs; null once it has no members. */
+  /** The topology of a streams group. It is reset to null when the last member leaves. */
   GroupTopology: {
     id: 34,
     since: FEATURE_LEVEL.streamsGroups,
     fields: struct({ groupId: string(), topology: topology.nullable() }),
   },
-  /** Creates a group. `owner` is the principal against whose limit it counts, such as `User:alice`. */
+  /** Creates a group. `owner` is the principal whose group limit is charged, such as `User:alice`. */
   CreateGroup: {
     id: 35,
     since: FEATURE_LEVEL.owners,
@@ -139,7 +142,7 @@ const records = {
 
 type Commit = FieldsOf<typeof records, 'GroupOffsets'>['commits'][number];
 type LoggedCommit = FieldsOf<typeof records, 'LoggedGroupOffsets'>['commits'][number];
-/** `logOffset` is -1 until the cluster's level has the topic. */
+/** `logOffset` is -1 until the feature level supports `__consumer_offsets`. */
 export type CommittedOffset = Omit<LoggedCommit, 'topicId' | 'partition'>;
 
 /** Partitions by topic, as groups assign them. */
@@ -153,15 +156,15 @@ export interface GroupImage extends Omit<FieldsOf<typeof records, 'Group'>, 'gro
   readonly id: string;
   /** The principal that created the group; null if it counts against no principal's limit. */
   readonly owner: string | null;
-  /** Set for a group of Kafka Streams that has members. */
+  /** Set for a streams group. */
   readonly topology: StreamsTopology | null;
   /** By member id. */
   readonly members: PersistentMap<string, GroupMemberImage>;
-  /** By member id. */
+  /** The target assignment, by member id. */
   readonly targets: PersistentMap<string, TopicPartitions>;
   /** By topic id, then partition. */
   readonly offsets: PersistentMap<string, PersistentMap<number, CommittedOffset>>;
-  /** By transactional id, offsets that count once the transaction commits. */
+  /** Offsets that take effect when their transaction commits, by transactional id. */
   readonly pendingOffsets: PersistentMap<string, GroupImage['offsets']>;
 }
 
@@ -171,11 +174,17 @@ type Offsets = GroupImage['offsets'];
 export interface GroupsState {
   /** By group id. */
   readonly groups: Groups;
-  /** By topic id, the groups with committed or pending offsets of it. Deleting a topic visits only these. */
+  /**
+   * The groups with committed or pending offsets for each topic id, so that deleting a topic need not scan
+   * all groups.
+   */
   readonly groupIdsByTopic: PersistentMap<string, PersistentMap<string, true>>;
-  /** Counts the groups that have an owner. */
+  /** The number of groups that each principal owns. */
   readonly groupShares: Shares;
-  /** The log end offset of each partition of `__consumer_offsets`; empty until the cluster's level has it. */
+  /**
+   * The log end offset of each `__consumer_offsets` partition. Empty until the feature level supports that
+   * topic.
+   */
   readonly offsetsLogEnds: readonly number[];
 }
 
@@ -234,7 +243,7 @@ export const groups = section({
       offsets: withCommits(offsets, commits, ({ logOffset }) => logOffset),
     })),
     OffsetsLogEnds: (_, { logEndOffsets }) => ({ offsetsLogEnds: logEndOffsets }),
-    /** Gives offsets to the commits that were made before the cluster's level had the topic. */
+    /** Assigns log offsets to the existing commits when the feature level enables `__consumer_offsets`. */
     CatalogueLevel(before, { level }, entry) {
       if (level < FEATURE_LEVEL.offsetsTopic || before.offsetsLogEnds.length > 0) return {};
       let state: GroupsState = { ...before, offsetsLogEnds: new Array<number>(OFFSETS_PARTITIONS).fill(0) };
@@ -254,8 +263,8 @@ export const groups = section({
       return { ...replaceGroup(state, group, undefined), groupShares };
     },
     /**
-     * Removes the offsets committed for a deleted topic: a later topic of the same name is another one, which
-     * begins at offset 0.
+     * Removes the offsets of a deleted topic, because a topic recreated with the same name starts again at
+     * offset 0.
      */
     RemoveTopic: ({ groups, groupIdsByTopic }, { topicId }) => ({
       groups: groups.withMutations((next) => {
@@ -289,7 +298,7 @@ export const groups = section({
   },
 });
 
-/** Applies a record to its group. The first record that names a group creates it, even a mere offset. */
+/** Applies a record to its group, and creates the group if it does not exist. */
 function changeGroup<Record extends { readonly groupId: string }>(
   change: (group: GroupImage, record: Record) => Partial<GroupImage>,
 ): (state: GroupsState, record: Record) => IndexedGroups {
@@ -301,7 +310,7 @@ function changeGroup<Record extends { readonly groupId: string }>(
 
 type IndexedGroups = Pick<GroupsState, 'groups' | 'groupIdsByTopic'>;
 
-/** Sets or removes a group, and keeps the index by topic in step. */
+/** Sets or removes a group and updates `groupIdsByTopic`. */
 function replaceGroup(
   state: IndexedGroups,
   before: GroupImage,
@@ -310,7 +319,8 @@ function replaceGroup(
   const { id } = before;
   const groups = after ? state.groups.set(id, after) : state.groups.delete(id);
   let { groupIdsByTopic } = state;
-  // No record both adds and removes topics, so an equal number of them means the same ones.
+  // No record both adds and removes topics, so an unchanged topic count means that the index is still
+  // correct.
   if (after?.offsets.size === before.offsets.size && after.pendingOffsets === before.pendingOffsets)
     return { groups, groupIdsByTopic };
   const [had, has] = [topicIdsOf(before), topicIdsOf(after)];
@@ -349,7 +359,7 @@ function emptyGroup(id: string): GroupImage {
 export function offsetsPartitionOf(groupId: string): number {
   let hash = 0;
   for (let i = 0; i < groupId.length; i++) hash = (Math.imul(31, hash) + groupId.charCodeAt(i)) | 0;
-  // Java has no positive counterpart of its smallest integer. Kafka takes 0 instead.
+  // Like Kafka, map Integer.MIN_VALUE to 0, because its absolute value overflows in Java.
   return hash === -0x8000_0000 ? 0 : Math.abs(hash) % OFFSETS_PARTITIONS;
 }
 
@@ -372,7 +382,7 @@ function commitOffsets(
   return { ...replaceGroup(state, group, { ...group, offsets }), groupShares, offsetsLogEnds: logEnds };
 }
 
-/** Drops the pending offsets of partitions whose offsets are committed outside of transactions, as these are newer. */
+/** Drops pending transactional offsets that a newer non-transactional commit supersedes. */
 function withoutPending(
   state: GroupsState,
   { groupId, commits }: { readonly groupId: string; readonly commits: readonly Commit[] },
@@ -413,7 +423,7 @@ function commitsOf(offsets: Offsets): LoggedCommit[] {
   );
 }
 
-/** The commits in parts that are small enough for a record. */
+/** Splits a group's commits into chunks that each fit in one record. */
 function* inRecords(offsets: Offsets): Generator<LoggedCommit[]> {
   const commits = commitsOf(offsets);
   for (let i = 0; i < commits.length; i += COMMITS_PER_RECORD_MAX)

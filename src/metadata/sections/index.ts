@@ -10,7 +10,7 @@ import { scramCredentials } from './scram-credentials.ts';
 import { topics } from './topics.ts';
 import { transactions } from './transactions.ts';
 
-/** All sections of the metadata, in the order in which a snapshot has their records. */
+/** All metadata sections, in snapshot order. */
 export const SECTIONS = [
   catalogueLevel,
   brokers,

@@ -1,7 +1,7 @@
 import { int64, struct } from '../../protocol/schema.ts';
 import { section } from '../section.ts';
 
-/** The ids of producers, which are handed out in ascending order. */
+/** The counter from which producer ids are allocated. */
 export const producerIds = section({
   empty: { nextProducerId: 0 },
   records: { ProducerIds: { id: 7, fields: struct({ nextProducerId: int64() }) } },
@@ -14,9 +14,9 @@ const IDS_PER_MS = 1024;
 const WALL_MS_MAX = 2 ** 42;
 
 /**
- * Returns the next producer id, which grows with the time as well as with the counter. A cluster that is restored
- * from a copy, or set up again, has an older counter, while producers still use ids that were given out since. Two
- * producers with one id would have their records dropped as duplicates of each other's.
+ * Returns the next producer id, which has a lower bound derived from the clock. A restored or recreated
+ * cluster has an outdated counter, while running producers still use later ids. If two producers shared an
+ * id, their records would be dropped as duplicates.
  */
 export function nextProducerIdAt(
   { nextProducerId }: { readonly nextProducerId: number },

@@ -4,7 +4,7 @@ import { inOrder } from '../in-order.ts';
 import { type PersistentMap, persistentMap } from '../persistent-map.ts';
 import { type FieldsOf, section } from '../section.ts';
 
-/** Kafka's number of the mechanism is part of the key. */
+/** A credential is identified by the user name and Kafka's numeric SCRAM mechanism code. */
 const key = { user: string(), mechanism: int8() };
 
 const records = {
@@ -22,7 +22,7 @@ type ScramCredentialImage = FieldsOf<typeof records, 'ScramCredential'>;
 export const credentialKey = ({ user, mechanism }: { readonly user: string; readonly mechanism: number }) =>
   `${mechanism} ${user}`;
 
-/** Users who can log in, with what is kept of their passwords. */
+/** The SCRAM credentials with which users authenticate. */
 export const scramCredentials = section({
   empty: { scramCredentials: persistentMap() as PersistentMap<string, ScramCredentialImage> },
   records,

@@ -19,25 +19,28 @@ const records = {
     fields: struct({
       topicId: uuid(),
       partition: int32(),
-      /** The first one is the preferred leader. */
+      /** The first replica is the preferred leader. */
       replicas: array(int32()),
       isr: array(int32()),
-      /** Replicas outside the ISR that still hold everything acknowledged (KIP-966). */
+      /**
+       * Eligible leader replicas: replicas outside the ISR that still have every acknowledged record
+       * (KIP-966).
+       */
       elr: array(int32()),
-      /** `NO_LEADER` when there is none. */
+      /** The leader's broker id, or `NO_LEADER`. */
       leader: int32(),
       leaderEpoch: int32(),
       partitionEpoch: int32(),
       /**
-       * The reassignment under way (KIP-455): the replicas before it, which come back if it is cancelled, and
-       * those that it leads to. `replicas` has them all meanwhile, the original ones first.
+       * The reassignment in progress (KIP-455). Cancelling it restores `original`. Until it completes,
+       * `replicas` is the union of both lists, with the original replicas first.
        */
       reassignment: struct({ original: array(int32()), target: array(int32()) })
         .nullable()
         .sinceProtocol(FEATURE_LEVEL.reassignment),
     }),
   },
-  /** A null removes the config, so that its default is in force. */
+  /** A null value resets the config to its default. */
   Config: { id: 6, fields: struct({ topicId: uuid(), name: string(), value: string().nullable() }) },
 };
 
@@ -45,9 +48,9 @@ export type PartitionImage = FieldsOf<typeof records, 'Partition'>;
 
 export interface TopicImage extends Omit<FieldsOf<typeof records, 'Topic'>, 'topicId'> {
   readonly id: string;
-  /** Dense: index i is partition i. */
+  /** Indexed by partition number, without gaps. */
   readonly partitions: readonly PartitionImage[];
-  /** The configs that the topic sets itself. */
+  /** The topic's config overrides. */
   readonly configs: PersistentMap<string, string>;
   /** All configs of the topic, typed, with the cluster's defaults for those that it does not set. */
   readonly config: TopicConfig;
@@ -61,7 +64,7 @@ export const topics = section({
     topics: persistentMap() as Topics,
     /** Topic ids by name. */
     topicIds: persistentMap<string, string>(),
-    /** The configs that the cluster sets for all topics without their own, by their names as topic configs. */
+    /** Cluster-wide defaults for topic configs, keyed by topic config name. */
     topicDefaults: persistentMap<string, string>(),
   },
   records,
@@ -128,7 +131,7 @@ export function byName(topics: Topics): TopicImage[] {
   return [...topics.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-/** Returns the replicas that a partition has, or is to have once its reassignment is complete. */
+/** Returns the target replicas of a partition's reassignment, or its current replicas if there is none. */
 export function targetReplicasOf({ replicas, reassignment }: PartitionImage): readonly number[] {
   return reassignment?.target ?? replicas;
 }

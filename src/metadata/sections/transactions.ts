@@ -1,6 +1,6 @@
 /**
- * Transactions: for each transactional id its producer, and the transaction that is open or was the last. The
- * offsets that a transaction will commit are part of their groups.
+ * The producer and the current or last transaction of each transactional id. Pending transactional offsets
+ * are stored in the groups section.
  */
 
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
@@ -11,7 +11,10 @@ import { type FieldsOf, section, unfit } from '../section.ts';
 import { addShare, internedOwner, NO_SHARES, type Shares } from '../shares.ts';
 import { topics } from './topics.ts';
 
-/** Kafka's names of the states. Once a transaction is decided, it is completed by its markers. */
+/**
+ * Kafka's transaction states. A transaction moves from Prepare to Complete once all of its markers are
+ * written.
+ */
 const STATES = [
   'Empty',
   'Ongoing',
@@ -22,13 +25,13 @@ const STATES = [
 ] as const;
 type TransactionState = (typeof STATES)[number];
 
-/** A longer id counts as several, so that the limits on their number also bound their memory. */
+/** An id counts towards the limits once per this many characters, so that the limits also bound memory use. */
 const CHARACTERS_PER_WEIGHT = 128;
 
 const producer = { producerId: int64(), producerEpoch: int16() };
 
 const records = {
-  /** All that is known of a transactional id, after each change. */
+  /** The full state of a transactional id, written on every change. */
   Transaction: {
     id: 20,
     since: FEATURE_LEVEL.transactions,
@@ -36,22 +39,22 @@ const records = {
       transactionalId: string(),
       ...producer,
       /**
-       * The id and epoch before the present ones, while the producer that had them replaced may not know the new
-       * ones yet, and repeat its request.
+       * The producer id and epoch before the last bump. They identify a retry from a producer that missed the
+       * response with the new values.
        */
       previous: struct(producer).nullable(),
       timeoutMs: int32(),
       state: string(),
-      /** The time (wall clock) of the first partition or group; -1 before. */
+      /** The wall-clock time at which the first partition or group was added, or -1 before that. */
       startedMs: int64().default(-1),
       changedMs: int64(),
       /** The partitions that have records of the transaction, or still lack its marker. */
       partitions: array(struct({ topicId: uuid(), partitions: array(int32()) })),
       /** The groups with offsets that the transaction will commit. */
       groupIds: array(string()),
-      /** 2 if the epoch rose with the last decision (KIP-890), 0 if it did not. */
+      /** 2 if the last commit or abort bumped the producer epoch (KIP-890), otherwise 0. */
       transactionVersion: int8(),
-      /** The producer that the markers name, until all are written. */
+      /** The producer id and epoch to write in the markers. Null once all markers are written. */
       marker: struct(producer).nullable(),
       /** The principal that created the id, such as `User:alice`; null if it counts against no principal's limit. */
       owner: string().nullable().sinceProtocol(FEATURE_LEVEL.owners).optional(),
@@ -70,11 +73,11 @@ export interface TransactionImage extends Required<Omit<TransactionFields, 'stat
   readonly state: TransactionState;
 }
 
-/** All but `transactions` is derived from it, so that periodic work need not scan a million idle ids. */
+/** All other fields are derived from `transactions`, so that periodic work need not scan a million idle ids. */
 export interface TransactionsState {
   /** By transactional id. */
   readonly transactions: PersistentMap<string, TransactionImage>;
-  /** Those that are ongoing, or still lack markers. */
+  /** Transactions that are ongoing or still have markers to write. */
   readonly openTransactions: PersistentMap<string, TransactionImage>;
   readonly transactionsByState: PersistentMap<TransactionState, number>;
   readonly transactionalIdShares: Shares;
@@ -84,7 +87,7 @@ export interface TransactionsState {
 export const isOpen = ({ state }: { readonly state: string }): boolean =>
   state === 'Ongoing' || state === 'PrepareCommit' || state === 'PrepareAbort';
 
-/** The number of ids that this one counts as. */
+/** Returns how many ids a transactional id counts as towards the limits. */
 export const weightOf = (transactionalId: string): number =>
   Math.ceil(transactionalId.length / CHARACTERS_PER_WEIGHT);
 
@@ -102,7 +105,7 @@ export const transactions = section({
   apply: {
     Transaction: (state, record) => replace(state, record.transactionalId, imageOf(state, record)),
     RemoveTransaction: (state, { transactionalId }) => replace(state, transactionalId, undefined),
-    /** A deleted topic gets no marker. */
+    /** Removes a deleted topic from open transactions, since no marker can be written to it. */
     RemoveTopic(before, { topicId }) {
       let state = before;
       for (const [transactionalId, transaction] of before.openTransactions) {
@@ -121,7 +124,10 @@ export const transactions = section({
 
 const NONE: readonly never[] = [];
 
-/** Shares all values that repeat from id to id, which almost halves the memory of an idle one. */
+/**
+ * Builds the in-memory state with shared strings and empty arrays, which almost halves the size of an idle
+ * id.
+ */
 function imageOf(
   { transactions, transactionalIdShares }: TransactionsState,
   record: TransactionFields,
