@@ -5,9 +5,10 @@
  */
 
 import type { MetadataImage } from '../metadata/image.ts';
+import { Leadership } from '../metadata/leadership.ts';
 import { encodeRecords, type MetadataRecord } from '../metadata/records.ts';
 import { asError } from '../platform/as-error.ts';
-import type { Clock, Logger, Meter, Random, Timer, Timers } from '../platform/ports.ts';
+import type { Clock, Logger, Meter, Random, Timers } from '../platform/ports.ts';
 import type { Api } from '../protocol/api.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import { CreateTopics, type CreateTopicsRequest } from '../protocol/messages/create-topics.ts';
@@ -49,21 +50,20 @@ export interface ControllerRequestContext {
 }
 
 /** The controller's state for one Raft term. It is discarded when leadership is lost. */
-interface Leadership {
+interface Term {
   readonly epoch: number;
   readonly core: ControllerCore;
   readonly pending: PendingReplies;
   /** The committed image plus all entries that are appended but not yet committed. */
   speculative: MetadataImage;
   applied: MetadataImage;
-  timer: Timer | undefined;
 }
 
 export class Controller {
   readonly #options: ControllerShellOptions;
   readonly #config: ControllerConfig;
   readonly #events: ControllerEvents;
-  #leadership: Leadership | undefined;
+  readonly #leadership: Leadership<Term>;
 
   constructor(options: ControllerShellOptions) {
     this.#options = options;
@@ -71,16 +71,27 @@ export class Controller {
     // Sessions are checked tick by tick, so several ticks have to fit into one session.
     this.#config = { ...config, tickMs: Math.min(config.tickMs, config.brokerSessionTimeoutMs / 4) };
     this.#events = new ControllerEvents(options.logger, options.meter);
+    this.#leadership = new Leadership({
+      timers: options.timers,
+      notLeaderError: 'NOT_CONTROLLER',
+      tickMs: this.#config.tickMs,
+      onTick: (term) => this.#tick(term),
+      onTickError: (error) => options.crash(asError(error)),
+      onStop: ({ epoch, pending }) => {
+        options.logger.info({ epoch, pending: pending.size }, 'No longer the active controller');
+        pending.rejectAll();
+      },
+    });
     options.meter?.onScrape((sample) => {
-      const leadership = this.#leadership;
-      sample(CONTROLLER_METRICS.active, leadership ? 1 : 0);
-      if (leadership) sampleCluster(leadership.applied, leadership.pending.size, sample);
+      const { term } = this.#leadership;
+      sample(CONTROLLER_METRICS.active, term ? 1 : 0);
+      if (term) sampleCluster(term.applied, term.pending.size, sample);
     });
   }
 
   /** True when this node is the active controller. */
   get active(): boolean {
-    return this.#leadership !== undefined;
+    return this.#leadership.term !== undefined;
   }
 
   /**
@@ -88,44 +99,34 @@ export class Controller {
    * the previous leader and the time of the last contact with it.
    */
   onLeader(epoch: number, image: MetadataImage, before?: { id: number; contactMs: number }): void {
-    this.onNotLeader();
     const { clock, clusterId, logger, voterIds = () => [] } = this.#options;
-    const core = new ControllerCore({
-      config: this.#config,
-      clusterId: clusterId(),
-      voterIds,
-      image,
-      nowMs: clock.monotonicMs(),
-      before,
+    this.#leadership.start(() => {
+      const core = new ControllerCore({
+        config: this.#config,
+        clusterId: clusterId(),
+        voterIds,
+        image,
+        nowMs: clock.monotonicMs(),
+        before,
+      });
+      return { epoch, core, pending: new PendingReplies(), speculative: image, applied: image };
     });
-    const pending = new PendingReplies();
-    const leadership = { epoch, core, pending, speculative: image, applied: image, timer: undefined };
-    this.#leadership = leadership;
-    this.#setTimer(leadership);
     logger.info({ epoch, index: image.index }, 'Became the active controller');
   }
 
   /** Deactivates the controller, if it is active, and discards uncommitted changes. */
   onNotLeader(): void {
-    const lost = this.#leadership;
-    if (!lost) return;
-    this.#leadership = undefined;
-    if (lost.timer) this.#options.timers.clear(lost.timer);
-    this.#options.logger.info(
-      { epoch: lost.epoch, pending: lost.pending.size },
-      'No longer the active controller',
-    );
-    lost.pending.rejectAll();
+    this.#leadership.stop();
   }
 
   /** Called with the new image after committed entries have been applied. */
   onApplied(image: MetadataImage): void {
-    const leadership = this.#leadership;
-    if (!leadership) return;
-    leadership.applied = image;
+    const { term } = this.#leadership;
+    if (!term) return;
+    term.applied = image;
     // All appended entries are committed, so the two images are equal and can share one object.
-    if (image.index >= leadership.speculative.index) leadership.speculative = image;
-    leadership.pending.applied(image.index);
+    if (image.index >= term.speculative.index) term.speculative = image;
+    term.pending.applied(image.index);
   }
 
   /** Handles a controller request. Rejects with a `KafkaError` if the request fails as a whole. */
@@ -134,20 +135,20 @@ export class Controller {
     request: Request,
     context: ControllerRequestContext = {},
   ): Promise<Response> {
-    return this.#attempt((leadership) => {
+    return this.#attempt((term) => {
       checkSpeaksForItself(request, context);
       const entropy = this.#entropyFor(api, request);
-      const decision = leadership.core.decide(api, leadership.speculative, request, entropy);
-      return this.#carryOut(leadership, decision);
+      const decision = term.core.decide(api, term.speculative, request, entropy);
+      return this.#carryOut(term, decision);
     });
   }
 
   /** Appends records that a coordinator derived from `speculativeImage()`. Resolves once they are applied. */
   propose(records: readonly MetadataRecord[]): Promise<MetadataImage> {
-    return this.#attempt((leadership) => {
-      const draft = new Draft(leadership.speculative);
+    return this.#attempt((term) => {
+      const draft = new Draft(term.speculative);
       draft.pushAll(records);
-      return this.#carryOut(leadership, { draft, reply: () => leadership.applied });
+      return this.#carryOut(term, { draft, reply: () => term.applied });
     });
   }
 
@@ -162,8 +163,7 @@ export class Controller {
   /** A linearizable read: resolves with everything that was committed before this call. */
   async read(): Promise<MetadataImage> {
     await this.confirm();
-    if (!this.#leadership) throw notController();
-    return this.#leadership.applied;
+    return this.#leadership.requireTerm().applied;
   }
 
   /**
@@ -171,8 +171,7 @@ export class Controller {
    * @throws KafkaError NOT_CONTROLLER
    */
   speculativeImage(): MetadataImage {
-    if (!this.#leadership) throw notController();
-    return this.#leadership.speculative;
+    return this.#leadership.requireTerm().speculative;
   }
 
   /**
@@ -180,7 +179,7 @@ export class Controller {
    * harmless.
    */
   brokerUnreachable(brokerId: number): void {
-    this.#act((leadership) => leadership.core.brokerUnreachable(leadership.speculative, brokerId));
+    this.#act((term) => term.core.brokerUnreachable(term.speculative, brokerId));
   }
 
   /**
@@ -188,25 +187,23 @@ export class Controller {
    * active.
    */
   catalogue(): { readonly level: number; readonly heldBackBy: readonly number[] } | undefined {
-    if (!this.#leadership) return undefined;
-    const { core, applied } = this.#leadership;
+    const { term } = this.#leadership;
+    if (!term) return undefined;
+    const { core, applied } = term;
     return { level: applied.catalogueLevel, heldBackBy: core.catalogue.heldBackBy(applied) };
   }
 
-  #setTimer(leadership: Leadership): void {
-    leadership.timer = this.#options.timers.set(this.#config.tickMs, () => {
-      const nowMs = this.#options.clock.monotonicMs();
-      this.#setTimer(leadership);
-      leadership.pending.expire(nowMs);
-      this.#act(({ core, speculative }) => core.tick(speculative, nowMs));
-    });
+  #tick({ pending }: Term): void {
+    const nowMs = this.#options.clock.monotonicMs();
+    pending.expire(nowMs);
+    this.#act(({ core, speculative }) => core.tick(speculative, nowMs));
   }
 
   /** Makes and appends a decision that has no request waiting for it. */
-  #act(decide: (leadership: Leadership) => Draft): void {
-    const done = this.#attempt((leadership) => {
-      const draft = decide(leadership);
-      if (draft.records.length > 0) this.#append(leadership, draft);
+  #act(decide: (term: Term) => Draft): void {
+    const done = this.#attempt((term) => {
+      const draft = decide(term);
+      if (draft.records.length > 0) this.#append(term, draft);
       return Promise.resolve();
     });
     // If leadership was lost, the next controller makes its own decision, so a failure is only logged.
@@ -216,47 +213,46 @@ export class Controller {
   }
 
   /** Runs a decision. Expected errors reject the promise. Any other error is a bug and exits the process. */
-  #attempt<T>(run: (leadership: Leadership) => Promise<T>): Promise<T> {
-    if (!this.#leadership) return Promise.reject(notController());
+  #attempt<T>(run: (term: Term) => Promise<T>): Promise<T> {
     try {
-      return run(this.#leadership);
+      return run(this.#leadership.requireTerm());
     } catch (error) {
       if (error instanceof KafkaError || error instanceof ProtocolError) return Promise.reject(error);
       return this.#options.crash(asError(error));
     }
   }
 
-  #carryOut<T>(leadership: Leadership, decision: Decision<T>): Promise<T> {
+  #carryOut<T>(term: Term, decision: Decision<T>): Promise<T> {
     const { draft, reply, immediate, onAppended } = decision;
     if (immediate) return Promise.resolve(reply(draft.base.index));
-    if (leadership.pending.size >= this.#config.pendingRequestsMax)
+    if (term.pending.size >= this.#config.pendingRequestsMax)
       throw new KafkaError(
         'THROTTLING_QUOTA_EXCEEDED',
-        `${leadership.pending.size} requests are waiting for the metadata quorum; try again later`,
+        `${term.pending.size} requests are waiting for the metadata quorum; try again later`,
       );
     // A request that changes nothing still waits for an empty entry to commit, which shows that this node was
     // the leader when it made the decision. Otherwise a deposed controller could respond from a stale image
     // (Raft thesis 6.4).
-    const index = this.#append(leadership, draft);
+    const index = this.#append(term, draft);
     onAppended?.();
-    if (index <= leadership.applied.index) return Promise.resolve(reply(index));
+    if (index <= term.applied.index) return Promise.resolve(reply(index));
     return new Promise((resolve, reject) => {
       const deadlineMs = this.#options.clock.monotonicMs() + this.#config.requestTimeoutMs;
       const isChange = draft.records.length > 0;
-      leadership.pending.add({ index, isChange, deadlineMs, run: () => resolve(reply(index)), reject });
+      term.pending.add({ index, isChange, deadlineMs, run: () => resolve(reply(index)), reject });
     });
   }
 
   /** Proposes the records of a draft as one entry; returns its index. */
-  #append(leadership: Leadership, draft: Draft): number {
+  #append(term: Term, draft: Draft): number {
     const index = this.#proposeEntry(encodeRecords(draft.records, draft.image.catalogueLevel));
-    if (this.#leadership !== leadership) throw new UndecidedChange();
+    if (!this.#leadership.isCurrent(term)) throw new UndecidedChange();
     if (index <= draft.base.index)
       throw new Error(
         `entry ${index} was proposed after entry ${draft.base.index}: the log index did not advance`,
       );
     const foreseen = index === draft.image.index;
-    leadership.speculative = foreseen ? draft.image : draft.base.at(index - 1).apply(draft.records, index);
+    term.speculative = foreseen ? draft.image : draft.base.at(index - 1).apply(draft.records, index);
     this.#events.onAppended(draft);
     return index;
   }
@@ -286,8 +282,4 @@ function checkSpeaksForItself(request: unknown, { brokerId }: ControllerRequestC
       'CLUSTER_AUTHORIZATION_FAILED',
       `broker ${brokerId} cannot send requests for broker ${request.brokerId}`,
     );
-}
-
-function notController(): KafkaError {
-  return new KafkaError('NOT_CONTROLLER');
 }

@@ -10,9 +10,10 @@
  */
 
 import type { MetadataImage } from '../metadata/image.ts';
+import { Leadership } from '../metadata/leadership.ts';
 import type { MetadataRecord } from '../metadata/records.ts';
 import { silentMeter } from '../platform/metrics/silent-meter.ts';
-import type { Clock, Counter, Logger, Random, Timer, Timers } from '../platform/ports.ts';
+import type { Clock, Counter, Logger, Meter, Random, Timers } from '../platform/ports.ts';
 import type { Api, RequestOf, ResponseOf } from '../protocol/api.ts';
 import { ERROR_CODE, KafkaError } from '../protocol/errors.ts';
 import { ConsumerGroupDescribe } from '../protocol/messages/consumer-group-describe.ts';
@@ -29,7 +30,6 @@ import { OffsetFetch } from '../protocol/messages/offset-fetch.ts';
 import { StreamsGroupHeartbeat } from '../protocol/messages/streams-group-heartbeat.ts';
 import { SyncGroup } from '../protocol/messages/sync-group.ts';
 import type { TxnOffsetCommit } from '../protocol/messages/txn-offset-commit.ts';
-import { rejectionFor } from '../protocol/rejection.ts';
 import { uuidFrom } from '../protocol/uuid.ts';
 import type { Answer } from './classic/answers.ts';
 import type { Phase } from './classic/classic-group.ts';
@@ -37,16 +37,16 @@ import type { Outcome } from './classic/classic-groups.ts';
 import type { Joining } from './classic/joining.ts';
 import { reasonOf, rebalancesIn } from './consumer/rebalances.ts';
 import type { Predecessor } from './consumer/sessions.ts';
+import type { MayKnow } from './consumer/topic-patterns.ts';
 import { GroupCoordinatorCore } from './core.ts';
 import type { ClientInfo, Now } from './decision.ts';
 import { decideDeleteGroups, decideDeleteOffsets } from './deletion.ts';
 import { describeClassicGroup, describeGroup, listGroups } from './describe.ts';
 import { GroupLog, type MetadataLog } from './group-log.ts';
-import { LimitError, LimitRejections } from './limit-errors.ts';
+import { FailureReporter, LimitError } from './limit-errors.ts';
 import { GROUP_LIMITS, type GroupLimits } from './limits.ts';
 import { COORDINATOR_METRICS } from './metrics.ts';
 import { expiredOffsets, fetchOffsets, nextGroups } from './offsets.ts';
-import type { GroupCoordinatorOptions } from './options.ts';
 import { SteppedJobs } from './stepped-jobs.ts';
 import { sampleGroups } from './usage.ts';
 import { groupIsFull } from './validate.ts';
@@ -56,33 +56,46 @@ const UUID_BYTES = 16;
 
 type Handles<A> = (request: RequestOf<A>) => Promise<ResponseOf<A>>;
 
+export interface GroupCoordinatorOptions {
+  readonly log: MetadataLog;
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly random: Random;
+  readonly logger: Logger;
+  readonly meter?: Meter | undefined;
+  readonly limits?: Partial<GroupLimits>;
+  /** Restricts pattern subscriptions to the topics that a member is authorized to describe. */
+  readonly mayKnow?: MayKnow;
+}
+
+/** The group coordinator's state for one Raft term. It is discarded when leadership is lost. */
+interface Term {
+  readonly log: GroupLog;
+  nextExpiryMs: number;
+  /** The groups that the current pass has yet to check for expired offsets. */
+  expiring: Iterator<string> | undefined;
+}
+
 /**
  * The group coordinator. Unless this node is the active controller, every request fails with NOT_COORDINATOR.
  */
 export class GroupCoordinator {
   readonly #log: MetadataLog;
   readonly #clock: Clock;
-  readonly #timers: Timers;
   readonly #random: Random;
   readonly #logger: Logger;
   readonly #limits: GroupLimits;
   readonly #core: GroupCoordinatorCore;
   readonly #rebalances: Counter;
   readonly #evictions: Counter;
-  readonly #rejections: LimitRejections;
+  readonly #failures: FailureReporter;
   readonly #listings: SteppedJobs;
   readonly #waiting = new WaitingRequests();
-  /** Set while this node is the active controller; new for each term, so that nothing leaks between terms. */
-  #active: GroupLog | undefined;
-  #timer: Timer | undefined;
-  #nextExpiryMs = 0;
-  /** The groups that the current pass has yet to check for expired offsets. */
-  #expiring: Iterator<string> | undefined;
+  readonly #leadership: Leadership<Term>;
 
   constructor(options: GroupCoordinatorOptions) {
     this.#log = options.log;
     this.#clock = options.clock;
-    this.#timers = options.timers;
     this.#random = options.random;
     this.#logger = options.logger;
     this.#limits = { ...GROUP_LIMITS, ...options.limits };
@@ -91,32 +104,38 @@ export class GroupCoordinator {
     this.#rebalances = meter.counter(COORDINATOR_METRICS.rebalances);
     this.#evictions = meter.counter(COORDINATOR_METRICS.evictions);
     this.#listings = new SteppedJobs(options.timers);
-    this.#rejections = new LimitRejections(options);
+    this.#failures = new FailureReporter(options);
+    this.#leadership = new Leadership({
+      timers: options.timers,
+      notLeaderError: 'NOT_COORDINATOR',
+      tickMs: this.#limits.groupTickIntervalMs,
+      onTick: (term) => this.#tick(term),
+      onTickError: (error) => this.#notCommitted(error, {}),
+      onStop: ({ log }) => {
+        log.close();
+        this.#waiting.refuseAll(new KafkaError('NOT_COORDINATOR'));
+      },
+    });
     meter.onScrape((sample) => {
-      if (this.#active) sampleGroups(this.#active.image(), this.#limits, sample);
+      const { term } = this.#leadership;
+      if (term) sampleGroups(term.log.image(), this.#limits, sample);
     });
   }
 
   /** Activates the coordinator. The controller's image must already contain all entries of earlier terms. */
   onLeader(predecessor: Predecessor = 'unknown'): void {
-    this.onNotLeader();
-    const active = new GroupLog(this.#log, this.#limits.commitsPendingMax);
-    this.#active = active;
-    const now = this.#now();
-    this.#core.reset(active.image(), now, predecessor);
-    this.#nextExpiryMs = now.monotonicMs;
-    this.#logger.info({ groups: active.image().groups.size, predecessor }, 'Group coordinator took over');
-    this.#schedule(active);
+    this.#leadership.start(() => {
+      const log = new GroupLog(this.#log, this.#limits.commitsPendingMax);
+      const now = this.#now();
+      this.#core.reset(log.image(), now, predecessor);
+      this.#logger.info({ groups: log.image().groups.size, predecessor }, 'Group coordinator took over');
+      return { log, nextExpiryMs: now.monotonicMs, expiring: undefined };
+    });
   }
 
   /** Deactivates the coordinator after a loss of leadership or at shutdown. Safe to call at any time. */
   onNotLeader(): void {
-    if (this.#timer) this.#timers.clear(this.#timer);
-    this.#timer = undefined;
-    this.#active?.close();
-    this.#active = undefined;
-    this.#expiring = undefined;
-    this.#waiting.refuseAll(new KafkaError('NOT_COORDINATOR'));
+    this.#leadership.stop();
   }
 
   /** Handles ConsumerGroupHeartbeat, which members also use to join and leave. */
@@ -124,11 +143,11 @@ export class GroupCoordinator {
     request: RequestOf<typeof ConsumerGroupHeartbeat>,
     client: ClientInfo,
   ): Promise<ResponseOf<typeof ConsumerGroupHeartbeat>> {
-    return this.#decide(ConsumerGroupHeartbeat, request, async (active) => {
+    return this.#handle(ConsumerGroupHeartbeat, request, async (term) => {
       // In version 0 of the request, the coordinator generates the id of a joining member (KIP-1082).
       const named = { ...request, memberId: request.memberId || this.#newMemberId() };
-      const decision = this.#core.heartbeat(active.image(), named, client, this.#now());
-      return await this.#advance(active, named, decision);
+      const decision = this.#core.heartbeat(term.log.image(), named, client, this.#now());
+      return await this.#advance(term, named, decision);
     });
   }
 
@@ -137,14 +156,14 @@ export class GroupCoordinator {
     request: RequestOf<typeof StreamsGroupHeartbeat>,
     client: ClientInfo,
   ): Promise<ResponseOf<typeof StreamsGroupHeartbeat>> {
-    return this.#decide(StreamsGroupHeartbeat, request, async (active) => {
-      const decision = this.#core.streamsHeartbeat(active.image(), request, client, this.#now());
-      return await this.#advance(active, request, { ...decision, answers: [] });
+    return this.#handle(StreamsGroupHeartbeat, request, async (term) => {
+      const decision = this.#core.streamsHeartbeat(term.log.image(), request, client, this.#now());
+      return await this.#advance(term, request, { ...decision, answers: [] });
     });
   }
 
   async #advance<Reply extends { readonly memberEpoch: number }>(
-    active: GroupLog,
+    term: Term,
     {
       groupId,
       memberId,
@@ -153,7 +172,7 @@ export class GroupCoordinator {
     decision: Outcome & { readonly reply: Reply },
   ): Promise<Reply> {
     const { records, reply } = decision;
-    await this.#carryOut(active, groupId, decision, { memberId, reason: reasonOf(memberEpoch) });
+    await this.#carryOut(term, groupId, decision, { memberId, reason: reasonOf(memberEpoch) });
     if (records.length > 0) {
       const epochs = { askedEpoch: memberEpoch, memberEpoch: reply.memberEpoch };
       this.#logger.debug({ groupId, memberId, ...epochs, records: records.length }, 'Group member advanced');
@@ -170,30 +189,34 @@ export class GroupCoordinator {
   join(joining: Omit<Joining, 'newMemberId'>): Promise<ResponseOf<typeof JoinGroup>> {
     const { request, client } = joining;
     const newMemberId = this.#newMemberId(request.groupInstanceId ?? client.clientId);
-    return this.#decide(JoinGroup, request, (active) => {
-      const outcome = this.#core.join(active.image(), { ...joining, newMemberId }, this.#now());
+    return this.#handle(JoinGroup, request, (term) => {
+      const outcome = this.#core.join(term.log.image(), { ...joining, newMemberId }, this.#now());
       if (outcome.answers.some(({ response }) => response.errorCode === ERROR_CODE.GROUP_MAX_SIZE_REACHED))
-        this.#rejections.report(groupIsFull(this.#limits), { api: JoinGroup.name, groupId: request.groupId });
+        this.#failures.reportLimit(groupIsFull(this.#limits), {
+          api: JoinGroup.name,
+          groupId: request.groupId,
+        });
       const answered = this.#waiting.add(request);
-      this.#carryOutUnasked(active, request.groupId, outcome);
+      this.#carryOutUnasked(term, request.groupId, outcome);
       return answered;
     });
   }
 
   /** Resolves once the group leader has sent the assignment. */
   readonly sync: Handles<typeof SyncGroup> = (request) =>
-    this.#decide(SyncGroup, request, (active) => {
-      const outcome = this.#core.sync(active.image(), request, this.#now());
+    this.#handle(SyncGroup, request, (term) => {
+      const outcome = this.#core.sync(term.log.image(), request, this.#now());
       const answered = this.#waiting.add(request);
-      this.#carryOutUnasked(active, request.groupId, outcome);
+      this.#carryOutUnasked(term, request.groupId, outcome);
       return answered;
     });
 
   /** Called when the client of a pending JoinGroup or SyncGroup request disconnects. */
   abandoned(request: Answer['to']): void {
-    if (!this.#waiting.forget(request) || !this.#active) return;
-    const outcome = this.#core.abandoned(this.#active.image(), request, this.#now());
-    this.#carryOutUnasked(this.#active, request.groupId, outcome);
+    const { term } = this.#leadership;
+    if (!this.#waiting.forget(request) || !term) return;
+    const outcome = this.#core.abandoned(term.log.image(), request, this.#now());
+    this.#carryOutUnasked(term, request.groupId, outcome);
   }
 
   /** Handles a classic-protocol Heartbeat. */
@@ -201,17 +224,17 @@ export class GroupCoordinator {
     request: RequestOf<typeof Heartbeat>,
     client: ClientInfo,
   ): Promise<ResponseOf<typeof Heartbeat>> {
-    return this.#decide(Heartbeat, request, async (active) => {
-      const decision = this.#core.classicHeartbeat(active.image(), request, client, this.#now());
-      await this.#carryOut(active, request.groupId, { answers: [], ...decision });
+    return this.#handle(Heartbeat, request, async (term) => {
+      const decision = this.#core.classicHeartbeat(term.log.image(), request, client, this.#now());
+      await this.#carryOut(term, request.groupId, { answers: [], ...decision });
       return decision.reply;
     });
   }
 
   readonly leave: Handles<typeof LeaveGroup> = (request) =>
-    this.#decide(LeaveGroup, request, async (active) => {
-      const decision = this.#core.leave(active.image(), request, this.#now());
-      await this.#carryOut(active, request.groupId, decision, { reason: 'members left' });
+    this.#handle(LeaveGroup, request, async (term) => {
+      const decision = this.#core.leave(term.log.image(), request, this.#now());
+      await this.#carryOut(term, request.groupId, decision, { reason: 'members left' });
       return decision.reply;
     });
 
@@ -220,16 +243,18 @@ export class GroupCoordinator {
     connectionId: number,
     owner: string | null = null,
   ): Promise<ResponseOf<typeof OffsetCommit>> {
-    return this.#decide(OffsetCommit, request, async (active) => {
+    return this.#handle(OffsetCommit, request, async (term) => {
       const { groupId } = request;
-      const decision = this.#core.commit(active.image(), request, connectionId, this.#now(), owner);
+      const decision = this.#core.commit(term.log.image(), request, connectionId, this.#now(), owner);
       const { created, commits, response } = decision;
       this.#reportLongMetadata(groupId, response);
       if (commits.length === 0) return response;
       const offsets = { type: 'GroupOffsets', groupId, commits } as const;
       // A commit that creates a group bypasses batching, so that the next limit check already counts the
       // group.
-      await (created.length > 0 ? active.append([groupId], [...created, offsets]) : active.commit(offsets));
+      await (created.length > 0
+        ? term.log.append([groupId], [...created, offsets])
+        : term.log.commit(offsets));
       return response;
     });
   }
@@ -250,19 +275,19 @@ export class GroupCoordinator {
     if (!topics.some(({ partitions }) => partitions.some(({ errorCode }) => errorCode === ERROR_CODE[code])))
       return;
     const problem = `the metadata of an offset is longer than ${this.#limits.offsetMetadataBytesMax}`;
-    this.#rejections.report(new LimitError(code, 'offsetMetadataBytesMax', problem), { groupId });
+    this.#failures.reportLimit(new LimitError(code, 'offsetMetadataBytesMax', problem), { groupId });
   }
 
   readonly fetchOffsets: Handles<typeof OffsetFetch> = (request) =>
-    this.#decide(OffsetFetch, request, async (active) => {
-      const image = await active.read();
+    this.#handle(OffsetFetch, request, async (term) => {
+      const image = await term.log.read();
       const groups = request.groups.map((asked) => fetchOffsets(image, asked, request.requireStable));
       return { throttleTimeMs: 0, groups };
     });
 
   readonly listGroups: Handles<typeof ListGroups> = (request) =>
-    this.#decide(ListGroups, request, async (active) =>
-      this.#listings.run(listGroups(await active.read(), request, this.#phaseOf)),
+    this.#handle(ListGroups, request, async (term) =>
+      this.#listings.run(listGroups(await term.log.read(), request, this.#phaseOf)),
     );
 
   /** Handles ConsumerGroupDescribe. With `alsoClassic`, classic groups are described too. */
@@ -270,8 +295,8 @@ export class GroupCoordinator {
     request: RequestOf<typeof ConsumerGroupDescribe>,
     { alsoClassic = true } = {},
   ): Promise<ResponseOf<typeof ConsumerGroupDescribe>> {
-    return this.#decide(ConsumerGroupDescribe, request, async (active) => {
-      const image = await active.read();
+    return this.#handle(ConsumerGroupDescribe, request, async (term) => {
+      const image = await term.log.read();
       const groups = request.groupIds.map((groupId) =>
         describeGroup(image, groupId, this.#phaseOf, alsoClassic),
       );
@@ -281,45 +306,40 @@ export class GroupCoordinator {
 
   /** Handles DescribeGroups, which presents groups of any kind in the classic protocol's format. */
   readonly describeClassicGroups: Handles<typeof DescribeGroups> = (request) =>
-    this.#decide(DescribeGroups, request, async (active) => {
-      const image = await active.read();
+    this.#handle(DescribeGroups, request, async (term) => {
+      const image = await term.log.read();
       const groups = request.groups.map((groupId) => describeClassicGroup(image, groupId, this.#phaseOf));
       return { throttleTimeMs: 0, groups };
     });
 
   readonly deleteGroups: Handles<typeof DeleteGroups> = (request) =>
-    this.#decide(DeleteGroups, request, async (active) => {
+    this.#handle(DeleteGroups, request, async (term) => {
       const { groupsNames: groupIds } = request;
-      const { records, response } = decideDeleteGroups(active.image(), groupIds, this.#phaseOf);
-      await active.append(groupIds, records);
+      const { records, response } = decideDeleteGroups(term.log.image(), groupIds, this.#phaseOf);
+      await term.log.append(groupIds, records);
       if (records.length > 0) this.#logger.info({ groupIds }, 'Groups deleted');
       return response;
     });
 
   readonly deleteOffsets: Handles<typeof OffsetDelete> = (request) =>
-    this.#decide(OffsetDelete, request, async (active) => {
-      active.appendWaiting();
-      const { records, response } = decideDeleteOffsets(active.image(), request, this.#phaseOf);
-      await active.append([request.groupId], records);
+    this.#handle(OffsetDelete, request, async (term) => {
+      term.log.appendWaiting();
+      const { records, response } = decideDeleteOffsets(term.log.image(), request, this.#phaseOf);
+      await term.log.append([request.groupId], records);
       return response;
     });
 
   readonly #phaseOf = (groupId: string): Phase | undefined => this.#core.phaseOf(groupId);
 
-  /** Lets `run` handle a request as the coordinator. Its failure becomes the API's own refusal. */
-  async #decide<Request extends object, Response>(
+  #handle<Request extends object, Response>(
     api: Api<Request, Response>,
     request: Request,
-    run: (active: GroupLog) => Promise<Response>,
+    run: (term: Term) => Promise<Response>,
   ): Promise<Response> {
-    try {
-      if (!this.#active) throw new KafkaError('NOT_COORDINATOR');
-      return await run(this.#active);
-    } catch (error) {
+    return this.#leadership.respond(api, request, run, (error) => {
       const { groupId, memberId }: { groupId?: unknown; memberId?: unknown } = request;
-      this.#failed(error, { api: api.name, groupId, memberId }, 'Group request rejected');
-      return rejectionFor(api, request, error);
-    }
+      this.#failures.report(error, { api: api.name, groupId, memberId }, 'Group request rejected');
+    });
   }
 
   /**
@@ -340,19 +360,19 @@ export class GroupCoordinator {
    * pending requests are rejected and the group is reloaded from its stored state.
    */
   async #carryOut(
-    active: GroupLog,
+    term: Term,
     groupId: string,
     { records, answers, reason }: Outcome,
     cause: object = { reason },
   ): Promise<void> {
-    const before = active.image();
+    const before = term.log.image();
     try {
-      await active.append([groupId], records);
-      if (this.#active !== active) throw new KafkaError('NOT_COORDINATOR');
+      await term.log.append([groupId], records);
+      this.#leadership.checkCurrent(term);
     } catch (error) {
       for (const { to } of answers) this.#waiting.refuse(to, error);
-      if (this.#active === active && records.length > 0)
-        for (const { to } of this.#core.reload(active.image(), groupId, this.#now()))
+      if (this.#leadership.isCurrent(term) && records.length > 0)
+        for (const { to } of this.#core.reload(term.log.image(), groupId, this.#now()))
           this.#waiting.refuse(to, error);
       throw error;
     }
@@ -365,7 +385,7 @@ export class GroupCoordinator {
 
   /** Starts `#execute` without awaiting it. A failure reaches the pending requests and is logged. */
   #carryOutUnasked(
-    active: GroupLog,
+    term: Term,
     groupId: string,
     outcome: Outcome,
     cause?: object,
@@ -373,73 +393,54 @@ export class GroupCoordinator {
   ): void {
     const { records, answers } = outcome;
     if (records.length + answers.length === 0) return;
-    this.#carryOut(active, groupId, outcome, cause).then(committed, (error: unknown) =>
+    this.#carryOut(term, groupId, outcome, cause).then(committed, (error: unknown) =>
       this.#notCommitted(error, { groupId, records: records.length }),
     );
   }
 
-  #schedule(active: GroupLog): void {
-    this.#timer = this.#timers.set(this.#limits.groupTickIntervalMs, () => {
-      if (this.#active !== active) return;
-      this.#schedule(active);
-      try {
-        this.#tick(active);
-      } catch (error) {
-        this.#notCommitted(error, {});
-      }
-    });
-  }
-
-  #tick(active: GroupLog): void {
+  #tick(term: Term): void {
     const now = this.#now();
     // Each group gets its own log entry, so that one oversized change cannot block the other groups.
-    for (const due of this.#core.tick(active.image(), now)) {
+    for (const due of this.#core.tick(term.log.image(), now)) {
       const { groupId, evictions } = due;
       const cause = evictions.length > 0 ? { reason: 'members were removed' } : {};
-      this.#carryOutUnasked(active, groupId, due, cause, () => {
+      this.#carryOutUnasked(term, groupId, due, cause, () => {
         for (const eviction of evictions) this.#logger.info(eviction, 'Group member removed');
         this.#evictions.add(evictions.length);
       });
     }
-    this.#expireOffsets(active, now);
+    this.#expireOffsets(term, now);
   }
 
   /**
    * Checks the next batch of groups for expired offsets. Checking all groups at once would block the
    * controller.
    */
-  #expireOffsets(active: GroupLog, now: Now): void {
-    if (!this.#expiring && now.monotonicMs < this.#nextExpiryMs) return;
-    active.appendWaiting();
-    const image = active.image();
-    if (!this.#expiring) {
-      this.#nextExpiryMs = now.monotonicMs + this.#limits.offsetsRetentionCheckIntervalMs;
-      this.#expiring = image.groups.keys();
+  #expireOffsets(term: Term, now: Now): void {
+    if (!term.expiring && now.monotonicMs < term.nextExpiryMs) return;
+    term.log.appendWaiting();
+    const image = term.log.image();
+    if (!term.expiring) {
+      term.nextExpiryMs = now.monotonicMs + this.#limits.offsetsRetentionCheckIntervalMs;
+      term.expiring = image.groups.keys();
     }
-    const { groups, isLast } = nextGroups(image, this.#expiring);
-    if (isLast) this.#expiring = undefined;
+    const { groups, isLast } = nextGroups(image, term.expiring);
+    if (isLast) term.expiring = undefined;
     const expired = expiredOffsets(image, groups, now.wallMs, this.#limits, this.#phaseOf);
-    if (expired.length > 0) this.#forget(active, expired);
+    if (expired.length > 0) this.#forget(term, expired);
   }
 
   /** Removes expired offsets and groups. If leadership is lost first, the next coordinator removes them. */
-  #forget(active: GroupLog, expired: readonly MetadataRecord[]): void {
+  #forget(term: Term, expired: readonly MetadataRecord[]): void {
     this.#logger.info({ removals: expired.length }, 'Committed offsets expired');
     const groupIds = new Set(expired.flatMap((record) => ('groupId' in record ? record.groupId : [])));
-    active
+    term.log
       .append([...groupIds], expired)
       .catch((error: unknown) => this.#notCommitted(error, { records: expired.length }));
   }
 
   #notCommitted(error: unknown, ids: object): void {
-    this.#failed(error, ids, 'Group decision was not committed');
-  }
-
-  #failed(error: unknown, ids: object, message: string): void {
-    if (error instanceof LimitError) this.#rejections.report(error, ids);
-    else if (error instanceof KafkaError)
-      this.#logger.debug({ ...ids, code: error.code, reason: error.message }, message);
-    else this.#logger.error({ ...ids, error }, message);
+    this.#failures.report(error, ids, 'Group decision was not committed');
   }
 
   #now(): Now {

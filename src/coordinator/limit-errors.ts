@@ -1,4 +1,4 @@
-/** The error, log line and metric for requests that exceed a configured coordinator limit. */
+/** Logs and counts the failures of coordinator requests, including those that exceed a configured limit. */
 
 import { LineLimit } from '../platform/logging/line-limit.ts';
 import { silentMeter } from '../platform/metrics/silent-meter.ts';
@@ -26,11 +26,7 @@ interface Ports {
   readonly meter?: Meter | undefined;
 }
 
-/**
- * Logs and counts limit violations. Most Kafka responses have no error message, so only the log can name the
- * limit.
- */
-export class LimitRejections {
+export class FailureReporter {
   readonly #ports: Ports;
   readonly #lines = new LineLimit();
 
@@ -38,7 +34,17 @@ export class LimitRejections {
     this.#ports = ports;
   }
 
-  report({ limit, code, message }: LimitError, ids: object): void {
+  /** Logs an expected Kafka error at debug level, a limit violation as a warning, and anything else as an error. */
+  report(error: unknown, ids: object, message: string): void {
+    const { logger } = this.#ports;
+    if (error instanceof LimitError) this.reportLimit(error, ids);
+    else if (error instanceof KafkaError)
+      logger.debug({ ...ids, code: error.code, reason: error.message }, message);
+    else logger.error({ ...ids, error }, message);
+  }
+
+  /** Logs and counts a limit violation. Most Kafka responses have no error message that could name the limit. */
+  reportLimit({ limit, code, message }: LimitError, ids: object): void {
     const { clock, logger, meter = silentMeter } = this.#ports;
     meter.counter(COORDINATOR_METRICS.limitRejections, limit).add();
     const suppressed = this.#lines.admit(limit, clock.monotonicMs());

@@ -7,6 +7,8 @@
  * consists of sections such as brokers, topics and groups, each defined by one file in `sections/`.
  *
  * The image's maps are hash maps, so sort their keys wherever order matters.
+ *
+ * The layer also holds `leadership.ts`, the lifecycle of the services that write the metadata log.
  */
 
 import { inOrder } from './in-order.ts';

@@ -6,9 +6,10 @@
  */
 
 import type { MetadataImage } from '../../metadata/image.ts';
+import { Leadership } from '../../metadata/leadership.ts';
 import type { MetadataRecord } from '../../metadata/records.ts';
 import { silentMeter } from '../../platform/metrics/silent-meter.ts';
-import type { Clock, Counter, Logger, Meter, Timer, Timers } from '../../platform/ports.ts';
+import type { Clock, Counter, Logger, Meter, Timers } from '../../platform/ports.ts';
 import type { Api, RequestOf, ResponseOf } from '../../protocol/api.ts';
 import { codeOf, ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
@@ -19,11 +20,10 @@ import { EndTxn } from '../../protocol/messages/end-txn.ts';
 import { InitProducerId } from '../../protocol/messages/init-producer-id.ts';
 import { ListTransactions } from '../../protocol/messages/list-transactions.ts';
 import { TxnOffsetCommit } from '../../protocol/messages/txn-offset-commit.ts';
-import { rejectionFor } from '../../protocol/rejection.ts';
 import type { GroupCoordinator } from '../coordinator.ts';
 import type { Decision } from '../decision.ts';
 import { GroupLog, type MetadataLog } from '../group-log.ts';
-import { LimitError, LimitRejections } from '../limit-errors.ts';
+import { FailureReporter } from '../limit-errors.ts';
 import { SteppedJobs } from '../stepped-jobs.ts';
 import { sampleTransactions } from '../usage.ts';
 import { describeTransaction, listTransactions } from './describe.ts';
@@ -78,10 +78,9 @@ export class TransactionCoordinator {
   readonly #limits: TransactionLimits;
   readonly #ended: Readonly<Record<Outcome, Counter>>;
   readonly #evicted: Counter;
-  readonly #rejections: LimitRejections;
+  readonly #failures: FailureReporter;
   readonly #listings: SteppedJobs;
-  #term: Term | undefined;
-  #timer: Timer | undefined;
+  readonly #leadership: Leadership<Term>;
 
   constructor(options: TransactionCoordinatorOptions) {
     this.#options = options;
@@ -91,15 +90,29 @@ export class TransactionCoordinator {
     this.#ended = { committed: counter('committed'), aborted: counter('aborted'), forced: counter('forced') };
     this.#evicted = meter.counter(TRANSACTION_METRICS.evicted);
     this.#listings = new SteppedJobs(options.timers);
-    this.#rejections = new LimitRejections(options);
+    this.#failures = new FailureReporter(options);
+    this.#leadership = new Leadership({
+      timers: options.timers,
+      notLeaderError: 'NOT_COORDINATOR',
+      tickMs: this.#limits.markerRetryIntervalMs,
+      onTick: (term) => this.#tick(term),
+      onTickError: (error) => this.#refused(error, {}),
+      onStop: (term) => {
+        for (const waiting of term.waiting.values()) for (const resume of waiting) resume();
+      },
+    });
     meter.onScrape((sample) => {
-      if (this.#term) sampleTransactions(this.#term.log.image(), this.#limits, sample);
+      const { term } = this.#leadership;
+      if (term) sampleTransactions(term.log.image(), this.#limits, sample);
     });
   }
 
   /** Activates the coordinator and resumes writing the markers that the previous coordinator left unfinished. */
   onLeader(epoch: number): void {
-    this.onNotLeader();
+    this.#leadership.start(() => this.#createTerm(epoch));
+  }
+
+  #createTerm(epoch: number): Term {
     const term: Term = {
       log: new GroupLog(this.#options.log, 0),
       markers: new Markers(epoch, this.#limits.markerRetryIntervalMs),
@@ -107,7 +120,6 @@ export class TransactionCoordinator {
       waiting: new Map(),
       nextCheckMs: 0,
     };
-    this.#term = term;
     const { transactions, openTransactions } = term.log.image();
     for (const transaction of openTransactions.values())
       if (isPrepared(transaction)) term.markers.add(transaction);
@@ -115,15 +127,12 @@ export class TransactionCoordinator {
       { transactionalIds: transactions.size, unfinished: term.markers.size },
       'Transaction coordinator took over',
     );
-    this.#schedule(term);
+    return term;
   }
 
   /** Deactivates the coordinator after a loss of leadership or at shutdown. Safe to call at any time. */
   onNotLeader(): void {
-    if (this.#timer) this.#options.timers.clear(this.#timer);
-    const term = this.#term;
-    this.#term = undefined;
-    for (const waiting of term?.waiting.values() ?? []) for (const resume of waiting) resume();
+    this.#leadership.stop();
   }
 
   /** @param owner The principal whose limit is charged if the transactional id is new */
@@ -242,24 +251,23 @@ export class TransactionCoordinator {
     });
 
   /** Runs a request handler if the coordinator is active and the feature level supports transactions. */
-  async #handle<Request extends object, Response>(
+  #handle<Request extends object, Response>(
     api: Api<Request, Response>,
     request: Request,
     run: (term: Term) => Promise<Response>,
   ): Promise<Response> {
-    try {
-      if (!this.#term) throw new KafkaError('NOT_COORDINATOR');
-      if (this.#term.log.image().catalogueLevel < FEATURE_LEVEL.transactions)
+    const runIfSupported = (term: Term) => {
+      if (term.log.image().catalogueLevel < FEATURE_LEVEL.transactions)
         throw new KafkaError(
           'COORDINATOR_NOT_AVAILABLE',
           `transactions require feature level ${FEATURE_LEVEL.transactions}; upgrade all nodes`,
         );
-      return await run(this.#term);
-    } catch (error) {
+      return run(term);
+    };
+    return this.#leadership.respond(api, request, runIfSupported, (error) => {
       const { transactionalId }: { transactionalId?: unknown } = request;
       this.#refused(error, { api: api.name, transactionalId });
-      return rejectionFor(api, request, error);
-    }
+    });
   }
 
   /**
@@ -294,7 +302,7 @@ export class TransactionCoordinator {
    */
   async #append(term: Term, transactionalId: string, records: readonly MetadataRecord[]): Promise<void> {
     await term.log.append([transactionalId], records);
-    if (this.#term !== term) throw new KafkaError('NOT_COORDINATOR');
+    this.#leadership.checkCurrent(term);
     if (records.some((record) => record.type === 'Transaction' && record.marker !== null))
       this.#owe(term, transactionalId);
   }
@@ -309,7 +317,7 @@ export class TransactionCoordinator {
   #writeMarkers(term: Term): void {
     const { clock, logger, writeMarkers } = this.#options;
     const answered = (request: MarkerRequest, answer?: WriteTxnMarkersResponse) => {
-      if (this.#term !== term) return;
+      if (!this.#leadership.isCurrent(term)) return;
       term.markers.answered(request, answer, term.log.image(), clock.monotonicMs());
       this.#finish(term);
     };
@@ -335,7 +343,7 @@ export class TransactionCoordinator {
       for (const resume of term.waiting.get(transactionalId) ?? []) resume();
       term.log.append([transactionalId], complete(transaction, clock.wallMs())).catch((error: unknown) => {
         logger.debug({ transactionalId, error }, 'The end of a transaction was not committed');
-        if (this.#term === term) this.#owe(term, transactionalId);
+        if (this.#leadership.isCurrent(term)) this.#owe(term, transactionalId);
       });
     }
   }
@@ -353,18 +361,6 @@ export class TransactionCoordinator {
       };
       const timer = timers.set(timeoutMs, resume);
       waiting.add(resume);
-    });
-  }
-
-  #schedule(term: Term): void {
-    this.#timer = this.#options.timers.set(this.#limits.markerRetryIntervalMs, () => {
-      if (this.#term !== term) return;
-      this.#schedule(term);
-      try {
-        this.#tick(term);
-      } catch (error) {
-        this.#refused(error, {});
-      }
     });
   }
 
@@ -419,10 +415,6 @@ export class TransactionCoordinator {
   }
 
   #refused(error: unknown, ids: object): void {
-    const { logger } = this.#options;
-    if (error instanceof LimitError) this.#rejections.report(error, ids);
-    else if (error instanceof KafkaError)
-      logger.debug({ ...ids, code: error.code, reason: error.message }, 'Transaction request rejected');
-    else logger.error({ ...ids, error }, 'Transaction request rejected');
+    this.#failures.report(error, ids, 'Transaction request rejected');
   }
 }
