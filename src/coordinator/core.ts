@@ -41,6 +41,7 @@ import { ConsumerGroups, type Eviction } from './consumer/consumer-groups.ts';
 import type { Predecessor } from './consumer/sessions.ts';
 import type { MayKnow } from './consumer/topic-patterns.ts';
 import type { ClientInfo, Decision, Now } from './decision.ts';
+import { checkMemberProtocol, hasServerAssignedMembers } from './group-kinds.ts';
 import type { GroupLimits } from './limits.ts';
 import { isClassicAgain, toClassicGroup, toConsumerGroup } from './migration.ts';
 import { checkCommitter, decideCommit } from './offsets.ts';
@@ -94,7 +95,7 @@ export class GroupCoordinatorCore {
   ): Decision<ConsumerGroupHeartbeatResponse> & { readonly answers: readonly Answer[] } {
     const { groupId } = request;
     if (!client.heedsTimeouts) checkLevel(image);
-    if (image.groups.get(groupId)?.topology) throw new KafkaError('GROUP_ID_NOT_FOUND', ofStreams(groupId));
+    checkMemberProtocol(image.groups.get(groupId), 'consumer');
     const classic = this.#classic.get(groupId);
     if (!classic || classic.phase === 'Empty') {
       const created = request.memberEpoch === JOIN_EPOCH ? this.#admit(image, groupId, client.owner) : [];
@@ -130,6 +131,7 @@ export class GroupCoordinatorCore {
       );
     this.#classic.drop(groupId);
     const created = request.memberEpoch === JOIN_EPOCH ? this.#admit(image, groupId, client.owner) : [];
+    checkMemberProtocol(image.groups.get(groupId), 'streams');
     const begun = [...created, ...this.#streams.begin(image, request)];
     const { records, reply } = this.#streams.heartbeat(after(image, begun), request, client, now);
     return { records: [...begun, ...records], reply };
@@ -140,8 +142,7 @@ export class GroupCoordinatorCore {
     const { groupId } = request;
     checkJoin(request, this.#limits);
     checkLevel(image);
-    if (image.groups.get(groupId)?.topology)
-      throw new KafkaError('INCONSISTENT_GROUP_PROTOCOL', ofStreams(groupId));
+    checkMemberProtocol(image.groups.get(groupId), 'classic');
     if (this.#isAssignedHere(image, groupId)) return this.#joinAssigned(image, joining, now);
     const created = this.#admit(image, groupId, joining.client.owner);
     const outcome = this.#classic.act(image, groupId, now, (group) => group.join(joining, now.monotonicMs));
@@ -304,7 +305,8 @@ export class GroupCoordinatorCore {
     if (!group) return NOTHING;
     this.#classic.drop(groupId);
     const stored = image.groups.get(groupId);
-    if (stored?.classic && stored.members.size > 0) this.#classic.load(groupId, stored, now, group);
+    if (stored?.kind === 'classic' && stored.members.size > 0)
+      this.#classic.load(groupId, stored, now, group);
     return group.dissolve('COORDINATOR_NOT_AVAILABLE');
   }
 
@@ -318,8 +320,7 @@ export class GroupCoordinatorCore {
   }
 
   #isAssignedHere(image: MetadataImage, groupId: string): boolean {
-    const group = image.groups.get(groupId);
-    return !this.#classic.get(groupId) && !!group && group.classic === null && group.members.size > 0;
+    return !this.#classic.get(groupId) && hasServerAssignedMembers(image.groups.get(groupId));
   }
 
   /** Appends a downgrade to a classic group if `records` remove the last consumer-protocol member. */
@@ -341,9 +342,6 @@ function checkLevel({ catalogueLevel }: MetadataImage, since = FEATURE_LEVEL.cla
   const message = `this group protocol requires feature level ${since}; upgrade all nodes`;
   throw new KafkaError('COORDINATOR_NOT_AVAILABLE', message);
 }
-
-const ofStreams = (groupId: string) =>
-  `the members of ${groupId} are Kafka Streams with group.protocol=streams: stop them first`;
 
 const byName = <Topic extends object>(topic: Topic) => ({ ...topic, topicId: ZERO_UUID });
 

@@ -6,6 +6,7 @@ import { CONSUMER_PROTOCOL_TYPE } from '../protocol/consumer-protocol.ts';
 import { ERROR_CODE, type ErrorName, KafkaError } from '../protocol/errors.ts';
 import type { DeleteGroupsResponse } from '../protocol/messages/delete-groups.ts';
 import type { OffsetDeleteRequest, OffsetDeleteResponse } from '../protocol/messages/offset-delete.ts';
+import { rulesOf } from './group-kinds.ts';
 import { isEmpty, type PhaseOf, subscribedTopics } from './subscriptions.ts';
 
 /** Deletes empty groups and their offsets. `phaseOf` detects joining members that are not yet in the image. */
@@ -35,7 +36,7 @@ export function decideDeleteOffsets(
   const group = image.groups.get(groupId);
   if (!group) throw new KafkaError('GROUP_ID_NOT_FOUND');
   const subscribed = subscribedTopics(group, phaseOf, new Set(topics.map(({ name }) => name)));
-  if (subscribed === 'unknown' && group.classic && group.classic.protocolType !== CONSUMER_PROTOCOL_TYPE)
+  if (subscribed === 'unknown' && rulesOf(group).protocolOf(group).protocolType !== CONSUMER_PROTOCOL_TYPE)
     throw new KafkaError(
       'NON_EMPTY_GROUP',
       'the members are not consumers, so their subscribed topics are unknown',

@@ -3,20 +3,12 @@
 import type { GroupImage, MetadataImage, TopicPartitions } from '../metadata/image.ts';
 import type { GroupMemberImage } from '../metadata/sections/groups.ts';
 import { topicAsked } from '../metadata/topic-asked.ts';
-import {
-  CONSUMER_PROTOCOL_TYPE,
-  readAssignment,
-  writeAssignment,
-  writeSubscription,
-} from '../protocol/consumer-protocol.ts';
 import { ERROR_CODE } from '../protocol/errors.ts';
 import type { ConsumerGroupDescribeResponse } from '../protocol/messages/consumer-group-describe.ts';
 import type { DescribeGroupsResponse } from '../protocol/messages/describe-groups.ts';
 import type { ListGroupsRequest, ListGroupsResponse } from '../protocol/messages/list-groups.ts';
-import { ProtocolError } from '../protocol/protocol-error.ts';
-import { ZERO_UUID } from '../protocol/uuid.ts';
 import type { Phase } from './classic/classic-group.ts';
-import { metadataOf } from './classic/member.ts';
+import { type EncodedMember, rulesOf } from './group-kinds.ts';
 import { type Steps, visitInSteps } from './stepped-jobs.ts';
 import type { PhaseOf } from './subscriptions.ts';
 
@@ -51,19 +43,13 @@ export function* listGroups(
   const groups: ListGroupsResponse['groups'] = [];
   yield* visitInSteps(image.groups.values(), (group) => {
     const groupState = stateOf(group, phaseOf);
-    const { protocolType, groupType } = kindOf(group);
+    const { protocolType, groupType } = rulesOf(group).listing(group);
     if (states.size > 0 && !states.has(groupState.toLowerCase())) return;
     if (types.size === 0 || types.has(groupType))
       groups.push({ groupId: group.id, groupState, protocolType, groupType });
   });
   groups.sort((a, b) => (a.groupId < b.groupId ? -1 : 1));
   return { throttleTimeMs: 0, errorCode: ERROR_CODE.NONE, groups };
-}
-
-/** A group that never had members, but only offsets, counts as a classic one, as in Apache Kafka. */
-function kindOf({ classic, groupEpoch }: GroupImage): { protocolType: string; groupType: string } {
-  if (classic || groupEpoch === 0) return { protocolType: classic?.protocolType ?? '', groupType: 'classic' };
-  return { protocolType: CONSUMER_PROTOCOL_TYPE, groupType: 'consumer' };
 }
 
 export function describeGroup(
@@ -73,7 +59,7 @@ export function describeGroup(
   alsoClassic: boolean,
 ): DescribedGroup {
   const found = image.groups.get(groupId);
-  const group = found?.classic && !alsoClassic ? undefined : found;
+  const group = found?.kind === 'classic' && !alsoClassic ? undefined : found;
   const head = {
     groupId,
     errorMessage: null,
@@ -98,7 +84,7 @@ export function describeGroup(
     assignmentEpoch: group.assignmentEpoch,
     assignorName: group.assignorName,
     members: inOrder(group).map((member) => {
-      const assigned = group.classic ? assignedByLeader(member, group, image) : member.assignedPartitions;
+      const { assigned, target } = rulesOf(group).assignmentOf(member, group, image);
       return {
         memberId: member.memberId,
         instanceId: member.instanceId,
@@ -109,7 +95,7 @@ export function describeGroup(
         subscribedTopicNames: [...member.subscribedTopicNames],
         subscribedTopicRegex: member.subscribedTopicRegex,
         assignment: named(assigned),
-        targetAssignment: named(group.classic ? assigned : (group.targets.get(member.memberId) ?? [])),
+        targetAssignment: named(target),
         memberType: member.classic ? MEMBER_TYPE.classic : MEMBER_TYPE.consumer,
       };
     }),
@@ -133,13 +119,13 @@ export function describeClassicGroup(
     return { ...head, errorMessage, errorCode: ERROR_CODE.GROUP_ID_NOT_FOUND, groupState: 'Dead' };
   }
   const state = stateOf(group, phaseOf);
-  const protocolData = group.classic?.protocolName ?? group.assignorName;
+  const { protocolType, protocolName } = rulesOf(group).protocolOf(group);
   return {
     ...head,
     errorCode: ERROR_CODE.NONE,
     groupState: state === 'Reconciling' ? 'PreparingRebalance' : state,
-    protocolType: group.classic?.protocolType ?? CONSUMER_PROTOCOL_TYPE,
-    protocolData,
+    protocolType,
+    protocolData: protocolName,
     members: inOrder(group).map((member) => ({
       memberId: member.memberId,
       groupInstanceId: member.instanceId,
@@ -151,51 +137,8 @@ export function describeClassicGroup(
 }
 
 /** Returns a member's subscription and assignment in the classic protocol's encoding. */
-export function wordsOf(
-  member: GroupMemberImage,
-  group: GroupImage,
-  image: MetadataImage,
-): { readonly memberMetadata: Uint8Array; readonly memberAssignment: Uint8Array } {
-  if (group.classic && member.classic)
-    return {
-      memberMetadata: metadataOf(member.classic, group.classic.protocolName ?? ''),
-      memberAssignment: member.classic.assignment,
-    };
-  const { subscribedTopicNames, rackId, memberEpoch, assignedPartitions } = member;
-  const assigned = assignedPartitions.flatMap(({ topicId, partitions }) => {
-    const topic = topicAsked(image, topicId, '')?.name;
-    return topic === undefined ? [] : [{ topic, partitions: [...partitions] }];
-  });
-  const memberMetadata = writeSubscription({
-    topics: [...subscribedTopicNames],
-    userData: null,
-    ownedPartitions: assigned,
-    generationId: memberEpoch,
-    rackId,
-  });
-  const memberAssignment = writeAssignment({ assignedPartitions: assigned, userData: null }, memberMetadata);
-  return { memberMetadata, memberAssignment };
-}
-
-/**
- * Decodes the assignment that a classic group's leader gave a member. Empty unless it is a consumer
- * assignment.
- */
-function assignedByLeader(
-  { classic }: GroupMemberImage,
-  group: GroupImage,
-  image: MetadataImage,
-): TopicPartitions {
-  if (!classic || group.classic?.protocolType !== CONSUMER_PROTOCOL_TYPE) return [];
-  try {
-    return readAssignment(classic.assignment).assignedPartitions.flatMap(({ topic, partitions }) => {
-      const topicId = topicAsked(image, ZERO_UUID, topic)?.id;
-      return topicId === undefined ? [] : [{ topicId, partitions }];
-    });
-  } catch (error) {
-    if (error instanceof ProtocolError) return [];
-    throw error;
-  }
+export function wordsOf(member: GroupMemberImage, group: GroupImage, image: MetadataImage): EncodedMember {
+  return rulesOf(group).encodeMember(member, group, image);
 }
 
 const inOrder = (group: GroupImage): GroupMemberImage[] =>

@@ -63,8 +63,7 @@ const refusal = (groupId: string, why: string): KafkaError =>
 
 /** True if only classic-protocol members remain in a consumer group. */
 export const isClassicAgain = (group: GroupImage | undefined): group is GroupImage =>
-  group !== undefined &&
-  group.classic === null &&
+  group?.kind === 'consumer' &&
   group.members.size > 0 &&
   group.members.every((member) => member.classic !== null);
 

@@ -7,6 +7,7 @@ import { ERROR_CODE, type ErrorName, KafkaError } from '../protocol/errors.ts';
 import type { OffsetCommitRequest, OffsetCommitResponse } from '../protocol/messages/offset-commit.ts';
 import type { OffsetFetchRequest, OffsetFetchResponse } from '../protocol/messages/offset-fetch.ts';
 import { ZERO_UUID } from '../protocol/uuid.ts';
+import { rulesOf } from './group-kinds.ts';
 import type { GroupLimits } from './limits.ts';
 import { partitionKey, toKeys } from './partitions.ts';
 import { isEmpty, type PhaseOf, subscribedTopics } from './subscriptions.ts';
@@ -122,7 +123,8 @@ export function fetchOffsets(image: MetadataImage, asked: AskedGroup, requireSta
   const group = image.groups.get(groupId);
   // As in Apache Kafka, members of classic groups are not validated, because some clients send no generation.
   const isMember = memberEpoch !== NO_EPOCH || !!memberId;
-  if (isMember && !group?.classic && !isOutside(group, memberEpoch)) {
+  const hasMemberEpochs = !group || rulesOf(group).isServerAssigned;
+  if (isMember && hasMemberEpochs && !isOutside(group, memberEpoch)) {
     try {
       checkMember(group, memberId ?? '', memberEpoch);
     } catch (error) {

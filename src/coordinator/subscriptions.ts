@@ -6,6 +6,7 @@ import type { GroupImage } from '../metadata/sections/groups.ts';
 import { CONSUMER_PROTOCOL_TYPE } from '../protocol/consumer-protocol.ts';
 import type { Phase } from './classic/classic-group.ts';
 import { TopicPatterns } from './consumer/topic-patterns.ts';
+import { rulesOf } from './group-kinds.ts';
 
 /** Returns the in-memory state of a classic group. The image contains only completed generations. */
 export type PhaseOf = (groupId: string) => Phase | undefined;
@@ -30,7 +31,7 @@ export function subscribedTopics(
     ? phase === 'Stable' &&
       group.classic?.protocolType === CONSUMER_PROTOCOL_TYPE &&
       members.every(({ subscribedTopicNames }) => subscribedTopicNames.length > 0)
-    : group.classic === null;
+    : rulesOf(group).isServerAssigned;
   if (!isTold) return 'unknown';
   const patterns = new TopicPatterns();
   const subscribed = members.flatMap(({ subscribedTopicNames: names, subscribedTopicRegex: pattern }) =>

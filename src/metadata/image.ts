@@ -20,7 +20,7 @@ import { byName, type PartitionImage, type TopicImage } from './sections/topics.
 
 export { type BrokerImage, namesOf } from './sections/brokers.ts';
 
-export type { GroupImage, GroupMemberImage, TopicPartitions } from './sections/groups.ts';
+export type { GroupImage, GroupKind, GroupMemberImage, TopicPartitions } from './sections/groups.ts';
 
 export {
   isLost,

@@ -31,7 +31,8 @@ export class ClassicGroups {
     const before = new Map(this.#groups);
     this.#groups.clear();
     for (const [groupId, group] of image.groups)
-      if (group.classic && group.members.size > 0) this.load(groupId, group, now, before.get(groupId));
+      if (group.kind === 'classic' && group.members.size > 0)
+        this.load(groupId, group, now, before.get(groupId));
   }
 
   /** Loads a group from its stored state. `earlier` is this node's previous in-memory copy, if any. */

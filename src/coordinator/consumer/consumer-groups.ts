@@ -17,6 +17,7 @@ import type {
 } from '../../protocol/messages/consumer-group-heartbeat.ts';
 import type { OffsetCommitRequest } from '../../protocol/messages/offset-commit.ts';
 import type { ClientInfo, Decision, Now } from '../decision.ts';
+import { hasServerAssignedMembers } from '../group-kinds.ts';
 import type { GroupLimits } from '../limits.ts';
 import { isSubset, NO_PARTITIONS, sameKeys, toKeys, toTopics } from '../partitions.ts';
 import { checkHeartbeat, groupIsFull, JOIN_EPOCH, LEAVE_FOR_A_WHILE_EPOCH } from '../validate.ts';
@@ -72,8 +73,7 @@ export class ConsumerGroups {
 
   /** Starts a new session for every stored member when this node becomes the active controller. */
   reset(image: MetadataImage, now: Now, predecessor: Predecessor = 'unknown'): void {
-    const assignedHere = image.groups.filter(({ classic, members }) => classic === null && members.size > 0);
-    this.#sessions.reset(assignedHere, now.monotonicMs, predecessor);
+    this.#sessions.reset(image.groups.filter(hasServerAssignedMembers), now.monotonicMs, predecessor);
   }
 
   /**

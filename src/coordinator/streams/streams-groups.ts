@@ -41,11 +41,6 @@ export class StreamsGroups {
   begin(image: MetadataImage, request: StreamsGroupHeartbeatRequest): RecordOf<'GroupTopology'>[] {
     const { groupId, memberEpoch, topology } = request;
     const group = image.groups.get(groupId);
-    if (group && group.members.size > 0 && !group.topology)
-      throw new KafkaError(
-        'GROUP_ID_NOT_FOUND',
-        `the members of ${groupId} are consumers, not Kafka Streams`,
-      );
     if (memberEpoch !== JOIN_EPOCH) return [];
     if (!topology) throw new KafkaError('INVALID_REQUEST', 'a joining member must send its topology');
     if (group?.topology) {

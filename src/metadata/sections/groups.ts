@@ -152,8 +152,13 @@ export type StreamsTopology = NonNullable<FieldsOf<typeof records, 'GroupTopolog
 
 export type GroupMemberImage = Omit<FieldsOf<typeof records, 'GroupMember'>, 'groupId'>;
 
+/** The protocol that manages a group's membership. `coordinator/group-kinds.ts` has the rules for each kind. */
+export type GroupKind = 'classic' | 'consumer' | 'streams';
+
 export interface GroupImage extends Omit<FieldsOf<typeof records, 'Group'>, 'groupId'> {
   readonly id: string;
+  /** Derived from the other fields by `withKind`, and not stored. */
+  readonly kind: GroupKind;
   /** The principal that created the group; null if it counts against no principal's limit. */
   readonly owner: string | null;
   /** Set for a streams group. */
@@ -209,7 +214,7 @@ export const groups = section({
         groupShares: owner === null ? groupShares : addShare(groupShares, owner, 1),
       };
     },
-    Group: changeGroup((_, { type, groupId, ...fields }) => fields),
+    Group: changeGroup((group, { type, groupId, ...fields }) => withKind({ ...group, ...fields })),
     GroupMember: changeGroup(({ members }, { type, groupId, ...member }) => ({
       members: members.set(member.memberId, member),
     })),
@@ -220,7 +225,7 @@ export const groups = section({
     GroupTarget: changeGroup(({ targets }, { memberId, partitions }) => ({
       targets: targets.set(memberId, partitions),
     })),
-    GroupTopology: changeGroup((_, { topology }) => ({ topology })),
+    GroupTopology: changeGroup((group, { topology }) => withKind({ ...group, topology })),
     GroupOffsets: (state, record, entry) => commitOffsets(withoutPending(state, record), record, entry),
     PendingOffsets: changeGroup(({ pendingOffsets }, { transactionalId, commits }) => {
       const before = pendingOffsets.get(transactionalId) ?? persistentMap();
@@ -341,11 +346,21 @@ function topicIdsOf(group: GroupImage | undefined): ReadonlySet<string> {
   return topicIds;
 }
 
+/**
+ * Derives a group's kind. The topology takes precedence, because an empty classic group that becomes a streams
+ * group gets its topology before `classic` is cleared.
+ */
+function withKind(group: GroupImage): GroupImage {
+  if (group.topology) return { ...group, kind: 'streams' };
+  return { ...group, kind: group.classic ? 'classic' : 'consumer' };
+}
+
 function emptyGroup(id: string): GroupImage {
   const { groupId, ...fields } = defaultOf(records.Group.fields)() as FieldsOf<typeof records, 'Group'>;
   return {
     id,
     ...fields,
+    kind: 'consumer',
     owner: null,
     topology: null,
     members: persistentMap(),

@@ -1,0 +1,154 @@
+/**
+ * The differences between the kinds of groups. To add a kind, extend `GroupKind` and derive it in
+ * `metadata/sections/groups.ts`. The compiler then requires its rules here, and an entry for it in every
+ * other kind's `conflicts`.
+ */
+
+import type { GroupImage, GroupKind, MetadataImage, TopicPartitions } from '../metadata/image.ts';
+import type { GroupMemberImage } from '../metadata/sections/groups.ts';
+import { topicAsked } from '../metadata/topic-asked.ts';
+import {
+  CONSUMER_PROTOCOL_TYPE,
+  readAssignment,
+  writeAssignment,
+  writeSubscription,
+} from '../protocol/consumer-protocol.ts';
+import { KafkaError } from '../protocol/errors.ts';
+import { ProtocolError } from '../protocol/protocol-error.ts';
+import { ZERO_UUID } from '../protocol/uuid.ts';
+import { metadataOf } from './classic/member.ts';
+
+/** A member's subscription and assignment in the classic protocol's encoding. */
+export interface EncodedMember {
+  readonly memberMetadata: Uint8Array;
+  readonly memberAssignment: Uint8Array;
+}
+
+interface GroupKindRules {
+  /** True if the coordinator assigns the partitions and tracks the members with epochs, as in KIP-848. */
+  readonly isServerAssigned: boolean;
+  /** The error for a member of each protocol while the group has members. Null if such a member may join. */
+  readonly conflicts: Readonly<Record<GroupKind, ((groupId: string) => KafkaError) | null>>;
+  /** Returns the group's types for ListGroups. */
+  listing(group: GroupImage): { readonly protocolType: string; readonly groupType: string };
+  /** Returns the group's protocol in the terms of the classic protocol. */
+  protocolOf(group: GroupImage): { readonly protocolType: string; readonly protocolName: string };
+  /** Returns a member's current and target assignment. */
+  assignmentOf(
+    member: GroupMemberImage,
+    group: GroupImage,
+    image: MetadataImage,
+  ): { readonly assigned: TopicPartitions; readonly target: TopicPartitions };
+  encodeMember(member: GroupMemberImage, group: GroupImage, image: MetadataImage): EncodedMember;
+}
+
+const hasConsumers = (groupId: string) =>
+  new KafkaError('GROUP_ID_NOT_FOUND', `the members of ${groupId} are consumers, not Kafka Streams`);
+
+const hasStreamsMembers = (groupId: string) =>
+  `the members of ${groupId} are Kafka Streams with group.protocol=streams: stop them first`;
+
+const CLASSIC: GroupKindRules = {
+  isServerAssigned: false,
+  conflicts: { classic: null, consumer: null, streams: hasConsumers },
+  listing: ({ classic }) => ({ protocolType: classic?.protocolType ?? '', groupType: 'classic' }),
+  protocolOf: ({ classic, assignorName }) => ({
+    protocolType: classic?.protocolType ?? '',
+    protocolName: classic?.protocolName ?? assignorName,
+  }),
+  assignmentOf(member, group, image) {
+    const assigned = assignedByLeader(member, group, image);
+    return { assigned, target: assigned };
+  },
+  encodeMember(member, { classic }, image) {
+    if (!member.classic) return encodeAsConsumer(member, image);
+    return {
+      memberMetadata: metadataOf(member.classic, classic?.protocolName ?? ''),
+      memberAssignment: member.classic.assignment,
+    };
+  },
+};
+
+const CONSUMER: GroupKindRules = {
+  isServerAssigned: true,
+  conflicts: { classic: null, consumer: null, streams: hasConsumers },
+  // As in Apache Kafka, a group that has offsets but never had members is listed as a classic group.
+  listing: ({ groupEpoch }) =>
+    groupEpoch === 0
+      ? { protocolType: '', groupType: 'classic' }
+      : { protocolType: CONSUMER_PROTOCOL_TYPE, groupType: 'consumer' },
+  protocolOf: ({ assignorName }) => ({ protocolType: CONSUMER_PROTOCOL_TYPE, protocolName: assignorName }),
+  assignmentOf: ({ memberId, assignedPartitions }, { targets }) => ({
+    assigned: assignedPartitions,
+    target: targets.get(memberId) ?? [],
+  }),
+  encodeMember: (member, _, image) => encodeAsConsumer(member, image),
+};
+
+/** Admin clients see a streams group as a consumer group. */
+const STREAMS: GroupKindRules = {
+  ...CONSUMER,
+  conflicts: {
+    classic: (groupId) => new KafkaError('INCONSISTENT_GROUP_PROTOCOL', hasStreamsMembers(groupId)),
+    consumer: (groupId) => new KafkaError('GROUP_ID_NOT_FOUND', hasStreamsMembers(groupId)),
+    streams: null,
+  },
+};
+
+const RULES: Readonly<Record<GroupKind, GroupKindRules>> = {
+  classic: CLASSIC,
+  consumer: CONSUMER,
+  streams: STREAMS,
+};
+
+export const rulesOf = ({ kind }: GroupImage): GroupKindRules => RULES[kind];
+
+/** True if the group has members whose partitions the coordinator assigns. */
+export const hasServerAssignedMembers = (group: GroupImage | undefined): boolean =>
+  group !== undefined && group.members.size > 0 && rulesOf(group).isServerAssigned;
+
+/** Throws if a member that uses `protocol` cannot take part in the group. An empty group accepts any protocol. */
+export function checkMemberProtocol(group: GroupImage | undefined, protocol: GroupKind): void {
+  if (!group || group.members.size === 0) return;
+  const conflict = rulesOf(group).conflicts[protocol];
+  if (conflict) throw conflict(group.id);
+}
+
+/** Synthesizes the subscription and assignment bytes that a classic consumer would have. */
+function encodeAsConsumer(member: GroupMemberImage, image: MetadataImage): EncodedMember {
+  const { subscribedTopicNames, rackId, memberEpoch, assignedPartitions } = member;
+  const assigned = assignedPartitions.flatMap(({ topicId, partitions }) => {
+    const topic = topicAsked(image, topicId, '')?.name;
+    return topic === undefined ? [] : [{ topic, partitions: [...partitions] }];
+  });
+  const memberMetadata = writeSubscription({
+    topics: [...subscribedTopicNames],
+    userData: null,
+    ownedPartitions: assigned,
+    generationId: memberEpoch,
+    rackId,
+  });
+  const memberAssignment = writeAssignment({ assignedPartitions: assigned, userData: null }, memberMetadata);
+  return { memberMetadata, memberAssignment };
+}
+
+/**
+ * Decodes the assignment that a classic group's leader gave a member. Empty unless it is a consumer
+ * assignment.
+ */
+function assignedByLeader(
+  { classic }: GroupMemberImage,
+  group: GroupImage,
+  image: MetadataImage,
+): TopicPartitions {
+  if (!classic || group.classic?.protocolType !== CONSUMER_PROTOCOL_TYPE) return [];
+  try {
+    return readAssignment(classic.assignment).assignedPartitions.flatMap(({ topic, partitions }) => {
+      const topicId = topicAsked(image, ZERO_UUID, topic)?.id;
+      return topicId === undefined ? [] : [{ topicId, partitions }];
+    });
+  } catch (error) {
+    if (error instanceof ProtocolError) return [];
+    throw error;
+  }
+}
