@@ -7,8 +7,8 @@ import { PATTERN } from '../protocol/access.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import type { CreateAclsRequest, CreateAclsResponse } from '../protocol/messages/create-acls.ts';
 import type { DeleteAclsRequest, DeleteAclsResponse } from '../protocol/messages/delete-acls.ts';
-import { attempt, groupBy } from './answers.ts';
 import { type Decision, Draft } from './draft.ts';
+import { attempt, groupBy } from './responses.ts';
 
 /** The number of ACLs is bounded because every node keeps them in memory and consults them for each request. */
 const ACLS_MAX = 100_000;

@@ -19,9 +19,9 @@ import {
   electMissingLeaders,
   fence,
   type Loss,
-  leaveDamaged,
   leaveForShutdown,
   leaveRestarted,
+  removeCorruptReplicas,
 } from './partitions.ts';
 import type { BrokerSessions } from './sessions.ts';
 
@@ -53,11 +53,11 @@ export class Brokers {
    * A metadata log index per broker id. A fenced broker must apply that entry before it is unfenced. In a
    * controlled shutdown, all other brokers must apply it before the broker may exit.
    */
-  readonly #milestones = new Map<number, number>();
+  readonly #requiredIndexes = new Map<number, number>();
   /** The last applied index when this controller became active. It covers all changes by earlier controllers. */
   readonly #beganAt: number;
   /** Registered brokers that have not yet sent this controller a heartbeat. */
-  readonly #unheard: Set<number>;
+  readonly #awaitingHeartbeat: Set<number>;
   /** The machine name that each broker reports in its heartbeats, by broker id. */
   readonly #machines = new Map<number, string | null>();
   /** True while a leaderless partition might have a replica on an active broker that could be elected. */
@@ -78,7 +78,7 @@ export class Brokers {
     this.#catalogue = options.catalogue;
     this.#clusterId = options.clusterId;
     this.#beganAt = options.image.index;
-    this.#unheard = new Set(options.image.brokers.keys());
+    this.#awaitingHeartbeat = new Set(options.image.brokers.keys());
     for (const broker of options.image.brokers.values()) this.#sessions.touch(broker.id, broker.epoch);
   }
 
@@ -90,7 +90,7 @@ export class Brokers {
         `broker ${brokerId} belongs to cluster ${clusterId}, this is ${this.#clusterId}`,
       );
     if (brokerId < 0) throw new KafkaError('INVALID_REGISTRATION', `${brokerId} is not a broker id`);
-    this.#catalogue.hear(image, brokerId, request.catalogueVersion);
+    this.#catalogue.recordVersion(image, brokerId, request.catalogueVersion);
     const before = image.brokers.get(brokerId);
     const draft = new Draft(image);
     // This incarnation is already registered. The broker is retrying because the response was lost.
@@ -100,7 +100,7 @@ export class Brokers {
         'DUPLICATE_BROKER_REGISTRATION',
         `broker id ${brokerId} is in use by a live broker with another directory`,
       );
-    if (this.#unheard.has(brokerId)) this.#leaveTogether(draft, brokerId);
+    if (this.#awaitingHeartbeat.has(brokerId)) this.#fenceCrashedTogether(draft, brokerId);
     const brokerEpoch = -1;
     draft.push({
       type: 'RegisterBroker',
@@ -126,20 +126,23 @@ export class Brokers {
    *
    * @throws KafkaError while it is still unknown whether another broker is alive
    */
-  #leaveTogether(draft: Draft, brokerId: number): void {
+  #fenceCrashedTogether(draft: Draft, brokerId: number): void {
     this.#returning.add(brokerId);
-    const unheard = draft.image.sortedBrokers().filter(({ id, fenced }) => !fenced && this.#unheard.has(id));
-    const silent = unheard.find(({ id }) => !this.#returning.has(id));
+    const awaitingHeartbeat = draft.image
+      .sortedBrokers()
+      .filter(({ id, fenced }) => !fenced && this.#awaitingHeartbeat.has(id));
+    const silent = awaitingHeartbeat.find(({ id }) => !this.#returning.has(id));
     if (silent)
       throw new KafkaError('BROKER_NOT_AVAILABLE', `waiting for a heartbeat from broker ${silent.id}`);
-    if (unheard.some(({ id }) => id !== brokerId)) this.#fence(draft, unheard, 'all restarted');
+    if (awaitingHeartbeat.some(({ id }) => id !== brokerId))
+      this.#fence(draft, awaitingHeartbeat, 'all restarted');
   }
 
   heartbeat(image: MetadataImage, request: BrokerHeartbeatRequest): Decision<BrokerHeartbeatResponse> {
     const broker = brokerOfEpoch(image, request.brokerId, request.brokerEpoch);
     this.#sessions.touch(broker.id, broker.epoch, request.currentMetadataOffset);
-    this.#unheard.delete(broker.id);
-    this.#catalogue.hear(image, broker.id, request.catalogueVersion);
+    this.#awaitingHeartbeat.delete(broker.id);
+    this.#catalogue.recordVersion(image, broker.id, request.catalogueVersion);
     const draft = new Draft(image);
     const isCaughtUp = request.currentMetadataOffset >= this.#unfenceIndex(broker);
     const shouldShutDown = request.wantShutDown && this.#stop(draft, broker);
@@ -147,11 +150,11 @@ export class Brokers {
       this.#fence(draft, [broker], 'requested by the broker');
     // Record corrupt replicas before unfencing the broker. If a corrupt replica were elected leader, the
     // replicas that were in sync with it would lose their eligibility.
-    tellDamaged(draft, broker, request.offlineReplicas);
+    recordCorruptReplicas(draft, broker, request.offlineReplicas);
     if (isCaughtUp && mayUnfence(broker, request)) this.#unfence(draft, broker);
     this.#machines.set(broker.id, request.machine ?? null);
     this.#catalogue.raise(draft);
-    this.#tellMachines(draft);
+    this.#recordMachines(draft);
     const isFenced = draft.image.brokers.get(broker.id)?.fenced ?? true;
     const response = { throttleTimeMs: 0, errorCode: 0, isCaughtUp, isFenced, shouldShutDown };
     // Respond immediately if nothing changed, so that a slow quorum does not delay the broker's next
@@ -175,7 +178,7 @@ export class Brokers {
    * Stores the reported machine names. It checks all brokers, because the feature level may have just been
    * raised.
    */
-  #tellMachines(draft: Draft): void {
+  #recordMachines(draft: Draft): void {
     if (draft.image.catalogueLevel < FEATURE_LEVEL.machines) return;
     for (const [brokerId, machine] of this.#machines) {
       const { epoch: brokerEpoch, machine: before } = draft.image.brokers.get(brokerId) ?? {};
@@ -195,10 +198,10 @@ export class Brokers {
     }
     leaveForShutdown(draft, brokerId);
     if (draft.records.length > 0) {
-      this.#milestones.set(brokerId, draft.base.index + 1);
+      this.#requiredIndexes.set(brokerId, draft.base.index + 1);
       return false;
     }
-    if (!this.#everybodyApplied(draft.image, this.#milestones.get(brokerId) ?? this.#beganAt, brokerId))
+    if (!this.#everybodyApplied(draft.image, this.#requiredIndexes.get(brokerId) ?? this.#beganAt, brokerId))
       return false;
     const leadersLeft = countLed(draft.image, brokerId);
     draft.note({ brokerId, brokerEpoch, leadersLeft }, 'Completed the controlled shutdown of a broker');
@@ -218,7 +221,7 @@ export class Brokers {
    * The index that a broker must apply before it is unfenced, so that it knows which leaderships it has lost.
    */
   #unfenceIndex(broker: BrokerImage): number {
-    return Math.max(broker.epoch, this.#milestones.get(broker.id) ?? this.#beganAt);
+    return Math.max(broker.epoch, this.#requiredIndexes.get(broker.id) ?? this.#beganAt);
   }
 
   #unfence(draft: Draft, broker: BrokerImage): void {
@@ -265,7 +268,7 @@ export class Brokers {
 
   #fence(draft: Draft, brokers: readonly BrokerImage[], reason: string): void {
     fence(draft, brokers, reason);
-    for (const broker of brokers) this.#milestones.set(broker.id, draft.base.index + 1);
+    for (const broker of brokers) this.#requiredIndexes.set(broker.id, draft.base.index + 1);
   }
 }
 
@@ -281,7 +284,7 @@ function mayUnfence(broker: BrokerImage, { wantFence, wantShutDown }: BrokerHear
 }
 
 /** Stores changes to a broker's corrupt replicas. Every heartbeat carries the full list, usually unchanged. */
-function tellDamaged(draft: Draft, broker: BrokerImage, replicas: OfflineReplicas): void {
+function recordCorruptReplicas(draft: Draft, broker: BrokerImage, replicas: OfflineReplicas): void {
   const { id: brokerId, epoch: brokerEpoch, offlineReplicas: before } = broker;
   const replaced = without(before, replicas);
   const isSame = replaced.length === 0 && without(replicas, before).length === 0;
@@ -293,7 +296,7 @@ function tellDamaged(draft: Draft, broker: BrokerImage, replicas: OfflineReplica
     ({ topicId, partition }) => draft.image.partition(topicId, partition) ?? [],
   );
   draft.pushAll(followed.map(fenceFetches));
-  leaveDamaged(draft, brokerId);
+  removeCorruptReplicas(draft, brokerId);
   draft.note(
     { brokerId, brokerEpoch, replicas, before },
     'A broker reported a change in its corrupt replicas',

@@ -7,8 +7,8 @@ import type {
   AlterClientQuotasRequest,
   AlterClientQuotasResponse,
 } from '../protocol/messages/alter-client-quotas.ts';
-import { attempt, countBy } from './answers.ts';
 import { type Decision, Draft } from './draft.ts';
+import { attempt, countBy } from './responses.ts';
 
 type Entry = AlterClientQuotasRequest['entries'][number];
 

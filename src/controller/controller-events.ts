@@ -62,8 +62,8 @@ export class ControllerEvents {
       lines.add('warn', fields, 'A partition is lost: its last in-sync replica lost its data');
     }
     if (reassignment) {
-      const { replicas, reassignment: underWay } = after;
-      const target = underWay?.target ?? replicas;
+      const { replicas, reassignment: inProgress } = after;
+      const target = inProgress?.target ?? replicas;
       const moved = { topic, topicId, partition, reassignment, replicas, target, isr };
       lines.add('info', moved, 'Changed the replicas of a partition');
     }

@@ -136,10 +136,10 @@ export class Controller {
     context: ControllerRequestContext = {},
   ): Promise<Response> {
     return this.#attempt((term) => {
-      checkSpeaksForItself(request, context);
+      checkSender(request, context);
       const entropy = this.#entropyFor(api, request);
       const decision = term.core.decide(api, term.speculative, request, entropy);
-      return this.#carryOut(term, decision);
+      return this.#execute(term, decision);
     });
   }
 
@@ -148,7 +148,7 @@ export class Controller {
     return this.#attempt((term) => {
       const draft = new Draft(term.speculative);
       draft.pushAll(records);
-      return this.#carryOut(term, { draft, reply: () => term.applied });
+      return this.#execute(term, { draft, reply: () => term.applied });
     });
   }
 
@@ -222,7 +222,7 @@ export class Controller {
     }
   }
 
-  #carryOut<T>(term: Term, decision: Decision<T>): Promise<T> {
+  #execute<T>(term: Term, decision: Decision<T>): Promise<T> {
     const { draft, reply, immediate, onAppended } = decision;
     if (immediate) return Promise.resolve(reply(draft.base.index));
     if (term.pending.size >= this.#config.pendingRequestsMax)
@@ -275,7 +275,7 @@ export class Controller {
 }
 
 /** Rejects a request that one broker sends with the id of another broker. */
-function checkSpeaksForItself(request: unknown, { brokerId }: ControllerRequestContext): void {
+function checkSender(request: unknown, { brokerId }: ControllerRequestContext): void {
   if (brokerId === undefined || request === null || typeof request !== 'object') return;
   if ('brokerId' in request && request.brokerId !== brokerId)
     throw new KafkaError(

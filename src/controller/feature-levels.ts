@@ -21,7 +21,7 @@ export class FeatureLevels {
    * Records the protocol version that a broker supports.
    * @throws KafkaError UNSUPPORTED_VERSION if it is below the feature level
    */
-  hear(image: MetadataImage, brokerId: number, version: number): void {
+  recordVersion(image: MetadataImage, brokerId: number, version: number): void {
     const { catalogueLevel: level } = image;
     if (version < level) {
       const message =

@@ -38,17 +38,17 @@ function alterOne(
 ): PartitionResponse {
   const topic = image.topics.get(topicId);
   const partition = topic?.partitions[wanted.partitionIndex];
-  if (!topic) return refused(wanted, 'UNKNOWN_TOPIC_ID');
-  if (!partition) return refused(wanted, 'UNKNOWN_TOPIC_OR_PARTITION');
+  if (!topic) return errorResponse(wanted, 'UNKNOWN_TOPIC_ID');
+  if (!partition) return errorResponse(wanted, 'UNKNOWN_TOPIC_OR_PARTITION');
   const problem = problemOf(image, brokerId, changes.get(partition) ?? partition, wanted);
-  if (problem) return refused(wanted, problem);
+  if (problem) return errorResponse(wanted, problem);
   const isr = wanted.newIsrWithEpochs.map((member) => member.brokerId);
   // An unchanged ISR still bumps the partition epoch. Leaders use this to invalidate an abandoned ISR
   // expansion that may still be in flight.
   const change =
     changePartition(partition, { ...goalOf(image, topic, partition), isr }) ?? fenceChanges(partition);
   changes.set(partition, change);
-  return answered(change);
+  return successResponse(change);
 }
 
 function problemOf(
@@ -85,12 +85,12 @@ function isEligible(
   return member.brokerEpoch === -1 || image.brokers.get(member.brokerId)?.epoch === member.brokerEpoch;
 }
 
-function answered(partition: PartitionImage): PartitionResponse {
+function successResponse(partition: PartitionImage): PartitionResponse {
   const { partition: partitionIndex, leader: leaderId, leaderEpoch, isr, partitionEpoch } = partition;
   return { partitionIndex, errorCode: 0, leaderId, leaderEpoch, isr: isr.slice(), partitionEpoch };
 }
 
-function refused({ partitionIndex }: WantedPartition, error: ErrorName): PartitionResponse {
+function errorResponse({ partitionIndex }: WantedPartition, error: ErrorName): PartitionResponse {
   const errorCode = ERROR_CODE[error];
   return { partitionIndex, errorCode, leaderId: -1, leaderEpoch: -1, isr: [], partitionEpoch: -1 };
 }

@@ -4,10 +4,10 @@ import { type MetadataImage, NO_LEADER, type PartitionImage, type TopicImage } f
 import type { RecordOf } from '../metadata/records.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import type { ElectLeadersRequest, ElectLeadersResponse } from '../protocol/messages/elect-leaders.ts';
-import { attempt, unknownPartition } from './answers.ts';
 import { type Decision, Draft } from './draft.ts';
 import { changePartition, moveLeader } from './partition-change.ts';
 import { changeAll, goalOf } from './partitions.ts';
+import { attempt, unknownPartition } from './responses.ts';
 
 type TopicResponse = ElectLeadersResponse['replicaElectionResults'][number];
 type PartitionResponse = TopicResponse['partitionResult'][number];
@@ -56,7 +56,7 @@ function electAll(
         .map(({ partition }) => elect(name, partition))
         .filter((result) => result.errorCode !== notNeeded),
     }))
-    .filter((answer) => answer.partitionResult.length > 0);
+    .filter((response) => response.partitionResult.length > 0);
 }
 
 function electPreferred(image: MetadataImage, topicName: string, index: number): RecordOf<'Partition'> {

@@ -38,19 +38,19 @@ export function checkManualReplicas(
   replicationFactor: number,
   present: readonly number[] = [],
 ): void {
-  const refuse = (problem: string) => new KafkaError('INVALID_REPLICA_ASSIGNMENT', problem);
+  const reject = (problem: string) => new KafkaError('INVALID_REPLICA_ASSIGNMENT', problem);
   const named = `the manual assignment [${replicas.join(', ')}]`;
-  if (replicas.length === 0) throw refuse('a manual assignment names no broker');
-  if (new Set(replicas).size !== replicas.length) throw refuse(`${named} names a broker twice`);
+  if (replicas.length === 0) throw reject('a manual assignment names no broker');
+  if (new Set(replicas).size !== replicas.length) throw reject(`${named} names a broker twice`);
   if (replicas.length !== replicationFactor)
-    throw refuse(`${named} has ${replicas.length} replicas where other partitions have ${replicationFactor}`);
+    throw reject(`${named} has ${replicas.length} replicas where other partitions have ${replicationFactor}`);
   const unknown = replicas.find((id) => !image.brokers.has(id));
-  if (unknown !== undefined) throw refuse(`${named} names broker ${unknown}, which is not registered`);
+  if (unknown !== undefined) throw reject(`${named} names broker ${unknown}, which is not registered`);
   const drained = replicas.find((id) => !present.includes(id) && isCordoned(image, id));
   if (drained !== undefined)
-    throw refuse(`${named} names broker ${drained}, which accepts no new replicas (cordoned.log.dirs)`);
+    throw reject(`${named} names broker ${drained}, which accepts no new replicas (cordoned.log.dirs)`);
   if (!replicas.some((id) => image.isActive(id)))
-    throw refuse(`all brokers of ${named} are fenced or stopping`);
+    throw reject(`all brokers of ${named} are fenced or stopping`);
 }
 
 /** Returns the initial state of a partition. Its log is empty, so every live replica starts in the ISR. */

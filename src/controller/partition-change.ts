@@ -139,7 +139,7 @@ function partitionRecord(before: PartitionImage, after: PartitionImage): Partiti
     partitionEpoch: before.partitionEpoch + 1,
     reassignment,
   };
-  assertSound(record);
+  assertValid(record);
   return record;
 }
 
@@ -148,8 +148,8 @@ function partitionRecord(before: PartitionImage, after: PartitionImage): Partiti
  * corrupt.
  */
 function trustedReplicas(before: PartitionImage, goal: PartitionGoal): number[] {
-  const isSound = (id: number) => id !== goal.lost && !goal.image.isDamaged(id, before);
-  return [...before.isr, ...before.elr].filter(isSound).sort((a, b) => a - b);
+  const isIntact = (id: number) => id !== goal.lost && !goal.image.isDamaged(id, before);
+  return [...before.isr, ...before.elr].filter(isIntact).sort((a, b) => a - b);
 }
 
 /**
@@ -168,7 +168,7 @@ function elect(before: PartitionImage, goal: PartitionGoal): Election {
   if (fromElr !== undefined) return { leader: fromElr, isr: [fromElr] };
   const anybody = goal.unclean ? before.replicas.find(canLead) : undefined;
   if (anybody !== undefined) return { leader: anybody, isr: [anybody], unclean: true };
-  return { leader: NO_LEADER, isr: lastStanding(before, goal, isr, trusted) };
+  return { leader: NO_LEADER, isr: leaderlessIsr(before, goal, isr, trusted) };
 }
 
 /**
@@ -179,7 +179,7 @@ function elect(before: PartitionImage, goal: PartitionGoal): Election {
  * instead. They cannot fall behind while there is no leader. If no replica is trusted, corrupt replicas stay
  * in the ISR because they may be repaired. The ISR is empty when all of its members have lost their data.
  */
-function lastStanding(
+function leaderlessIsr(
   before: PartitionImage,
   goal: PartitionGoal,
   isr: readonly number[],
@@ -192,7 +192,7 @@ function lastStanding(
 }
 
 /** Asserts the partition invariants before every write, in production too. */
-function assertSound(record: PartitionRecord): void {
+function assertValid(record: PartitionRecord): void {
   const { replicas, isr, elr, leader, reassignment } = record;
   const broken =
     (leader !== NO_LEADER && !isr.includes(leader) && 'the leader is not in the ISR') ||

@@ -78,7 +78,7 @@ export function leaveForShutdown(draft: Draft, brokerId: number): number {
  * Moves leadership away from a broker's corrupt replicas, and elects repaired replicas for leaderless
  * partitions.
  */
-export function leaveDamaged(draft: Draft, brokerId: number): void {
+export function removeCorruptReplicas(draft: Draft, brokerId: number): void {
   changeAll(draft, (topic, partition) => {
     const { isr, elr, leader } = partition;
     if (leader !== NO_LEADER && !isr.includes(brokerId) && !elr.includes(brokerId)) return undefined;

@@ -22,11 +22,11 @@ import type {
   ListPartitionReassignmentsRequest,
   ListPartitionReassignmentsResponse,
 } from '../protocol/messages/list-partition-reassignments.ts';
-import { attempt, countBy, unknownPartition } from './answers.ts';
 import { type Decision, Draft } from './draft.ts';
 import { checkManualReplicas } from './new-partitions.ts';
 import { type Assignment, changePartition } from './partition-change.ts';
 import { goalOf } from './partitions.ts';
+import { attempt, countBy, unknownPartition } from './responses.ts';
 
 /** Begins, replaces and cancels reassignments. */
 export function alterReassignments(
@@ -147,14 +147,14 @@ export function listReassignments(
       name,
       partitions: partitions
         .filter(({ partition }) => wanted?.get(name)?.has(partition) ?? true)
-        .flatMap(underWay),
+        .flatMap(inProgress),
     }))
     .filter(({ partitions }) => partitions.length > 0);
   const response = { throttleTimeMs: 0, errorCode: 0, errorMessage: null, topics };
   return { draft: new Draft(image), reply: () => response };
 }
 
-function underWay({ partition: partitionIndex, replicas, reassignment }: PartitionImage) {
+function inProgress({ partition: partitionIndex, replicas, reassignment }: PartitionImage) {
   if (!reassignment) return [];
   const { original, target } = reassignment;
   const addingReplicas = target.filter((id) => !original.includes(id));

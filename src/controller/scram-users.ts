@@ -9,8 +9,8 @@ import type {
   AlterUserScramCredentialsResponse,
 } from '../protocol/messages/alter-user-scram-credentials.ts';
 import { SCRAM_ITERATIONS, SCRAM_MECHANISMS, scramKeys } from '../protocol/scram.ts';
-import { attempt, countBy, groupBy } from './answers.ts';
 import { type Decision, Draft } from './draft.ts';
+import { attempt, countBy, groupBy } from './responses.ts';
 
 const USER_CHARS_MAX = 255;
 

@@ -10,7 +10,7 @@
 interface Session {
   brokerEpoch: number;
   /** The controller's running time at the broker's last contact. */
-  heardAtMs: number;
+  lastContactMs: number;
   /** The last metadata entry that the broker applied. */
   metadataIndex: number;
   /**
@@ -52,13 +52,13 @@ export class BrokerSessions {
   touch(brokerId: number, brokerEpoch: number, metadataIndex = -1): void {
     const session = this.#sessions.get(brokerId);
     if (session?.brokerEpoch === brokerEpoch) {
-      session.heardAtMs = this.#runningMs;
+      session.lastContactMs = this.#runningMs;
       session.metadataIndex = Math.max(session.metadataIndex, metadataIndex);
       return;
     }
     this.#sessions.set(brokerId, {
       brokerEpoch,
-      heardAtMs: this.#runningMs,
+      lastContactMs: this.#runningMs,
       metadataIndex,
       heldHeartbeats: 0,
     });
@@ -73,7 +73,7 @@ export class BrokerSessions {
     session.heldHeartbeats++;
     return () => {
       session.heldHeartbeats--;
-      session.heardAtMs = this.#runningMs;
+      session.lastContactMs = this.#runningMs;
     };
   }
 
@@ -84,7 +84,7 @@ export class BrokerSessions {
   wasSilent(brokerId: number, silentMs: number): void {
     const session = this.#sessions.get(brokerId);
     const spentMs = Math.max(0, Math.min(silentMs, this.#sessionTimeoutMs - SUCCESSION_MS));
-    if (session) session.heardAtMs = this.#runningMs - spentMs;
+    if (session) session.lastContactMs = this.#runningMs - spentMs;
   }
 
   end(brokerId: number): void {
@@ -102,6 +102,6 @@ export class BrokerSessions {
   }
 
   #isOver(session: Session): boolean {
-    return session.heldHeartbeats === 0 && this.#runningMs - session.heardAtMs >= this.#sessionTimeoutMs;
+    return session.heldHeartbeats === 0 && this.#runningMs - session.lastContactMs >= this.#sessionTimeoutMs;
   }
 }

@@ -11,11 +11,11 @@ import type {
   IncrementalAlterConfigsRequest,
   IncrementalAlterConfigsResponse,
 } from '../protocol/messages/incremental-alter-configs.ts';
-import { attempt, countBy, unknownTopic } from './answers.ts';
 import { alterBroker, replaceBroker } from './broker-configs.ts';
 import type { ControllerConfig } from './config.ts';
 import { type Decision, Draft } from './draft.ts';
 import { applyTopicConfig } from './partitions.ts';
+import { attempt, countBy, unknownTopic } from './responses.ts';
 
 type ConfigChange = IncrementalAlterConfigsRequest['resources'][number]['configs'][number];
 type NewConfig = AlterConfigsRequest['resources'][number]['configs'][number];

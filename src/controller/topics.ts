@@ -12,11 +12,11 @@ import type {
 import type { CreateTopicsRequest, CreateTopicsResponse } from '../protocol/messages/create-topics.ts';
 import type { DeleteTopicsRequest, DeleteTopicsResponse } from '../protocol/messages/delete-topics.ts';
 import { ZERO_UUID } from '../protocol/uuid.ts';
-import { attempt, countBy, unknownTopic } from './answers.ts';
 import type { ControllerConfig } from './config.ts';
 import { type Decision, Draft } from './draft.ts';
 import { checkManualReplicas, newPartitionRecord, placeReplicas } from './new-partitions.ts';
 import { addLoad, clusterLoadOf, type Load } from './placement.ts';
+import { attempt, countBy, unknownTopic } from './responses.ts';
 import { configRecord, withDefaults } from './topic-configs.ts';
 
 type NewTopic = CreateTopicsRequest['topics'][number];

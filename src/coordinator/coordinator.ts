@@ -31,13 +31,13 @@ import { StreamsGroupHeartbeat } from '../protocol/messages/streams-group-heartb
 import { SyncGroup } from '../protocol/messages/sync-group.ts';
 import type { TxnOffsetCommit } from '../protocol/messages/txn-offset-commit.ts';
 import { uuidFrom } from '../protocol/uuid.ts';
-import type { Answer } from './classic/answers.ts';
 import type { Phase } from './classic/classic-group.ts';
 import type { Outcome } from './classic/classic-groups.ts';
-import type { Joining } from './classic/joining.ts';
+import type { JoinContext } from './classic/joining.ts';
+import type { DelayedResponse } from './classic/responses.ts';
 import { reasonOf, rebalancesIn } from './consumer/rebalances.ts';
 import type { Predecessor } from './consumer/sessions.ts';
-import type { MayKnow } from './consumer/topic-patterns.ts';
+import type { CanDescribe } from './consumer/topic-patterns.ts';
 import { GroupCoordinatorCore } from './core.ts';
 import type { ClientInfo, Now } from './decision.ts';
 import { decideDeleteGroups, decideDeleteOffsets } from './deletion.ts';
@@ -65,7 +65,7 @@ export interface GroupCoordinatorOptions {
   readonly meter?: Meter | undefined;
   readonly limits?: Partial<GroupLimits>;
   /** Restricts pattern subscriptions to the topics that a member is authorized to describe. */
-  readonly mayKnow?: MayKnow;
+  readonly mayKnow?: CanDescribe;
 }
 
 /** The group coordinator's state for one Raft term. It is discarded when leadership is lost. */
@@ -113,7 +113,7 @@ export class GroupCoordinator {
       onTickError: (error) => this.#notCommitted(error, {}),
       onStop: ({ log }) => {
         log.close();
-        this.#waiting.refuseAll(new KafkaError('NOT_COORDINATOR'));
+        this.#waiting.rejectAll(new KafkaError('NOT_COORDINATOR'));
       },
     });
     meter.onScrape((sample) => {
@@ -158,7 +158,7 @@ export class GroupCoordinator {
   ): Promise<ResponseOf<typeof StreamsGroupHeartbeat>> {
     return this.#handle(StreamsGroupHeartbeat, request, async (term) => {
       const decision = this.#core.streamsHeartbeat(term.log.image(), request, client, this.#now());
-      return await this.#advance(term, request, { ...decision, answers: [] });
+      return await this.#advance(term, request, { ...decision, responses: [] });
     });
   }
 
@@ -172,7 +172,7 @@ export class GroupCoordinator {
     decision: Outcome & { readonly reply: Reply },
   ): Promise<Reply> {
     const { records, reply } = decision;
-    await this.#carryOut(term, groupId, decision, { memberId, reason: reasonOf(memberEpoch) });
+    await this.#execute(term, groupId, decision, { memberId, reason: reasonOf(memberEpoch) });
     if (records.length > 0) {
       const epochs = { askedEpoch: memberEpoch, memberEpoch: reply.memberEpoch };
       this.#logger.debug({ groupId, memberId, ...epochs, records: records.length }, 'Group member advanced');
@@ -186,19 +186,19 @@ export class GroupCoordinator {
   }
 
   /** Resolves once all members of the group have joined. */
-  join(joining: Omit<Joining, 'newMemberId'>): Promise<ResponseOf<typeof JoinGroup>> {
+  join(joining: Omit<JoinContext, 'newMemberId'>): Promise<ResponseOf<typeof JoinGroup>> {
     const { request, client } = joining;
     const newMemberId = this.#newMemberId(request.groupInstanceId ?? client.clientId);
     return this.#handle(JoinGroup, request, (term) => {
       const outcome = this.#core.join(term.log.image(), { ...joining, newMemberId }, this.#now());
-      if (outcome.answers.some(({ response }) => response.errorCode === ERROR_CODE.GROUP_MAX_SIZE_REACHED))
+      if (outcome.responses.some(({ response }) => response.errorCode === ERROR_CODE.GROUP_MAX_SIZE_REACHED))
         this.#failures.reportLimit(groupIsFull(this.#limits), {
           api: JoinGroup.name,
           groupId: request.groupId,
         });
-      const answered = this.#waiting.add(request);
-      this.#carryOutUnasked(term, request.groupId, outcome);
-      return answered;
+      const response = this.#waiting.add(request);
+      this.#executeInBackground(term, request.groupId, outcome);
+      return response;
     });
   }
 
@@ -206,17 +206,17 @@ export class GroupCoordinator {
   readonly sync: Handles<typeof SyncGroup> = (request) =>
     this.#handle(SyncGroup, request, (term) => {
       const outcome = this.#core.sync(term.log.image(), request, this.#now());
-      const answered = this.#waiting.add(request);
-      this.#carryOutUnasked(term, request.groupId, outcome);
-      return answered;
+      const response = this.#waiting.add(request);
+      this.#executeInBackground(term, request.groupId, outcome);
+      return response;
     });
 
   /** Called when the client of a pending JoinGroup or SyncGroup request disconnects. */
-  abandoned(request: Answer['to']): void {
+  abandoned(request: DelayedResponse['to']): void {
     const { term } = this.#leadership;
     if (!this.#waiting.forget(request) || !term) return;
     const outcome = this.#core.abandoned(term.log.image(), request, this.#now());
-    this.#carryOutUnasked(term, request.groupId, outcome);
+    this.#executeInBackground(term, request.groupId, outcome);
   }
 
   /** Handles a classic-protocol Heartbeat. */
@@ -226,7 +226,7 @@ export class GroupCoordinator {
   ): Promise<ResponseOf<typeof Heartbeat>> {
     return this.#handle(Heartbeat, request, async (term) => {
       const decision = this.#core.classicHeartbeat(term.log.image(), request, client, this.#now());
-      await this.#carryOut(term, request.groupId, { answers: [], ...decision });
+      await this.#execute(term, request.groupId, { responses: [], ...decision });
       return decision.reply;
     });
   }
@@ -234,7 +234,7 @@ export class GroupCoordinator {
   readonly leave: Handles<typeof LeaveGroup> = (request) =>
     this.#handle(LeaveGroup, request, async (term) => {
       const decision = this.#core.leave(term.log.image(), request, this.#now());
-      await this.#carryOut(term, request.groupId, decision, { reason: 'members left' });
+      await this.#execute(term, request.groupId, decision, { reason: 'members left' });
       return decision.reply;
     });
 
@@ -359,10 +359,10 @@ export class GroupCoordinator {
    * Appends one group's records and then sends the responses that depend on them. If the append fails, the
    * pending requests are rejected and the group is reloaded from its stored state.
    */
-  async #carryOut(
+  async #execute(
     term: Term,
     groupId: string,
-    { records, answers, reason }: Outcome,
+    { records, responses, reason }: Outcome,
     cause: object = { reason },
   ): Promise<void> {
     const before = term.log.image();
@@ -370,13 +370,13 @@ export class GroupCoordinator {
       await term.log.append([groupId], records);
       this.#leadership.checkCurrent(term);
     } catch (error) {
-      for (const { to } of answers) this.#waiting.refuse(to, error);
+      for (const { to } of responses) this.#waiting.reject(to, error);
       if (this.#leadership.isCurrent(term) && records.length > 0)
         for (const { to } of this.#core.reload(term.log.image(), groupId, this.#now()))
-          this.#waiting.refuse(to, error);
+          this.#waiting.reject(to, error);
       throw error;
     }
-    for (const answer of answers) this.#waiting.answer(answer);
+    for (const response of responses) this.#waiting.respond(response);
     for (const rebalance of rebalancesIn(before, records)) {
       this.#logger.info({ ...rebalance, ...cause }, 'Rebalanced a group');
       this.#rebalances.add();
@@ -384,16 +384,16 @@ export class GroupCoordinator {
   }
 
   /** Starts `#execute` without awaiting it. A failure reaches the pending requests and is logged. */
-  #carryOutUnasked(
+  #executeInBackground(
     term: Term,
     groupId: string,
     outcome: Outcome,
     cause?: object,
     committed = () => {},
   ): void {
-    const { records, answers } = outcome;
-    if (records.length + answers.length === 0) return;
-    this.#carryOut(term, groupId, outcome, cause).then(committed, (error: unknown) =>
+    const { records, responses } = outcome;
+    if (records.length + responses.length === 0) return;
+    this.#execute(term, groupId, outcome, cause).then(committed, (error: unknown) =>
       this.#notCommitted(error, { groupId, records: records.length }),
     );
   }
@@ -404,7 +404,7 @@ export class GroupCoordinator {
     for (const due of this.#core.tick(term.log.image(), now)) {
       const { groupId, evictions } = due;
       const cause = evictions.length > 0 ? { reason: 'members were removed' } : {};
-      this.#carryOutUnasked(term, groupId, due, cause, () => {
+      this.#executeInBackground(term, groupId, due, cause, () => {
         for (const eviction of evictions) this.#logger.info(eviction, 'Group member removed');
         this.#evictions.add(evictions.length);
       });

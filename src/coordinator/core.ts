@@ -32,18 +32,18 @@ import type {
 import type { SyncGroupRequest } from '../protocol/messages/sync-group.ts';
 import type { TxnOffsetCommitRequest } from '../protocol/messages/txn-offset-commit.ts';
 import { ZERO_UUID } from '../protocol/uuid.ts';
-import { type Answer, refusedJoin } from './classic/answers.ts';
 import type { Phase } from './classic/classic-group.ts';
 import { ClassicGroups, type Outcome } from './classic/classic-groups.ts';
-import { type Joining, JoinRefusal } from './classic/joining.ts';
+import { type JoinContext, JoinRejection } from './classic/joining.ts';
+import { type DelayedResponse, rejectedJoin } from './classic/responses.ts';
 import { ClassicMembers, memberOf } from './consumer/classic-members.ts';
 import { ConsumerGroups, type Eviction } from './consumer/consumer-groups.ts';
 import type { Predecessor } from './consumer/sessions.ts';
-import type { MayKnow } from './consumer/topic-patterns.ts';
+import type { CanDescribe } from './consumer/topic-patterns.ts';
 import type { ClientInfo, Decision, Now } from './decision.ts';
 import { checkMemberProtocol, hasServerAssignedMembers } from './group-kinds.ts';
 import type { GroupLimits } from './limits.ts';
-import { isClassicAgain, toClassicGroup, toConsumerGroup } from './migration.ts';
+import { shouldDowngrade, toClassicGroup, toConsumerGroup } from './migration.ts';
 import { checkCommitter, decideCommit } from './offsets.ts';
 import { StreamsGroups } from './streams/streams-groups.ts';
 import { admitGroup, checkGroupId, checkJoin, JOIN_EPOCH } from './validate.ts';
@@ -60,7 +60,7 @@ export interface Due extends Outcome {
  */
 type CommitDecision = ReturnType<typeof decideCommit> & { readonly created: readonly MetadataRecord[] };
 
-const NOTHING: readonly Answer[] = [];
+const NOTHING: readonly DelayedResponse[] = [];
 
 export class GroupCoordinatorCore {
   readonly #limits: GroupLimits;
@@ -69,7 +69,7 @@ export class GroupCoordinatorCore {
   readonly #classic: ClassicGroups;
   readonly #streams: StreamsGroups;
 
-  constructor(limits: GroupLimits, mayKnow?: MayKnow) {
+  constructor(limits: GroupLimits, mayKnow?: CanDescribe) {
     this.#limits = limits;
     this.#consumer = new ConsumerGroups(limits, mayKnow);
     this.#classicMembers = new ClassicMembers(this.#consumer);
@@ -92,7 +92,7 @@ export class GroupCoordinatorCore {
     request: ConsumerGroupHeartbeatRequest,
     client: ClientInfo,
     now: Now,
-  ): Decision<ConsumerGroupHeartbeatResponse> & { readonly answers: readonly Answer[] } {
+  ): Decision<ConsumerGroupHeartbeatResponse> & { readonly responses: readonly DelayedResponse[] } {
     const { groupId } = request;
     if (!client.heedsTimeouts) checkLevel(image);
     checkMemberProtocol(image.groups.get(groupId), 'consumer');
@@ -101,8 +101,8 @@ export class GroupCoordinatorCore {
       const created = request.memberEpoch === JOIN_EPOCH ? this.#admit(image, groupId, client.owner) : [];
       this.#classic.drop(groupId);
       const decision = this.#consumer.heartbeat(image, request, client, now);
-      const records = this.#settle(image, groupId, decision.records, now);
-      return { ...decision, records: [...created, ...records], answers: NOTHING };
+      const records = this.#withDowngrade(image, groupId, decision.records, now);
+      return { ...decision, records: [...created, ...records], responses: NOTHING };
     }
     checkGroupId(groupId, this.#limits);
     if (request.memberEpoch !== JOIN_EPOCH) throw new KafkaError('UNKNOWN_MEMBER_ID');
@@ -111,7 +111,11 @@ export class GroupCoordinatorCore {
     const { records, reply } = this.#consumer.heartbeat(taken, request, client, now);
     this.#consumer.expect(taken, groupId, now);
     this.#classic.drop(groupId);
-    return { records: [...takeover, ...records], reply, answers: classic.dissolve('REBALANCE_IN_PROGRESS') };
+    return {
+      records: [...takeover, ...records],
+      reply,
+      responses: classic.dissolve('REBALANCE_IN_PROGRESS'),
+    };
   }
 
   /** Handles StreamsGroupHeartbeat (KIP-1071). */
@@ -137,13 +141,13 @@ export class GroupCoordinatorCore {
     return { records: [...begun, ...records], reply };
   }
 
-  join(image: MetadataImage, joining: Joining, now: Now): Outcome {
+  join(image: MetadataImage, joining: JoinContext, now: Now): Outcome {
     const { request } = joining;
     const { groupId } = request;
     checkJoin(request, this.#limits);
     checkLevel(image);
     checkMemberProtocol(image.groups.get(groupId), 'classic');
-    if (this.#isAssignedHere(image, groupId)) return this.#joinAssigned(image, joining, now);
+    if (this.#isServerAssigned(image, groupId)) return this.#joinAssigned(image, joining, now);
     const created = this.#admit(image, groupId, joining.client.owner);
     const outcome = this.#classic.act(image, groupId, now, (group) => group.join(joining, now.monotonicMs));
     // Store the group at its first join, so that the limits also count groups that never complete a
@@ -152,21 +156,24 @@ export class GroupCoordinatorCore {
     return isKept ? { ...outcome, records: [...created, ...outcome.records] } : outcome;
   }
 
-  #joinAssigned(image: MetadataImage, joining: Joining, now: Now): Outcome {
+  #joinAssigned(image: MetadataImage, joining: JoinContext, now: Now): Outcome {
     const { request } = joining;
     try {
       const { records, reply } = this.#classicMembers.join(image, joining, now);
-      return { records, answers: [{ to: request, response: reply }] };
+      return { records, responses: [{ to: request, response: reply }] };
     } catch (error) {
-      if (!(error instanceof JoinRefusal)) throw error;
-      return { records: [], answers: [refusedJoin(request, error)] };
+      if (!(error instanceof JoinRejection)) throw error;
+      return { records: [], responses: [rejectedJoin(request, error)] };
     }
   }
 
   sync(image: MetadataImage, request: SyncGroupRequest, now: Now): Outcome {
     const { groupId } = request;
-    if (this.#isAssignedHere(image, groupId))
-      return { records: [], answers: [{ to: request, response: this.#classicMembers.sync(image, request) }] };
+    if (this.#isServerAssigned(image, groupId))
+      return {
+        records: [],
+        responses: [{ to: request, response: this.#classicMembers.sync(image, request) }],
+      };
     return this.#classic.act(image, groupId, now, (group) => group.sync(request, now.monotonicMs));
   }
 
@@ -188,13 +195,13 @@ export class GroupCoordinatorCore {
   leave(image: MetadataImage, request: LeaveGroupRequest, now: Now): Outcome & { reply: LeaveGroupResponse } {
     const { groupId, members } = request;
     checkGroupId(groupId, this.#limits);
-    const isAssignedHere = this.#isAssignedHere(image, groupId);
+    const isServerAssigned = this.#isServerAssigned(image, groupId);
     const outcomes: Outcome[] = [];
     const left: string[] = [];
-    const answers = members.map(({ memberId, groupInstanceId }) => {
+    const responses = members.map(({ memberId, groupInstanceId }) => {
       const named = { groupId, memberId, groupInstanceId };
       try {
-        if (isAssignedHere) left.push(memberOf(image, named).memberId);
+        if (isServerAssigned) left.push(memberOf(image, named).memberId);
         else
           outcomes.push(
             this.#classic.act(image, groupId, now, (group) => group.leave(named, now.monotonicMs)),
@@ -206,13 +213,13 @@ export class GroupCoordinatorCore {
     });
     if (left.length > 0) {
       const records = this.#consumer.leave(image, groupId, left, now);
-      outcomes.push({ records: this.#settle(image, groupId, records, now), answers: NOTHING });
+      outcomes.push({ records: this.#withDowngrade(image, groupId, records, now), responses: NOTHING });
     }
     return {
       // Each outcome's records contain the group's full state, so only the last set is needed.
       records: outcomes.findLast(({ records }) => records.length > 0)?.records ?? [],
-      answers: outcomes.flatMap((outcome) => outcome.answers),
-      reply: { throttleTimeMs: 0, errorCode: ERROR_CODE.NONE, members: answers },
+      responses: outcomes.flatMap((outcome) => outcome.responses),
+      reply: { throttleTimeMs: 0, errorCode: ERROR_CODE.NONE, members: responses },
     };
   }
 
@@ -224,7 +231,7 @@ export class GroupCoordinatorCore {
   /** Drops a pending JoinGroup or SyncGroup request whose client has disconnected. */
   abandoned(image: MetadataImage, request: JoinGroupRequest | SyncGroupRequest, now: Now): Outcome {
     const { groupId } = request;
-    if (!this.#classic.get(groupId)) return { records: [], answers: NOTHING };
+    if (!this.#classic.get(groupId)) return { records: [], responses: NOTHING };
     return this.#classic.act(image, groupId, now, (group) => group.abandoned(request, now.monotonicMs));
   }
 
@@ -280,10 +287,10 @@ export class GroupCoordinatorCore {
   /** Processes the expired timeouts of all groups. It costs one comparison per member, so it can run often. */
   tick(image: MetadataImage, now: Now): Due[] {
     const due: Due[] = [];
-    const stalledMs = this.#consumer.forgiveStall(now.monotonicMs);
+    const stalledMs = this.#consumer.extendAfterStall(now.monotonicMs);
     for (const removal of this.#consumer.tick(image, now)) {
-      const records = this.#settle(image, removal.groupId, removal.records, now);
-      due.push({ ...removal, records, answers: NOTHING });
+      const records = this.#withDowngrade(image, removal.groupId, removal.records, now);
+      due.push({ ...removal, records, responses: NOTHING });
     }
     // After a stall of this node, visit every group to extend its deadlines.
     for (const groupId of this.#classic.due(stalledMs > 0 ? Number.POSITIVE_INFINITY : now.monotonicMs)) {
@@ -293,14 +300,14 @@ export class GroupCoordinatorCore {
         silent = group.tick(now.monotonicMs);
       });
       const evictions = silent.map((memberId) => ({ groupId, memberId, reason: 'session expired' as const }));
-      const isQuiet = outcome.records.length + outcome.answers.length + evictions.length === 0;
+      const isQuiet = outcome.records.length + outcome.responses.length + evictions.length === 0;
       if (!isQuiet) due.push({ groupId, evictions, ...outcome });
     }
     return due;
   }
 
   /** Resets a classic group to its stored state after a failed append, and fails its pending requests. */
-  reload(image: MetadataImage, groupId: string, now: Now): readonly Answer[] {
+  reload(image: MetadataImage, groupId: string, now: Now): readonly DelayedResponse[] {
     const group = this.#classic.get(groupId);
     if (!group) return NOTHING;
     this.#classic.drop(groupId);
@@ -319,15 +326,20 @@ export class GroupCoordinatorCore {
     return admitGroup(image, groupId, owner, this.#limits);
   }
 
-  #isAssignedHere(image: MetadataImage, groupId: string): boolean {
+  #isServerAssigned(image: MetadataImage, groupId: string): boolean {
     return !this.#classic.get(groupId) && hasServerAssignedMembers(image.groups.get(groupId));
   }
 
   /** Appends a downgrade to a classic group if `records` remove the last consumer-protocol member. */
-  #settle(image: MetadataImage, groupId: string, records: MetadataRecord[], now: Now): MetadataRecord[] {
+  #withDowngrade(
+    image: MetadataImage,
+    groupId: string,
+    records: MetadataRecord[],
+    now: Now,
+  ): MetadataRecord[] {
     const left = records.some(({ type }) => type === 'RemoveGroupMember') ? after(image, records) : undefined;
     const group = left?.groups.get(groupId);
-    if (!left || !isClassicAgain(group)) return records;
+    if (!left || !shouldDowngrade(group)) return records;
     const generation = image.groups.get(groupId)?.assignmentEpoch ?? group.assignmentEpoch;
     const handover = toClassicGroup(left, group, generation);
     this.#classic.load(groupId, after(left, handover).groups.get(groupId), now);

@@ -42,7 +42,7 @@ export function decideDeleteOffsets(
       'the members are not consumers, so their subscribed topics are unknown',
     );
   const records: MetadataRecord[] = [];
-  const answers = topics.map(({ name, partitions }) => {
+  const responses = topics.map(({ name, partitions }) => {
     const topic = image.topicByName(name);
     const remove = (partition: number): ErrorName => {
       if (!topic || partition < 0 || partition >= topic.partitions.length)
@@ -60,5 +60,5 @@ export function decideDeleteOffsets(
       })),
     };
   });
-  return { records, response: { throttleTimeMs: 0, errorCode: ERROR_CODE.NONE, topics: answers } };
+  return { records, response: { throttleTimeMs: 0, errorCode: ERROR_CODE.NONE, topics: responses } };
 }

@@ -140,13 +140,13 @@ export class GroupLog {
    */
   async #proposeCommits(records: readonly Offsets[]): Promise<MetadataImage> {
     const { groups } = this.image();
-    const withPlaces = records.map((record) => {
+    const withReservedOffsets = records.map((record) => {
       const members = groups.get(record.groupId)?.members;
       if (!members || members.size === 0 || this.#shownMembers.has(members)) return record;
       this.#shownMembers.add(members);
       return { ...record, commits: [...record.commits.slice(0, 1), ...record.commits] };
     });
-    return this.#propose(withPlaces);
+    return this.#propose(withReservedOffsets);
   }
 
   async #propose(records: readonly MetadataRecord[]): Promise<MetadataImage> {

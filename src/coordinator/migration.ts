@@ -29,7 +29,7 @@ export function toConsumerGroup(
   now: Now,
 ): MetadataRecord[] {
   if (state.protocolType !== CONSUMER_PROTOCOL_TYPE)
-    throw refusal(groupId, `its members use ${state.protocolType || 'no protocol'}`);
+    throw rejection(groupId, `its members use ${state.protocolType || 'no protocol'}`);
   const records = recordsOf(groupId, state, image.groups.get(groupId), now);
   return records.flatMap((record): MetadataRecord[] => {
     if (record.type === 'Group') return [{ ...record, classic: null }];
@@ -47,22 +47,22 @@ export function toConsumerGroup(
 function assignedIn(assignment: Uint8Array, groupId: string, image: MetadataImage): TopicPartitions {
   try {
     const { assignedPartitions, userData } = readAssignment(assignment);
-    if (userData && userData.length > 0) throw refusal(groupId, 'its assignor uses custom user data');
+    if (userData && userData.length > 0) throw rejection(groupId, 'its assignor uses custom user data');
     return assignedPartitions.flatMap(({ topic, partitions }) => {
       const topicId = topicAsked(image, ZERO_UUID, topic)?.id;
       return topicId === undefined ? [] : [{ topicId, partitions }];
     });
   } catch (error) {
-    if (error instanceof ProtocolError) throw refusal(groupId, error.message);
+    if (error instanceof ProtocolError) throw rejection(groupId, error.message);
     throw error;
   }
 }
 
-const refusal = (groupId: string, why: string): KafkaError =>
+const rejection = (groupId: string, why: string): KafkaError =>
   new KafkaError('GROUP_ID_NOT_FOUND', `the group ${groupId} cannot have members of both protocols: ${why}`);
 
 /** True if only classic-protocol members remain in a consumer group. */
-export const isClassicAgain = (group: GroupImage | undefined): group is GroupImage =>
+export const shouldDowngrade = (group: GroupImage | undefined): group is GroupImage =>
   group?.kind === 'consumer' &&
   group.members.size > 0 &&
   group.members.every((member) => member.classic !== null);
@@ -78,14 +78,14 @@ export function toClassicGroup(
   generation: number,
 ): MetadataRecord[] {
   const { id: groupId, groupEpoch, emptySinceMs } = group;
-  const speakers = [...group.members.values()].flatMap(({ classic, memberId }) =>
+  const classicMembers = [...group.members.values()].flatMap(({ classic, memberId }) =>
     classic ? [{ memberId, ...classic }] : [],
   );
-  const protocolName = electProtocol(speakers) ?? null;
+  const protocolName = electProtocol(classicMembers) ?? null;
   const classic = {
     protocolType: CONSUMER_PROTOCOL_TYPE,
     protocolName,
-    leaderId: speakers[0]?.memberId ?? null,
+    leaderId: classicMembers[0]?.memberId ?? null,
   };
   const records: MetadataRecord[] = [
     {

@@ -14,7 +14,7 @@ import { isEmpty, type PhaseOf, subscribedTopics } from './subscriptions.ts';
 import { checkGroupId, JOIN_EPOCH } from './validate.ts';
 
 type Commit = RecordOf<'GroupOffsets'>['commits'][number];
-type AskedGroup = OffsetFetchRequest['groups'][number];
+type RequestedGroup = OffsetFetchRequest['groups'][number];
 type FoundGroup = OffsetFetchResponse['groups'][number];
 
 /** The epoch in a commit or fetch from a client that is not a group member. */
@@ -34,7 +34,7 @@ export function decideCommit(
   const commits: Commit[] = [];
   const topics = request.topics.map(({ name = '', topicId, partitions }) => {
     const topic = topicAsked(image, topicId, name);
-    const answers = partitions.map((asked) => {
+    const responses = partitions.map((asked) => {
       const problem = topic ? commitProblem(asked, topic, limits) : unknownTopic(topicId);
       const errorCode = ERROR_CODE[problem];
       if (topic && errorCode === ERROR_CODE.NONE) {
@@ -49,7 +49,7 @@ export function decideCommit(
       }
       return { partitionIndex: asked.partitionIndex, errorCode };
     });
-    return { name, topicId, partitions: answers };
+    return { name, topicId, partitions: responses };
   });
   return { commits, response: { throttleTimeMs: 0, topics } };
 }
@@ -63,7 +63,10 @@ export function checkCommitter(image: MetadataImage, request: OffsetCommitReques
       ? undefined
       : group?.members.find(({ instanceId }) => instanceId === groupInstanceId);
   if (holder && holder.memberId !== memberId) throw new KafkaError('FENCED_INSTANCE_ID');
-  if (!isOutside(group, epoch) && !isOvertaken(image, group?.members.get(memberId), request))
+  if (
+    !isAllowedNonMember(group, epoch) &&
+    !isValidInPreviousEpoch(image, group?.members.get(memberId), request)
+  )
     checkMember(group, memberId, epoch);
 }
 
@@ -72,7 +75,7 @@ export function checkCommitter(image: MetadataImage, request: OffsetCommitReques
  * (KIP-1251). Every revocation bumps the epoch, so no other member can have consumed them in between. Older
  * epochs are not accepted, because the image does not record their assignments.
  */
-function isOvertaken(
+function isValidInPreviousEpoch(
   image: MetadataImage,
   member: GroupMemberImage | undefined,
   { generationIdOrMemberEpoch: epoch, topics }: OffsetCommitRequest,
@@ -89,7 +92,7 @@ function isOvertaken(
  * True for a non-member, such as an admin tool or a consumer with manual assignment, while the group is
  * empty. Non-members may commit only then, and their member id is ignored.
  */
-function isOutside(group: GroupImage | undefined, epoch: number): boolean {
+function isAllowedNonMember(group: GroupImage | undefined, epoch: number): boolean {
   return epoch < 0 && (group?.members.size ?? 0) === 0;
 }
 
@@ -118,13 +121,13 @@ function commitProblem(
  * Returns a group's committed offsets, with -1 for partitions that have none. With `requireStable`, a
  * partition with a pending transactional commit fails with UNSTABLE_OFFSET_COMMIT (KIP-447).
  */
-export function fetchOffsets(image: MetadataImage, asked: AskedGroup, requireStable = false): FoundGroup {
+export function fetchOffsets(image: MetadataImage, asked: RequestedGroup, requireStable = false): FoundGroup {
   const { groupId, memberId, memberEpoch } = asked;
   const group = image.groups.get(groupId);
   // As in Apache Kafka, members of classic groups are not validated, because some clients send no generation.
   const isMember = memberEpoch !== NO_EPOCH || !!memberId;
   const hasMemberEpochs = !group || rulesOf(group).isServerAssigned;
-  if (isMember && hasMemberEpochs && !isOutside(group, memberEpoch)) {
+  if (isMember && hasMemberEpochs && !isAllowedNonMember(group, memberEpoch)) {
     try {
       checkMember(group, memberId ?? '', memberEpoch);
     } catch (error) {

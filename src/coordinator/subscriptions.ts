@@ -27,12 +27,12 @@ export function subscribedTopics(
   if (isEmpty(group, phaseOf)) return new Set();
   const phase = phaseOf(group.id);
   const members = [...group.members.values()];
-  const isTold = phase
+  const isKnown = phase
     ? phase === 'Stable' &&
       group.classic?.protocolType === CONSUMER_PROTOCOL_TYPE &&
       members.every(({ subscribedTopicNames }) => subscribedTopicNames.length > 0)
     : rulesOf(group).isServerAssigned;
-  if (!isTold) return 'unknown';
+  if (!isKnown) return 'unknown';
   const patterns = new TopicPatterns();
   const subscribed = members.flatMap(({ subscribedTopicNames: names, subscribedTopicRegex: pattern }) =>
     pattern === null ? names : [...names, ...patterns.matches(pattern, among)],

@@ -16,7 +16,7 @@ export const JOIN_EPOCH = 0;
 /** The epoch that a member sends, and gets back, when it leaves. */
 export const LEAVE_EPOCH = -1;
 /** The epoch that a static member sends to leave temporarily and keep its assignment (KIP-345). */
-export const LEAVE_FOR_A_WHILE_EPOCH = -2;
+export const STATIC_LEAVE_EPOCH = -2;
 
 export function checkGroupId(groupId: string, limits: GroupLimits): void {
   if (groupId === '') throw new KafkaError('INVALID_GROUP_ID', 'the group id is empty');
@@ -110,7 +110,7 @@ export function checkHeartbeat(request: ConsumerGroupHeartbeatRequest, limits: G
 function heartbeatProblem(request: ConsumerGroupHeartbeatRequest): string | undefined {
   const { memberId, memberEpoch, subscribedTopicNames, subscribedTopicRegex, topicPartitions } = request;
   if (memberId === '') return 'the member id is empty; the client must generate one, such as a random UUID';
-  const lowest = request.instanceId === null ? LEAVE_EPOCH : LEAVE_FOR_A_WHILE_EPOCH;
+  const lowest = request.instanceId === null ? LEAVE_EPOCH : STATIC_LEAVE_EPOCH;
   if (memberEpoch < lowest) return `the member epoch is ${memberEpoch}; it must be ${lowest} or more`;
   if (request.instanceId === '') return 'the group instance id is empty; leave it out, or give it a name';
   if (memberEpoch !== JOIN_EPOCH) return undefined;

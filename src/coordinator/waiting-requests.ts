@@ -1,10 +1,10 @@
 import { JoinGroup, type JoinGroupRequest, type JoinGroupResponse } from '../protocol/messages/join-group.ts';
 import { SyncGroup, type SyncGroupRequest, type SyncGroupResponse } from '../protocol/messages/sync-group.ts';
 import { rejectionFor } from '../protocol/rejection.ts';
-import type { Answer } from './classic/answers.ts';
+import type { DelayedResponse } from './classic/responses.ts';
 
-type Request = Answer['to'];
-type Response = Answer['response'];
+type Request = DelayedResponse['to'];
+type Response = DelayedResponse['response'];
 
 /** Pending JoinGroup and SyncGroup requests, which wait for the other members of their group. */
 export class WaitingRequests {
@@ -16,19 +16,19 @@ export class WaitingRequests {
     return new Promise((resolve) => this.#waiting.set(request, resolve));
   }
 
-  answer({ to, response }: Answer): void {
+  respond({ to, response }: DelayedResponse): void {
     const resolve = this.#waiting.get(to);
     this.#waiting.delete(to);
     resolve?.(response);
   }
 
-  refuse(to: Request, error: unknown): void {
-    if ('protocols' in to) this.answer({ to, response: rejectionFor(JoinGroup, to, error) });
-    else this.answer({ to, response: rejectionFor(SyncGroup, to, error) });
+  reject(to: Request, error: unknown): void {
+    if ('protocols' in to) this.respond({ to, response: rejectionFor(JoinGroup, to, error) });
+    else this.respond({ to, response: rejectionFor(SyncGroup, to, error) });
   }
 
-  refuseAll(error: unknown): void {
-    for (const request of this.#waiting.keys()) this.refuse(request, error);
+  rejectAll(error: unknown): void {
+    for (const request of this.#waiting.keys()) this.reject(request, error);
   }
 
   /** Removes a request whose client has disconnected. Returns false if it was already completed. */

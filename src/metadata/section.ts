@@ -88,7 +88,7 @@ export class Entry {
 }
 
 /** Builds the error for a record that conflicts with the image, which means that the log has diverged. */
-export function unfit(record: object, found: unknown): Error {
+export function recordConflict(record: object, found: unknown): Error {
   return new Error(
     `a metadata record does not fit the image: ${JSON.stringify(record)}, found ${JSON.stringify(found)}`,
   );

@@ -3,7 +3,7 @@
  * The reference documentation is generated from this table.
  */
 import { nearest } from '../platform/text/nearest.ts';
-import { ABSENT_CONFIGS } from './absent-configs.ts';
+
 import { IDLE_CONFIGS } from './idle-configs.ts';
 import {
   BOOLEANS,
@@ -19,6 +19,16 @@ export type SubjectStrategy = 'topic' | 'record' | 'topicRecord';
 
 /** The subject strategy for keys and for values. Undefined for a part that is not validated. */
 export type SchemaValidation = Readonly<Record<'key' | 'value', SubjectStrategy | undefined>>;
+
+/**
+ * Topic configs removed in Kafka 4, each with a hint for the error message. Suggesting a similarly named
+ * config would be misleading.
+ */
+const REMOVED_CONFIGS: ReadonlyMap<string, string> = new Map([
+  ['message.downconversion.enable', 'consumers get batches as they are stored'],
+  ['message.format.version', 'records are stored in message format 2'],
+  ['message.timestamp.difference.max.ms', 'set message.timestamp.after.max.ms'],
+]);
 
 const STRATEGY_PACKAGE = 'io.confluent.kafka.serializers.subject';
 const STRATEGIES: ReadonlyMap<string, SubjectStrategy> = new Map([
@@ -264,7 +274,7 @@ export function topicConfigsInForce(configs: Configs, defaults: Configs): TopicC
 /** Returns an error message if the topic config `name` cannot be set to `value`. */
 export function topicConfigProblem(name: string, value: string | null): string | undefined {
   const definition = TOPIC_CONFIGS.get(name);
-  const instead = ABSENT_CONFIGS.get(name);
+  const instead = REMOVED_CONFIGS.get(name);
   if (instead !== undefined) return `the topic config ${name} is not available: ${instead}`;
   if (!definition)
     return `unknown topic config ${JSON.stringify(name)}; did you mean ${nearest(name, TOPIC_CONFIGS.keys())}?`;

@@ -57,7 +57,7 @@ function round(world: GroupWorld, pick: number): void {
     world.heartbeat(member);
     world.deliverRequest(world.requests.length - 1);
     world.commit(Number.POSITIVE_INFINITY);
-    world.deliverAnswer(world.answers.length - 1);
+    world.deliverAnswer(world.responses.length - 1);
   });
 }
 

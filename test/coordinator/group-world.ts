@@ -58,7 +58,7 @@ interface Message extends Sent<ConsumerGroupHeartbeatRequest> {
   readonly sentMs: number;
 }
 
-interface Answer extends Message {
+interface DelayedResponse extends Message {
   readonly response?: ConsumerGroupHeartbeatResponse;
   readonly error?: KafkaError;
 }
@@ -76,7 +76,7 @@ export class GroupWorld {
   readonly limits: GroupLimits = { ...GROUP_LIMITS, groupConsumerSessionTimeoutMs: 10_000 };
   readonly members: WorldMember[] = [];
   requests: Message[] = [];
-  answers: Answer[] = [];
+  responses: DelayedResponse[] = [];
   commits: Sent<OffsetCommitRequest>[] = [];
   recordsWritten = 0;
   #pending: Pending[] = [];
@@ -233,15 +233,15 @@ export class GroupWorld {
     if (message.coordinator !== this.#core) return;
     try {
       const { records, reply } = this.#core.heartbeat(this.speculative, message.request, client, this.#now());
-      this.#propose(records, () => this.answers.push({ ...message, response: reply }));
+      this.#propose(records, () => this.responses.push({ ...message, response: reply }));
     } catch (error) {
       if (!(error instanceof KafkaError)) throw error;
-      this.answers.push({ ...message, error });
+      this.responses.push({ ...message, error });
     }
   }
 
   deliverAnswer(index: number): void {
-    const [answer] = this.answers.splice(index % Math.max(1, this.answers.length), 1);
+    const [answer] = this.responses.splice(index % Math.max(1, this.responses.length), 1);
     if (!answer) return;
     const { member, id, sentMs, response, error } = answer;
     if (!member.alive || member.inFlight !== id) return;
@@ -294,7 +294,7 @@ export class GroupWorld {
       for (const member of this.members) this.heartbeat(member);
       while (this.requests.length > 0) this.deliverRequest(0);
       this.commit(Number.POSITIVE_INFINITY);
-      while (this.answers.length > 0) this.deliverAnswer(0);
+      while (this.responses.length > 0) this.deliverAnswer(0);
       for (const member of this.members) if (member.inFlight !== undefined) this.timeOut(member);
       this.checkOwnership();
       this.advance(200);

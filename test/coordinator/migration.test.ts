@@ -80,9 +80,9 @@ function join(
     asksForId: false,
     canSkipAssignment: true,
   };
-  const { records, answers } = core.join(image, joining, now());
+  const { records, responses } = core.join(image, joining, now());
   apply(records);
-  return answers.map(({ response }) => response as JoinGroupResponse);
+  return responses.map(({ response }) => response as JoinGroupResponse);
 }
 
 const named = (memberId: string, generationId: number) => ({
@@ -109,10 +109,10 @@ describe('when the first member of the consumer protocol joins', () => {
   it('a member that is about to fetch its assignment joins anew, whatever protocol was elected', () => {
     join('a', ['range', 'cooperative-sticky']);
     join('b', ['cooperative-sticky']);
-    const answers = [];
+    const responses = [];
     for (const endMs = nowMs + 3 * GROUP_LIMITS.groupInitialRebalanceDelayMs; nowMs < endMs; nowMs += 100)
-      answers.push(...core.tick(image, now()).flatMap((due) => due.answers));
-    expect(answers[0]?.response).toMatchObject({ protocolName: 'cooperative-sticky', generationId: 1 });
+      responses.push(...core.tick(image, now()).flatMap((due) => due.responses));
+    expect(responses[0]?.response).toMatchObject({ protocolName: 'cooperative-sticky', generationId: 1 });
     beat('new', 0);
     const request = { ...named('a', 1), protocolType: 'consumer', protocolName: 'cooperative-sticky' };
     const sync = () => core.sync(image, { ...request, assignments: [] }, now());

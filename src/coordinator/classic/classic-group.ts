@@ -12,8 +12,7 @@
 import { type ErrorName, KafkaError } from '../../protocol/errors.ts';
 import type { JoinGroupRequest } from '../../protocol/messages/join-group.ts';
 import type { SyncGroupRequest } from '../../protocol/messages/sync-group.ts';
-import { type Answer, Answers } from './answers.ts';
-import { checkProtocols, type Joining, JoinRefusal, joined } from './joining.ts';
+import { checkProtocols, type JoinContext, JoinRejection, joined } from './joining.ts';
 import {
   type ClassicMember,
   type ClassicState,
@@ -23,7 +22,8 @@ import {
   sameProtocols,
   sameTopics,
 } from './member.ts';
-import { type MemberNamed, Roster } from './roster.ts';
+import { type MemberIdentity, MemberSet } from './member-set.ts';
+import { type DelayedResponse, PendingResponses } from './responses.ts';
 
 export type Phase = 'Empty' | 'PreparingRebalance' | 'CompletingRebalance' | 'Stable';
 
@@ -37,10 +37,10 @@ export interface ClassicLimits {
 
 export class ClassicGroup {
   readonly #limits: ClassicLimits;
-  readonly #members: Roster;
-  readonly #answers = new Answers();
+  readonly #members: MemberSet;
+  readonly #responses = new PendingResponses();
   /** Member ids issued with MEMBER_ID_REQUIRED that have not joined yet, with their expiry times. */
-  readonly #promised = new Map<string, number>();
+  readonly #pendingMemberIds = new Map<string, number>();
   #phase: Phase;
   #generation: number;
   /** The lower bound for the next generation id. */
@@ -54,7 +54,7 @@ export class ClassicGroup {
    * Set during the initial rebalance delay: its latest end, and whether a member joined since it was last
    * extended.
    */
-  #firstRound: { readonly endMs: number; hasNewcomer: boolean } | undefined;
+  #initialDelay: { readonly endMs: number; hasNewcomer: boolean } | undefined;
   #isStored = true;
   #dueMs = Number.NEGATIVE_INFINITY;
   /** The reason for the last rebalance, for logging. */
@@ -67,7 +67,7 @@ export class ClassicGroup {
     this.#protocolType = stored?.protocolType ?? '';
     this.#protocolName = stored?.protocolName ?? null;
     this.#leaderId = stored?.leaderId ?? null;
-    this.#members = new Roster(stored?.members);
+    this.#members = new MemberSet(stored?.members);
     this.#phase = this.#members.size > 0 ? 'Stable' : 'Empty';
   }
 
@@ -88,7 +88,7 @@ export class ClassicGroup {
 
   /** True if the group has no members or pending member ids, so it can be dropped from memory. */
   get isIdle(): boolean {
-    return this.#members.size === 0 && this.#promised.size === 0;
+    return this.#members.size === 0 && this.#pendingMemberIds.size === 0;
   }
 
   /**
@@ -100,14 +100,14 @@ export class ClassicGroup {
   }
 
   /** Drains the ready responses, and reports whether the group's state must be stored before they are sent. */
-  takeEffects(): { readonly answers: readonly Answer[]; readonly mustStore: boolean } {
+  takeEffects(): { readonly responses: readonly DelayedResponse[]; readonly mustStore: boolean } {
     const mustStore = !this.#isStored;
     this.#isStored = true;
     this.#dueMs = this.#nextDueMs();
-    return { answers: this.#answers.take(), mustStore };
+    return { responses: this.#responses.take(), mustStore };
   }
 
-  join(joining: Joining, nowMs: number): void {
+  join(joining: JoinContext, nowMs: number): void {
     const { request, newMemberId } = joining;
     const { memberId, groupInstanceId } = request;
     try {
@@ -115,19 +115,19 @@ export class ClassicGroup {
       const predecessor = memberId === '' ? this.#members.static(groupInstanceId) : undefined;
       if (predecessor) {
         this.#replace(predecessor, joining, nowMs);
-      } else if (this.#promised.delete(memberId)) {
+      } else if (this.#pendingMemberIds.delete(memberId)) {
         this.#add(joining, memberId, nowMs);
       } else if (memberId !== '') {
         this.#joinAgain(this.#members.named(request), joining, nowMs);
       } else if (joining.asksForId && groupInstanceId === null) {
         this.#promise(newMemberId, nowMs + request.sessionTimeoutMs);
-        throw new JoinRefusal('MEMBER_ID_REQUIRED', newMemberId);
+        throw new JoinRejection('MEMBER_ID_REQUIRED', newMemberId);
       } else {
         this.#add(joining, newMemberId, nowMs);
       }
     } catch (error) {
       if (!(error instanceof KafkaError)) throw error;
-      this.#answers.refuseJoin(request, error);
+      this.#responses.rejectJoin(request, error);
     }
   }
 
@@ -143,20 +143,20 @@ export class ClassicGroup {
     member.hasSynced = true;
     member.syncing = request;
     if (this.#phase === 'Stable') {
-      this.#answers.sync(member, this.state, nowMs);
+      this.#responses.sync(member, this.state, nowMs);
     } else if (memberId === this.#leaderId) {
       const assignments = new Map(request.assignments.map((each) => [each.memberId, each.assignment]));
       this.#phase = 'Stable';
       this.#isStored = false;
       for (const each of this.#members) {
         each.assignment = assignments.get(each.memberId) ?? NO_ASSIGNMENT;
-        this.#answers.sync(each, this.state, nowMs);
+        this.#responses.sync(each, this.state, nowMs);
       }
     }
   }
 
   /** Throws REBALANCE_IN_PROGRESS when the member has to join again. */
-  heartbeat(request: MemberNamed & { readonly generationId: number }, nowMs: number): void {
+  heartbeat(request: MemberIdentity & { readonly generationId: number }, nowMs: number): void {
     const member = this.#members.named(request);
     if (request.generationId !== this.#generation) throw new KafkaError('ILLEGAL_GENERATION');
     member.expiresAtMs = nowMs + member.sessionTimeoutMs;
@@ -164,9 +164,9 @@ export class ClassicGroup {
   }
 
   /** Removes a member. A static member can be identified by its instance id alone. */
-  leave(request: MemberNamed, nowMs: number): void {
+  leave(request: MemberIdentity, nowMs: number): void {
     const { memberId, groupInstanceId } = request;
-    if (this.#promised.delete(memberId)) {
+    if (this.#pendingMemberIds.delete(memberId)) {
       this.#completeWhenAllJoined(nowMs);
     } else {
       const named = memberId === '' ? this.#members.static(groupInstanceId) : undefined;
@@ -178,7 +178,7 @@ export class ClassicGroup {
    * Validates the sender of an offset commit. The old generation may still commit until all members have
    * rejoined.
    */
-  checkCommit(request: MemberNamed & { readonly generationIdOrMemberEpoch: number }): void {
+  checkCommit(request: MemberIdentity & { readonly generationIdOrMemberEpoch: number }): void {
     const { memberId, groupInstanceId, generationIdOrMemberEpoch: generation } = request;
     if (generation < 0 && this.#phase === 'Empty') return;
     if (generation < 0 && memberId === '' && groupInstanceId === null)
@@ -224,7 +224,8 @@ export class ClassicGroup {
 
   /** Processes expired timeouts. Returns the ids of the members whose sessions expired. */
   tick(nowMs: number): string[] {
-    for (const [memberId, untilMs] of this.#promised) if (untilMs <= nowMs) this.#promised.delete(memberId);
+    for (const [memberId, untilMs] of this.#pendingMemberIds)
+      if (untilMs <= nowMs) this.#pendingMemberIds.delete(memberId);
     const silent = this.#members.filter(
       (member) => member.expiresAtMs <= nowMs && (member.isNew || !isWaiting(member)),
     );
@@ -242,14 +243,15 @@ export class ClassicGroup {
   /** Extends all deadlines to compensate for a stall of this node. */
   extend(ms: number): void {
     for (const member of this.#members) member.expiresAtMs += ms;
-    for (const [memberId, untilMs] of this.#promised) this.#promised.set(memberId, untilMs + ms);
+    for (const [memberId, untilMs] of this.#pendingMemberIds)
+      this.#pendingMemberIds.set(memberId, untilMs + ms);
     this.#deadlineMs += ms;
   }
 
   /** Fails all pending JoinGroup and SyncGroup requests with `code`, so that the members retry. */
-  dissolve(code: ErrorName): readonly Answer[] {
-    for (const member of this.#members) this.#answers.refuse(member, code);
-    return this.#answers.take();
+  dissolve(code: ErrorName): readonly DelayedResponse[] {
+    for (const member of this.#members) this.#responses.reject(member, code);
+    return this.#responses.take();
   }
 
   /**
@@ -257,15 +259,15 @@ export class ClassicGroup {
    * exhaust memory.
    */
   #promise(memberId: string, untilMs: number): void {
-    const [oldest] = this.#promised.keys();
-    if (oldest !== undefined && this.#promised.size >= this.#limits.groupMembersMax)
-      this.#promised.delete(oldest);
-    this.#promised.set(memberId, untilMs);
+    const [oldest] = this.#pendingMemberIds.keys();
+    if (oldest !== undefined && this.#pendingMemberIds.size >= this.#limits.groupMembersMax)
+      this.#pendingMemberIds.delete(oldest);
+    this.#pendingMemberIds.set(memberId, untilMs);
   }
 
   #nextDueMs(): number {
     let dueMs = this.#deadlineMs;
-    for (const untilMs of this.#promised.values()) dueMs = Math.min(dueMs, untilMs);
+    for (const untilMs of this.#pendingMemberIds.values()) dueMs = Math.min(dueMs, untilMs);
     for (const member of this.#members)
       if (member.isNew || !isWaiting(member)) dueMs = Math.min(dueMs, member.expiresAtMs);
     return dueMs;
@@ -280,10 +282,10 @@ export class ClassicGroup {
     const taken = this.#phase === 'PreparingRebalance' ? members.filter(({ joining }) => joining) : members;
     const isIn = taken.some((each) => each.memberId === memberId);
     if (!isIn && taken.length >= this.#limits.groupMembersMax)
-      throw new JoinRefusal('GROUP_MAX_SIZE_REACHED', '');
+      throw new JoinRejection('GROUP_MAX_SIZE_REACHED', '');
   }
 
-  #joinAgain(known: ClassicMember, joining: Joining, nowMs: number): void {
+  #joinAgain(known: ClassicMember, joining: JoinContext, nowMs: number): void {
     const { request } = joining;
     const isUnchanged = sameProtocols(known.protocols, request.protocols);
     // A JoinGroup from the leader of a stable group is not a retry: it requests a rebalance, for example
@@ -293,14 +295,14 @@ export class ClassicGroup {
       (this.#phase === 'Stable' && known.memberId !== this.#leaderId);
     const member = joined(known, request, nowMs);
     this.#members.put(member);
-    if (isUnchanged && isRepeated) this.#welcome(member, nowMs);
+    if (isUnchanged && isRepeated) this.#respondToJoin(member, nowMs);
     else this.#rebalance(request.reason || 'a member joined again', nowMs);
   }
 
   /** Replaces a static member with its restarted instance and fences the old member id. */
-  #replace(known: ClassicMember, joining: Joining, nowMs: number): void {
+  #replace(known: ClassicMember, joining: JoinContext, nowMs: number): void {
     const { request, newMemberId, canSkipAssignment } = joining;
-    this.#answers.refuse(known, 'FENCED_INSTANCE_ID');
+    this.#responses.reject(known, 'FENCED_INSTANCE_ID');
     const leaderBefore = this.#leaderId;
     this.#members.delete(known.memberId);
     if (leaderBefore === known.memberId) this.#leaderId = newMemberId;
@@ -312,13 +314,13 @@ export class ClassicGroup {
       sameTopics(this.#protocolType, known.protocols, member.protocols);
     if (isStillValid) {
       this.#isStored = false;
-      this.#welcome(member, nowMs, canSkipAssignment ? undefined : leaderBefore);
+      this.#respondToJoin(member, nowMs, canSkipAssignment ? undefined : leaderBefore);
     } else {
       this.#rebalance('a static member rejoined', nowMs);
     }
   }
 
-  #add(joining: Joining, memberId: string, nowMs: number): void {
+  #add(joining: JoinContext, memberId: string, nowMs: number): void {
     const { request, client } = joining;
     if (this.#members.size === 0) this.#protocolType = request.protocolType;
     this.#leaderId ??= memberId;
@@ -335,26 +337,26 @@ export class ClassicGroup {
     this.#members.put(member);
     member.isNew = true;
     member.expiresAtMs = nowMs + this.#limits.groupNewMemberTimeoutMs;
-    if (this.#firstRound) this.#firstRound.hasNewcomer = true;
+    if (this.#initialDelay) this.#initialDelay.hasNewcomer = true;
     this.#rebalance(request.reason || 'a member joined', nowMs);
   }
 
   /** Responds to a member's JoinGroup request with the current generation. */
-  #welcome(member: ClassicMember, nowMs: number, leaderTold = this.#leaderId): void {
+  #respondToJoin(member: ClassicMember, nowMs: number, reportedLeaderId = this.#leaderId): void {
     // A leader reaches this point in a stable group only as a restarted static member, which must not
     // reassign.
     const skipAssignment = this.#phase === 'Stable';
-    this.#answers.join(member, { ...this.state, leaderId: leaderTold }, skipAssignment, nowMs);
+    this.#responses.join(member, { ...this.state, leaderId: reportedLeaderId }, skipAssignment, nowMs);
   }
 
   /** Starts a rebalance unless one is already in progress. */
   #rebalance(reason: string, nowMs: number): void {
     if (this.#phase !== 'PreparingRebalance') {
-      for (const member of this.#members) this.#answers.refuseSync(member, 'REBALANCE_IN_PROGRESS');
+      for (const member of this.#members) this.#responses.rejectSync(member, 'REBALANCE_IN_PROGRESS');
       const timeoutMs = this.#members.rebalanceTimeoutMs();
       this.#deadlineMs = nowMs + timeoutMs;
       if (this.#phase === 'Empty') {
-        this.#firstRound = { endMs: nowMs + timeoutMs, hasNewcomer: false };
+        this.#initialDelay = { endMs: nowMs + timeoutMs, hasNewcomer: false };
         this.#deadlineMs = nowMs + Math.min(timeoutMs, this.#limits.groupInitialRebalanceDelayMs);
       }
       this.#phase = 'PreparingRebalance';
@@ -364,13 +366,13 @@ export class ClassicGroup {
   }
 
   #completeWhenAllJoined(nowMs: number): void {
-    if (this.#phase !== 'PreparingRebalance' || this.#firstRound || this.#promised.size > 0) return;
+    if (this.#phase !== 'PreparingRebalance' || this.#initialDelay || this.#pendingMemberIds.size > 0) return;
     if (this.#members.every(({ joining }) => joining !== undefined)) this.#completeJoin(nowMs);
   }
 
   #onDeadline(nowMs: number): void {
     if (this.#phase === 'PreparingRebalance') {
-      const first = this.#firstRound;
+      const first = this.#initialDelay;
       if (first?.hasNewcomer && nowMs < first.endMs) {
         first.hasNewcomer = false;
         this.#deadlineMs = Math.min(first.endMs, nowMs + this.#limits.groupInitialRebalanceDelayMs);
@@ -391,7 +393,7 @@ export class ClassicGroup {
       this.#deadlineMs = nowMs + this.#members.rebalanceTimeoutMs();
       return;
     }
-    this.#firstRound = undefined;
+    this.#initialDelay = undefined;
     this.#generation = Math.max(this.#generation + 1, this.#epochMin);
     if (this.#members.size === 0) this.#becomeEmpty();
     else this.#beginGeneration(joined, nowMs);
@@ -405,7 +407,7 @@ export class ClassicGroup {
     this.#deadlineMs = nowMs + this.#members.rebalanceTimeoutMs();
     for (const member of this.#members) {
       member.hasSynced = false;
-      this.#welcome(member, nowMs);
+      this.#respondToJoin(member, nowMs);
     }
   }
 
@@ -419,7 +421,7 @@ export class ClassicGroup {
 
   #remove(members: readonly ClassicMember[], reason: string, nowMs: number): void {
     for (const member of members) {
-      this.#answers.refuse(member, 'UNKNOWN_MEMBER_ID');
+      this.#responses.reject(member, 'UNKNOWN_MEMBER_ID');
       this.#members.delete(member.memberId);
       if (this.#leaderId === member.memberId) this.#leaderId = this.#members.first?.memberId ?? null;
     }

@@ -4,17 +4,17 @@ import type { GroupImage } from '../../metadata/sections/groups.ts';
 import type { OffsetCommitRequest } from '../../protocol/messages/offset-commit.ts';
 import type { Now } from '../decision.ts';
 import type { GroupLimits } from '../limits.ts';
-import type { Answer } from './answers.ts';
 import { ClassicGroup } from './classic-group.ts';
 import type { ClassicState } from './member.ts';
 import { type ClassicMember, topicsOf } from './member.ts';
+import type { DelayedResponse } from './responses.ts';
 
 /** The records to append, and the responses to send once they are committed. */
 export interface Outcome {
   /** The reason for the change, for logging. */
   readonly reason?: string;
   readonly records: MetadataRecord[];
-  readonly answers: readonly Answer[];
+  readonly responses: readonly DelayedResponse[];
 }
 
 /** The in-memory state of all classic groups on the active controller. */
@@ -64,9 +64,9 @@ export class ClassicGroups {
     const group = this.#groups.get(groupId) ?? this.load(groupId, stored, now);
     try {
       act(group);
-      const { answers, mustStore } = group.takeEffects();
-      if (!mustStore) return { answers, records: [] };
-      return { answers, records: recordsOf(groupId, group.state, stored, now), reason: group.reason };
+      const { responses, mustStore } = group.takeEffects();
+      if (!mustStore) return { responses, records: [] };
+      return { responses, records: recordsOf(groupId, group.state, stored, now), reason: group.reason };
     } finally {
       if (group.isIdle) this.drop(groupId);
     }

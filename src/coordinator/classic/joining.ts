@@ -3,10 +3,10 @@
 import { type ErrorName, KafkaError } from '../../protocol/errors.ts';
 import type { JoinGroupRequest } from '../../protocol/messages/join-group.ts';
 import type { ClientInfo } from '../decision.ts';
-import { type ClassicMember, type MemberProtocol, speaks } from './member.ts';
+import { type ClassicMember, type MemberProtocol, supportsProtocol } from './member.ts';
 
 /** A JoinGroup request and the capabilities of the client that sent it. */
-export interface Joining {
+export interface JoinContext {
   readonly request: JoinGroupRequest;
   readonly client: ClientInfo;
   /** The id that the member gets if it has none. */
@@ -21,7 +21,7 @@ export interface Joining {
 }
 
 /** A JoinGroup error whose response carries a different member id than the request. */
-export class JoinRefusal extends KafkaError {
+export class JoinRejection extends KafkaError {
   readonly memberId: string;
 
   constructor(code: ErrorName, memberId: string) {
@@ -36,8 +36,9 @@ export function checkProtocols(
   others: readonly { readonly protocols: readonly MemberProtocol[] }[],
   groupsType: string,
 ): void {
-  const isSpoken = ({ name }: MemberProtocol) => others.every((each) => speaks(each.protocols, name));
-  if (protocolType === '' || protocolType !== groupsType || !protocols.some(isSpoken))
+  const isSupported = ({ name }: MemberProtocol) =>
+    others.every((each) => supportsProtocol(each.protocols, name));
+  if (protocolType === '' || protocolType !== groupsType || !protocols.some(isSupported))
     throw new KafkaError('INCONSISTENT_GROUP_PROTOCOL');
 }
 

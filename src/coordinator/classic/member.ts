@@ -58,7 +58,7 @@ export function electProtocol(members: Iterable<Pick<ClassicMember, 'protocols'>
   const all = [...members];
   const votes = new Map<string, number>();
   for (const { protocols } of all) {
-    const choice = protocols.find(({ name }) => all.every((each) => speaks(each.protocols, name)));
+    const choice = protocols.find(({ name }) => all.every((each) => supportsProtocol(each.protocols, name)));
     if (choice) votes.set(choice.name, (votes.get(choice.name) ?? 0) + 1);
   }
   let winner: string | undefined;
@@ -67,7 +67,7 @@ export function electProtocol(members: Iterable<Pick<ClassicMember, 'protocols'>
   return winner;
 }
 
-export const speaks = (protocols: readonly MemberProtocol[], name: string): boolean =>
+export const supportsProtocol = (protocols: readonly MemberProtocol[], name: string): boolean =>
   protocols.some((each) => each.name === name);
 
 export const metadataOf = ({ protocols }: Pick<ClassicMember, 'protocols'>, name: string): Uint8Array =>

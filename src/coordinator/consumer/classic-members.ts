@@ -18,9 +18,9 @@ import type { JoinGroupRequest, JoinGroupResponse } from '../../protocol/message
 import type { SyncGroupRequest, SyncGroupResponse } from '../../protocol/messages/sync-group.ts';
 import { ProtocolError } from '../../protocol/protocol-error.ts';
 import { ZERO_UUID } from '../../protocol/uuid.ts';
-import { checkProtocols, type Joining, JoinRefusal } from '../classic/joining.ts';
+import { checkProtocols, type JoinContext, JoinRejection } from '../classic/joining.ts';
 import { NO_ASSIGNMENT } from '../classic/member.ts';
-import type { MemberNamed } from '../classic/roster.ts';
+import type { MemberIdentity } from '../classic/member-set.ts';
 import type { ClientInfo, Decision, Now } from '../decision.ts';
 import { toTopics } from '../partitions.ts';
 import { JOIN_EPOCH } from '../validate.ts';
@@ -38,13 +38,13 @@ export class ClassicMembers {
     this.#groups = groups;
   }
 
-  join(image: MetadataImage, joining: Joining, now: Now): Decision<JoinGroupResponse> {
+  join(image: MetadataImage, joining: JoinContext, now: Now): Decision<JoinGroupResponse> {
     const { request, client, newMemberId, asksForId } = joining;
     const { groupId, groupInstanceId, protocols, sessionTimeoutMs, rebalanceTimeoutMs } = request;
     const members = membersOf(image.groups.get(groupId));
     const subscription = subscriptionOf(request, members.values());
     if (request.memberId === '' && groupInstanceId === null && asksForId)
-      throw new JoinRefusal('MEMBER_ID_REQUIRED', newMemberId);
+      throw new JoinRejection('MEMBER_ID_REQUIRED', newMemberId);
     // A static member that rejoins with a member id must still own its instance id. Otherwise this throws
     // (KIP-345).
     if (request.memberId !== '' && groupInstanceId !== null) memberOf(image, request);
@@ -118,7 +118,7 @@ export class ClassicMembers {
 /** Looks up the classic member that sent a request, and validates its instance id and generation. */
 export function memberOf(
   image: MetadataImage,
-  named: MemberNamed & { readonly groupId: string },
+  named: MemberIdentity & { readonly groupId: string },
   generationId?: number,
 ): ClassicMember {
   const members = membersOf(image.groups.get(named.groupId));

@@ -20,20 +20,20 @@ import type { ClientInfo, Decision, Now } from '../decision.ts';
 import { hasServerAssignedMembers } from '../group-kinds.ts';
 import type { GroupLimits } from '../limits.ts';
 import { isSubset, NO_PARTITIONS, sameKeys, toKeys, toTopics } from '../partitions.ts';
-import { checkHeartbeat, groupIsFull, JOIN_EPOCH, LEAVE_FOR_A_WHILE_EPOCH } from '../validate.ts';
+import { checkHeartbeat, groupIsFull, JOIN_EPOCH, STATIC_LEAVE_EPOCH } from '../validate.ts';
 import { Group, membersOf } from './group.ts';
 import {
-  asksForOthers,
   type ClassicPart,
   type Member,
   NOTHING_HELD,
+  needsNewAssignment,
   withHeartbeat,
   withOnly,
 } from './member.ts';
 import { isSettled, reconcile } from './reconcile.ts';
 import { type Overdue, type Predecessor, Sessions } from './sessions.ts';
 import { fenced, holderOf, predecessorOf } from './static-members.ts';
-import { type MayKnow, TopicPatterns } from './topic-patterns.ts';
+import { type CanDescribe, TopicPatterns } from './topic-patterns.ts';
 
 /** A member that was removed because its session or its rebalance timeout expired. */
 export interface Eviction extends Overdue {
@@ -57,14 +57,14 @@ export class ConsumerGroups {
   readonly #limits: GroupLimits;
   readonly #sessions: Sessions;
   readonly #patterns: TopicPatterns;
-  readonly #mayKnow: MayKnow | undefined;
+  readonly #mayKnow: CanDescribe | undefined;
   /**
    * Caches, per group, the topics and targets at which its target assignment was last found up to date. The
    * key is the group's immutable `members` map.
    */
   readonly #fresh = new WeakMap<object, { topics: unknown; targets: unknown }>();
 
-  constructor(limits: GroupLimits, mayKnow?: MayKnow) {
+  constructor(limits: GroupLimits, mayKnow?: CanDescribe) {
     this.#limits = limits;
     this.#mayKnow = mayKnow;
     this.#patterns = new TopicPatterns(limits.regexSizeMax);
@@ -127,7 +127,7 @@ export class ConsumerGroups {
 
     group.put(joined);
     const isNew = predecessor === undefined && request.memberEpoch === JOIN_EPOCH;
-    if (isNew || asksForOthers(predecessor ?? known, joined) || this.#isStale(group, image))
+    if (isNew || needsNewAssignment(predecessor ?? known, joined) || this.#isStale(group, image))
       group.rebalance(image, now.wallMs);
     const member = this.#advance(group, joined, known, request, owned);
     group.put(member);
@@ -155,7 +155,7 @@ export class ConsumerGroups {
           !isFull(request)
             ? null
             : { topicPartitions: toTopics(member.assigned) },
-        ...this.#patience(member),
+        ...this.#timeoutsOf(member),
       },
     };
   }
@@ -209,8 +209,8 @@ export class ConsumerGroups {
   }
 
   /** Extends all sessions if this node has stalled. Returns the duration of the stall. */
-  forgiveStall(nowMs: number): number {
-    return this.#sessions.forgiveStall(nowMs);
+  extendAfterStall(nowMs: number): number {
+    return this.#sessions.extendAfterStall(nowMs);
   }
 
   /** Removes the members named in a LeaveGroup request. */
@@ -249,7 +249,7 @@ export class ConsumerGroups {
   }
 
   /** Returns the timeouts for which a member may keep consuming without a response from the coordinator. */
-  #patience(member: Member): { readonly sessionTimeoutMs: number; readonly disconnectGraceMs: number } {
+  #timeoutsOf(member: Member): { readonly sessionTimeoutMs: number; readonly disconnectGraceMs: number } {
     const { groupSessionTimeoutMs, groupDisconnectGraceMs } = this.#limits;
     const sessionTimeoutMs = member.sessionTimeoutMs < 0 ? groupSessionTimeoutMs : member.sessionTimeoutMs;
     return { sessionTimeoutMs, disconnectGraceMs: groupDisconnectGraceMs };
@@ -265,7 +265,7 @@ export class ConsumerGroups {
     const group = new Group(groupId, image.groups.get(groupId), this.#patterns, this.#mayKnow);
     const member = group.members.get(memberId);
     if (!member) throw holderOf(group, request) ? fenced(request) : unknownMember(memberId);
-    if (memberEpoch === LEAVE_FOR_A_WHILE_EPOCH) {
+    if (memberEpoch === STATIC_LEAVE_EPOCH) {
       // A static member that leaves temporarily releases its partitions but keeps its target assignment. It
       // gets the same partitions back if it returns within its session timeout.
       group.put({ ...member, ...NOTHING_HELD, memberEpoch });
@@ -282,7 +282,7 @@ export class ConsumerGroups {
       memberEpoch,
       heartbeatIntervalMs: 0,
       assignment: null,
-      ...this.#patience(member),
+      ...this.#timeoutsOf(member),
     };
     return { records: group.records(), reply };
   }

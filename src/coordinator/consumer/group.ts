@@ -12,7 +12,7 @@ import { assignTasks } from '../streams/tasks.ts';
 import { arrange, type TaskSource } from '../streams/topology.ts';
 import { ASSIGNORS, type AssignorMember, assignUniform, DEFAULT_ASSIGNOR } from './assignors.ts';
 import type { Member } from './member.ts';
-import type { MayKnow, TopicPatterns } from './topic-patterns.ts';
+import type { CanDescribe, TopicPatterns } from './topic-patterns.ts';
 
 type Targets = ReadonlyMap<string, ReadonlySet<PartitionKey>>;
 type Members = ReadonlyMap<string, Member>;
@@ -29,14 +29,14 @@ export class Group {
   #targets: Targets;
   readonly #image: GroupImage | undefined;
   readonly #patterns: TopicPatterns;
-  readonly #mayKnow: MayKnow;
+  readonly #mayKnow: CanDescribe;
   readonly #before: { readonly members: Members; readonly targets: Targets };
 
   constructor(
     groupId: string,
     image: GroupImage | undefined,
     patterns: TopicPatterns,
-    mayKnow: MayKnow = () => true,
+    mayKnow: CanDescribe = () => true,
   ) {
     this.#mayKnow = mayKnow;
     this.groupId = groupId;

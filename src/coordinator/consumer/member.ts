@@ -69,7 +69,7 @@ export function withHeartbeat(
 }
 
 /** True if the member is new or changed its subscription or assignor, which requires a new target assignment. */
-export const asksForOthers = (known: Member | undefined, member: Member): boolean =>
+export const needsNewAssignment = (known: Member | undefined, member: Member): boolean =>
   known === undefined || known.serverAssignor !== member.serverAssignor || !sameSubscription(known, member);
 
 /** Returns the member with its assigned and revoking partitions restricted to `owned`. */

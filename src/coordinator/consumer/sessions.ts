@@ -25,7 +25,7 @@ export interface Session {
    */
   silentAtMs: number;
   /** The connection of the last heartbeat to this coordinator; undefined before the first. */
-  heardBy: number | undefined;
+  lastConnectionId: number | undefined;
   /** True if closing the connection shortens the session. */
   endsWithConnection: boolean;
   /**
@@ -44,7 +44,7 @@ export interface Session {
 /** The state of the previous coordinator: `dead` only if its process is known to have exited. */
 export type Predecessor = 'dead' | 'unknown';
 
-interface Heard {
+interface SessionMember {
   readonly memberId: string;
   readonly instanceId: string | null;
   /** -1 for an Odradek client that uses the minimum session timeout, `groupSessionTimeoutMs`. */
@@ -54,7 +54,7 @@ interface Heard {
 }
 
 interface Groups {
-  values(): Iterable<{ readonly id: string; readonly members: { values(): Iterable<Heard> } }>;
+  values(): Iterable<{ readonly id: string; readonly members: { values(): Iterable<SessionMember> } }>;
 }
 
 export class Sessions {
@@ -96,7 +96,7 @@ export class Sessions {
   /** Renews a member's session after a heartbeat. See `ClientInfo` for `heedsTimeouts`. */
   touch(
     groupId: string,
-    member: Heard,
+    member: SessionMember,
     connectionId: number,
     nowMs: number,
     heedsTimeouts = member.sessionTimeoutMs < 0,
@@ -105,18 +105,18 @@ export class Sessions {
     session.silentAtMs = nowMs + this.#silenceMs(member);
     session.expiresAtMs = nowMs + this.#timeoutMs(member);
     session.connectionIds.heartbeat = connectionId;
-    session.heardBy = connectionId;
+    session.lastConnectionId = connectionId;
     session.endsWithConnection = heedsTimeouts && member.instanceId === null;
     return session;
   }
 
   /** A static member gets a session long enough for a process restart, during which it keeps its partitions. */
-  #timeoutMs(member: Heard): number {
+  #timeoutMs(member: SessionMember): number {
     if (member.instanceId === null || member.classic !== null) return this.#silenceMs(member);
     return Math.max(this.#silenceMs(member), this.#limits.groupConsumerSessionTimeoutMs);
   }
 
-  #silenceMs({ sessionTimeoutMs }: Heard): number {
+  #silenceMs({ sessionTimeoutMs }: SessionMember): number {
     return sessionTimeoutMs < 0 ? this.#limits.groupSessionTimeoutMs : sessionTimeoutMs;
   }
 
@@ -126,7 +126,7 @@ export class Sessions {
     const session = members.get(memberId) ?? {
       expiresAtMs: 0,
       silentAtMs: 0,
-      heardBy: undefined,
+      lastConnectionId: undefined,
       endsWithConnection: false,
       connectionIds: { heartbeat: -1, commit: -1 },
       revokeByMs: undefined,
@@ -151,7 +151,7 @@ export class Sessions {
         'the member has since sent a request on a newer connection',
       );
     session.connectionIds[kind] = connectionId;
-    if (kind === 'heartbeat') session.heardBy = connectionId;
+    if (kind === 'heartbeat') session.lastConnectionId = connectionId;
   }
 
   /** True while the member's process may still use its partitions. */
@@ -167,7 +167,7 @@ export class Sessions {
    */
   disconnected(groupId: string, memberId: string, connectionId: number, nowMs: number): void {
     const session = this.#groups.get(groupId)?.get(memberId);
-    if (session?.heardBy !== connectionId) return;
+    if (session?.lastConnectionId !== connectionId) return;
     session.silentAtMs = Math.min(session.silentAtMs, nowMs + this.#limits.groupDisconnectGraceMs);
     if (session.endsWithConnection) session.expiresAtMs = Math.min(session.expiresAtMs, session.silentAtMs);
   }
@@ -193,7 +193,7 @@ export class Sessions {
    */
   checkRevocation(groupId: string, memberId: string, nowMs: number): void {
     const session = this.#groups.get(groupId)?.get(memberId);
-    if (session !== undefined && isOverstaying(session, nowMs))
+    if (session !== undefined && isRevocationOverdue(session, nowMs))
       throw new KafkaError(
         'FENCED_MEMBER_EPOCH',
         'the member took longer than its rebalance timeout: revoke all partitions and rejoin',
@@ -207,7 +207,7 @@ export class Sessions {
       const members: Overdue[] = [];
       for (const [memberId, session] of sessions) {
         if (session.expiresAtMs > nowMs) continue;
-        const reason = isOverstaying(session, nowMs) ? 'rebalance timeout' : 'session expired';
+        const reason = isRevocationOverdue(session, nowMs) ? 'rebalance timeout' : 'session expired';
         members.push({ memberId, reason });
       }
       if (members.length > 0) found.push({ groupId, members });
@@ -230,7 +230,7 @@ export class Sessions {
    * in its sockets (KAFKA-15019). A gap counts as a stall from half of the shortest member deadline,
    * `groupDisconnectGraceMs`. Returns the extension in milliseconds.
    */
-  forgiveStall(nowMs: number): number {
+  extendAfterStall(nowMs: number): number {
     const stalledMs = nowMs - (this.#checkedAtMs ?? nowMs);
     this.#checkedAtMs = nowMs;
     if (stalledMs < this.#limits.groupDisconnectGraceMs / 2) return 0;
@@ -245,6 +245,6 @@ export class Sessions {
   }
 }
 
-function isOverstaying({ revokeByMs }: Session, nowMs: number): boolean {
+function isRevocationOverdue({ revokeByMs }: Session, nowMs: number): boolean {
   return revokeByMs !== undefined && revokeByMs <= nowMs;
 }

@@ -5,7 +5,7 @@
 
 import { KafkaError } from '../../protocol/errors.ts';
 import type { ConsumerGroupHeartbeatRequest } from '../../protocol/messages/consumer-group-heartbeat.ts';
-import { JOIN_EPOCH, LEAVE_FOR_A_WHILE_EPOCH } from '../validate.ts';
+import { JOIN_EPOCH, STATIC_LEAVE_EPOCH } from '../validate.ts';
 import type { Group } from './group.ts';
 import type { Member } from './member.ts';
 
@@ -36,7 +36,7 @@ export function predecessorOf(
   if (request.memberEpoch !== JOIN_EPOCH) throw fenced(request);
   // In the classic protocol the newest process always wins the instance id. Keeping that rule for classic
   // holders lets a static member upgrade to the consumer protocol.
-  const isReleased = holder.memberEpoch === LEAVE_FOR_A_WHILE_EPOCH || holder.classic !== null;
+  const isReleased = holder.memberEpoch === STATIC_LEAVE_EPOCH || holder.classic !== null;
   if (!isReleased && isInUse(holder))
     throw new KafkaError(
       'UNRELEASED_INSTANCE_ID',

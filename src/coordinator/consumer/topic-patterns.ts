@@ -15,7 +15,7 @@ export interface TopicNames {
 }
 
 /** Returns whether a member is authorized to describe a topic. */
-export type MayKnow = (
+export type CanDescribe = (
   member: { readonly principal?: string | null; readonly clientHost: string },
   topic: string,
 ) => boolean;

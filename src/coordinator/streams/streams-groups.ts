@@ -21,7 +21,7 @@ import type { GroupLimits } from '../limits.ts';
 import { toKeys, toTopics } from '../partitions.ts';
 import { JOIN_EPOCH } from '../validate.ts';
 import { partitionsOf, tasksOf } from './tasks.ts';
-import { type Arrangement, arrange, topologyProblem } from './topology.ts';
+import { arrange, type ResolvedTopology, topologyProblem } from './topology.ts';
 
 /** Apache Kafka's settings for warm-up tasks, which its clients expect in the response. */
 const WARMUP = { acceptableRecoveryLag: 10_000, taskOffsetIntervalMs: 60_000 };
@@ -109,7 +109,7 @@ const STOPPING = {
 function asConsumer(
   request: StreamsGroupHeartbeatRequest,
   group: GroupImage,
-  { topicNames, sources }: Arrangement,
+  { topicNames, sources }: ResolvedTopology,
 ): ConsumerGroupHeartbeatRequest {
   const { groupId, memberId, memberEpoch, instanceId, rackId, rebalanceTimeoutMs, activeTasks } = request;
   const known = memberEpoch !== JOIN_EPOCH && group.members.get(memberId);

@@ -20,7 +20,7 @@ export function assignTasks(
   );
   const topicIds = new Set(widest.keys());
   const assigned = assignUniform(
-    members.map((member) => ({ ...member, topicIds, previous: inTurn(member.previous) })),
+    members.map((member) => ({ ...member, topicIds, previous: interleaved(member.previous) })),
     widest,
   );
   return new Map(
@@ -32,7 +32,7 @@ export function assignTasks(
  * Interleaves subtopologies by sorting on the partition number. The assignor keeps a member's first tasks, so
  * the member retains a mix of cheap and expensive subtopologies.
  */
-const inTurn = (keys: ReadonlySet<PartitionKey>): Set<PartitionKey> =>
+const interleaved = (keys: ReadonlySet<PartitionKey>): Set<PartitionKey> =>
   new Set([...keys].sort().sort((a, b) => parseKey(a).partition - parseKey(b).partition));
 
 /** The partitions that these tasks read. */

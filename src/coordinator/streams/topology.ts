@@ -30,7 +30,7 @@ interface Status {
   readonly statusDetail: string;
 }
 
-export interface Arrangement {
+export interface ResolvedTopology {
   /** The names of all source topics, including ones that do not exist. */
   readonly topicNames: readonly string[];
   readonly sources: readonly TaskSource[];
@@ -70,7 +70,7 @@ export function topologyProblem(topology: StreamsTopology): string | undefined {
 }
 
 /** Resolves a topology against the existing topics. */
-export function arrange(topology: StreamsTopology, topics: Topics): Arrangement {
+export function arrange(topology: StreamsTopology, topics: Topics): ResolvedTopology {
   const partitions = new Partitions(topology, topics);
   const sources = topology.subtopologies.map((subtopology) => ({
     subtopologyId: subtopology.subtopologyId,

@@ -96,7 +96,7 @@ export class TransactionCoordinator {
       notLeaderError: 'NOT_COORDINATOR',
       tickMs: this.#limits.markerRetryIntervalMs,
       onTick: (term) => this.#tick(term),
-      onTickError: (error) => this.#refused(error, {}),
+      onTickError: (error) => this.#reportFailure(error, {}),
       onStop: (term) => {
         for (const waiting of term.waiting.values()) for (const resume of waiting) resume();
       },
@@ -143,7 +143,7 @@ export class TransactionCoordinator {
     return this.#handle(InitProducerId, request, async (term) => {
       const transactionalId = request.transactionalId ?? '';
       let evicted: string[] = [];
-      const producer = await this.#carryOut(term, transactionalId, (image, wallMs) => {
+      const producer = await this.#execute(term, transactionalId, (image, wallMs) => {
         const decision = initProducer(image, transactionalId, request, wallMs, this.#limits, owner);
         if (decision.reply === undefined)
           this.#onForced(image, transactionalId, 'another producer took over');
@@ -167,10 +167,10 @@ export class TransactionCoordinator {
       const resultsByTransaction = await Promise.all(
         request.transactions.map(async (asked) => {
           const { transactionalId, topics } = asked;
-          const topicResults = await this.#carryOut(term, transactionalId, (image, wallMs) =>
+          const topicResults = await this.#execute(term, transactionalId, (image, wallMs) =>
             addPartitions(image, asked, wallMs),
           ).catch((error: unknown) => {
-            this.#refused(error, { api: AddPartitionsToTxn.name, transactionalId });
+            this.#reportFailure(error, { api: AddPartitionsToTxn.name, transactionalId });
             const partitionErrorCode = codeOf(error);
             return topics.map(({ name, partitions }) => ({
               name,
@@ -188,7 +188,7 @@ export class TransactionCoordinator {
 
   readonly addOffsets: Handles<typeof AddOffsetsToTxn> = (request) =>
     this.#handle(AddOffsetsToTxn, request, async (term) => {
-      await this.#carryOut(term, request.transactionalId, (image, wallMs) => ({
+      await this.#execute(term, request.transactionalId, (image, wallMs) => ({
         records: addGroup(image, request, wallMs),
         reply: null,
       }));
@@ -207,7 +207,7 @@ export class TransactionCoordinator {
   ): Promise<ResponseOf<typeof TxnOffsetCommit>> {
     const { transactionalId, groupId } = request;
     return this.#handle(TxnOffsetCommit, request, (term) =>
-      this.#carryOut(term, transactionalId, (image, wallMs) => {
+      this.#execute(term, transactionalId, (image, wallMs) => {
         const joined = joins ? addGroup(image, request, wallMs) : checkGroup(image, request);
         const { created, commits, response } = this.#options.groups.decideTransactionalCommit(
           image,
@@ -227,7 +227,7 @@ export class TransactionCoordinator {
   end(request: RequestOf<typeof EndTxn>, raisesEpoch: boolean): Promise<ResponseOf<typeof EndTxn>> {
     const { transactionalId, committed } = request;
     return this.#handle(EndTxn, request, async (term) => {
-      const producer = await this.#carryOut(term, transactionalId, (image, wallMs) => {
+      const producer = await this.#execute(term, transactionalId, (image, wallMs) => {
         const decision = endTransaction(image, request, raisesEpoch, wallMs);
         if (decision.records.length > 0) this.#ended[committed ? 'committed' : 'aborted'].add();
         return decision;
@@ -266,7 +266,7 @@ export class TransactionCoordinator {
     };
     return this.#leadership.respond(api, request, runIfSupported, (error) => {
       const { transactionalId }: { transactionalId?: unknown } = request;
-      this.#refused(error, { api: api.name, transactionalId });
+      this.#reportFailure(error, { api: api.name, transactionalId });
     });
   }
 
@@ -274,7 +274,7 @@ export class TransactionCoordinator {
    * Runs `decide` and returns its reply once the records are committed. If markers of the id's previous
    * transaction are outstanding, waits up to `markerWaitMs` for them and runs `decide` again.
    */
-  async #carryOut<Reply>(
+  async #execute<Reply>(
     term: Term,
     transactionalId: string,
     decide: (image: MetadataImage, wallMs: number) => Decision<Reply | undefined>,
@@ -304,10 +304,10 @@ export class TransactionCoordinator {
     await term.log.append([transactionalId], records);
     this.#leadership.checkCurrent(term);
     if (records.some((record) => record.type === 'Transaction' && record.marker !== null))
-      this.#owe(term, transactionalId);
+      this.#queueMarkers(term, transactionalId);
   }
 
-  #owe(term: Term, transactionalId: string): void {
+  #queueMarkers(term: Term, transactionalId: string): void {
     const transaction = term.log.image().transactions.get(transactionalId);
     if (!transaction || !isPrepared(transaction)) return;
     term.markers.add(transaction);
@@ -316,18 +316,18 @@ export class TransactionCoordinator {
 
   #writeMarkers(term: Term): void {
     const { clock, logger, writeMarkers } = this.#options;
-    const answered = (request: MarkerRequest, answer?: WriteTxnMarkersResponse) => {
+    const onResponse = (request: MarkerRequest, answer?: WriteTxnMarkersResponse) => {
       if (!this.#leadership.isCurrent(term)) return;
-      term.markers.answered(request, answer, term.log.image(), clock.monotonicMs());
+      term.markers.onResponse(request, answer, term.log.image(), clock.monotonicMs());
       this.#finish(term);
     };
     for (const request of term.markers.take(term.log.image(), clock.monotonicMs())) {
       const { leaderId, body } = request;
       writeMarkers(leaderId, body, this.#limits.markerTimeoutMs).then(
-        (answer) => answered(request, answer),
+        (answer) => onResponse(request, answer),
         (error: unknown) => {
           logger.debug({ leaderId, markers: body.markers.length, error }, 'Markers were not written');
-          answered(request);
+          onResponse(request);
         },
       );
     }
@@ -343,7 +343,7 @@ export class TransactionCoordinator {
       for (const resume of term.waiting.get(transactionalId) ?? []) resume();
       term.log.append([transactionalId], complete(transaction, clock.wallMs())).catch((error: unknown) => {
         logger.debug({ transactionalId, error }, 'The end of a transaction was not committed');
-        if (this.#leadership.isCurrent(term)) this.#owe(term, transactionalId);
+        if (this.#leadership.isCurrent(term)) this.#queueMarkers(term, transactionalId);
       });
     }
   }
@@ -385,7 +385,7 @@ export class TransactionCoordinator {
     for (const transaction of overdue(image, wallMs)) {
       const { transactionalId } = transaction;
       this.#onForced(image, transactionalId, 'it was open for longer than transaction.timeout.ms');
-      this.#appendUnasked(term, transactionalId, abortByForce(transaction, wallMs));
+      this.#appendInBackground(term, transactionalId, abortByForce(transaction, wallMs));
     }
   }
 
@@ -395,13 +395,13 @@ export class TransactionCoordinator {
     const transactionalIds = removals.map(({ transactionalId }) => transactionalId);
     term.log
       .append(transactionalIds, removals)
-      .catch((error: unknown) => this.#refused(error, { removals: removals.length }));
+      .catch((error: unknown) => this.#reportFailure(error, { removals: removals.length }));
   }
 
   /** Appends without waiting. If leadership is lost first, the next coordinator makes the same change. */
-  #appendUnasked(term: Term, transactionalId: string, records: readonly MetadataRecord[]): void {
+  #appendInBackground(term: Term, transactionalId: string, records: readonly MetadataRecord[]): void {
     this.#append(term, transactionalId, records).catch((error: unknown) =>
-      this.#refused(error, { transactionalId }),
+      this.#reportFailure(error, { transactionalId }),
     );
   }
 
@@ -414,7 +414,7 @@ export class TransactionCoordinator {
     );
   }
 
-  #refused(error: unknown, ids: object): void {
+  #reportFailure(error: unknown, ids: object): void {
     this.#failures.report(error, ids, 'Transaction request rejected');
   }
 }

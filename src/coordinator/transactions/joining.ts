@@ -12,11 +12,15 @@ import type { Decision } from '../decision.ts';
 import { partitionKey, toKeys, toTopics } from '../partitions.ts';
 import { changed, isPrepared, type Sender, transactionOf } from './transaction.ts';
 
-type Asked = AddPartitionsToTxnRequest['transactions'][number];
+type RequestedTransaction = AddPartitionsToTxnRequest['transactions'][number];
 type TopicResults = AddPartitionsToTxnResponse['resultsByTransaction'][number]['topicResults'];
 
 /** Adds partitions to a transaction. If any partition does not exist, none is added. */
-export function addPartitions(image: MetadataImage, asked: Asked, wallMs: number): Decision<TopicResults> {
+export function addPartitions(
+  image: MetadataImage,
+  asked: RequestedTransaction,
+  wallMs: number,
+): Decision<TopicResults> {
   const transaction = openTransactionOf(image, asked);
   const keys = toKeys(transaction.partitions);
   const keyOf = (name: string, partition: number) => {

@@ -19,7 +19,7 @@ export type WriteTxnMarkersResponse = ResponseOf<typeof WriteTxnMarkers>;
 const EPOCHS_PER_TERM = 4096;
 
 /** Partitions of one leader that lack the marker of a transaction. */
-interface Asked {
+interface MarkerBatch {
   readonly transaction: TransactionImage;
   readonly keys: PartitionKey[];
 }
@@ -27,7 +27,7 @@ interface Asked {
 /** A WriteTxnMarkers request for one broker. */
 export interface MarkerRequest {
   readonly leaderId: number;
-  readonly asked: readonly Asked[];
+  readonly asked: readonly MarkerBatch[];
   readonly body: WriteTxnMarkersRequest;
 }
 
@@ -69,7 +69,7 @@ export class Markers {
 
   /** Returns one request per leader for the markers that are due, and marks those markers as in flight. */
   take(image: MetadataImage, nowMs: number): MarkerRequest[] {
-    const byLeader = new Map<number, Asked[]>();
+    const byLeader = new Map<number, MarkerBatch[]>();
     for (const { transaction, unwritten } of this.#unfinished.values()) {
       for (const [key, fromMs] of unwritten) {
         const { topicId, partition } = parseKey(key);
@@ -90,15 +90,15 @@ export class Markers {
   }
 
   /** Processes a response, or `undefined` for a failed request, and schedules a retry for unwritten markers. */
-  answered(
+  onResponse(
     { asked }: MarkerRequest,
-    answer: WriteTxnMarkersResponse | undefined,
+    response: WriteTxnMarkersResponse | undefined,
     image: MetadataImage,
     nowMs: number,
   ): void {
-    if (!answer) this.#coordinatorEpoch = Math.min(this.#coordinatorEpoch + 1, this.#lastEpoch);
+    if (!response) this.#coordinatorEpoch = Math.min(this.#coordinatorEpoch + 1, this.#lastEpoch);
     const written = new Set<string>();
-    for (const { producerId, topics } of answer?.markers ?? [])
+    for (const { producerId, topics } of response?.markers ?? [])
       for (const { name, partitions } of topics)
         for (const { partitionIndex, errorCode } of partitions)
           if (errorCode === ERROR_CODE.NONE) written.add(`${producerId} ${partitionIndex} ${name}`);
@@ -127,7 +127,10 @@ export class Markers {
     return finished;
   }
 
-  #markerOf({ transaction, keys }: Asked, image: MetadataImage): WriteTxnMarkersRequest['markers'][number] {
+  #markerOf(
+    { transaction, keys }: MarkerBatch,
+    image: MetadataImage,
+  ): WriteTxnMarkersRequest['markers'][number] {
     const { marker, state, transactionVersion } = transaction;
     return {
       ...producerOf(marker ?? transaction),

@@ -4,7 +4,7 @@ import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { array, bool, int32, int64, string, struct, uuid } from '../../protocol/schema.ts';
 import { inOrder } from '../in-order.ts';
 import { type PersistentMap, persistentMap } from '../persistent-map.ts';
-import { type FieldsOf, section, unfit } from '../section.ts';
+import { type FieldsOf, recordConflict, section } from '../section.ts';
 
 const records = {
   RegisterBroker: {
@@ -112,7 +112,7 @@ function registeredIn(
   record: { readonly brokerId: number; readonly brokerEpoch: number },
 ): BrokerImage {
   const broker = brokers.get(record.brokerId);
-  if (broker?.epoch !== record.brokerEpoch) throw unfit(record, broker);
+  if (broker?.epoch !== record.brokerEpoch) throw recordConflict(record, broker);
   return broker;
 }
 

@@ -1,6 +1,6 @@
 import { OLDEST_PROTOCOL_VERSION } from '../../protocol/protocol-version.ts';
 import { int16, struct } from '../../protocol/schema.ts';
-import { section, unfit } from '../section.ts';
+import { recordConflict, section } from '../section.ts';
 
 /**
  * The cluster's feature level: the newest protocol version that every node can read, and that may be written.
@@ -13,7 +13,7 @@ export const catalogueLevel = section({
 
   apply: {
     CatalogueLevel({ catalogueLevel: before }, record) {
-      if (record.level < before) throw unfit(record, before);
+      if (record.level < before) throw recordConflict(record, before);
       return { catalogueLevel: record.level };
     },
   },

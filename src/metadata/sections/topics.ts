@@ -4,7 +4,7 @@ import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { array, int32, string, struct, uuid } from '../../protocol/schema.ts';
 import { inOrder } from '../in-order.ts';
 import { type PersistentMap, persistentMap } from '../persistent-map.ts';
-import { type FieldsOf, section, unfit } from '../section.ts';
+import { type FieldsOf, recordConflict, section } from '../section.ts';
 import { TOPIC_DEFAULTS, type TopicConfig, topicConfigOf } from '../topic-config.ts';
 import { ALL_BROKERS, brokerConfigs } from './broker-configs.ts';
 
@@ -73,7 +73,7 @@ export const topics = section({
   apply: {
     Topic({ topics, topicIds, topicDefaults }, record) {
       const { type, topicId: id, ...fields } = record;
-      if (topicIds.has(fields.name) || topics.has(id)) throw unfit(record, undefined);
+      if (topicIds.has(fields.name) || topics.has(id)) throw recordConflict(record, undefined);
       const configs = persistentMap<string, string>();
       const topic = { id, ...fields, partitions: [], configs, config: topicConfigOf(configs, topicDefaults) };
       return { topics: topics.set(id, topic), topicIds: topicIds.set(topic.name, id) };
@@ -84,7 +84,7 @@ export const topics = section({
     },
     Partition({ topics }, partition, entry) {
       const topic = topicIn(topics, partition);
-      if (partition.partition > topic.partitions.length) throw unfit(partition, topic);
+      if (partition.partition > topic.partitions.length) throw recordConflict(partition, topic);
       const partitions = entry.own(topic.partitions);
       partitions[partition.partition] = partition;
       return partitions === topic.partitions
@@ -123,7 +123,7 @@ export const topics = section({
 
 function topicIn(topics: Topics, record: { readonly topicId: string }): TopicImage {
   const topic = topics.get(record.topicId);
-  if (!topic) throw unfit(record, undefined);
+  if (!topic) throw recordConflict(record, undefined);
   return topic;
 }
 

@@ -7,7 +7,7 @@ import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { array, int8, int16, int32, int64, string, struct, uuid } from '../../protocol/schema.ts';
 import { inStableOrder } from '../in-order.ts';
 import { type PersistentMap, persistentMap } from '../persistent-map.ts';
-import { type FieldsOf, section, unfit } from '../section.ts';
+import { type FieldsOf, recordConflict, section } from '../section.ts';
 import { addShare, internedOwner, NO_SHARES, type Shares } from '../shares.ts';
 import { topics } from './topics.ts';
 
@@ -133,7 +133,7 @@ function imageOf(
   record: TransactionFields,
 ): TransactionImage {
   const state = STATES.find((each) => each === record.state);
-  if (!state) throw unfit(record, STATES);
+  if (!state) throw recordConflict(record, STATES);
   return {
     transactionalId: transactions.get(record.transactionalId)?.transactionalId ?? record.transactionalId,
     producerId: record.producerId,

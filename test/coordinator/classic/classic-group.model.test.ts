@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import type { Answer } from '../../../src/coordinator/classic/answers.ts';
 import { ClassicGroup } from '../../../src/coordinator/classic/classic-group.ts';
+import type { DelayedResponse } from '../../../src/coordinator/classic/responses.ts';
 import { ERROR_CODE, KafkaError } from '../../../src/protocol/errors.ts';
 import type { JoinGroupRequest, JoinGroupResponse } from '../../../src/protocol/messages/join-group.ts';
 import type { SyncGroupRequest, SyncGroupResponse } from '../../../src/protocol/messages/sync-group.ts';
@@ -66,7 +66,7 @@ class World {
   }
 
   deliver(): void {
-    for (const answer of this.group.takeEffects().answers) {
+    for (const answer of this.group.takeEffects().responses) {
       const client = this.clients.find(({ asked }) => asked === answer.to);
       if (!client || client.isGone) continue;
       client.asked = undefined;
@@ -181,7 +181,7 @@ class World {
   }
 }
 
-const isJoin = (answer: Answer): answer is Extract<Answer, { to: JoinGroupRequest }> =>
+const isJoin = (answer: DelayedResponse): answer is Extract<DelayedResponse, { to: JoinGroupRequest }> =>
   'protocols' in answer.to;
 
 const step = fc.oneof(

@@ -23,7 +23,7 @@ interface JoinOptions {
 export class GroupUnderTest {
   nowMs = 0;
   group = new ClassicGroup(LIMITS);
-  readonly answers = new Map<object, JoinGroupResponse | SyncGroupResponse>();
+  readonly responses = new Map<object, JoinGroupResponse | SyncGroupResponse>();
   stored = 0;
   #ids = 0;
 
@@ -117,18 +117,18 @@ export class GroupUnderTest {
   }
 
   #take(): void {
-    const { answers, mustStore } = this.group.takeEffects();
+    const { responses, mustStore } = this.group.takeEffects();
     if (mustStore) this.stored++;
-    for (const { to, response } of answers) this.answers.set(to, response);
+    for (const { to, response } of responses) this.responses.set(to, response);
   }
 
   #answerTo<Response = JoinGroupResponse>(request: object) {
     this.#take();
-    const { answers } = this;
+    const { responses } = this;
     return {
       request,
       get answer() {
-        return answers.get(request) as Response | undefined;
+        return responses.get(request) as Response | undefined;
       },
     };
   }

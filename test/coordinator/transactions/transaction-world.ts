@@ -208,10 +208,10 @@ export class TransactionWorld {
   }
 
   /** Sends a request until there is an answer that is none to try again after. @throws KafkaError */
-  async #asked<Answer>(
-    send: (coordinator: TransactionCoordinator) => Promise<Answer>,
-    codeOf: (answer: Answer) => number,
-  ): Promise<Answer> {
+  async #asked<DelayedResponse>(
+    send: (coordinator: TransactionCoordinator) => Promise<DelayedResponse>,
+    codeOf: (answer: DelayedResponse) => number,
+  ): Promise<DelayedResponse> {
     for (;;) {
       await this.#after(this.#random() * 20);
       const coordinator = this.#coordinator;

@@ -10,17 +10,17 @@ import {
   type SyncGroupResponse,
 } from '../../protocol/messages/sync-group.ts';
 import { rejectionFor } from '../../protocol/rejection.ts';
-import { JoinRefusal } from './joining.ts';
+import { JoinRejection } from './joining.ts';
 import { type ClassicMember, type ClassicState, metadataOf } from './member.ts';
 
 /** A JoinGroup or SyncGroup response, paired with the request that is waiting for it. */
-export type Answer =
+export type DelayedResponse =
   | { readonly to: JoinGroupRequest; readonly response: JoinGroupResponse }
   | { readonly to: SyncGroupRequest; readonly response: SyncGroupResponse };
 
 /** Builds the error response to a JoinGroup request. */
-export function refusedJoin(request: JoinGroupRequest, error: KafkaError): Answer {
-  const memberId = error instanceof JoinRefusal ? error.memberId : request.memberId;
+export function rejectedJoin(request: JoinGroupRequest, error: KafkaError): DelayedResponse {
+  const memberId = error instanceof JoinRejection ? error.memberId : request.memberId;
   return { to: request, response: rejectionFor(JoinGroup, { ...request, memberId }, error) };
 }
 
@@ -28,11 +28,11 @@ export function refusedJoin(request: JoinGroupRequest, error: KafkaError): Answe
  * Collects a classic group's JoinGroup and SyncGroup responses, which are delayed until all members have
  * joined or the leader has sent the assignment. A successful response restarts the member's session timeout.
  */
-export class Answers {
-  #due: Answer[] = [];
+export class PendingResponses {
+  #due: DelayedResponse[] = [];
 
   /** Removes and returns the responses that are ready to send. */
-  take(): readonly Answer[] {
+  take(): readonly DelayedResponse[] {
     const due = this.#due;
     this.#due = [];
     return due;
@@ -45,7 +45,7 @@ export class Answers {
     member.joining = undefined;
     member.isNew = false;
     member.expiresAtMs = nowMs + sessionTimeoutMs;
-    this.#due.push({ to: joining, response: joinAnswer(state, memberId, skipAssignment) });
+    this.#due.push({ to: joining, response: joinResponse(state, memberId, skipAssignment) });
   }
 
   /** Completes a member's pending SyncGroup request, if any, with its assignment. */
@@ -64,11 +64,11 @@ export class Answers {
     this.#due.push({ to: syncing, response });
   }
 
-  refuseJoin(request: JoinGroupRequest, error: KafkaError): void {
-    this.#due.push(refusedJoin(request, error));
+  rejectJoin(request: JoinGroupRequest, error: KafkaError): void {
+    this.#due.push(rejectedJoin(request, error));
   }
 
-  refuseSync(member: ClassicMember, code: ErrorName): void {
+  rejectSync(member: ClassicMember, code: ErrorName): void {
     const { syncing } = member;
     member.syncing = undefined;
     if (syncing)
@@ -76,11 +76,11 @@ export class Answers {
   }
 
   /** Fails a member's pending JoinGroup and SyncGroup requests. */
-  refuse(member: ClassicMember, code: ErrorName): void {
+  reject(member: ClassicMember, code: ErrorName): void {
     const { joining } = member;
     member.joining = undefined;
-    if (joining) this.refuseJoin(joining, new KafkaError(code));
-    this.refuseSync(member, code);
+    if (joining) this.rejectJoin(joining, new KafkaError(code));
+    this.rejectSync(member, code);
   }
 }
 
@@ -88,7 +88,7 @@ export class Answers {
  * Builds a JoinGroup response. Only the leader receives the member list, which it needs to compute the
  * assignment.
  */
-function joinAnswer(
+function joinResponse(
   { generation, protocolType, protocolName, leaderId, members }: ClassicState,
   memberId: string,
   skipAssignment: boolean,

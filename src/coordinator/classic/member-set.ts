@@ -2,13 +2,13 @@ import { KafkaError } from '../../protocol/errors.ts';
 import type { ClassicMember } from './member.ts';
 
 /** The fields that identify a member in a request. */
-export interface MemberNamed {
+export interface MemberIdentity {
   readonly memberId: string;
   readonly groupInstanceId: string | null;
 }
 
 /** The members of a classic group, in join order. */
-export class Roster implements Iterable<ClassicMember> {
+export class MemberSet implements Iterable<ClassicMember> {
   readonly #members = new Map<string, ClassicMember>();
 
   constructor(members: Iterable<ClassicMember> = []) {
@@ -58,7 +58,7 @@ export class Roster implements Iterable<ClassicMember> {
   }
 
   /** @throws KafkaError FENCED_INSTANCE_ID if another member now has the instance id, or UNKNOWN_MEMBER_ID */
-  named({ memberId, groupInstanceId }: MemberNamed): ClassicMember {
+  named({ memberId, groupInstanceId }: MemberIdentity): ClassicMember {
     const holder = this.static(groupInstanceId);
     if (holder && holder.memberId !== memberId)
       throw new KafkaError(
