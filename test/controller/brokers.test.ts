@@ -5,7 +5,7 @@ import { ZERO_UUID } from '../../src/protocol/uuid.ts';
 import { Harness } from './support/harness.ts';
 
 describe('registration', () => {
-  test('the broker epoch is the index of the entry, and a lost answer is given again', async () => {
+  test('the broker epoch is the index of the entry, and a retried registration gets the same epoch', async () => {
     const h = new Harness();
     const broker = await h.register(1);
     expect(broker.epoch).toBe(h.image.index);
@@ -13,7 +13,7 @@ describe('registration', () => {
     expect((await h.register(1)).epoch).toBeGreaterThan(broker.epoch);
   });
 
-  test('a foreign cluster is refused', async () => {
+  test('a foreign cluster is rejected', async () => {
     const h = new Harness();
     await expect(h.register(1, { clusterId: ZERO_UUID })).rejects.toMatchObject({
       code: 'INCONSISTENT_CLUSTER_ID',
@@ -39,7 +39,7 @@ describe('registration', () => {
     await expect(h.heartbeat({ ...now, id: 7 })).rejects.toMatchObject({ code: 'BROKER_ID_NOT_REGISTERED' });
   });
 
-  test('a broker speaks for itself alone', async () => {
+  test('a broker cannot send requests for another broker', async () => {
     const h = new Harness();
     const broker = await h.start(1);
     const request = {
@@ -74,7 +74,7 @@ describe('sessions', () => {
     h.time.advance(400);
     h.commit();
     expect(h.image.brokers.get(1)?.fenced).toBe(true);
-    // Back again, but it must first learn that it was fenced.
+    // The broker is back, but must first apply the entry that fenced it.
     expect(await h.heartbeat(broker, { offset: broker.epoch })).toMatchObject({ isFenced: true });
     expect(await h.heartbeat(broker)).toMatchObject({ isFenced: false });
   });
@@ -113,14 +113,14 @@ describe('sessions', () => {
     expect(h.image.brokers.get(2)?.fenced).toBe(false);
   });
 
-  test('when all brokers died at once, whoever comes back may lead, without the leader of before', async () => {
+  test('after all brokers crash together, any that returns can lead without the previous leader', async () => {
     for (const isSeen of [false, true]) {
       const h = new Harness();
       await h.startAll(1, 2, 3);
       await h.createPartition([3, 1, 2], { 'min.insync.replicas': '1' });
       h.depose();
       h.elect();
-      // A machine without power tells nobody that the process on it is gone.
+      // After a power loss no connection is refused, so the controller cannot detect the crash early.
       if (isSeen) h.shell.brokerUnreachable(3);
       for (let i = 0; i < 25; i++) {
         for (const id of [1, 2]) await h.start(id, { clean: false }).catch(() => undefined);
@@ -143,7 +143,7 @@ describe('sessions', () => {
     expect(h.partition()).toMatchObject({ leader: 3, isr: [3] });
   });
 
-  test('the silence of the old controller counts, but it has a moment to turn to the new one', async () => {
+  test('the old controller gets a shortened session that is still long enough to reach the new one', async () => {
     const h = new Harness();
     await h.startAll(1, 2, 3);
     h.depose();
@@ -167,7 +167,7 @@ describe('sessions', () => {
     expect(h.image.brokers.get(1)?.fenced).toBe(false);
   });
 
-  test('a broker that stands still for a second, after a heartbeat was due, is not fenced', async () => {
+  test('a broker that stalls for a second, after a heartbeat was due, is not fenced', async () => {
     const h = new Harness();
     const brokers = await h.startAll(1, 2, 3);
     for (let pause = 0; pause < 5; pause++) {
@@ -178,7 +178,7 @@ describe('sessions', () => {
     }
   });
 
-  test('a controller that stood still fences nobody for it (KAFKA-15019, KAFKA-19586)', async () => {
+  test('a controller that stalled fences nobody for it (KAFKA-15019, KAFKA-19586)', async () => {
     const h = new Harness();
     const brokers = await h.startAll(1, 2, 3);
     for (let i = 0; i < 5; i++) {

@@ -3,8 +3,8 @@ import { decodeRecords } from '../../src/metadata/records.ts';
 import { PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts';
 import { Harness } from './support/harness.ts';
 
-describe('the level of the catalogue', () => {
-  test('is that of the oldest release until all brokers and voters can read more, and then theirs', async () => {
+describe('the feature level', () => {
+  test('rises only when all brokers and voters support a newer version', async () => {
     const h = new Harness();
     h.voterIds = [1, 2, 3];
     await h.register(1, { catalogueVersion: 3 });
@@ -31,7 +31,7 @@ describe('the level of the catalogue', () => {
     expect(h.image.catalogueLevel).toBe(5);
   });
 
-  test('is no secret to a new controller: heartbeats tell what registrations told the old one', async () => {
+  test('is raised by a new controller from the versions in heartbeats', async () => {
     const h = new Harness();
     h.voterIds = [1, 2];
     const first = await h.start(1, { catalogueVersion: 3 });
@@ -49,7 +49,7 @@ describe('the level of the catalogue', () => {
     ]);
   });
 
-  test('never goes back: who reads less is refused, with what to do', async () => {
+  test('never falls: an older broker is rejected with a remedy', async () => {
     const h = new Harness();
     const broker = await h.start(1, { catalogueVersion: 3 });
     const refusal = {

@@ -4,13 +4,13 @@ import { ElectLeaders } from '../../src/protocol/messages/elect-leaders.ts';
 import { Harness, type TestBroker } from './support/harness.ts';
 import { three } from './support/three-brokers.ts';
 
-describe('a damaged copy', () => {
+describe('a corrupt replica', () => {
   const damage = (h: Harness, broker: TestBroker) => {
     const { topicId, partition } = h.partition();
     return h.heartbeat(broker, { offlineReplicas: [{ topicId, partition }] });
   };
 
-  test('is left for another one, and trusted no more, however few are in sync', async () => {
+  test('loses leadership and eligibility, even if the ISR is small', async () => {
     const { h, a, b, lose } = await three({ 'min.insync.replicas': '3' });
     lose(3);
     await damage(h, a);
@@ -37,7 +37,7 @@ describe('a damaged copy', () => {
     expect((await h.alterIsr(a, [a, b, c], ofBefore)).errorCode).toBe(ERROR_CODE.FENCED_LEADER_EPOCH);
   });
 
-  test('that is the only one stays in the ISR without leading, until it is mended', async () => {
+  test('that is the only one stays in the ISR without leading, until it is repaired', async () => {
     const { h, a, lose } = await three();
     lose(2);
     lose(3);
@@ -101,11 +101,11 @@ describe('a damaged copy', () => {
       }));
     for (let i = 0; i < 2; i++) await h.heartbeat(a, { offlineReplicas: report() });
     expect(h.partition().isr).toEqual([2, 3]);
-    // To look for each among all of them would take the square of their number.
+    // A linear search for each replica would make this quadratic.
     expect(reads).toBeLessThan(200 * 20);
   });
 
-  test('is not told to a cluster that could not read of it', async () => {
+  test('is not recorded below the required feature level', async () => {
     const h = new Harness();
     const a = await h.start(1, { catalogueVersion: 2 });
     await h.createPartition([1]);

@@ -91,7 +91,7 @@ describe('restarts', () => {
     });
   });
 
-  test('another flush while a replica is away does not make up for what it may have lost', async () => {
+  test('changing flush cannot make an offline replica with lost writes trusted', async () => {
     const { h, lose } = await three({ 'min.insync.replicas': '2', flush: 'os' });
     lose(3);
     lose(2);
@@ -105,7 +105,7 @@ describe('restarts', () => {
     expect(await alter()).toBe(0);
   });
 
-  test('nor does it make what was synced pass for lost', async () => {
+  test('changing flush cannot make a synced replica look lost', async () => {
     const { h, lose } = await three();
     lose(3);
     lose(2);
@@ -117,7 +117,7 @@ describe('restarts', () => {
     expect((await h.alterConfig('t', 'flush', 'os')).responses[0]?.errorCode).toBe(0);
   });
 
-  test('when every copy may have lost records, somebody must say so before one of them leads', async () => {
+  test('an explicit unclean election is required when every replica may have lost records', async () => {
     const { h, lose } = await three({ flush: 'os' });
     lose(3);
     lose(2);
@@ -218,7 +218,7 @@ describe('AlterPartition', () => {
     expect((await h.alterIsr(a, [1, 3, restarted])).errorCode).toBe(0);
   });
 
-  test('unknown topics, partitions and stale brokers are refused', async () => {
+  test('unknown topics, partitions and stale brokers are rejected', async () => {
     const { h, a } = await three();
     const request = (topicId: string, brokerEpoch = a.epoch) =>
       h.call(AlterPartition, {
@@ -242,7 +242,7 @@ describe('AlterPartition', () => {
     lose(3);
     const { partitionEpoch } = h.partition();
     await h.alterConfig('t', 'min.insync.replicas', '2');
-    // It would go on to acknowledge alone, as before, what the replica that becomes eligible then lacks.
+    // Otherwise the leader would keep acknowledging writes that the new ELR member lacks.
     const shrunk = await h.alterIsr(a, [a], { partitionEpoch });
     expect(shrunk.errorCode).toBe(ERROR_CODE.INVALID_UPDATE_VERSION);
     expect(h.partition()).toMatchObject({ leader: 1, isr: [1, 2], elr: [], leaderEpoch: 0 });
@@ -281,7 +281,7 @@ describe('AlterPartition', () => {
     applied.mockRestore();
   });
 
-  test('but while nobody leads, a lower one costs no replica its trust', async () => {
+  test('lowering min.insync.replicas of a leaderless partition keeps all replicas eligible', async () => {
     const { h, b, lose } = await three({ 'min.insync.replicas': '2' });
     for (const id of [3, 2, 1]) lose(id);
     expect(h.partition()).toMatchObject({ leader: -1, isr: [1], elr: [2] });

@@ -76,7 +76,7 @@ test('replicas are on as many racks and machines as there can be; leaders and re
   );
 });
 
-test('many small topics are even too: what the cluster holds decides between equals', () => {
+test('cluster load breaks ties, so many small topics are balanced too', () => {
   const sites = [1, 2, 3, 4, 5].map((id) => ({ id, rack: null, machine: null }));
   const clusterLoad = loads(sites, []);
   const placed: number[][] = [];
@@ -113,7 +113,7 @@ test('the leaders of a lost broker go to many others', () => {
   }
 });
 
-test('a topic uses what the heartbeats tell of machines, which outlasts a restart', async () => {
+test('placement uses the machines reported in heartbeats, which survive a restart', async () => {
   const h = new Harness();
   const machines = ['a', 'a', 'b', 'b', 'c'];
   const brokers = await h.startAll(1, 2, 3, 4, 5);

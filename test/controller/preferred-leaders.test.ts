@@ -52,7 +52,7 @@ describe('preferred leaders', () => {
     expect(h.partition()).toMatchObject({ leader: 1, leaderEpoch: 2 });
   });
 
-  test('ElectLeaders answers what it did for each partition', async () => {
+  test('ElectLeaders reports what it did for each partition', async () => {
     const { h, a, b, c, lose } = await three();
     const elect = async (electionType: number, topic = 't') => {
       const response = await h.call(ElectLeaders, {

@@ -29,7 +29,7 @@ const step: fc.Arbitrary<Step> = fc.record({
   c: fc.nat(60),
 });
 
-/** Three brokers and a topic at once, so that short sequences are about something. */
+/** Starts with three brokers and a topic, so that short sequences also exercise partitions. */
 const prologue: Step[] = [
   ...[0, 1, 2].map((a): Step => ({ kind: 'start', a, b: 1, c: 1 })),
   { kind: 'commit', a: 0, b: 0, c: 0 },
@@ -52,7 +52,7 @@ test('random brokers, ISR changes, topics and lost leaderships keep every invari
       model.check();
       expect(h.crashed).toBeUndefined();
       for (const [what, count] of Object.entries(model.seen)) seen.set(what, (seen.get(what) ?? 0) + count);
-      // What was speculative has come true, and every way to the image leads to the same one.
+      // Once everything is committed, the speculative, replayed and restored images must be equal.
       expect(joined(h.shell.speculativeImage())).toEqual(joined(h.image));
       const at = cut % (h.committed + 1);
       const before = replay(MetadataImage.EMPTY, h.log, at);
@@ -61,6 +61,6 @@ test('random brokers, ISR changes, topics and lost leaderships keep every invari
     }),
     { numRuns: RUNS },
   );
-  // A generator that never gets there proves nothing.
+  // Check that the generator reached each interesting state often enough.
   for (const [what, count] of seen) expect(count, what).toBeGreaterThan(RUNS / 10);
 });

@@ -13,7 +13,7 @@ async function four(replicas = [1, 2, 3], configs: Record<string, string> = {}) 
   return { h, brokers };
 }
 
-/** Asks to move the partition, and returns what came of it. */
+/** Requests a reassignment of the partition and returns the result. */
 async function move(
   h: Harness,
   replicas: number[] | null,
@@ -82,7 +82,7 @@ describe('a reassignment', () => {
     expect({ ...others, isr: [...isr].sort() }).toMatchObject(before);
   });
 
-  test('replaces one that is under way, and drops what only that had added', async () => {
+  test('replaces one that is in progress, and drops what only that had added', async () => {
     const { h } = await four([1]);
     await move(h, [2, 3]);
     await move(h, [4]);
@@ -120,7 +120,7 @@ describe('a reassignment', () => {
     expect(h.partition()).toMatchObject({ isr: [1], elr: [3], leader: 1 });
   });
 
-  test('is refused for replicas that cannot be', async () => {
+  test('is rejected for invalid replicas', async () => {
     const { h } = await four();
     expect(await move(h, [])).toBe('INVALID_REPLICA_ASSIGNMENT');
     expect(await move(h, [1, 1])).toBe('INVALID_REPLICA_ASSIGNMENT');

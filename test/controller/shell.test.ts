@@ -9,7 +9,7 @@ import { Vote } from '../../src/protocol/messages/vote.ts';
 import { Harness } from './support/harness.ts';
 
 describe('leadership', () => {
-  test('elsewhere everything is refused, and no timer runs', async () => {
+  test('an inactive controller rejects every request and runs no timer', async () => {
     const h = new Harness();
     h.depose();
     expect(h.shell.active).toBe(false);
@@ -21,7 +21,7 @@ describe('leadership', () => {
     h.shell.onApplied(h.image);
   });
 
-  test('an answer waits for its commit; what waits is refused when the leadership is lost', async () => {
+  test('a response waits for its commit, and pending requests fail when leadership is lost', async () => {
     const h = new Harness();
     await h.startAll(1, 2, 3);
     h.autoCommit = false;
@@ -33,7 +33,7 @@ describe('leadership', () => {
     expect(answered).toBe(false);
     expect(h.shell.speculativeImage().topicByName('t')).toBeDefined();
     h.depose();
-    // It may be committed all the same: not a refusal like any other.
+    // The change may still commit, so the error must say that its outcome is unknown.
     await expect(created).rejects.toBeInstanceOf(UndecidedChange);
     h.elect();
     expect(h.shell.speculativeImage().topicByName('t')).toBeUndefined();
@@ -41,7 +41,7 @@ describe('leadership', () => {
     expect((await h.createTopic('t')).errorCode).toBe(0);
   });
 
-  test('an answer that changes nothing waits for what it tells of', async () => {
+  test('a request that changes nothing waits until the state that it read is committed', async () => {
     const h = new Harness();
     await h.startAll(1, 2, 3);
     h.autoCommit = false;
@@ -58,7 +58,7 @@ describe('leadership', () => {
     expect((await second).errorCode).toBe(36);
   });
 
-  test('a controller that was replaced and does not know it refuses nothing from its own image', async () => {
+  test('a deposed controller does not reject requests based on its stale image', async () => {
     const h = new Harness();
     await h.startAll(1, 2, 3);
     await h.createTopic('t');
@@ -125,7 +125,7 @@ describe('leadership', () => {
     expect(h.image.brokers.get(1)?.fenced).toBe(true);
   });
 
-  test('an API that the controller does not serve is refused', async () => {
+  test('an API that the controller does not serve is rejected', async () => {
     const h = new Harness();
     await expect(h.shell.handle(Vote, {} as never)).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' });
   });
@@ -173,7 +173,7 @@ describe('records of the group coordinator', () => {
     expect((await read).index).toBe(index + 1);
   });
 
-  test('a record that cannot be encoded is refused and leaves no trace', async () => {
+  test('a record that cannot be encoded is rejected and leaves no trace', async () => {
     const h = new Harness();
     const before = h.log.length;
     await expect(h.shell.propose([{ type: 'ProducerIds', nextProducerId: 1.5 }])).rejects.toThrow();
@@ -183,7 +183,7 @@ describe('records of the group coordinator', () => {
   });
 });
 
-test('whatever is asked, expected errors answer it and nothing crashes', async () => {
+test('arbitrary requests get expected errors and never crash the controller', async () => {
   const int = fc.integer({ min: -2, max: 4 });
   const name = fc.constantFrom('t', '__proto__', '', '..', 'u');
   const value = fc.option(fc.constantFrom('1', '-1', 'x', 'os'), { nil: null });

@@ -38,7 +38,7 @@ describe('IncrementalAlterConfigs', () => {
     expect(await altered(h, 'retention.ms', APPEND, '1')).toBe(ERROR_CODE.INVALID_CONFIG);
   });
 
-  test('refuses unknown operations and a missing value', async () => {
+  test('rejects unknown operations and a missing value', async () => {
     const { h, own } = await withTopic();
     expect(await altered(h, 'retention.ms', 4, '1')).toBe(ERROR_CODE.INVALID_REQUEST);
     expect(await altered(h, 'retention.ms', SET, null)).toBe(ERROR_CODE.INVALID_REQUEST);

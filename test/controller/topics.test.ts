@@ -39,7 +39,7 @@ describe('create', () => {
     expect(h.image.topicByName('named')?.config.minInsyncReplicas).toBe(3);
   });
 
-  test('more replicas than brokers are refused, and the message says how many there are', async () => {
+  test('more replicas than brokers are rejected, and the message says how many there are', async () => {
     const h = await three();
     const answer = await h.createTopic('t', { replicationFactor: 4 });
     expect(answer.errorCode).toBe(ERROR_CODE.INVALID_REPLICATION_FACTOR);
@@ -89,7 +89,7 @@ describe('create', () => {
     expect(await code('over')).toBe(ERROR_CODE.INVALID_PARTITIONS);
   });
 
-  test('-1 takes the defaults; validateOnly changes nothing; a name twice in a request is refused', async () => {
+  test('-1 takes the defaults; validateOnly changes nothing; a name twice in a request is rejected', async () => {
     const h = await three({ defaultPartitions: 2, defaultReplicationFactor: 2 });
     const request = h.topicRequest('t', { numPartitions: -1, replicationFactor: -1 });
     const [dry] = (await h.call(CreateTopics, { ...request, validateOnly: true })).topics;

@@ -47,7 +47,7 @@ describe('uniform', () => {
         const second = assignUniform(members(after, partitions.keys(), first), partitions);
         expect(all(second)).toEqual(everyPartition(partitions));
         expect(Math.max(...loads(second)) - Math.min(...loads(second))).toBeLessThanOrEqual(1);
-        // The least that must move: what each one has less before than after, if it had all it could keep.
+        // Compute the minimum number of partitions that must move.
         const total = everyPartition(partitions).length;
         const ceiling = Math.ceil(total / after.length);
         const floor = Math.floor(total / after.length);

@@ -92,7 +92,7 @@ async function isDone(promise: Promise<unknown>): Promise<boolean> {
 }
 
 describe('a coordinator', () => {
-  it('tells nobody of the past when it was replaced and does not know it', async () => {
+  it('returns no stale state after it was deposed', async () => {
     coordinator.onLeader();
     const { memberEpoch } = await beat('a', 0, ['t']);
     expect(await beat('a', memberEpoch)).toMatchObject({ errorCode: ERROR_CODE.NONE });
@@ -103,7 +103,7 @@ describe('a coordinator', () => {
     });
   });
 
-  it('that is not active refuses everything with NOT_COORDINATOR', async () => {
+  it('that is not active rejects everything with NOT_COORDINATOR', async () => {
     const { NOT_COORDINATOR } = ERROR_CODE;
     expect(await beat('a', 0, ['t'])).toMatchObject({ errorCode: NOT_COORDINATOR });
     const committed = await commit('g', 0, 1);
@@ -122,7 +122,7 @@ describe('a coordinator', () => {
     expect(logger.lines.every(({ level }) => level === 'debug')).toBe(true);
   });
 
-  it('answers a heartbeat when its records are committed, and one without records not before them', async () => {
+  it('responds to a heartbeat when its records are committed, and one without records not before them', async () => {
     coordinator.onLeader();
     log.auto = false;
     const joining = beat('a', 0, ['t']);
@@ -135,7 +135,7 @@ describe('a coordinator', () => {
     expect(await beat('a', 1)).toMatchObject({ errorCode: 0 });
   });
 
-  it('answers the heartbeats of a group, though the change of another one waits for a slow quorum', async () => {
+  it('responds to the heartbeats of a group, though the change of another one waits for a slow quorum', async () => {
     coordinator.onLeader();
     await beat('a', 0, ['t'], 'settled');
     log.auto = false;
@@ -157,7 +157,7 @@ describe('a coordinator', () => {
     expect((await first).topics[0]?.partitions[0]?.errorCode).toBe(0);
     await settled();
     expect(log.proposals).toHaveLength(2);
-    // One record per group, and of a partition the last commit alone.
+    // The entry has one record per group, with only the last commit of each partition.
     expect(log.proposals[1]).toMatchObject([
       {
         groupId: 'g',
@@ -213,7 +213,7 @@ describe('a coordinator', () => {
     expect(Math.max(...log.proposals.map(entryBytes))).toBeLessThan(ENTRY_BYTES_MAX);
   });
 
-  it('refuses more waiting commits than its limit, as retriable', async () => {
+  it('rejects more waiting commits than its limit, as retriable', async () => {
     coordinator = coordinatorWith({ commitsPendingMax: 2 });
     coordinator.onLeader();
     log.auto = false;
@@ -241,7 +241,7 @@ describe('a coordinator', () => {
     expect((await fetch('g')).groups[0]?.errorCode).toBe(ERROR_CODE.NOT_COORDINATOR);
   });
 
-  it('that loses the leadership answers whoever waits', async () => {
+  it('that loses leadership fails all pending requests', async () => {
     coordinator.onLeader();
     log.auto = false;
     const waiting = [beat('a', 0, ['t']), beat('a', 1)];
@@ -300,7 +300,7 @@ describe('a coordinator', () => {
     expect(log.committed.groups.get('small')?.members.size).toBe(0);
   });
 
-  it('does not expire an offset that is being committed anew', async () => {
+  it('does not expire an offset that is being committed again', async () => {
     coordinator = coordinatorWith({
       offsetsRetentionMs: 1_000_000,
       offsetsRetentionCheckIntervalMs: 600_000,
@@ -310,7 +310,7 @@ describe('a coordinator', () => {
     await time.pass(1_199_900);
     expect(log.committed.groups.has('g')).toBe(true);
     log.auto = false;
-    // The second waits for the append of the first when the old offsets are found to be expired.
+    // The second commit is still queued behind the first when the expiry check runs.
     const committing = [commit('h', 0, 1), commit('g', 0, 2)];
     await time.pass(600);
     log.auto = true;

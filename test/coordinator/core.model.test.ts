@@ -6,7 +6,7 @@ const MEMBERS_MAX = 6;
 const TOPICS = ['a', 'b'];
 const STATIC_NAMES = ['one', 'two'];
 
-/** One step of the world, chosen by `kind`; `pick` chooses on what. */
+/** The weighted steps of the simulation. `pick` selects the target of a step. */
 const STEPS: readonly (readonly [weight: number, step: (world: GroupWorld, pick: number) => void])[] = [
   [6, (world, pick) => world.advance(50 + (pick % 400))],
   [1, (world, pick) => world.advance(pick % 7_000)],
@@ -50,7 +50,7 @@ function on(world: GroupWorld, pick: number, act: (member: WorldMember) => void)
   if (member) act(member);
 }
 
-/** A heartbeat there and back without mishap, so that worlds get somewhere. */
+/** Completes a heartbeat round trip without faults, so that random runs make progress. */
 function round(world: GroupWorld, pick: number): void {
   on(world, pick, (member) => {
     world.finishRelease(member);

@@ -20,7 +20,7 @@ import { uuidFromBytes } from '../../src/protocol/uuid.ts';
 
 const GROUP = 'g';
 const REBALANCE_TIMEOUT_MS = 6_500;
-/** A process whose static name is in use tries for so long. */
+/** The time for which a process retries while its instance id is in use. */
 const SUCCESSION_TIMEOUT_MS = 8_000;
 
 export interface WorldMember {
@@ -30,15 +30,15 @@ export interface WorldMember {
   readonly names: string[];
   alive: boolean;
   epoch: number;
-  /** What it consumes: granted by a response, until it stopped. */
+  /** The partitions that the member is consuming. */
   readonly owned: Set<string>;
-  /** The part of it that it was told to stop and has not yet. */
+  /** The owned partitions that the member must still revoke. */
   readonly releasing: Set<string>;
   readonly positions: Map<string, number>;
-  /** When the last request that was answered had been sent. */
+  /** The send time of the last request that got a response. */
   heardMs: number;
   inFlight: number | undefined;
-  /** A member that gave up waiting asks again over a new one. */
+  /** A member retries on a new connection after a timeout. */
   connectionId: number;
   committing: boolean;
   sendFull: boolean;
@@ -48,7 +48,7 @@ export interface WorldMember {
 interface Sent<Request> {
   readonly member: WorldMember;
   readonly connectionId: number;
-  /** Whom it was sent to: what is still on its way when another takes over does not reach that one. */
+  /** The destination. A request in flight during a failover does not reach the new coordinator. */
   readonly coordinator: GroupCoordinatorCore;
   readonly request: Request;
 }
@@ -72,7 +72,7 @@ export class GroupWorld {
   nowMs = 1_000;
   committed = MetadataImage.EMPTY;
   speculative = MetadataImage.EMPTY;
-  /** Static members that do not come back are given up while a world settles. */
+  /** The session is short enough for absent static members to expire while the group stabilizes. */
   readonly limits: GroupLimits = { ...GROUP_LIMITS, groupConsumerSessionTimeoutMs: 10_000 };
   readonly members: WorldMember[] = [];
   requests: Message[] = [];
@@ -109,7 +109,7 @@ export class GroupWorld {
     }
   }
 
-  /** The old coordinator may not know it, but what reaches it from now on it can't prove to be true, and does not answer. */
+  /** Replaces the coordinator. The old one can no longer confirm its leadership, so it stops responding. */
   failover(): void {
     this.#pending = [];
     this.speculative = this.committed;
@@ -179,12 +179,12 @@ export class GroupWorld {
     this.#abandon(member);
   }
 
-  /** Its connection ended, and the coordinator is told. */
+  /** Reports the member's closed connection to the coordinator. */
   hangUp(member: WorldMember): void {
     this.#core.disconnected(GROUP, member.id, member.connectionId, this.#now());
   }
 
-  /** A static member leaves for a while only. */
+  /** Leaves the group. A static member leaves only temporarily. */
   leave(member: WorldMember): void {
     if (!member.alive) return;
     this.crash(member);
@@ -198,7 +198,7 @@ export class GroupWorld {
     member.sendFull = false;
   }
 
-  /** It gave up waiting: what it sent may still arrive, what comes back is ignored. */
+  /** Times out the member's requests. They may still arrive, but their responses are ignored. */
   timeOut(member: WorldMember): void {
     member.inFlight = undefined;
     member.committing = false;
@@ -287,7 +287,7 @@ export class GroupWorld {
     }
   }
 
-  /** Everything calm: loses nothing, delivers everything, for so long. */
+  /** Runs without faults for `ms` milliseconds. */
   settle(ms: number): void {
     for (const end = this.nowMs + ms; this.nowMs < end; ) {
       for (const member of this.members) this.finishRelease(member);
@@ -390,7 +390,7 @@ export class GroupWorld {
     }));
   }
 
-  /** A member that nobody hears of must assume that its partitions are given away. */
+  /** A member that gets no response for a whole session must assume that its partitions were reassigned. */
   #stopWhenCutOff(member: WorldMember): void {
     const cutOff = this.nowMs >= member.heardMs + this.limits.groupSessionTimeoutMs;
     if (member.alive && cutOff) this.#rejoin(member);

@@ -20,7 +20,7 @@ describe('a heartbeat', () => {
     expect(beat('a', 1)).toMatchObject({ assignment: null, written: 0 });
   });
 
-  it('tells a member that what it was granted, and did not take up yet, is no longer granted', () => {
+  it('withdraws an assignment that the member has not applied yet', () => {
     join('a');
     expect(assigned(beat('a', 1))).toEqual([0, 1, 2, 3]);
     join('b');
@@ -49,7 +49,7 @@ describe('a heartbeat', () => {
     expect(told.memberEpoch).toBe(1);
     const kept = assigned(told) ?? [];
     expect(kept).toHaveLength(2);
-    // Unchanged, partly released: not enough.
+    // Neither an unchanged report nor a partial release completes the revocation.
     beat('a', 1);
     beat('a', 1, owning(0, 1, 2));
     expect(assigned(beat('b', 2, owning()))).toBeNull();
@@ -61,13 +61,13 @@ describe('a heartbeat', () => {
   it('counts a release only from a heartbeat after the order', () => {
     join('a');
     join('b');
-    // a was granted 0 to 3 in a response that it may be taking up: this report was made before it knew.
+    // Member a may have sent this report before it applied its assignment of partitions 0 to 3.
     expect(beat('a', 1, owning()).memberEpoch).toBe(1);
     expect(assigned(beat('b', 2, owning()))).toBeNull();
   });
 
-  it('does not take silence about what was granted since the last report for a release', () => {
-    // The last report of a, its join, was that it owns nothing; it may be taking the grant up right now.
+  it('does not treat an omitted report as a release of newly assigned partitions', () => {
+    // Member a last reported owning nothing, but may be applying its assignment right now.
     join('a');
     apply([{ type: 'RemoveTopic', topicId: TOPIC }]);
     expect(assigned(beat('a', 1))).toEqual([]);
@@ -77,7 +77,7 @@ describe('a heartbeat', () => {
     expect(world.image.groups.get('g')?.members.get('a')?.partitionsPendingRevocation).toHaveLength(0);
   });
 
-  it('raises the epoch with each release, so that commits under way for it are stale', () => {
+  it('raises the epoch with each release, so that commits in progress for it are stale', () => {
     join('a');
     beat('a', 1, owning(0, 1, 2, 3));
     join('b');
@@ -97,7 +97,7 @@ describe('a heartbeat', () => {
     };
     const released = [0, 1, 2, 3].filter((partition) => !kept.includes(partition));
     for (const partition of released) expect(() => late(partition)).toThrow(code('STALE_MEMBER_EPOCH'));
-    // Nobody else can have had those that it kept, and the one that it has yet to give up.
+    // No other member can have consumed the partitions that it kept or is still revoking.
     for (const partition of kept) expect(late(partition)).toHaveLength(1);
   });
 
@@ -119,7 +119,7 @@ describe('a heartbeat', () => {
     beat('a', 1, owning(0, 1, 2, 3));
     join('b');
     const kept = assigned(beat('a', 1, owning(0, 1, 2, 3))) ?? [];
-    // A join of a's beginnings, delayed: a itself still speaks in epoch 1.
+    // A delayed copy of the first join arrives while member a is still in epoch 1.
     const rejoined = join('a');
     expect(assigned(rejoined)).toEqual(kept);
     expect(() => beat('a', 1)).toThrow(code('FENCED_MEMBER_EPOCH'));

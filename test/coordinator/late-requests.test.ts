@@ -1,4 +1,4 @@
-/** What a member sent over a connection that it gave up arrives behind what it asked since, over a newer one. */
+/** Tests requests from an abandoned connection that arrive after newer requests on another connection. */
 
 import { beforeEach, expect, test } from 'vitest';
 import { GroupCoordinator } from '../../src/coordinator/coordinator.ts';
@@ -27,7 +27,7 @@ beforeEach(async () => {
   coordinator.onLeader();
 });
 
-/** Returns the partitions that the member is told to own, or what it was refused with. */
+/** Returns the member's assigned partitions, or the error. */
 async function beat(memberId: string, memberEpoch: number, owned: number[], connectionId = NEW) {
   const { errorCode, assignment } = await coordinator.heartbeat(
     {
@@ -59,7 +59,7 @@ async function commit(memberId: string, epoch: number, committedOffset: number, 
 test('a late heartbeat does not confirm that a partition was given up which was granted after it', async () => {
   await beat('a', 0, []);
   await beat('b', 0, [], OLD);
-  // Here b says in vain that it owns nothing yet: that comes late. It asks again.
+  // Member b's report that it owns nothing is delayed here, so it retries.
   await beat('a', 1, [0, 1, 2, 3]);
   await beat('a', 1, [0, 1]);
   expect(await beat('b', 2, [])).toEqual([2, 3]);
@@ -110,7 +110,7 @@ test('a late commit of a classic member does not undo a newer one, also when its
   expect(await commit(memberId, generationId, 10, NEW)).toBe(10);
 });
 
-test('what is late stays so when its coordinator is elected again', async () => {
+test('a delayed request is still rejected after the coordinator is re-elected', async () => {
   await beat('a', 0, []);
   await commit('a', 1, 9, NEW);
   coordinator.onNotLeader();

@@ -1,4 +1,4 @@
-/** Members that come, go and restart, step by step: who owns what, and what moves. */
+/** Tests partition ownership and movement as members join, leave and restart. */
 
 import { beforeEach, describe, expect, it } from 'vitest';
 import { GROUP_LIMITS } from '../../src/coordinator/limits.ts';
@@ -19,7 +19,7 @@ const loads = (members: readonly WorldMember[]) => members.map(({ owned }) => ow
 const ownedBy = (members: readonly WorldMember[]) => members.map(({ owned }) => [...owned].sort());
 const epoch = () => world.committed.groups.get('g')?.groupEpoch;
 
-/** The partitions that are with another member than before. */
+/** Returns the partitions that changed owner. */
 function moved(before: readonly string[][], after: readonly string[][]): string[] {
   return after.flatMap((keys, i) => keys.filter((key) => !before[i]?.includes(key)));
 }
@@ -142,7 +142,7 @@ describe('a static member', () => {
     expect(epoch()).toBe(was);
   });
 
-  it('keeps its place while it lives: a second process of its name is refused', () => {
+  it('keeps its place while it lives: a second process of its name is rejected', () => {
     const double = come();
     world.settle(10_000);
     expect([...first.owned].sort()).toEqual(before);
@@ -164,7 +164,7 @@ describe('a static member', () => {
   });
 });
 
-/** One heartbeat and its answer. */
+/** Completes one heartbeat round trip. */
 function exchange(member: WorldMember): void {
   world.heartbeat(member);
   world.deliverRequest(0);

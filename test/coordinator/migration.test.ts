@@ -56,7 +56,7 @@ function beat(memberId: string, memberEpoch: number, instanceId: string | null =
   return reply;
 }
 
-/** Joins by the classic protocol, as a new member by default. Returns the answers that are due by then. */
+/** Sends a classic JoinGroup, as a new member by default. Returns the responses that are ready. */
 function join(
   newMemberId: string,
   protocols: readonly string[],
@@ -93,7 +93,7 @@ const named = (memberId: string, generationId: number) => ({
 });
 
 describe('when the last member of the consumer protocol leaves', () => {
-  it('the others join anew, in the generation that they know, also at the next coordinator', () => {
+  it('the others rejoin, in the generation that they know, also at the next coordinator', () => {
     beat('new', 0);
     const [joined] = join('old', ['range']);
     const heartbeat = () =>
@@ -106,7 +106,7 @@ describe('when the last member of the consumer protocol leaves', () => {
 });
 
 describe('when the first member of the consumer protocol joins', () => {
-  it('a member that is about to fetch its assignment joins anew, whatever protocol was elected', () => {
+  it('a member that is about to fetch its assignment rejoins, whatever protocol was elected', () => {
     join('a', ['range', 'cooperative-sticky']);
     join('b', ['cooperative-sticky']);
     const responses = [];
@@ -126,10 +126,10 @@ test("Kafka's clients wait for the upgrade of the last node", () => {
   expect(() => beat('new', 0)).toThrow(code('COORDINATOR_NOT_AVAILABLE'));
 });
 
-describe('a group that assigns for itself again', () => {
+describe('a group downgraded to the classic protocol', () => {
   const groupOf = () => image.groups.get('g');
 
-  it('keeps a member that says that it lives, for as long as it may take to join anew', () => {
+  it('keeps a member that sends heartbeats until its rebalance timeout', () => {
     beat('new', 0);
     const [joined] = join('old', ['range']);
     beat('new', -1);
@@ -142,7 +142,7 @@ describe('a group that assigns for itself again', () => {
     expect([...(groupOf()?.members.keys() ?? [])]).toEqual(['old']);
   });
 
-  it('keeps its epoch when a member of the consumer protocol comes before the others have joined anew', () => {
+  it('keeps its epoch when a member of the consumer protocol comes before the others have joined again', () => {
     beat('new', 0);
     join('old', ['range']);
     beat('new', -1);
@@ -168,7 +168,7 @@ describe('a static member of the classic protocol in a group of both', () => {
     expect(() => join('', ['range'], { ...name, memberId: 'old' })).toThrow(code('UNKNOWN_MEMBER_ID'));
   });
 
-  it('is replaced at once by a process that speaks the consumer protocol', () => {
+  it('is replaced at once by a process that supports the consumer protocol', () => {
     beat('new', 0);
     const [joined] = join('old', ['range'], name);
     const request = { ...named('old', joined?.generationId ?? -1), ...name };

@@ -12,7 +12,7 @@ const RETENTION_MS = GROUP_LIMITS.offsetsRetentionMs;
 const COMMITTED_AT_MS = 1_000;
 
 interface Setting {
-  /** Of a group that assigns for itself; undefined if the coordinator assigns. */
+  /** The protocol type of a classic group. Undefined for a consumer group. */
   readonly protocolType?: string;
   readonly phase?: Phase;
   /** The subscription of the one member; there is none if this is undefined. */

@@ -46,15 +46,15 @@ describe('offsets', () => {
     expect(fetchAs(null, -1).errorCode).toBe(ERROR_CODE.NONE);
   });
 
-  // Kafka's clients name their member id there, but not always their generation.
-  it('of a group that assigns for itself are told to anyone', () => {
+  // Kafka's clients send their member id in OffsetFetch, but not always their generation.
+  it('of a classic group can be fetched without membership', () => {
     const classic = { protocolType: 'consumer', protocolName: 'range', leaderId: 'a' };
     const epochs = { groupEpoch: 3, assignmentEpoch: 3, assignorName: 'range', emptySinceMs: -1 };
     apply([{ type: 'Group', groupId: 'g', ...epochs, classic }]);
     expect(fetchAs('a', -1).errorCode).toBe(ERROR_CODE.NONE);
   });
 
-  it('of a group without members are free to whoever assigns partitions by hand', () => {
+  it('of an empty group can be committed by consumers with manual assignment', () => {
     expect(commitAs('', -1)).toBe(ERROR_CODE.NONE);
     expect(commitAs('', -1, 9)).toBe(ERROR_CODE.UNKNOWN_TOPIC_OR_PARTITION);
     // With these, kafkajs marks the beginning and the end of a partition (`resetOffsets`).

@@ -74,7 +74,7 @@ describe('time', () => {
     expect(tickFor(100)).toHaveLength(100);
   });
 
-  it('fences a member that keeps what it was told to give up, and removes it once it must have noticed', () => {
+  it('fences a member that does not revoke in time, and removes it when its session expires', () => {
     beat('a', 0, { subscribedTopicNames: ['t'], rebalanceTimeoutMs: 10_000 });
     join('b');
     beat('a', 1, owning(0, 1, 2, 3));
@@ -90,7 +90,7 @@ describe('time', () => {
     expect(tickFor(100)).toEqual([{ groupId: 'g', memberId: 'a', reason: 'rebalance timeout' }]);
   });
 
-  it('gives a member that was fenced for it, and joins afresh, the time again', () => {
+  it('restarts the rebalance timeout when a fenced member rejoins', () => {
     beat('a', 0, { subscribedTopicNames: ['t'], rebalanceTimeoutMs: 10_000 });
     join('b');
     beat('a', 1, owning(0, 1, 2, 3));
@@ -104,7 +104,7 @@ describe('time', () => {
     expect(assigned(beat('b', 2, owning()))).toHaveLength(2);
   });
 
-  it('gives a member the whole time for what it is told to give up next', () => {
+  it('restarts the rebalance timeout for each new revocation', () => {
     beat('a', 0, { subscribedTopicNames: ['t'], rebalanceTimeoutMs: 10_000 });
     join('b');
     expect(assigned(beat('a', 1, owning(0, 1, 2, 3)))).toEqual([0, 1]);
@@ -123,7 +123,7 @@ describe('time', () => {
     expect(() => beat('a', memberEpoch)).toThrow(code('FENCED_MEMBER_EPOCH'));
   });
 
-  it('forgives members a stall of this node itself', () => {
+  it('extends sessions after a stall of this node', () => {
     join('a');
     tickFor(1_000);
     world.nowMs += 60_000;
@@ -131,7 +131,7 @@ describe('time', () => {
     expect(tickFor(6_000)).toHaveLength(1);
   });
 
-  it('forgives it them also where they have little time to be heard', () => {
+  it('also extends shortened sessions after a stall', () => {
     const { groupTakeoverGraceMs, groupDisconnectGraceMs } = GROUP_LIMITS;
     join('a');
     world.core.reset(world.image, now(), 'dead');

@@ -37,7 +37,7 @@ const subtopology = (subtopologyId: string, parts: Partial<Subtopology>): Subtop
   ...parts,
 });
 
-/** Reads lines, deals them out by word, and counts these. */
+/** A topology that reads lines, repartitions them by word, and counts the words. */
 const WORD_COUNT: Topology = {
   epoch: 0,
   subtopologies: [
@@ -138,7 +138,7 @@ describe('the tasks of an application', () => {
     expect(named(first.activeTasks)).toHaveLength(4);
     expect(named(beat('b', 0).activeTasks)).toEqual([]);
     const kept = beat('a', first.memberEpoch, { activeTasks: first.activeTasks });
-    // One of each subtopology: what they cost may differ.
+    // The member keeps one task of each subtopology, because their costs may differ.
     expect(named(kept.activeTasks)).toEqual(['0_0', '1_0']);
     expect(named(beat('b', 2).activeTasks) ?? []).toEqual([]);
     beat('a', kept.memberEpoch, { activeTasks: kept.activeTasks });
@@ -164,7 +164,7 @@ describe('the tasks of an application', () => {
   });
 });
 
-test('the next coordinator knows the topology, and goes on', () => {
+test('the next coordinator knows the topology, and continues', () => {
   createAll();
   const { memberEpoch, activeTasks } = beat('a', 0);
   core = new GroupCoordinatorCore(GROUP_LIMITS);

@@ -81,7 +81,7 @@ describe('a member that subscribes by a pattern', () => {
     ['what RE2 does not have', '(?=orders)'],
     ['too many characters', 'a'.repeat(GROUP_LIMITS.regexSizeMax + 1)],
     ['too many repetitions', 'a{1000}'.repeat(580)],
-  ])('is refused for %s', (_, subscribedTopicRegex) => {
+  ])('is rejected for %s', (_, subscribedTopicRegex) => {
     const refusal = expect.objectContaining({ code: 'INVALID_REGULAR_EXPRESSION' });
     expect(() => beat(0, { subscribedTopicRegex })).toThrow(refusal);
     expect(image.groups.size).toBe(0);
@@ -150,7 +150,7 @@ describe('the matches of patterns', () => {
   });
 
   it('are found in linear time, whatever the pattern', () => {
-    // A backtracking matcher takes longer than the universe exists.
+    // A backtracking matcher would take exponential time.
     expect(new TopicPatterns().matches('(a*)*b', new Set(['a'.repeat(249)]))).toEqual([]);
   });
 });

@@ -185,7 +185,7 @@ describe('image', () => {
     expect(restored.groups.get('g')).toMatchObject({ groupEpoch: 3, emptySinceMs: 5 });
   });
 
-  test('the catalogue level stands in front, where also a release that knows no more of it finds it', () => {
+  test('the feature level is in the first chunk, where an older release can read it', () => {
     const old = filled();
     const raised = old.apply([{ type: 'CatalogueLevel', level: 7 }], 3);
     const bytes = joined(encodeSnapshot(raised));
@@ -194,7 +194,7 @@ describe('image', () => {
     expect(decodeSnapshot(bytes, 3).catalogueLevel).toBe(7);
     const [header, level] = decodeSnapshotRecords(bytes);
     expect([header?.type, level?.type]).toEqual(['SnapshotHeader', 'CatalogueLevel']);
-    // Whatever comes behind the first chunk.
+    // Replace everything after the first chunk with unknown data.
     const chunkEnd = 4 + new DataView(bytes.buffer).getUint32(0);
     const unknown = Uint8Array.of(...bytes.subarray(0, chunkEnd), 0, 0, 0, 4, 0x91, 0x92, 99, 0x90);
     expect(() => decodeSnapshot(unknown, 3)).toThrow('unknown metadata record type 99');
@@ -245,7 +245,7 @@ describe('topic names and configs', () => {
       expect(topicNameProblem(name)).toBeTypeOf('string');
   });
 
-  test('a wrong config is refused with the nearest right one', () => {
+  test('a wrong config is rejected with the nearest right one', () => {
     expect(topicConfigProblem('retention.mss', '1')).toContain('did you mean retention.ms?');
     expect(topicConfigProblem('min.isync.replicas', '1')).toContain('min.insync.replicas');
     expect(topicConfigProblem('__proto__', '1')).toContain('unknown');
@@ -277,7 +277,7 @@ describe('topic names and configs', () => {
     for (const value of wrong) expect(topicConfigProblem(name, value), value).toContain(name);
   });
 
-  test('what Kafka 4 dropped is called that, without a guess', () => {
+  test('a config removed in Kafka 4 is reported as unavailable, without a suggestion', () => {
     expect(topicConfigProblem('message.format.version', '2')).toMatch(/is not available: (?!.*did you mean)/);
   });
 

@@ -60,7 +60,7 @@ describe('metadata records', () => {
     expect(() => encodeRecords([record], 2)).toThrow(
       expect.objectContaining({
         code: 'UNSUPPORTED_VERSION',
-        message: 'catalogue level 2 has no CatalogueLevel; it takes 3',
+        message: 'CatalogueLevel requires feature level 3, but the cluster is at level 2',
       }),
     );
     expect(decodeRecords(encodeRecords([record], 3))).toEqual([record]);
@@ -112,7 +112,7 @@ describe('metadata records', () => {
     expect(decodeRecords(new Uint8Array(0))).toEqual([]);
   });
 
-  test('a damaged entry throws a ProtocolError and nothing else', () => {
+  test('a corrupt entry throws only ProtocolError', () => {
     const bytes = encodeRecords(samples, PROTOCOL_VERSION);
     fc.assert(
       fc.property(fc.nat(bytes.length - 1), fc.nat(255), fc.boolean(), (at, value, cut) => {
@@ -128,7 +128,7 @@ describe('metadata records', () => {
     );
   });
 
-  test('a record that this release does not know is refused, never skipped', () => {
+  test('a record that this release does not know is rejected, never skipped', () => {
     // [[99, []]]
     expect(() => decodeRecords(new Uint8Array([0x91, 0x92, 99, 0x90]))).toThrow(ProtocolError);
   });

@@ -316,15 +316,15 @@ export class TransactionCoordinator {
 
   #writeMarkers(term: Term): void {
     const { clock, logger, writeMarkers } = this.#options;
-    const onResponse = (request: MarkerRequest, answer?: WriteTxnMarkersResponse) => {
+    const onResponse = (request: MarkerRequest, response?: WriteTxnMarkersResponse) => {
       if (!this.#leadership.isCurrent(term)) return;
-      term.markers.onResponse(request, answer, term.log.image(), clock.monotonicMs());
+      term.markers.onResponse(request, response, term.log.image(), clock.monotonicMs());
       this.#finish(term);
     };
     for (const request of term.markers.take(term.log.image(), clock.monotonicMs())) {
       const { leaderId, body } = request;
       writeMarkers(leaderId, body, this.#limits.markerTimeoutMs).then(
-        (answer) => onResponse(request, answer),
+        (response) => onResponse(request, response),
         (error: unknown) => {
           logger.debug({ leaderId, markers: body.markers.length, error }, 'Markers were not written');
           onResponse(request);

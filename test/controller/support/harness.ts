@@ -1,4 +1,4 @@
-/** A controller over a log in memory: entries are committed when the test says so, time passes when it says so. */
+/** A controller with an in-memory log. The test controls commits and the clock. */
 
 import type { ControllerConfig } from '../../../src/controller/config.ts';
 import { Controller } from '../../../src/controller/controller.ts';
@@ -66,7 +66,7 @@ class FakeTime implements Clock, Timers {
     }
     this.nowMs = end;
   }
-  /** The process stands still; what was due fires late, once it goes on. */
+  /** Simulates a process pause. Timers that were due fire late. */
   freeze(ms: number) {
     this.nowMs += ms;
   }
@@ -118,11 +118,11 @@ export class Harness {
   epoch = 0;
   crashed: Error | undefined;
   leading = false;
-  /** What the log says to whoever appends. */
+  /** If set, every append throws this error. */
   refuse: Error | undefined;
-  /** Somebody asks for an unclean election. */
+  /** True if the test has requested an unclean election. */
   uncleanAllowed = false;
-  /** Who votes in the quorum, registered or not. */
+  /** The voters of the quorum, which need not be registered brokers. */
   voterIds: readonly number[] = [];
   #incarnations = 0;
 
@@ -168,7 +168,7 @@ export class Harness {
     this.shell.onNotLeader();
   }
 
-  /** `before` is who led, and when that was last heard. */
+  /** `before` identifies the previous leader and the time of the last contact with it. */
   elect(before?: { id: number; contactMs: number }): void {
     this.leading = true;
     this.log.push(new Uint8Array(0));
@@ -223,7 +223,7 @@ export class Harness {
     });
   }
 
-  /** Registered, caught up, unfenced. */
+  /** Registers a broker and unfences it. */
   async start(id: number, options: Parameters<Harness['register']>[1] = {}): Promise<TestBroker> {
     const broker = await this.register(id, options);
     await this.heartbeat(broker);
@@ -279,7 +279,7 @@ export class Harness {
     return partition;
   }
 
-  /** The ISR that the leader wants, with the epochs that it knows. */
+  /** Sends AlterPartition as the leader, optionally with overridden epochs. */
   alterIsr(
     leader: TestBroker,
     isr: (number | TestBroker)[],
@@ -316,7 +316,7 @@ export class Harness {
     return answer;
   }
 
-  /** Appends records as somebody else's decision. */
+  /** Appends and commits records without going through the controller. */
   inject(...records: MetadataRecord[]): void {
     this.log.push(encodeRecords(records, this.image.catalogueLevel));
     this.commit();

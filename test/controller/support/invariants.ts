@@ -1,4 +1,4 @@
-/** What must hold of every image, and of every step from one to the next. */
+/** Invariants of every image and of every transition between images. */
 
 import {
   type MetadataImage,

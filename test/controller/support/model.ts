@@ -1,7 +1,6 @@
 /**
- * A dumb model of what brokers hold, beside a real controller: each replica has a list of values, a write goes to the
- * whole ISR at once and is acknowledged when that is large enough. Whoever is made leader, without an unclean election,
- * must hold everything acknowledged.
+ * A simple model of the brokers' logs, driven by a real controller. A write reaches the whole ISR at once and
+ * is acknowledged if the ISR is large enough. Every cleanly elected leader must have all acknowledged writes.
  */
 
 import {
@@ -18,7 +17,7 @@ import { ElectLeaders } from '../../../src/protocol/messages/elect-leaders.ts';
 import { ZERO_UUID } from '../../../src/protocol/uuid.ts';
 import { Harness, type TestBroker } from './harness.ts';
 
-/** One step; the numbers choose whom and what, modulo what there is. */
+/** A random step. The numbers select its targets, modulo the available choices. */
 export interface Step {
   readonly kind: keyof typeof WEIGHTS;
   readonly a: number;
@@ -26,7 +25,7 @@ export interface Step {
   readonly c: number;
 }
 
-/** How often each kind comes, among all: what makes trouble must not drown in what undoes it. */
+/** The relative frequency of each step, chosen so that recovery steps do not mask the faults. */
 export const WEIGHTS = {
   start: 6,
   restart: 4,
@@ -58,7 +57,7 @@ export class Model {
   readonly h: Harness;
   /** Running incarnations, by broker. */
   readonly #running = new Map<number, TestBroker>();
-  /** The process that runs last, by broker. */
+  /** The most recently started process of each broker. */
   readonly #boots = new Map<number, number>();
   readonly #directories = new Map<number, number>();
   /** Brokers whose unclean stop the controller has not heard of yet. */
@@ -66,14 +65,14 @@ export class Model {
   readonly #logs = new Map<string, Set<number>>();
   readonly #last = new Map<string, PartitionImage>();
   readonly #acked = new Map<string, number[]>();
-  /** What leaders asked for and have no answer to. */
+  /** ISR changes that leaders have proposed and that have no response yet. */
   readonly #pending = new Map<string, Set<{ ids: number[]; partitionEpoch: number }>>();
   /** Requests that are still on their way. */
   readonly #late: (() => Promise<unknown>)[] = [];
   /** Requests that the network may deliver again. */
   readonly #sent: (() => Promise<unknown>)[] = [];
   #value = 0;
-  /** What happened, to see that the generator reaches what it should. */
+  /** Counts events, to check the generator's coverage. */
   readonly seen = { acks: 0, losses: 0, elections: 0, fromElr: 0, joins: 0, moves: 0 };
 
   constructor(seed: number) {
@@ -191,11 +190,11 @@ export class Model {
     if (p.leader !== NO_LEADER && p.leader !== before.leader) this.seen.elections++;
     if (p.leader !== before.leader && before.elr.includes(p.leader)) this.seen.fromElr++;
     if (p.isr.length > before.isr.length) this.seen.joins++;
-    // Who leaves a topic with `flush=os` a sole copy takes it as it is: nobody may have heard yet what it lost.
+    // Reducing a `flush=os` topic to one replica accepts any loss on that replica that is not yet reported.
     const isReduced = replicationFactorOf(p) === 1 && replicationFactorOf(before) > 1;
     if (isReduced && topic.config.flush === 'os')
       this.#acked.set(key(p), [...this.#log(p, p.isr[0] ?? NO_LEADER)]);
-    // Who is no replica any more deletes its copy.
+    // A removed replica deletes its log.
     const removed = before.replicas.filter((id) => !p.replicas.includes(id));
     for (const id of removed) this.#log(p, id).clear();
     if (removed.length > 0) this.seen.moves++;
@@ -207,7 +206,7 @@ export class Model {
     request().catch(ignore);
   }
 
-  /** A process begins; it has lost what was in memory only (unless its stop was clean), or its whole disk. */
+  /** Starts a broker process. It loses unsynced writes unless `clean`, and all data if `wiped`. */
   async #boot(id: number, clean: boolean, wiped: boolean): Promise<void> {
     if (wiped) this.#directories.set(id, ++this.#value + 100);
     if (!clean) this.#unclean.add(id);
@@ -220,7 +219,7 @@ export class Model {
     const directory = this.#directories.get(id) ?? id;
     const registered = this.h.register(id, { clean: !this.#unclean.has(id), rack: `r${id % 2}`, directory });
     registered.then((broker) => {
-      // The answer reaches a process that is gone.
+      // Ignore a response to a process that has since exited.
       if (this.#boots.get(id) !== boot) return;
       this.#running.set(id, broker);
       this.#unclean.delete(id);
@@ -253,7 +252,7 @@ export class Model {
     );
   }
 
-  /** Some subset of the replicas, by whoever leads, perhaps with an old epoch. */
+  /** Has the leader propose a random subset of the replicas as ISR, possibly with a stale epoch. */
   #alterIsr(a: number, b: number, c: number): void {
     const all = [...this.#partitions()];
     const [, p] = all[a % (all.length || 1)] ?? [];
@@ -269,7 +268,10 @@ export class Model {
     if (leader && alive.length > p.isr.length) this.#propose(p, leader, alive, { skew: 0, delayed: false });
   }
 
-  /** Who joins has fetched everything, and is counted from now on; the request may arrive much later, or twice. */
+  /**
+   * Proposes an ISR. Joining replicas catch up and receive all later writes. The request may be delayed or
+   * duplicated.
+   */
   #propose(
     p: PartitionImage,
     leader: TestBroker,
@@ -282,7 +284,7 @@ export class Model {
     const pending = this.#pending.get(key(p)) ?? new Set();
     this.#pending.set(key(p), pending.add(proposal));
     const request = async () => {
-      // A leader that has its answer does not ask again.
+      // A leader does not retry after it has received a response.
       if (!pending.has(proposal)) return;
       const partitionEpoch = p.partitionEpoch + skew;
       const answer = await this.h.alterIsrOf(leader, members, { partition: p, partitionEpoch });

@@ -10,16 +10,16 @@ import { LIMITS } from './support.ts';
 const CLIENTS = 4;
 const TICK_MS = 100;
 
-/** A client as simple as Kafka's allow: it joins, syncs, and says that it lives until it is told otherwise. */
+/** A minimal classic client. It joins, syncs, and sends heartbeats until it receives an error. */
 class Client {
   readonly name: string;
   readonly instanceId: string | null;
   memberId = '';
   generation = -1;
-  /** What it waits for an answer to; undefined while it reads. */
+  /** The pending request, or undefined while the client consumes. */
   asked: JoinGroupRequest | SyncGroupRequest | undefined;
   assignment: string | undefined;
-  /** The members whose partitions it has yet to assign, since it leads. */
+  /** If this client is the group leader, the members for which it must still send an assignment. */
   assigns: readonly string[] = [];
   isGone = false;
 
@@ -149,7 +149,7 @@ class World {
       return;
     }
     client.assignment = new TextDecoder().decode(assignment);
-    // A static member that came back goes on with what its predecessor had.
+    // A restarted static member keeps its previous assignment.
     if (client.instanceId !== null) return;
     expect(client.assignment).toBe(this.assigned.get(`${client.generation} ${client.memberId}`) ?? '');
   }
@@ -162,7 +162,7 @@ class World {
     if (code !== 'NONE') this.#restart(client, ERROR_CODE[code as keyof typeof ERROR_CODE]);
   }
 
-  /** It joins again; as a new member, if the group knows it no more. */
+  /** Makes the client rejoin, as a new member if the group no longer knows its id. */
   #restart(client: Client, errorCode: number): void {
     client.generation = -1;
     client.assignment = undefined;
@@ -192,7 +192,7 @@ const step = fc.oneof(
   { weight: 1, arbitrary: fc.record({ leave: fc.nat(CLIENTS) }) },
 );
 
-test('whoever comes, goes and falls silent, members of a generation agree, and live ones settle', () => {
+test('under random joins, leaves and timeouts, members of a generation agree and the group stabilizes', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
       const world = new World();

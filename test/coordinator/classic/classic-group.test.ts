@@ -58,7 +58,7 @@ describe('the first generation', () => {
     expect(again.answer, 'it never came').toMatchObject({ generationId: 2 });
   });
 
-  test('agrees on the protocol that all speak and most prefer', () => {
+  test('agrees on the protocol that all support and most prefer', () => {
     const a = it.enter('a', { protocols: ['sticky', 'range', 'own'] });
     it.enter('b', { protocols: ['range', 'sticky'] });
     it.enter('c', { protocols: ['range', 'sticky'] });
@@ -72,7 +72,7 @@ describe('the first generation', () => {
 describe('a settled group', () => {
   beforeEach(settle);
 
-  test('tells its members to join again when somebody comes, and goes on with those that do', () => {
+  test('rebalances when a member joins, and keeps the members that rejoin', () => {
     const c = it.enter('c');
     expect(it.heartbeat('a-1', 1)).toBe('REBALANCE_IN_PROGRESS');
     const a = it.join('a', { memberId: 'a-1' });
@@ -83,7 +83,7 @@ describe('a settled group', () => {
     expect(it.heartbeat('a-1', 2)).toBe('NONE');
   });
 
-  test('drops who does not join in time, and who falls silent', () => {
+  test('removes members that miss the rebalance timeout or the session timeout', () => {
     const c = it.enter('c');
     for (let i = 0; i < 12; i++) {
       it.heartbeat('a-1', 1);
@@ -102,7 +102,7 @@ describe('a settled group', () => {
     expect(it.heartbeat('a-1', 2)).toBe('REBALANCE_IN_PROGRESS');
   });
 
-  test('goes on without who leaves, and is empty at last', () => {
+  test('continues after members leave, until it is empty', () => {
     expect(it.leave('nobody')).toBe('UNKNOWN_MEMBER_ID');
     expect(it.leave('a-1')).toBe('NONE');
     const b = it.join('b', { memberId: 'b-2' });
@@ -113,7 +113,7 @@ describe('a settled group', () => {
     expect(it.stored, 'two assignments and the end').toBe(3);
   });
 
-  test('assigns anew when the leader joins again, but not when another member repeats itself', () => {
+  test('assigns again when the leader joins again, but not when another member repeats itself', () => {
     const repeated = it.join('b', { memberId: 'b-2' });
     expect(repeated.answer).toMatchObject({ generationId: 1, errorCode: ERROR_CODE.NONE });
     const changed = it.join('b', { memberId: 'b-2', protocols: ['range', 'sticky'] });
@@ -149,7 +149,7 @@ describe('a settled group', () => {
     expect(commit('b-2', 2)).toBe('NONE');
   });
 
-  test('who does not fetch its assignment is dropped', () => {
+  test('a member that does not fetch its assignment is removed', () => {
     it.join('a', { memberId: 'a-1' });
     it.join('b', { memberId: 'b-2' });
     it.sync('a-1', 2);

@@ -19,7 +19,7 @@ interface JoinOptions {
   readonly canSkipAssignment?: boolean;
 }
 
-/** A group with clients that do as they are told, and a clock that the test turns. */
+/** A classic group with scripted clients and a manual clock. */
 export class GroupUnderTest {
   nowMs = 0;
   group = new ClassicGroup(LIMITS);
@@ -27,7 +27,7 @@ export class GroupUnderTest {
   stored = 0;
   #ids = 0;
 
-  /** Asks to join; `answer` is set once there is one. */
+  /** Sends JoinGroup. The result exposes the response once it is available. */
   join(name: string, options: JoinOptions = {}) {
     const { memberId = name, instanceId = null, protocols = ['range'], asksForId = false } = options;
     const request: JoinGroupRequest = {
@@ -52,7 +52,7 @@ export class GroupUnderTest {
     return this.#answerTo(request);
   }
 
-  /** A first join, of a client too old to ask for an id. */
+  /** Joins as a new member whose client does not support MEMBER_ID_REQUIRED. */
   enter(name: string, options: JoinOptions = {}) {
     return this.join(name, { memberId: '', ...options });
   }
@@ -82,7 +82,7 @@ export class GroupUnderTest {
     };
   }
 
-  /** 'NONE', or the error that the member is told. */
+  /** Sends a heartbeat and returns the name of its error code. */
   heartbeat(memberId: string, generationId: number, instanceId: string | null = null): string {
     return this.refusal(() =>
       this.group.heartbeat({ memberId, generationId, groupInstanceId: instanceId }, this.nowMs),

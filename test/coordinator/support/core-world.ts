@@ -78,7 +78,7 @@ export function coreWorld() {
     return { ...reply, written: records.length };
   }
 
-  /** Lets time pass without a stall; returns who is removed. */
+  /** Advances time without a stall and returns the evictions. */
   function tickFor(ms: number): Eviction[] {
     const evictions: Eviction[] = [];
     for (const endMs = world.nowMs + ms; world.nowMs < endMs; ) {

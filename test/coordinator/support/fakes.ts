@@ -1,4 +1,4 @@
-/** A platform whose time passes when told, and a metadata log that commits when told. */
+/** A clock and a metadata log that tests advance and commit manually. */
 
 import type { MetadataLog } from '../../../src/coordinator/group-log.ts';
 import { MetadataImage } from '../../../src/metadata/image.ts';
@@ -68,7 +68,7 @@ export class FakeLog implements MetadataLog {
   committed = MetadataImage.EMPTY;
   speculative = MetadataImage.EMPTY;
   readonly proposals: (readonly MetadataRecord[])[] = [];
-  /** There is a newer leader, and nobody told this node. */
+  /** True if a newer leader exists that this node does not know of. */
   isReplaced = false;
   /** Commit each entry at once. */
   auto = true;

@@ -3,7 +3,7 @@ import { TransactionCoordinator } from '../../../src/coordinator/transactions/co
 import { ERROR_CODE } from '../../../src/protocol/errors.ts';
 import { FakeLog, FakeLogger, FakeTime } from '../support/fakes.ts';
 
-it('a node that is elected and not active yet refuses its own partitions as retriable', async () => {
+it('a node that is elected and not active yet rejects its own partitions as retriable', async () => {
   const time = new FakeTime();
   const coordinator = new TransactionCoordinator({
     log: new FakeLog(),

@@ -91,7 +91,7 @@ describe('the end of a transaction', () => {
     expect(add(successor)).toEqual([ERROR_CODE.NONE]);
   });
 
-  it('is refused where nothing was begun, but an abort changes nothing for the worse', () => {
+  it('is rejected without an open transaction, except for an abort', () => {
     const producer = started();
     expect(() => end(producer, true)).toThrow(refused('INVALID_TXN_STATE'));
     expect(() => end(producer, false, false)).toThrow(refused('INVALID_TXN_STATE'));
@@ -123,7 +123,7 @@ describe('a new producer', () => {
     expect(() => init(old)).toThrow(refused('PRODUCER_FENCED'));
   });
 
-  it('that goes on after an error names itself, and can ask again', () => {
+  it('that continues after an error names itself, and can ask again', () => {
     const producer = started();
     expect(init(producer)).toEqual(next(producer));
     expect(init(producer)).toEqual(next(producer));
@@ -212,7 +212,7 @@ describe('offsets', () => {
     expect(committed()).toBe(9);
   });
 
-  it('of an older producer take that it announced the group', () => {
+  it('from an older producer require AddOffsetsToTxn first', () => {
     const producer = started();
     expect(() => checkGroup(image, group(producer))).toThrow(refused('INVALID_TXN_STATE'));
     apply({ records: addGroup(image, group(producer), nowMs), reply: 0 });

@@ -1,6 +1,6 @@
 /**
- * A small cluster around the transaction coordinator: producers of both generations of the protocol, partitions,
- * coordinators that are replaced, and messages whose answers get lost.
+ * A simulated cluster for the transaction coordinator, with producers of both protocol versions, partitions,
+ * coordinator failovers and lost responses.
  */
 
 import { GroupCoordinator } from '../../../src/coordinator/coordinator.ts';
@@ -68,13 +68,13 @@ class Partition {
   }
 }
 
-/** What a producer did in a transaction, and what it was told. */
+/** A producer's writes in one transaction and the outcome that it saw. */
 interface Attempt {
   readonly name: string;
   readonly partitions: Set<number>;
   /** The partition of the input topic whose offset the transaction commits. */
   offset: number | undefined;
-  /** The answer to its request to end the transaction, if there was one. */
+  /** The outcome of EndTxn, or undefined without a response. */
   committed: boolean | undefined;
 }
 
@@ -84,7 +84,7 @@ export class TransactionWorld {
   readonly partitions = Array.from({ length: PARTITIONS }, () => new Partition());
   readonly attempts: Attempt[] = [];
   readonly problems: unknown[] = [];
-  /** The share of answers that get lost. */
+  /** The fraction of responses that are lost. */
   loss = 0;
   readonly #random: () => number;
   readonly #groups: GroupCoordinator;
@@ -109,14 +109,14 @@ export class TransactionWorld {
     return new Set(this.log.committed.groups.get('g')?.offsets.get(INPUT)?.keys());
   }
 
-  /** Another node becomes the coordinator. Some of what was in flight is committed, and the old one is not told. */
+  /** Replaces the coordinator. Some in-flight entries commit without the old coordinator knowing. */
   failOver(): void {
     this.#coordinator?.onNotLeader();
     this.log.lose(Math.floor(this.#random() * 3));
     this.#lead();
   }
 
-  /** A producer that is started anew with the same transactional id, as often as it is fenced. */
+  /** Runs a producer that restarts with the same transactional id whenever it is fenced. */
   async produce(transactionalId: string, isNew: boolean, transactions: number): Promise<void> {
     let producer: Producer | undefined;
     for (let i = 0; i < transactions; i++) {
@@ -130,7 +130,7 @@ export class TransactionWorld {
         if (!(error instanceof KafkaError)) this.problems.push(error);
         producer = undefined;
       }
-      // Some die, and leave their transaction open.
+      // Some producers crash and leave their transaction open.
       if (this.#random() < 0.1) producer = undefined;
     }
   }
@@ -207,7 +207,10 @@ export class TransactionWorld {
     );
   }
 
-  /** Sends a request until there is an answer that is none to try again after. @throws KafkaError */
+  /**
+   * Retries a request until it succeeds or fails with a non-retriable error.
+   * @throws KafkaError
+   */
   async #asked<DelayedResponse>(
     send: (coordinator: TransactionCoordinator) => Promise<DelayedResponse>,
     codeOf: (answer: DelayedResponse) => number,
@@ -238,7 +241,7 @@ export class TransactionWorld {
     this.#coordinator.onLeader(this.#epoch++);
   }
 
-  /** A request can take so long that its sender has given it up. */
+  /** Writes markers, sometimes only after the coordinator's request has timed out. */
   async #writeMarkers({ markers }: WriteTxnMarkersRequest): Promise<WriteTxnMarkersResponse> {
     const isSlow = this.#random() < this.loss;
     const written = this.#after(this.#random() * (isSlow ? 5_000 : 20)).then(() => ({
