@@ -135,7 +135,7 @@ describe('leadership', () => {
     await h.startAll(1, 2, 3);
     h.log.length = 2;
     await expect(h.createTopic('t')).rejects.toThrow();
-    expect(h.crashed?.message).toContain('went back');
+    expect(h.crashed?.message).toContain('the log index did not advance');
   });
 
   test('entries between those of the controller do not disturb it', async () => {

@@ -129,7 +129,7 @@ test('a topic is not compacted as long as a node of an older release would delet
   const create = () => h.createTopic('t', { replicationFactor: 1, configs });
   expect(await create()).toMatchObject({
     errorCode: ERROR_CODE.UNSUPPORTED_VERSION,
-    errorMessage: expect.stringContaining('catalogue level 4'),
+    errorMessage: expect.stringContaining('feature level 4'),
   });
   await h.start(1);
   expect((await create()).errorCode).toBe(0);

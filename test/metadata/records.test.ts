@@ -92,10 +92,10 @@ describe('metadata records', () => {
 
     const refused = (message: string) => expect.objectContaining({ code: 'UNSUPPORTED_VERSION', message });
     expect(() => codec.encode([atFour], 3)).toThrow(
-      refused('catalogue version 3 has no Grown record.protocolType; it takes version 4'),
+      refused('protocol version 3 has no Grown record.protocolType; it requires version 4'),
     );
     expect(() => codec.encode([atFive], 4)).toThrow(
-      refused('catalogue version 4 has no Grown record.generation; it takes version 5'),
+      refused('protocol version 4 has no Grown record.generation; it requires version 5'),
     );
   });
 
