@@ -18,7 +18,7 @@ test('bootstrapping with duplicate node ids reports which id is at which address
   const voters = ['1@a:7001', '2@b:7001'];
   const node = await start(world, 'a', 1, voters);
   await start(world, 'b', 1, voters);
-  const isSaid = () => node.waitingFor?.includes('node 1 is there, not node 2') === true;
+  const isSaid = () => node.waitingFor?.includes('the address belongs to node 1, not node 2') === true;
   expect(await world.runUntil(isSaid, 5000)).toBe(true);
   expect(node.waitingFor).toMatch(/^waiting for voter 2 to answer .+ \(voter 2: /);
 });
