@@ -1,7 +1,7 @@
 /**
- * Decides, without I/O, how a log is read back after a crash: how far its batches are valid, and whether what
- * follows them is a torn tail or corruption. A torn tail comes from a write that never completed, so nobody
- * was promised its records.
+ * The rules of crash recovery, without I/O: where the valid batches of a log end, and whether the bytes after
+ * them are a torn tail or corruption. A torn tail is left by a write that never completed, so its records
+ * were never acknowledged.
  */
 
 import { crc32c } from '../protocol/crc32c.ts';
@@ -15,21 +15,24 @@ import {
   verifyBatch,
 } from '../protocol/record-batch.ts';
 
-/** The bytes of the base offset and of the length field itself, which the length does not count. */
+/** Size of the base offset and length fields, which a batch's length field does not include. */
 const LENGTH_END = 12;
 
 export interface ScanResult {
-  /** Bytes of valid batches from the start. */
+  /** Total size of the valid batches at the start of the buffer. */
   readonly consumedBytes: number;
   readonly nextOffset: number;
-  /** `more`: the next batch is not complete here and needs `neededBytes`. `broken`: it is wrong. */
+  /**
+   * Why the scan stopped. `more`: the next batch is incomplete and needs `neededBytes`. `broken`: it is
+   * invalid.
+   */
   readonly stop: 'more' | 'broken';
   readonly neededBytes: number;
-  /** Says what is wrong with a broken batch; empty otherwise. */
+  /** The reason why the batch is invalid. Empty unless `stop` is `broken`. */
   readonly problem: string;
 }
 
-/** Visits the valid batches at the start of `bytes`. Their offsets must go on from `expectedOffset`. */
+/** Visits the valid batches at the start of `bytes`. Their offsets must be contiguous from `expectedOffset`. */
 export function scanBatches(
   bytes: Uint8Array,
   expectedOffset: number,
@@ -58,7 +61,7 @@ function checkBatch(
   if (bytes.length - position < RECORD_BATCH_HEADER_BYTES) return more(RECORD_BATCH_HEADER_BYTES);
   try {
     const { baseOffset, sizeBytes, magic } = readBatchHeader(bytes, position);
-    if (baseOffset !== offset) return broken(`a batch of offset ${baseOffset} where ${offset} is due`);
+    if (baseOffset !== offset) return broken(`found a batch at offset ${baseOffset}, expected offset ${offset}`);
     if (magic !== RECORD_BATCH_MAGIC) return broken(`record format ${magic} is not supported`);
     if (sizeBytes > bytes.length - position) return more(sizeBytes);
     return { header: verifyBatch(bytes, position) };
@@ -69,9 +72,9 @@ function checkBatch(
 }
 
 /**
- * Returns the position of the first batch at or after `position` that is whole, valid and of a later offset
- * than `brokenOffset`; -1 if there is none. It tries every byte, since a broken length does not tell where
- * the next batch begins.
+ * Returns the position of the first complete, valid batch at or after `position` whose offset is greater than
+ * `brokenOffset`, or -1. Every byte position is tried, because the length field of a corrupt batch cannot be
+ * trusted.
  */
 export function findValidBatch(bytes: Uint8Array, position: number, brokenOffset: number): number {
   const MAGIC_AT = 16;
@@ -90,9 +93,9 @@ export function findValidBatch(bytes: Uint8Array, position: number, brokenOffset
 }
 
 /**
- * Returns whether the file ends within the batch of `offset`, which begins at the start of `bytes`. `bytes`
- * must reach to the end of the file. A length that is too large may itself be the damage: then the checksum
- * fits the bytes that are there, and the batch was not cut short.
+ * Returns whether the file ends in the middle of the batch at `offset`. `bytes` must run from the start of
+ * that batch to the end of the file. If the checksum matches the available bytes, the batch is complete and
+ * its length field is corrupt, so the result is false.
  */
 export function isCutShort(bytes: Uint8Array, offset: number): boolean {
   const MAGIC_AT = 16;
@@ -101,12 +104,12 @@ export function isCutShort(bytes: Uint8Array, offset: number): boolean {
   if (bytes.length < RECORD_BATCH_HEADER_BYTES) return true;
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const sizeBytes = LENGTH_END + view.getInt32(LENGTH_END - 4);
-  // A write that was cut short still has its beginning intact.
+  // An interrupted write still leaves the start of the batch intact.
   if (view.getBigInt64(0) !== BigInt(offset) || bytes[MAGIC_AT] !== RECORD_BATCH_MAGIC) return false;
   return sizeBytes > bytes.length && crc32c(bytes, CRC_FROM, bytes.length) !== view.getUint32(CRC_AT);
 }
 
-/** Describes the place where the valid batches end although the log goes on. */
+/** Describes the point where the valid batches end before the expected end of the log. */
 export interface Corruption {
   readonly offset: number;
   readonly recoveryPoint: number;
@@ -114,11 +117,11 @@ export interface Corruption {
   readonly validBehind: boolean;
   /** The file ends within the batch. */
   readonly isCutShort: boolean;
-  /** The rest of the file is what a direct write leaves behind its last batch. */
+  /** The rest of the file is the padding that a direct (`O_DIRECT`) write adds after its last batch. */
   readonly isPadding: boolean;
-  /** A sector of the broken part was never written. */
+  /** The invalid region contains a sector that was never written. */
   readonly unwrittenSector: boolean;
-  /** The machine lost power since the log was open, so that unsynced writes may be there in part. */
+  /** The machine has restarted since the log was last open, so unsynced writes may be only partly on disk. */
   readonly pageCacheLost: boolean;
   readonly flush: 'sync' | 'os';
 }
@@ -128,7 +131,10 @@ export interface Verdict {
   readonly reason: string;
 }
 
-/** The first case that fits wins. Protocol-aware recovery (FAST'18) tells why guessing `torn` loses data. */
+/**
+ * Classifies invalid bytes as padding, a torn tail or corruption. The first matching rule applies. See
+ * "Protocol-Aware Recovery" (FAST'18) for why assuming a torn tail loses data.
+ */
 export function classifyCorruption(damage: Corruption): Verdict {
   if (damage.offset < damage.recoveryPoint) {
     return { verdict: 'corrupt', reason: 'below the synced checkpoint' };
@@ -136,24 +142,24 @@ export function classifyCorruption(damage: Corruption): Verdict {
   if (!damage.validBehind && damage.isPadding)
     return { verdict: 'padding', reason: 'it fills the last block' };
   if (!damage.validBehind && damage.pageCacheLost) {
-    // A replica that lost its page cache proves nothing by what it still has: it enters the ISR by catching
-    // up (KIP-966).
+    // Truncating is safe: a replica that lost its page cache must catch up before it rejoins the ISR
+    // (KIP-966).
     return { verdict: 'torn', reason: 'nothing valid follows' };
   }
   if (!damage.validBehind && damage.isCutShort)
-    return { verdict: 'torn', reason: 'the last write was cut short' };
+    return { verdict: 'torn', reason: 'the last write is incomplete' };
   if (damage.pageCacheLost && damage.flush === 'os') {
-    // Many writes may be unsynced at once and reach the disk in any order. Such a replica is not trusted to
-    // lead (KIP-966).
-    return { verdict: 'torn', reason: 'unsynced by config, lost with the page cache' };
+    // With `flush=os`, unsynced writes can reach the disk in any order. Such a replica is not eligible for
+    // leadership (KIP-966).
+    return { verdict: 'torn', reason: 'flush=os, and the page cache was lost' };
   }
   if (damage.pageCacheLost && damage.unwrittenSector) {
-    // One write of several batches was interrupted. Its sync never returned, so nobody was promised any.
+    // A multi-batch write was interrupted. Its fsync never returned, so none of its batches was acknowledged.
     return { verdict: 'torn', reason: 'a sector of the last write is missing' };
   }
-  // A killed process leaves the beginning of its last write, never different content.
+  // A killed process leaves a prefix of its last write, never different bytes, so this is corruption.
   const reason = damage.validBehind
-    ? 'a valid batch follows the broken one'
-    : 'the last batch is wrong, and whole';
+    ? 'a valid batch follows the invalid one'
+    : 'the last batch is complete but invalid';
   return { verdict: 'corrupt', reason };
 }

@@ -1,6 +1,7 @@
 /**
- * Encodes the small files beside the segments: lines of text with a name, a version and a checksum that
- * reveals damage. Decoders return `undefined` for a file that is not intact as a whole.
+ * Encodes checkpoints and producer snapshots. Each is a text file with a header line (kind and version), one
+ * line per entry, and a checksum line. Decoders return `undefined` for a corrupt file. See
+ * docs/internals/storage.md.
  */
 
 import { crc32c } from '../protocol/crc32c.ts';
@@ -26,7 +27,7 @@ function decodeLines(kind: string, bytes: Uint8Array, version = VERSION): string
   return first === `${kind} ${version}` ? lines : undefined;
 }
 
-/** `leader-epoch-checkpoint`: a line `epoch startOffset` for each epoch. */
+/** Encodes `leader-epoch-checkpoint`, which has one `epoch startOffset` line per epoch. */
 export function encodeEpochs(entries: readonly EpochStart[]): Uint8Array {
   return encodeLines(
     'leader-epochs',
@@ -44,18 +45,18 @@ export function decodeEpochs(bytes: Uint8Array): EpochStart[] | undefined {
 /** The entry of one partition in a log directory's checkpoint. */
 export interface OffsetsCheckpoint {
   readonly name: string;
-  /** Everything below was synced when this was written; its loss is corruption, never a torn tail. */
+  /** All records below this offset were fsynced before the checkpoint. If any is missing, the log is corrupt. */
   readonly recoveryPoint: number;
   readonly highWatermark: number;
   readonly logStartOffset: number;
   readonly flush: 'sync' | 'os';
-  /** Where the last run of compaction ended. */
+  /** The offset at which the last compaction ended. */
   readonly cleanedOffset: number;
 }
 
 /**
- * `offsets-checkpoint`: a line `name recoveryPoint highWatermark logStartOffset flush` per partition, and
- * behind it the cleaned offset of a log that was compacted.
+ * Encodes `offsets-checkpoint`, which has one `name recoveryPoint highWatermark logStartOffset flush` line
+ * per partition. A compacted log has its cleaned offset as a sixth field.
  */
 export function encodeOffsets(entries: Iterable<OffsetsCheckpoint>): Uint8Array {
   const lines = Array.from(
@@ -88,13 +89,13 @@ export interface ProducerSnapshot {
   readonly aborted: readonly AbortedTransaction[];
 }
 
-/** The version of producer snapshots that tells of transactions. Without any, the older one says it all. */
+/** The producer snapshot version that includes transaction state. Version 1 is written when there is none. */
 const TRANSACTIONS_VERSION = 2;
 
 /**
- * `<offset>.snapshot`: a line for each producer, which ends with its last batches, four numbers each. Version 2
- * has the coordinator epoch and the start of the open transaction before them, and a line that begins with
- * `aborted` for each transaction that was aborted in the segment.
+ * Encodes `<offset>.snapshot`, which has one line per producer. The line ends with the producer's most recent
+ * batches, four numbers each. Version 2 adds the coordinator epoch and the first offset of the open
+ * transaction before the batches, and an `aborted` line for each transaction aborted in the segment.
  */
 export function encodeProducers({ producers, aborted }: ProducerSnapshot): Uint8Array {
   const hasTransactions =

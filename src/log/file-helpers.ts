@@ -1,10 +1,13 @@
-/** Helpers for writing files safely and for telling disk errors apart. */
+/** Helpers for writing files safely and for classifying disk errors. */
 
 import { type Disk, DiskError, type DiskFile } from '../platform/ports.ts';
 
 const NO_ROOM: ReadonlySet<string> = new Set(['ENOSPC', 'EDQUOT', 'EMFILE', 'ENFILE']);
 
-/** Replaces a file, durably. After a crash at any point, it is the old one or the new one, whole. */
+/**
+ * Replaces a file atomically and durably. A crash leaves either the complete old file or the complete new
+ * one.
+ */
 export async function writeAtomically(
   disk: Disk,
   folder: string,
@@ -16,7 +19,7 @@ export async function writeAtomically(
   await disk.syncDir(folder);
 }
 
-/** Overwrites a file in place. A crash may leave it torn or missing, which a checksum must reveal. */
+/** Overwrites a file in place. A crash may leave it torn or missing, so its contents need a checksum. */
 export async function writeReplacing(
   disk: Disk,
   path: string,
@@ -48,7 +51,7 @@ export async function readIfExists(disk: Disk, path: string): Promise<Uint8Array
   }
 }
 
-/** Like `readIfExists`, for a file with a checksum. An unreadable file is damaged, and gives no bytes. */
+/** Like `readIfExists`, but returns empty contents on an I/O error, so that the caller's checksum test fails. */
 export async function readChecked(disk: Disk, path: string): Promise<Uint8Array | undefined> {
   try {
     return await readIfExists(disk, path);
@@ -63,7 +66,7 @@ export function isUnreadable(error: unknown): boolean {
   return error instanceof DiskError && error.code === 'EIO';
 }
 
-/** Creates a folder and those above it, and makes the names of the new ones durable. */
+/** Creates a directory and its missing parents, and fsyncs the new directory entries. */
 export async function makeDirectory(disk: Disk, path: string): Promise<void> {
   const slash = path.lastIndexOf('/');
   const parent = slash > 0 ? path.slice(0, slash) : slash === 0 ? '/' : '.';
@@ -73,19 +76,19 @@ export async function makeDirectory(disk: Disk, path: string): Promise<void> {
   await disk.syncDir(parent);
 }
 
-/** No room is left, on the disk or for one more open file. Existing data is unharmed, and this may pass. */
+/** True if disk space or file descriptors are exhausted. Existing data is intact, and a retry may succeed. */
 export function isDiskFull(error: unknown): error is DiskError {
   return error instanceof DiskError && NO_ROOM.has(error.code);
 }
 
 /**
- * A sync that failed. The kernel takes the pages that it did not write for clean and never writes them (fsync
- * errors, ATC'20). Even if the disk was only full, the next sync would succeed without them, so this is an
- * I/O error whatever the cause is.
+ * A failed fsync. The kernel marks the unwritten pages as clean and never writes them (fsync errors, ATC'20),
+ * so the next fsync would succeed without them. This is therefore an I/O error even if the cause was a full
+ * disk.
  */
 export class FailedSync extends DiskError {
   constructor(cause: DiskError) {
-    super('EIO', cause.path, `a sync failed: ${cause.message}`, { cause });
+    super('EIO', cause.path, `fsync failed: ${cause.message}`, { cause });
   }
 }
 
@@ -99,9 +102,8 @@ export async function syncFile(file: DiskFile): Promise<void> {
 }
 
 /**
- * Acts on at most `countMax` items at a time: thousands of logs one by one would take too long, and all at
- * once would need too many open files. It settles only when no action is running any more, even if one
- * failed.
+ * Runs `act` on all items, at most `countMax` at a time. With thousands of logs, running them serially is too
+ * slow and running them all at once opens too many files. Waits for every running action, even if one fails.
  */
 export async function severalAtOnce<T>(
   items: readonly T[],
@@ -116,7 +118,7 @@ export async function severalAtOnce<T>(
   for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
 }
 
-/** Runs an action one at a time. All calls that arrive during a run share the next one. */
+/** Serializes the runs of an action. All calls made during one run share the next run. */
 export class Coalesced {
   readonly #act: () => Promise<void>;
   #running: Promise<void> | undefined;

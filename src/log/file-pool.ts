@@ -1,4 +1,7 @@
-/** Shares open files by path and closes idle ones: hundreds of partitions need not hold a file each. */
+/**
+ * Shares open files by path and closes the least recently used, so that partitions do not each hold a
+ * descriptor.
+ */
 
 import type { Disk, DiskFile, OpenOptions } from '../platform/ports.ts';
 
@@ -13,7 +16,7 @@ interface PooledFile {
 export class FilePool {
   readonly #disk: Disk;
   readonly #openFilesMax: number;
-  /** In order of last use, the longest idle first. */
+  /** Open files, least recently used first. */
   readonly #files = new Map<string, PooledFile>();
   /** Called when a file could not be closed. */
   readonly #onError: (error: unknown) => void;
@@ -41,24 +44,24 @@ export class FilePool {
     }
   }
 
-  /** Lets go of a file, which is closed once nobody uses it. */
+  /** Removes a file from the pool. It is closed when its last user finishes. */
   forget(path: string): void {
     const known = this.#files.get(path);
     if (known) this.#forget(path, known);
   }
 
-  /** Lets go of all files in a folder. */
+  /** Removes all files of a directory from the pool. */
   forgetFolder(folder: string): void {
     for (const [path, pooled] of this.#files) {
       if (path.startsWith(`${folder}/`)) this.#forget(path, pooled);
     }
   }
 
-  /** Closes everything. Nothing may be in use. */
+  /** Closes all files. None may be in use. */
   async close(): Promise<void> {
     const files = [...this.#files.values()];
     this.#files.clear();
-    const neverOpened = () => {}; // whoever wanted it was told
+    const neverOpened = () => {}; // The caller of `use` received the error.
     await Promise.all(files.map(({ file }) => file.then((opened) => opened.close(), neverOpened)));
   }
 
@@ -91,7 +94,7 @@ export class FilePool {
     if (pooled.users > 0) return;
     pooled.file.then(
       (file) => file.close().catch(this.#onError),
-      () => {}, // it never opened; whoever wanted it was told
+      () => {}, // The open failed, and the caller of `use` received the error.
     );
   }
 }

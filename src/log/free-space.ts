@@ -1,17 +1,19 @@
 /**
- * Watches how much room the volume of the logs has left. Below a floor they take no more records: the rest is for
- * the metadata log, without which the node cannot go on, and for deletions, which need some room as well.
+ * Monitors free space on the log volume. Below a threshold, logs reject appends. The remaining space is
+ * reserved for the metadata log, which the node needs to run, and for deletions, which also need some space.
  */
 
 import type { Disk, DiskSpace } from '../platform/ports.ts';
 import { KafkaError } from '../protocol/errors.ts';
 
-/** On a small volume, the floor is this part of it at most. */
+/** The threshold is capped at this fraction of the volume, which matters on small volumes. */
 const FLOOR_SHARE_MAX = 0.05;
-/** The logs take records again once there is so much more room than the floor, or each pause would be short. */
+/** Appends resume when free space reaches this multiple of the threshold. The margin prevents flapping. */
 const ENOUGH = 1.25;
 
-/** Returns the free bytes below which the logs take no more records; `isLow` tells whether that is so already. */
+/**
+ * Returns the free space below which logs reject appends. `isLow` is true if they are rejecting them already.
+ */
 export function floorOf({ totalBytes }: DiskSpace, freeBytesMin: number, isLow: boolean): number {
   return Math.min(freeBytesMin, totalBytes * FLOOR_SHARE_MAX) * (isLow ? ENOUGH : 1);
 }
@@ -22,7 +24,7 @@ export class FreeSpace {
   readonly #freeBytesMin: number;
   readonly #onChange: (isLow: boolean) => void;
   #isLow = false;
-  /** The free bytes above the floor. */
+  /** Free bytes above the threshold. */
   #spareBytes = Number.POSITIVE_INFINITY;
 
   constructor(disk: Disk, dir: string, freeBytesMin: number, onChange: (isLow: boolean) => void) {
@@ -36,15 +38,18 @@ export class FreeSpace {
     return this.#isLow;
   }
 
-  /** Returns whether so many bytes can be written without the logs taking no more records for that. */
+  /** Returns whether `bytes` more can be written without falling below the threshold. */
   hasRoomFor(bytes: number): boolean {
     return !this.#isLow && bytes <= this.#spareBytes;
   }
 
-  /** Asks the disk. @throws KafkaError while it has too little room */
+  /**
+   * Measures the free space.
+   * @throws KafkaError while it is below the threshold
+   */
   async check(): Promise<void> {
     if (this.#freeBytesMin === 0) return;
-    // A volume that does not tell its size is used until it is full.
+    // If the volume does not report its size, it is used until it is full.
     const space = await this.#disk.space(this.#dir).catch(() => undefined);
     if (space === undefined) return;
     const floorBytes = floorOf(space, this.#freeBytesMin, this.#isLow);
@@ -57,7 +62,7 @@ export class FreeSpace {
     if (isLow)
       throw new KafkaError(
         'KAFKA_STORAGE_ERROR',
-        `${space.usableBytes} bytes are free, and ${Math.ceil(floorBytes)} are to stay so`,
+        `${space.usableBytes} bytes are free, below the required minimum of ${Math.ceil(floorBytes)}`,
       );
   }
 }

@@ -1,4 +1,7 @@
-/** The jobs that a log directory repeats, such as retention. A full disk delays a job, and any other failure is reported. */
+/**
+ * Runs a log directory's periodic jobs, such as retention. A job that hits a full disk is retried at its next
+ * interval.
+ */
 
 import { asError } from '../platform/as-error.ts';
 import type { Timer, Timers } from '../platform/ports.ts';
@@ -27,7 +30,7 @@ export class Housekeeping {
     this.#onError = onError;
   }
 
-  /** Runs a job after `intervalMs`, and again so long after each of its ends. */
+  /** Runs a job after `intervalMs`, and again `intervalMs` after each run finishes. */
   every(intervalMs: number, name: string, run: () => Promise<void>): void {
     const job: Job = { name, intervalMs, run, timer: undefined };
     this.#jobs.set(name, job);
@@ -44,7 +47,7 @@ export class Housekeeping {
     this.#schedule(job);
   }
 
-  /** Begins no further job. */
+  /** Cancels all scheduled runs. Running jobs are not interrupted. */
   stop(): void {
     this.#isStopped = true;
     for (const { timer } of this.#jobs.values()) if (timer) this.#timers.clear(timer);

@@ -1,24 +1,21 @@
-/**
- * Keeps the most recently used indexes of closed segments in memory, up to a limit, with what is known of the
- * transactions there.
- */
+/** A size-limited LRU cache for the indexes and aborted transaction lists of closed segments. */
 
 import type { Segment } from './segment.ts';
 
-/** The memory that an aborted transaction takes. */
+/** Estimated memory use of one aborted transaction. */
 const ABORTED_BYTES = 64;
 
 export class IndexCache {
   readonly #bytesMax: number;
   #bytes = 0;
-  /** In order of last use. */
+  /** Cached segments with their memory use, least recently used first. */
   readonly #segments = new Map<Segment, number>();
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
   }
 
-  /** Notes that a closed segment's index was used. This may drop other indexes, never this one. */
+  /** Marks a closed segment's index as recently used. This may evict other indexes, but never this one. */
   touch(segment: Segment): void {
     this.forget(segment);
     const aborted = segment.transactions?.aborted.length ?? 0;
@@ -34,7 +31,7 @@ export class IndexCache {
     }
   }
 
-  /** Leaves the segment's index alone from now on, because the segment is active again or gone. */
+  /** Stops tracking a segment that was removed or has become active again. */
   forget(segment: Segment): void {
     this.#bytes -= this.#segments.get(segment) ?? 0;
     this.#segments.delete(segment);

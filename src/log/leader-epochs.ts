@@ -12,7 +12,7 @@ export interface EpochEnd {
 
 const UNKNOWN: EpochEnd = { epoch: -1, endOffset: -1 };
 
-/** Returns whether two histories are the same as far as epochs that begin below `offset` are concerned. */
+/** Returns whether two epoch lists have the same entries below `offset`. */
 export function agreeBelow(offset: number, a: readonly EpochStart[], b: readonly EpochStart[]): boolean {
   for (let i = 0; ; i++) {
     const [x, y] = [a[i], b[i]];
@@ -22,7 +22,7 @@ export function agreeBelow(offset: number, a: readonly EpochStart[], b: readonly
   }
 }
 
-/** Epochs ascending, start offsets ascending. */
+/** A log's leader epochs with their start offsets, both in ascending order. */
 export class LeaderEpochs {
   #entries: EpochStart[];
 
@@ -34,15 +34,18 @@ export class LeaderEpochs {
     return this.#entries;
   }
 
-  /** -1 when there is none. */
+  /** The newest epoch, or -1 if there is none. */
   get latest(): number {
     return this.#entries.at(-1)?.epoch ?? -1;
   }
 
-  /** Notes that `epoch` begins at `startOffset`, unless it has begun already. Returns whether it was new. */
+  /**
+   * Records that `epoch` starts at `startOffset`. Returns false, and does nothing, unless the epoch is the
+   * newest.
+   */
   assign(epoch: number, startOffset: number): boolean {
     if (epoch < 0 || epoch <= this.latest) return false;
-    // An epoch that ended without a record starts where its successor starts: only the successor counts.
+    // Drop earlier epochs that wrote no record, since they have the same start offset as the new one.
     while ((this.#entries.at(-1)?.startOffset ?? -1) >= startOffset) this.#entries.pop();
     this.#entries.push({ epoch, startOffset });
     return true;
@@ -66,7 +69,7 @@ export class LeaderEpochs {
     return this.#entries.findLast((entry) => entry.startOffset <= offset)?.epoch ?? -1;
   }
 
-  /** Forgets epochs that begin at or after `endOffset`. Returns whether there were any. */
+  /** Removes the epochs that start at or after `endOffset`. Returns whether there were any. */
   truncateFromEnd(endOffset: number): boolean {
     const kept = this.#entries.filter((entry) => entry.startOffset < endOffset);
     const changed = kept.length < this.#entries.length;
@@ -75,9 +78,9 @@ export class LeaderEpochs {
   }
 
   /**
-   * Forgets epochs that ended before the last record below `startOffset`. The epoch of that record stays, as
-   * Raft keeps the term of the last entry in a snapshot: a log that ends there must have the same epoch, or
-   * the two logs diverged somewhere below.
+   * Removes the epochs before that of the record at `startOffset - 1`. That record's epoch is kept, as Raft
+   * keeps the last term of a snapshot, to detect whether a follower whose log ends at `startOffset` has
+   * diverged.
    */
   truncateFromStart(startOffset: number): boolean {
     const first = this.#entries.findLastIndex((entry) => entry.startOffset < startOffset);

@@ -1,4 +1,4 @@
-/** Finds the logs of a directory at its start, and recovers several at once. */
+/** Finds the logs in a directory at startup and recovers them concurrently. */
 
 import { SharedLines } from '../platform/logging/shared-lines.ts';
 import type { OffsetsCheckpoint } from './checkpoint-format.ts';
@@ -10,7 +10,7 @@ import { recoverLog } from './log-recovery.ts';
 import type { LogState } from './log-state.ts';
 import type { StopMarks } from './stop-marks.ts';
 
-/** `<topicId>-<partition>` */
+/** Matches the name of a partition directory, `<topicId>-<partition>`. */
 export const LOG_NAME = /^([A-Za-z0-9_-]{22})-(\d{1,9})$/;
 
 export function idsOf(name: string): { readonly topicId: string; readonly partition: number } {
@@ -18,12 +18,12 @@ export function idsOf(name: string): { readonly topicId: string; readonly partit
   return { topicId, partition: Number(partition) };
 }
 
-/** Hands the state of each log to `add` as soon as it is recovered. */
+/** Recovers all logs and calls `add` with each one as soon as it is ready. */
 export async function loadLogs(
   context: LogContext,
   found: {
     readonly dir: string;
-    /** The names in the directory. */
+    /** The entries of the log directory. */
     readonly names: readonly string[];
     readonly checkpoints: ReadonlyMap<string, OffsetsCheckpoint>;
     readonly marks: StopMarks;
@@ -36,7 +36,7 @@ export async function loadLogs(
   const names = new Set(found.names.filter((name) => LOG_NAME.test(name)));
   for (const { name, recoveryPoint, logStartOffset } of checkpoints.values()) {
     if (names.has(name) || recoveryPoint <= logStartOffset) continue;
-    // A log whose folder is gone is recovered like any other, as one whose segments are missing.
+    // Recreate the missing directory, so that recovery reports the log's segments as missing.
     await disk.mkdir(`${dir}/${name}`);
     names.add(name);
   }

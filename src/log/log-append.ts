@@ -26,11 +26,11 @@ import { checkRecords, tooFarAhead } from './record-checks.ts';
 export interface LeaderAppend {
   readonly baseOffset: number;
   readonly lastOffset: number;
-  /** The producer sent this batch before. These are the offsets it got then, and nothing was appended. */
+  /** True if the batch is a retry. Nothing was appended, and the offsets are those of the original batch. */
   readonly duplicate: boolean;
 }
 
-/** Appends exactly one batch, because several could neither share one answer nor be refused in part. */
+/** Appends a produced batch. Only one batch is allowed, because a response has one result per partition. */
 export function appendLeaderBatch(
   state: LogState,
   batch: Uint8Array,
@@ -52,14 +52,14 @@ export function appendLeaderBatch(
     );
   stampBatch(batch, 0, state.logEndOffset, leaderEpoch);
   if (state.config.timestampType === 'LogAppendTime') stampAppendTime(batch, 0, nowWallMs);
-  // Indexes and retention trust the header, so it is corrected, as in Kafka.
+  // Indexes and retention rely on the header's max timestamp, so a wrong value is corrected, as in Kafka.
   else if (header.maxTimestamp !== maxTimestamp) stampMaxTimestamp(batch, 0, maxTimestamp);
   const stamped = readBatchHeader(batch);
   state.append(stamped, batch, nowWallMs);
   return { baseOffset: stamped.baseOffset, lastOffset: state.logEndOffset - 1, duplicate: false };
 }
 
-/** Appends the end of a transaction, unless it is there already. Returns whether it was appended. */
+/** Appends a transaction marker, unless it is a duplicate. Returns whether it was appended. */
 export function appendMarker(
   state: LogState,
   marker: SentMarker,
@@ -83,12 +83,12 @@ export function appendFollowerRecords(state: LogState, records: Uint8Array, nowW
         `a batch at offset ${header.baseOffset} does not follow the log's end ${state.logEndOffset}`,
       );
     }
-    // Epochs that began here without a record give way to what the leader has.
+    // Drop local epochs that wrote no record, because the leader's history takes precedence.
     if (header.partitionLeaderEpoch < state.epochs.latest) state.epochs.truncateFromEnd(state.logEndOffset);
     if (header.partitionLeaderEpoch < state.epochs.latest) {
       throw new KafkaError(
         'CORRUPT_MESSAGE',
-        `a batch of epoch ${header.partitionLeaderEpoch} behind one of epoch ${state.epochs.latest}`,
+        `a batch of leader epoch ${header.partitionLeaderEpoch} follows one of the newer epoch ${state.epochs.latest}`,
       );
     }
     state.append(header, bytes, nowWallMs);
@@ -96,16 +96,19 @@ export function appendFollowerRecords(state: LogState, records: Uint8Array, nowW
   return state.logEndOffset - 1;
 }
 
-/** Checks that the bytes are one whole, undamaged batch, small enough and such that a client may send it. */
+/**
+ * Checks that the bytes are exactly one valid batch, within the size limit and of a kind that clients may
+ * write.
+ */
 function checkClientBatch(batch: Uint8Array, config: LogConfig, nowWallMs: number): RecordBatchHeader {
   const [first] = asKafkaErrors(() => splitBatches(batch));
   if (first === undefined)
-    throw new KafkaError('CORRUPT_MESSAGE', `${batch.length} bytes are not a whole record batch`);
+    throw new KafkaError('CORRUPT_MESSAGE', `${batch.length} bytes are not a complete record batch`);
   checkReadable(first, config, nowWallMs);
   const header = asKafkaErrors(() => verifyBatch(first));
   if (first.length < batch.length) {
     const others = batch.length - first.length;
-    throw new KafkaError('INVALID_RECORD', `${others} bytes follow the one batch that a request brings`);
+    throw new KafkaError('INVALID_RECORD', `${others} bytes follow the first batch; a request may contain only one batch per partition`);
   }
   checkHeader(header, config);
   return header;
@@ -115,32 +118,32 @@ function checkHeader(header: RecordBatchHeader, config: LogConfig): void {
   if (header.sizeBytes > config.maxMessageBytes) {
     throw new KafkaError(
       'MESSAGE_TOO_LARGE',
-      `a batch of ${header.sizeBytes} bytes; max.message.bytes is ${config.maxMessageBytes}`,
+      `the batch has ${header.sizeBytes} bytes, but max.message.bytes is ${config.maxMessageBytes}`,
     );
   }
   if (header.recordCount === 0 || header.recordCount !== header.lastOffsetDelta + 1) {
     const { recordCount, lastOffsetDelta } = header;
-    throw new KafkaError('INVALID_RECORD', `${recordCount} records up to offset +${lastOffsetDelta}`);
+    throw new KafkaError('INVALID_RECORD', `the record count ${recordCount} is invalid for the last offset delta ${lastOffsetDelta}`);
   }
   if ((header.attributes & ATTRIBUTE.control) !== 0) {
     throw new KafkaError('INVALID_RECORD', 'a client cannot write control batches');
   }
   const compression = header.attributes & ATTRIBUTE.compressionMask;
   if (compression > COMPRESSION.zstd) {
-    throw new KafkaError('UNSUPPORTED_COMPRESSION_TYPE', `there is no compression of the id ${compression}`);
+    throw new KafkaError('UNSUPPORTED_COMPRESSION_TYPE', `unknown compression type ${compression}`);
   }
   if ((header.attributes & ATTRIBUTE.transactional) !== 0 && header.producerId < 0) {
-    throw new KafkaError('INVALID_RECORD', 'a transactional batch without a producer id');
+    throw new KafkaError('INVALID_RECORD', 'a transactional batch requires a producer id');
   }
   if (header.producerId >= 0 && (header.baseSequence < 0 || header.producerEpoch < 0)) {
-    throw new KafkaError('INVALID_RECORD', 'a batch with a producer id but without epoch or sequence');
+    throw new KafkaError('INVALID_RECORD', 'a batch with a producer id requires a producer epoch and a sequence number');
   }
   if (!Number.isSafeInteger(lastOffsetOf(header))) throw new KafkaError('INVALID_RECORD', 'offset overflow');
 }
 
 /**
- * Refuses times beyond 2^53, which make a header unreadable. Reported as damage on the way, they would make
- * the client send the batch again and again.
+ * Rejects timestamps above 2^53, for which the header cannot be decoded. Without this check the batch would
+ * fail with the retriable `CORRUPT_MESSAGE`, and the client would keep resending it.
  */
 function checkReadable(batch: Uint8Array, config: LogConfig, nowWallMs: number): void {
   const latest = Math.max(readInt64(batch, FIELD.baseTimestamp), readInt64(batch, FIELD.maxTimestamp));

@@ -1,15 +1,16 @@
-/** Decides what the directory's checkpoint has to say of one log, so that the next start knows where to begin. Pure. */
+/** Computes a log's entry in the offsets checkpoint, which determines where recovery starts. Does no I/O. */
 
 import type { OffsetsCheckpoint } from './checkpoint-format.ts';
 import { agreeBelow, type EpochStart } from './leader-epochs.ts';
 import type { LogState } from './log-state.ts';
 
-/** Returns the entry of a log; `undefined` while the log is being replaced. */
+/** Returns a log's checkpoint entry, or `undefined` while the log is being reset. */
 export function checkpointOf(name: string, state: LogState): OffsetsCheckpoint | undefined {
   const { durableOffset, syncedOffset, highWatermark, logStartOffset, flush, cleanedOffset } = state;
   const { cut, failed, soundOffset } = state;
   if (cut?.kind === 'reset') return undefined;
-  // A damaged log stays so until it is cut: at the next start, its damage must not look like a torn tail.
+  // Keep the recovery point of a corrupt log above the corruption, so that recovery cannot mistake it for a
+  // torn tail.
   const isDamaged = failed !== undefined && cut === undefined;
   return {
     name,
@@ -23,9 +24,9 @@ export function checkpointOf(name: string, state: LogState): OffsetsCheckpoint |
 }
 
 /**
- * Returns the leader epochs if they have to be written before the next checkpoint. A start after a crash scans
- * the log from the segment that ends at or behind the recovery point, and finds the epochs that begin there in
- * its batches. So a log of one segment needs no file for them, unless its first records were deleted.
+ * Returns the leader epochs if they must be written before the next checkpoint. Crash recovery scans from the
+ * first segment that ends at or after the recovery point and reads newer epochs from the batches. A log with
+ * a single segment therefore needs no epoch file, unless its first records were deleted.
  */
 export function epochsDue(state: LogState): readonly EpochStart[] | undefined {
   const { cut, failed, segments, durableOffset, logStartOffset, epochsOnDisk } = state;

@@ -11,25 +11,28 @@ export interface LogConfig {
   readonly retentionBytes: number;
   /** `max.message.bytes`: the largest record batch that a leader accepts. */
   readonly maxMessageBytes: number;
-  /** An append counts once it is fdatasynced (`sync`) or in the page cache (`os`, Kafka's trade-off). */
+  /** An append is acknowledged after fdatasync (`sync`) or once it is in the page cache (`os`, as in Kafka). */
   readonly flush: 'sync' | 'os';
-  /** `index.interval.bytes`: roughly one index entry for so many bytes of batches. */
+  /** `index.interval.bytes`: the approximate number of bytes between index entries. */
   readonly indexIntervalBytes: number;
-  /** `message.timestamp.type`. */
+  /** `message.timestamp.type`: whether records carry the producer's timestamp or the broker's. */
   readonly timestampType: 'CreateTime' | 'LogAppendTime';
   /** `message.timestamp.before.max.ms`: how far behind the clock a producer's timestamp may be. */
   readonly timestampBeforeMaxMs: number;
   /** `message.timestamp.after.max.ms`: how far ahead of the clock a producer's timestamp may be. */
   readonly timestampAfterMaxMs: number;
-  /** `cleanup.policy` has `compact`: each record needs a key. */
+  /** True if `cleanup.policy` includes `compact`. Every record then needs a key. */
   readonly isCompacted: boolean;
-  /** `delete.retention.ms`: the time for which compaction keeps a deletion that it has found. */
+  /** `delete.retention.ms`: how long a tombstone is retained after compaction first sees it. */
   readonly deleteRetentionMs: number;
-  /** `min.cleanable.dirty.ratio`: the part of a log that must be new before it is cleaned. */
+  /** `min.cleanable.dirty.ratio`: the fraction of a log that must be uncompacted before compaction runs. */
   readonly minCleanableDirtyRatio: number;
-  /** `min.compaction.lag.ms`: records that are younger stay. */
+  /** `min.compaction.lag.ms`: records younger than this are not compacted. */
   readonly minCompactionLagMs: number;
-  /** `max.compaction.lag.ms`: a log with an older record is cleaned however little is new. */
+  /**
+   * `max.compaction.lag.ms`: a log with an older uncompacted record is compacted regardless of its dirty
+   * ratio.
+   */
   readonly maxCompactionLagMs: number;
 }
 
@@ -52,43 +55,46 @@ export const DEFAULT_LOG_CONFIG: LogConfig = {
 };
 
 export interface LogLimits {
-  /** The most that is kept in memory for tail reads, over the whole directory. Batches not yet on disk always stay. */
+  /** Size limit of the cache of recent batches, shared by all logs. Unwritten batches are never evicted. */
   readonly tailCacheBytesMax: number;
   /**
-   * Bytes that may wait in memory for the disk on top of `tailCacheBytesMax`, over the whole directory.
-   * Beyond that, leaders refuse to append.
+   * Limit on unwritten bytes in memory beyond `tailCacheBytesMax`, across all logs. Above it, leaders reject
+   * appends.
    */
   readonly unwrittenBytesMax: number;
-  /** A follower that syncs so much of a log in a second writes its segment past the page cache; 0: never. */
+  /** A follower switches to direct I/O for a segment at this write rate. 0 disables direct I/O. */
   readonly directBytesPerSecondMin: number;
-  /** A cold read takes at least this many bytes from the disk at once. */
+  /** The minimum size of a disk read for batches that are not cached. */
   readonly coldReadBytes: number;
-  /** Files kept open between uses, over the whole directory. */
+  /** The maximum number of files kept open between uses, across all logs. */
   readonly openFilesMax: number;
-  /** Indexes of closed segments kept in memory, over the whole directory. */
+  /** The memory limit for cached indexes of closed segments, across all logs. */
   readonly indexCacheBytesMax: number;
-  /** The interval between checkpoints of the offsets. It also bounds what an unclean start has to scan. */
+  /** The interval between offset checkpoints. It also bounds how much crash recovery has to scan. */
   readonly checkpointIntervalMs: number;
   readonly retentionIntervalMs: number;
   /** The interval at which the cleaner looks for logs to compact. */
   readonly compactionIntervalMs: number;
-  /** The cleaner reads and writes no more than this in a second. */
+  /** The I/O rate limit of compaction, counting both reads and writes. */
   readonly compactionBytesPerSecondMax: number;
-  /** Each closed segment is read and checked once in this time. */
+  /** The scrubber verifies each closed segment once per interval. */
   readonly scrubIntervalMs: number;
-  /** That reads no more than this in a second; 0: never. */
+  /** The read rate limit of the scrubber. 0 disables scrubbing. */
   readonly scrubBytesPerSecondMax: number;
-  /** The time that a removed partition stays in the trash folder. */
+  /** The time that a removed partition stays in `.trash` before it is deleted. */
   readonly trashDelayMs: number;
-  /** `producer.id.expiration.ms`. */
+  /** `producer.id.expiration.ms`: how long the state of an idle producer is kept. */
   readonly producerExpirationMs: number;
-  /** Idempotent producers remembered per partition; the longest silent one is forgotten first. */
+  /**
+   * The maximum number of idempotent producers tracked per partition. The least recently active is evicted
+   * first.
+   */
   readonly producersMax: number;
-  /** The logs take no more records while the volume has less room than this; 0: until it is full. */
+  /** Logs reject appends while the volume has less free space than this. 0 disables the check. */
   readonly diskFreeBytesMin: number;
   /** The delay before a write is tried again after the disk was full. */
   readonly diskFullRetryMs: number;
-  /** Partition logs that are recovered at the same time at start, and closed at the same time at the end. */
+  /** The number of logs that are recovered concurrently at startup and closed concurrently at shutdown. */
   readonly recoveriesMax: number;
 }
 

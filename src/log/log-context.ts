@@ -20,12 +20,15 @@ export interface LogContext {
   readonly budget: TailBudget;
   readonly indexCache: IndexCache;
   readonly freeSpace: FreeSpace;
-  /** Returns whether a segment may end in padding. */
+  /** Returns whether the feature level allows the padding that direct writes leave at the end of a segment. */
   mayPad(): boolean;
-  /** Writes the offsets of every log of the directory. Calls made during a write share the next one. */
+  /** Writes the offsets checkpoint for all logs. Calls made during a write share the next write. */
   persistOffsets(): Promise<void>;
-  /** Notes on disk that a sync failed. Until there was a clean stop, no start may trust the page cache. */
+  /**
+   * Records a failed fsync on disk, so that recovery does not trust the page cache unless a clean shutdown
+   * follows.
+   */
   doubtPageCache(): Promise<void>;
-  /** Moves a partition's folder out of the way, durably, to be deleted later. */
+  /** Durably moves a partition directory to `.trash` for later deletion. */
   moveToTrash(folder: string): Promise<void>;
 }

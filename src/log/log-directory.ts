@@ -1,16 +1,11 @@
 /**
- * The log layer: all partition logs under one folder, on one disk. Begin reading here, then
- * `partition-log.ts` (one log), `log-state.ts` (its memory), `log-writer.ts` (how the memory reaches the
- * disk) and `log-recovery.ts` (how a log comes back from its files). This folder may import `protocol/` and
- * `platform/`.
+ * The entry point of the storage layer: all partition logs in one directory on one disk. Read next
+ * `partition-log.ts` (one log), `log-state.ts` (its in-memory state), `log-writer.ts` (writing to disk) and
+ * `log-recovery.ts` (recovery at startup). This layer may import `protocol/` and `platform/`. The files on
+ * disk are described in docs/internals/storage.md.
  *
- *     <dir>/.clean, .boot, .loss how the last stop was (`stop-marks.ts`)
- *     <dir>/.trash/              removed partitions, deleted later
- *     <dir>/offsets-checkpoint   per partition: recovery point, high watermark, log start, flush mode
- *     <dir>/<topicId>-<partition>/<offset>.log, .index, .timeindex, .snapshot, leader-epoch-checkpoint
- *
- * Appends reach the disk by group commit (`rounds.ts`): each log writes and syncs one round at a time, and
- * whatever arrives for it meanwhile joins the next.
+ * Appends reach the disk by group commit (`group-commit.ts`): each log has at most one flush in flight, and
+ * appends that arrive during a flush share the next one.
  */
 
 import { asError } from '../platform/as-error.ts';
@@ -50,9 +45,9 @@ import { Trash } from './trash.ts';
 
 export interface LogDirectoryOptions {
   readonly disk: Disk;
-  /** The same disk, for the recovery of the logs; `disk` by default. */
+  /** An alternative interface to the same disk, used for recovery at startup. Defaults to `disk`. */
   readonly startDisk?: Disk;
-  /** See `Platform`. */
+  /** Starts the worker thread for compaction. If omitted, compaction runs on the main thread. */
   readonly startCompactionThread?: () => BackgroundThread;
   readonly slabs?: Slabs | undefined;
   readonly clock: Clock;
@@ -60,21 +55,29 @@ export interface LogDirectoryOptions {
   readonly random: Random;
   readonly logger: Logger;
   readonly dir: string;
-  /** Ends the process after a disk failure, since nothing that the disk was told can be trusted any more. */
+  /** Exits the process after a disk failure, because earlier writes can no longer be trusted. */
   readonly crash: (error: Error) => void;
   readonly meter?: Meter | undefined;
   readonly limits?: Partial<LogLimits>;
-  /** For the logs found at start, until `setConfig` brings the topic's own. Deletes nothing by default. */
+  /**
+   * The config of recovered logs until `setConfig` supplies the topic's. The default has unlimited retention.
+   */
   readonly config?: LogConfig;
 }
 
-/** After a disk failure, the process waits at most this long for the mark that tells the next start of it. */
+/** After a disk failure, the process waits at most this long to record the failure on disk before it exits. */
 const FAILED_MARK_MS_MAX = 2_000;
 const FREE_SPACE_INTERVAL_MS = 1_000;
-/** The longest pause between two looks for segments to scrub, and its share of the interval at which each is due. */
+/**
+ * The scrubber looks for due segments every `SCRUB_PAUSE_SHARE` of the scrub interval, and at least this
+ * often.
+ */
 const SCRUB_PAUSE_MS_MAX = 60_000;
 const SCRUB_PAUSE_SHARE = 0.01;
-/** It deletes nothing: a topic may keep its records forever, and the metadata that say so may come late. */
+/**
+ * Used until a topic's config is known. Retention is disabled, because the topic may keep its records
+ * forever.
+ */
 const CONFIG_UNKNOWN: LogConfig = { ...DEFAULT_LOG_CONFIG, retentionMs: -1, retentionBytes: -1 };
 
 /** The limits of compaction that can change while the node runs. */
@@ -82,15 +85,15 @@ export type CleanerTuning = Partial<Pick<LogLimits, 'compactionIntervalMs' | 'co
 
 export class LogDirectory {
   /**
-   * True if no acknowledged write can have been lost since the controller was last told, not even one without
-   * a sync (`flush` = `os`): the last stop was clean, or the machine never went down.
+   * True if no acknowledged write can have been lost since the last report to the controller, even with
+   * `flush=os`. This holds if the last shutdown was clean or the machine has not restarted.
    */
   readonly cleanShutdown: boolean;
-  /** What a log reads from the disk lies in these. */
+  /** The pool of reusable buffers for disk reads. */
   readonly slabs: Slabs;
   /** Returns whether logs may be compacted now. Set by the layer above. */
   mayCompact: () => boolean = () => true;
-  /** Returns whether a segment may end in padding, as direct writes leave it. Set by the layer above. */
+  /** Returns whether direct writes may leave padding at the end of a segment. Set by the layer above. */
   mayPad: () => boolean = () => true;
   readonly #options: LogDirectoryOptions;
   readonly #marks: StopMarks;
@@ -106,14 +109,14 @@ export class LogDirectory {
   readonly #cleaner: Cleaner;
   readonly #scrubber: Scrubber;
   /**
-   * Creations and removals under way, by name of the log, and retention. Those of one name run one after the
-   * other, and a stop waits for all.
+   * Running operations: creations and removals by log name, and background jobs by job name. Operations with
+   * the same key run serially, and `close` waits for all of them.
    */
   readonly #changes = new Map<string, Promise<unknown>>();
   #isClosing = false;
   #cleanerTuning: CleanerTuning = {};
 
-  /** Recovers every log found in the folder. */
+  /** Opens the directory and recovers every log in it. */
   static async open(o: LogDirectoryOptions): Promise<LogDirectory> {
     const { disk, dir, logger } = o;
     await makeDirectory(disk, `${dir}/.trash`);
@@ -124,13 +127,13 @@ export class LogDirectory {
       if (!isDiskFull(error)) throw error;
     };
     await directory.#recover(names).catch(async (error) => {
-      // A sync that fails here leaves the same doubt about the page cache as one that fails later.
+      // An fsync may have failed during recovery, so the next startup must not trust the page cache.
       if (!isDiskFull(error)) await marks.failed().catch(() => {});
       throw error;
     });
-    // The mark must be durable before the first append, or a torn tail could not be told from corruption
-    // after a power loss. If a full disk has no room for it, the next start assumes that the page cache was
-    // lost.
+    // The boot id must be durable before the first append, because recovery uses it to distinguish a torn
+    // tail from corruption. If the disk is too full to write it, the next startup assumes that the page cache
+    // was lost.
     await marks.opened().catch(unlessFull);
     await directory.#offsetsCheckpoint.run().catch(unlessFull);
     await directory.#trash.resume();
@@ -199,7 +202,10 @@ export class LogDirectory {
     });
   }
 
-  /** Returns the log of a partition, unless it is being created or removed: then `create` waits for that. */
+  /**
+   * Returns a partition's log, or `undefined` while it is being created or removed. Use `create` to wait for
+   * that.
+   */
   get(topicId: string, partition: number): PartitionLog | undefined {
     const name = `${topicId}-${partition}`;
     return this.#changes.has(name) ? undefined : this.#logs.get(name);
@@ -209,7 +215,7 @@ export class LogDirectory {
     return this.#logs.values();
   }
 
-  /** Bytes of batches in memory. */
+  /** Total size of the batches cached in memory. */
   get tailCacheBytes(): number {
     return this.#context.budget.bytes;
   }
@@ -224,7 +230,7 @@ export class LogDirectory {
     sample(LOG_METRICS.diskFull, this.#context.events.fullCount);
   }
 
-  /** Returns the log of a partition and creates it if there is none. An existing log takes over `config`. */
+  /** Returns a partition's log, creating it if necessary. An existing log is updated to `config`. */
   create(topicId: string, partition: number, config: LogConfig): Promise<PartitionLog> {
     const name = `${topicId}-${partition}`;
     if (!LOG_NAME.test(name)) throw new Error(`not a topic id and partition: ${name}`);
@@ -235,7 +241,7 @@ export class LogDirectory {
     });
   }
 
-  /** Takes a partition's log out of use, durably; its files are deleted later. */
+  /** Closes a partition's log and durably moves it to the trash, where its files are deleted later. */
   remove(topicId: string, partition: number): Promise<void> {
     const name = `${topicId}-${partition}`;
     return this.#change(name, async () => {
@@ -246,7 +252,7 @@ export class LogDirectory {
       await this.#rounds.drop(log.flusher);
       await log.idle();
       while (!(await this.#tryRemove(name, log))) {
-        // The next start removes what is left.
+        // The remaining files are removed after the next startup.
         if (this.#isClosing) return;
         const { timers } = this.#options;
         await new Promise<void>((resolve) => timers.set(this.#limits.diskFullRetryMs, resolve));
@@ -256,12 +262,12 @@ export class LogDirectory {
     });
   }
 
-  /** Returns false if the disk is full, because even a removal needs some room. */
+  /** Returns false if the disk is full, because even a removal needs some free space. */
   async #tryRemove(name: string, log: PartitionLog): Promise<boolean> {
     try {
-      // The next steps need room, even on a full disk.
+      // Delete the indexes to free the space that the next steps need on a full disk.
       await log.writer.removeIndexes();
-      // Take its offsets out of the checkpoint first: without its folder they would look like lost data.
+      // Remove the checkpoint entry first. Recovery treats an entry without a directory as lost data.
       await this.#offsetsCheckpoint.run();
       await this.#moveToTrash(`${this.#options.dir}/${name}`);
       return true;
@@ -277,24 +283,24 @@ export class LogDirectory {
 
   async #moveToTrash(folder: string): Promise<void> {
     await this.#trash.take(folder);
-    // Forget the open files only after the move. Until then, a read under way may open a file by its name,
-    // and the next log of that name would write to it.
+    // Drop the pooled files only after the move. Before it, an in-flight read could reopen a file, and a new
+    // log with the same name would then write to that stale descriptor.
     this.#context.pool.forgetFolder(folder);
   }
 
-  /** Call this once the controller has durably recorded what `cleanShutdown` says. */
+  /** Call this once the controller has durably recorded the value of `cleanShutdown`. */
   async lossTold(): Promise<void> {
     if (this.#isClosing) return;
     try {
       await this.#marks.told();
     } catch (error) {
-      // If the mark stays, the next start reports the loss again. The controller then distrusts this copy
-      // once more, but no record is lost.
+      // A full disk can be ignored. If the marker remains, the next startup reports an unclean shutdown
+      // again, which loses no records.
       if (!isDiskFull(error)) await this.#fail(error);
     }
   }
 
-  /** Runs one pass of retention over all logs. It also runs by itself every `retentionIntervalMs`. */
+  /** Applies retention to all logs. It also runs automatically every `retentionIntervalMs`. */
   applyRetention(nowWallMs: number): Promise<void> {
     return this.#change('retention', async () => {
       let refusal: KafkaError | undefined;
@@ -304,7 +310,7 @@ export class LogDirectory {
           await log.applyRetention(nowWallMs);
         } catch (error) {
           if (!(error instanceof KafkaError)) throw error;
-          // Go on with the next log: on a full disk, it may be the one that makes room.
+          // Continue with the next log, whose retention may free space on a full disk.
           refusal ??= error;
         }
       }
@@ -312,7 +318,7 @@ export class LogDirectory {
     });
   }
 
-  /** Overrides limits of compaction. Those that are left out go back to what the directory was opened with. */
+  /** Overrides the compaction limits. Omitted limits revert to the values given to `open`. */
   tuneCleaner(tuning: CleanerTuning): void {
     this.#cleanerTuning = tuning;
     this.#housekeeping.changeInterval(
@@ -321,20 +327,20 @@ export class LogDirectory {
     );
   }
 
-  /** Compacts the logs that are due. It also runs by itself every `compactionIntervalMs`. */
+  /** Compacts the logs that are due. It also runs automatically every `compactionIntervalMs`. */
   compact(nowWallMs: number): Promise<void> {
     return this.#change('compaction', async () => {
       if (this.mayCompact()) await this.#cleaner.run(nowWallMs);
     });
   }
 
-  /** Syncs everything and leaves the mark of a clean stop. No appends may follow. */
+  /** Flushes all logs and writes the clean shutdown marker. No appends may follow. */
   async close(): Promise<void> {
     this.#isClosing = true;
     this.#housekeeping.stop();
     this.#trash.close();
     this.#scrubber.stop();
-    // Failures are reported to those who asked for the changes.
+    // The callers of these operations receive their errors.
     await Promise.allSettled(this.#changes.values());
     await this.#rounds.idle();
     const logs = [...this.#logs.values()];
@@ -345,13 +351,13 @@ export class LogDirectory {
     await this.#context.pool.close();
     const { dir, logger } = this.#options;
     if (!isWhole) {
-      logger.warn({ dir }, 'Closed with writes that the disk did not take, so not marked as clean');
+      logger.warn({ dir }, 'Some writes did not reach the disk; the shutdown is not marked as clean');
       return;
     }
     await this.#marks.closed();
   }
 
-  /** Writes the files that spare the next start a scan. Returns false if a full disk did not take them. */
+  /** Writes the files that let the next startup skip the recovery scan. Returns false if the disk is full. */
   async #leaveForCleanStart(logs: readonly PartitionLog[]): Promise<boolean> {
     try {
       await severalAtOnce(logs, this.#limits.recoveriesMax, (log) => log.writer.close());
@@ -427,8 +433,8 @@ export class LogDirectory {
   }
 
   /**
-   * Ends the process after a disk failure. The page cache may show data that the disk does not have, so the
-   * next start must not trust it.
+   * Exits the process after a disk failure. The page cache may hold data that never reached the disk, so the
+   * failure is first recorded for the next startup.
    */
   async #fail(cause: unknown): Promise<void> {
     if (this.#rounds.isBroken) return;
@@ -437,12 +443,12 @@ export class LogDirectory {
     this.#isClosing = true;
     const { dir, logger, crash, timers } = this.#options;
     const error = asError(cause);
-    logger.error({ err: error, dir }, 'The disk failed; the process ends');
+    logger.error({ err: error, dir }, 'The disk failed; exiting');
     const end = () => crash(new Error(`disk failure in ${dir}: ${error.message}`, { cause: error }));
-    // Limit the wait for the mark. A disk that failed may never answer, and while the process lives, no other
-    // broker leads its partitions.
+    // A failed disk may never respond, and partitions do not fail over until this process exits, so limit the
+    // wait.
     const waited = new Promise<void>((resolve) => timers.set(FAILED_MARK_MS_MAX, resolve));
-    // `crash` may throw where it cannot end the process at once.
+    // `crash` throws on platforms where it cannot exit the process immediately.
     await Promise.race([this.#marks.failed(), waited])
       .then(end, end)
       .catch(() => {});

@@ -2,7 +2,7 @@ import { silentMeter } from '../platform/metrics/silent-meter.ts';
 import type { Counter, Histogram, Logger, Meter } from '../platform/ports.ts';
 import { LOG_METRICS } from './metrics.ts';
 
-/** Counts what happens to the logs of one directory, and logs what concerns all of them. */
+/** The metrics and disk-full log messages shared by all logs of a directory. */
 export class LogEvents {
   readonly truncations: Counter;
   readonly corruptions: Counter;
@@ -23,24 +23,21 @@ export class LogEvents {
     this.roundSeconds = meter.histogram(LOG_METRICS.roundSeconds);
   }
 
-  /** The number of logs and periodic jobs that are held up by a full disk. */
+  /** The number of logs and periodic jobs that are blocked by a full disk. */
   get fullCount(): number {
     return this.#full.size;
   }
 
-  /**
-   * Notes that a write found no room. However often writes are tried again, there is one log line when the
-   * disk is full and one when it has room again.
-   */
+  /** Records that a write failed because the disk is full. Only the first failure is logged, not the retries. */
   diskFull(name: string, reason: string): void {
-    if (this.#full.size === 0) this.#logger.error({ name, reason }, 'The disk is full, appends are refused');
+    if (this.#full.size === 0) this.#logger.error({ name, reason }, 'The disk is full; rejecting appends');
     this.#full.add(name);
   }
 
-  /** Notes that a write went through, or that its log is gone. */
+  /** Records that the log or job `name` is no longer blocked by a full disk. */
   diskHasRoom(name: string): void {
     if (this.#full.delete(name) && this.#full.size === 0) {
-      this.#logger.info({ name }, 'The disk has room again, appends are taken');
+      this.#logger.info({ name }, 'The disk has free space again; accepting appends');
     }
   }
 }

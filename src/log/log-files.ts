@@ -1,4 +1,4 @@
-/** The files in one partition's folder: their names, and access through the Disk port. Decides nothing. */
+/** Names, reads and writes the files in one partition directory, through the `Disk` interface. */
 
 import { type Disk, DiskError } from '../platform/ports.ts';
 import { decodeEpochs, decodeProducers, encodeEpochs, type ProducerSnapshot } from './checkpoint-format.ts';
@@ -25,7 +25,7 @@ export interface FolderListing {
   /** Offsets of the producer snapshots, ascending. */
   readonly snapshots: number[];
   readonly hasEpochs: boolean;
-  /** A crash left files half made, or the replacement of segments unfinished. */
+  /** True if a crash left temporary files or an unfinished segment swap. */
   readonly isUnfinished: boolean;
 }
 
@@ -33,7 +33,7 @@ export class LogFiles {
   readonly folder: string;
   readonly #disk: Disk;
   readonly #pool: FilePool;
-  /** The path of the segment used last. Most writes go to the same one, and the pool knows its files by path. */
+  /** Caches the path of the last segment used, because most writes go to the same segment. */
   #lastSegment = { baseOffset: -1, path: '' };
 
   constructor(disk: Disk, pool: FilePool, folder: string) {
@@ -52,7 +52,7 @@ export class LogFiles {
     };
   }
 
-  /** Removes files that a crash left half made. Never call it for a log in use, which may be making one. */
+  /** Deletes the temporary files left by a crash. Never call it on an open log, which may be writing one. */
   async removeHalfMade(): Promise<void> {
     const names = await this.#disk.readDir(this.folder);
     for (const name of names) if (name.endsWith('.tmp')) await this.#disk.remove(`${this.folder}/${name}`);
@@ -62,7 +62,7 @@ export class LogFiles {
     return this.#disk.syncDir(this.folder);
   }
 
-  /** Makes the folder's own name durable. */
+  /** Fsyncs the parent directory, which makes the partition directory's entry durable. */
   syncParent(): Promise<void> {
     return this.#disk.syncDir(this.folder.slice(0, this.folder.lastIndexOf('/')));
   }
@@ -82,7 +82,7 @@ export class LogFiles {
       try {
         await file.writeDurably(position, parts, way === 'direct' ? way : undefined);
       } catch (error) {
-        // The file is too short where the bytes found no room. Otherwise it was the sync that failed.
+        // If the file is shorter than expected, the write ran out of space. Otherwise the fsync failed.
         const endPosition = parts.reduce((end, part) => end + part.length, position);
         const isShort = isDiskFull(error) && (await file.size()) < endPosition;
         throw error instanceof DiskError && !isShort ? new FailedSync(error) : error;
@@ -94,7 +94,7 @@ export class LogFiles {
     return this.#pool.use(this.#segmentPath(baseOffset), {}, syncFile);
   }
 
-  /** Cuts a segment and makes that durable. */
+  /** Truncates a segment file and fsyncs it. */
   truncate(baseOffset: number, length: number): Promise<void> {
     return this.#pool.use(this.#segmentPath(baseOffset), { create: true }, async (file) => {
       if ((await file.size()) > length) await file.truncate(length);
@@ -102,12 +102,12 @@ export class LogFiles {
     });
   }
 
-  /** Removes a segment with its index. Reads under way finish on the file that they hold open. */
+  /** Deletes a segment and its indexes. In-flight reads complete on their open descriptor. */
   async removeSegment(baseOffset: number): Promise<void> {
     const path = this.#segmentPath(baseOffset);
     await this.#disk.remove(path);
-    // Forget the open file only after the removal. Until then, a read may open it by its name, and the next
-    // segment of that name is another file.
+    // Drop the pooled file only after the deletion. Before it, a read could reopen the file, and a new
+    // segment with the same name would then use that stale descriptor.
     this.#pool.forget(path);
     await this.removeIndex(baseOffset);
   }
@@ -117,13 +117,16 @@ export class LogFiles {
     await this.#disk.remove(this.#path(baseOffset, '.timeindex'));
   }
 
-  /** Writes both index files of a segment without appends. They are hints with a checksum, so not synced. */
+  /**
+   * Writes both index files of a closed segment. They are checksummed and can be rebuilt, so they are not
+   * fsynced.
+   */
   async writeIndex(baseOffset: number, { offsets, timestamps }: EncodedIndex): Promise<void> {
     await writeReplacing(this.#disk, this.#path(baseOffset, '.index'), offsets, { sync: false });
     await writeReplacing(this.#disk, this.#path(baseOffset, '.timeindex'), timestamps, { sync: false });
   }
 
-  /** The index of the segment as it is now; `undefined` if the files are missing, damaged or outdated. */
+  /** Loads a segment's index. Returns `undefined` if the files are missing, corrupt or stale. */
   async readIndex(segment: Segment, intervalBytes: number): Promise<SegmentIndex | undefined> {
     const { baseOffset, endOffset, sizeBytes } = segment;
     const [offsets, timestamps] = await Promise.all([
@@ -135,8 +138,8 @@ export class LogFiles {
   }
 
   /**
-   * Writes a producer snapshot, durably: once the segments before `offset` are deleted, no other file knows
-   * their producers.
+   * Durably writes a producer snapshot. Once the segments before `offset` are deleted, it is the only record
+   * of their producers.
    */
   writeSnapshot(offset: number, bytes: Uint8Array): Promise<void> {
     const name = this.#path(offset, '.snapshot').slice(this.folder.length + 1);
@@ -156,7 +159,10 @@ export class LogFiles {
     return writeAtomically(this.#disk, this.folder, EPOCHS_FILE, encodeEpochs(entries));
   }
 
-  /** Empty if there is no file, `undefined` if it is damaged. */
+  /**
+   * Reads the leader epoch checkpoint. Returns an empty list if it is missing and `undefined` if it is
+   * corrupt.
+   */
   async readEpochs(): Promise<EpochStart[] | undefined> {
     const bytes = await readChecked(this.#disk, `${this.folder}/${EPOCHS_FILE}`);
     return bytes === undefined ? [] : decodeEpochs(bytes);

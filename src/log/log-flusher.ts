@@ -1,7 +1,3 @@
-/**
- * The part of one log in the group commit: it brings the files up to date in each round, remembers a full disk, and
- * tells those who wait for a truncation once that is durable.
- */
 
 import { asError } from '../platform/as-error.ts';
 import { KafkaError } from '../protocol/errors.ts';
@@ -12,12 +8,12 @@ import type { LogState } from './log-state.ts';
 import type { LogWriter } from './log-writer.ts';
 import type { RoundLog, Rounds } from './rounds.ts';
 
-/** The log that is flushed. */
+/** The callbacks of the log that a `LogFlusher` flushes. */
 interface FlushedLog {
   readonly name: string;
-  /** Called after a round that moved `syncedOffset`. */
+  /** Called after a flush that advanced `syncedOffset`. */
   onSynced(): void;
-  /** Called when a cut found records damaged from `soundOffset` on. */
+  /** Called when a truncation finds corrupt records from `soundOffset` on. */
   onDamage(cause: Error, soundOffset: number): void;
 }
 
@@ -40,7 +36,7 @@ export class LogFlusher implements RoundLog {
     this.#rounds = rounds;
   }
 
-  /** The error code of the last write if it found no room. */
+  /** The error code of the last write if it failed because the disk is full. */
   get noRoom(): string | undefined {
     return this.#noRoom;
   }
@@ -49,12 +45,12 @@ export class LogFlusher implements RoundLog {
     return !this.#isClosed && this.#writer.isDirty;
   }
 
-  /** Lets the next round take what is in memory only. */
+  /** Schedules a flush of the unwritten batches. */
   request(): void {
     this.#rounds.request(this);
   }
 
-  /** Lets what was just appended wait for a later request. */
+  /** Marks the latest appends as deferred: they are not written until a flush is requested. */
   defer(): void {
     this.#rounds.defer(this);
   }
@@ -63,13 +59,13 @@ export class LogFlusher implements RoundLog {
     if (this.#rounds.isDeferred(this)) this.request();
   }
 
-  /** Resolves once the present truncation or reset is on disk. */
+  /** Requests a flush and resolves once the pending truncation or reset is on disk. */
   cut(): Promise<void> {
     this.request();
     return new Promise((resolve, reject) => this.#cutWaiters.push({ resolve, reject }));
   }
 
-  /** Does the log's part of a round. After `disk-full`, it must be tried again later. */
+  /** Flushes the log once. The caller must retry later if the result is `disk-full`. */
   async flush(): Promise<'done' | 'disk-full'> {
     if (this.#isClosed) return 'done';
     try {
@@ -81,7 +77,7 @@ export class LogFlusher implements RoundLog {
       return 'done';
     } catch (error) {
       if (error instanceof DamagedSegment) {
-        // The writer found damage below the truncation after the cut was on disk.
+        // The writer found corruption below the truncation point, after the truncation reached the disk.
         this.#state.cutDone();
         this.#log.onDamage(error, error.offset);
         this.#settleCut(new KafkaError('KAFKA_STORAGE_ERROR', error.message, { cause: error }));
@@ -99,7 +95,7 @@ export class LogFlusher implements RoundLog {
     this.#settleCut(error);
   }
 
-  /** Tells those who wait that the cut is durable, or with an error that it never will be. */
+  /** Resolves the promises that wait for the truncation, or rejects them with `error`. */
   #settleCut(error?: Error): void {
     for (const { resolve, reject } of this.#cutWaiters.splice(0)) {
       if (error === undefined) resolve();

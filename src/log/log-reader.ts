@@ -1,4 +1,4 @@
-/** Reads from a log's files, in large chunks and whole batches; also finds where a batch lies. */
+/** Reads complete batches from a log's segment files in large chunks, and locates batches by offset. */
 
 import { asError } from '../platform/as-error.ts';
 import { KafkaError } from '../protocol/errors.ts';
@@ -38,29 +38,29 @@ export class LogReader {
     for (;;) {
       const end = Math.min(endOffset, this.#state.logEndOffset);
       if (offset < this.#state.logStartOffset || offset > this.#state.logEndOffset) {
-        throw new KafkaError('OFFSET_OUT_OF_RANGE', `offset ${offset} was cut off while it was being read`);
+        throw new KafkaError('OFFSET_OUT_OF_RANGE', `offset ${offset} was removed from the log during the read`);
       }
       if (offset >= end) return { records: [], nextOffset: offset };
       const { generation } = this.#state;
       const inMemory = this.#state.readTail(offset, bytesMax, end);
       if (inMemory !== undefined) return inMemory;
       const segment = this.#segmentOf(offset);
-      // Batches that are not written yet are in memory, and one that is being written may be on disk in part:
-      // stop before them.
+      // Stop at the written offset. Later batches are in memory and may be only partly on disk.
       const stopOffset = Math.min(end, this.#state.writtenOffset);
       const found = await this.within(segment, async () =>
         this.#readFrom(segment, await this.index(segment), offset, bytesMax, stopOffset),
       );
-      // After a cut, what was read may be outdated, so read again. (A deletion leaves it as it was.)
+      // Read again after a truncation, which may have made the result stale. Retention does not invalidate
+      // it.
       if (found === undefined || generation !== this.#state.generation) continue;
       return found;
     }
   }
 
   /**
-   * Finds on disk where the batch that holds `offset` begins, without relying on what lies at `offset` or
-   * behind it. In a log that is cut because of damage, returns the end of the sound batches if that comes
-   * first.
+   * Finds the file position of the batch that contains `offset`, without relying on the data at or after
+   * `offset`. For a log that is being truncated because it is corrupt, returns the end of the valid batches
+   * if that comes first.
    */
   async find(offset: number): Promise<{ segment: Segment; position: number; baseOffset: number }> {
     const segment = this.#segmentOf(offset);
@@ -78,8 +78,8 @@ export class LogReader {
       sound = found ?? { segment, position: scan.position, baseOffset: scan.nextOffset };
       if (scan.nextOffset >= offset) return sound;
     }
-    // A cut at the damage would also remove records below `offset`, which may have been acknowledged and
-    // which nobody asked to remove.
+    // Truncating at the corruption would also remove records below `offset`, which may have been
+    // acknowledged. Report the corruption instead.
     const { failed, soundOffset } = this.#state;
     if (failed === undefined || soundOffset < offset) throw new DamagedSegment(segment, sound.baseOffset);
     return sound;
@@ -92,18 +92,20 @@ export class LogReader {
       const intervalBytes = this.#state.config.indexIntervalBytes;
       const index =
         (await this.#files.readIndex(segment, intervalBytes)) ?? (await this.#rebuildIndex(segment));
-      // This index describes the segment before it was cut, and would mislead later appends.
+      // The segment was truncated while its index loaded, so the stale index must not be kept for later
+      // appends.
       if (generation !== segment.generation) return index;
       segment.index ??= index;
       segment.maxTimestamp ??= index.maxTimestamp;
     }
-    // Keep the index of a closed segment until its file is whole: before that, no scan could rebuild it.
+    // An index may be evicted only once its segment is fully written, because a scan could not rebuild it
+    // earlier.
     const isWritten = segment.endOffset <= this.#state.writtenOffset;
     if (isWritten && segment !== this.#state.active) this.#context.indexCache.touch(segment);
     return segment.index;
   }
 
-  /** Loads the largest timestamps of the oldest segments, up to the first that retention by time keeps. */
+  /** Loads the max timestamps of the oldest segments, up to the first segment that `retention.ms` retains. */
   async loadTimestamps(nowWallMs: number): Promise<void> {
     const beforeMs = nowWallMs - this.#state.config.retentionMs;
     for (const segment of [...this.#state.segments]) {
@@ -111,17 +113,17 @@ export class LogReader {
       try {
         if (segment.maxTimestamp === undefined) await this.within(segment, () => this.index(segment));
       } catch {
-        return; // The log stands down by now, or the next pass will know.
+        return; // The log has gone offline, or the next retention pass will retry.
       }
-      // The timestamp is still unknown if the segment was cut meanwhile.
+      // The timestamp is still unknown if the segment was truncated during the load.
       const { maxTimestamp = beforeMs } = segment;
       if (maxTimestamp >= beforeMs && isPlausible(maxTimestamp, this.#state.config, nowWallMs)) return;
     }
   }
 
   /**
-   * Returns the transactions that were aborted and have records between two offsets, in the order of their
-   * first offsets. The result is synchronous for segments that this process appended to or used lately.
+   * Returns the aborted transactions that have records between two offsets, sorted by first offset. The
+   * result is a promise only if a segment's transactions must be loaded from disk.
    */
   abortedBetween(
     fromOffset: number,
@@ -138,7 +140,10 @@ export class LogReader {
     return overlapping(known, fromOffset, toOffset);
   }
 
-  /** Holds on to what it has loaded: the cache may be too small to have all of these segments at once. */
+  /**
+   * Loads aborted transactions from disk. They are collected locally, because the cache may be too small to
+   * hold them all.
+   */
   async #loadAborted(
     segments: readonly Segment[],
     fromOffset: number,
@@ -148,7 +153,7 @@ export class LogReader {
     for (const segment of segments) {
       const transactions =
         segment.transactions ?? (await this.within(segment, () => this.#loadTransactions(segment)));
-      // The segment was cut or removed meanwhile.
+      // The segment was truncated or removed during the load, so start again.
       if (transactions === undefined) return this.abortedBetween(fromOffset, toOffset);
       known.push(transactions);
       if (isLast(transactions, segment.endOffset, toOffset)) break;
@@ -157,8 +162,8 @@ export class LogReader {
   }
 
   /**
-   * Restores the states of the producers at the end of `segment`, and the transactions that were aborted in it,
-   * from the newest snapshot up to there and the batches after that. All of it must be in the files.
+   * Rebuilds the producer states at the end of `segment`, and the transactions aborted in it, from the newest
+   * usable snapshot and the batches after it. All these batches must already be on disk.
    */
   async statesAfter(
     segment: Segment,
@@ -180,7 +185,7 @@ export class LogReader {
     }
     for (const each of state.segments.slice(0, state.segments.indexOf(segment) + 1)) {
       const { baseOffset, endOffset, sizeBytes } = each;
-      // A snapshot tells of the segment before it.
+      // A snapshot lists only the aborted transactions of the segment that precedes it.
       if (baseOffset >= fromOffset) transactions = noTransactions();
       if (endOffset <= fromOffset || sizeBytes === 0) continue;
       const from = { position: 0, offset: baseOffset, endPosition: sizeBytes };
@@ -189,7 +194,8 @@ export class LogReader {
         const aborted = producers.update(header, bytes, nowWallMs);
         if (aborted !== undefined) transactions.aborted.push(aborted);
       });
-      // Producers that wrote behind the damage would be forgotten, and their retries taken for new batches.
+      // Ignoring the corruption would lose the state of later producers, and their retries would become
+      // duplicates.
       if (nextOffset < endOffset) throw new DamagedSegment(each, nextOffset);
     }
     transactions.openOffset = openOffsetOf(producers.entries());
@@ -207,8 +213,8 @@ export class LogReader {
   }
 
   /**
-   * Runs a read within one segment. Returns `undefined` if the segment was cut or removed meanwhile. Damage
-   * makes the log stand down.
+   * Runs a read within one segment. Returns `undefined` if the read failed because the segment was truncated,
+   * replaced or removed. Corruption takes the log offline.
    */
   async within<T>(segment: Segment, read: () => Promise<T>): Promise<T | undefined> {
     if (this.#state.replacing !== undefined) await this.#state.replacing;
@@ -245,7 +251,8 @@ export class LogReader {
     let from = index.floor(offset);
     let chunkBytes = Math.max(bytesMax, this.#context.limits.coldReadBytes);
     for (;;) {
-      // Read no more than the segment has: a request for 50 MB of a short segment must not cost 50 MB.
+      // Cap the read at the end of the segment, so that a 50 MB fetch of a small segment does not allocate 50
+      // MB.
       const wantedBytes = Math.min(chunkBytes, segment.sizeBytes - from.position);
       const slab = this.#context.slabs.lend(wantedBytes);
       const bytes = await this.#files.read(segment.baseOffset, from.position, wantedBytes, slab);
@@ -255,7 +262,7 @@ export class LogReader {
       });
       const found = batches.found();
       if (found !== undefined) return found;
-      const isShort = bytes.length < chunkBytes; // so there is no more
+      const isShort = bytes.length < chunkBytes; // The read reached the end of the segment.
       if (scan.stop === 'broken' || isShort) {
         if (index.isTrusted) throw new DamagedSegment(segment, scan.nextOffset);
         return this.#readFrom(segment, await this.#replaceIndex(segment), offset, bytesMax, stopOffset);
@@ -265,13 +272,16 @@ export class LogReader {
     }
   }
 
-  /** Checks the epoch, which no checksum covers. A follower that took over a wrong one would get stuck. */
+  /**
+   * Verifies a batch's leader epoch, which no checksum covers. A follower that copied a wrong epoch would get
+   * stuck.
+   */
   #checkEpoch(segment: Segment, { baseOffset, partitionLeaderEpoch }: RecordBatchHeader): void {
     if (this.#state.epochs.epochAt(baseOffset) !== partitionLeaderEpoch)
       throw new DamagedSegment(segment, baseOffset);
   }
 
-  /** Replaces an index that was read from files and led to no batch, since it may be wrong. */
+  /** Replaces an index that was loaded from disk and pointed to no valid batch, because it may be wrong. */
   async #replaceIndex(segment: Segment): Promise<SegmentIndex> {
     if (segment === this.#state.active && segment.index !== undefined) {
       segment.index.clear();
@@ -304,7 +314,10 @@ function transactionsIn({ producers, aborted }: ProducerSnapshot): SegmentTransa
   return { aborted: [...aborted], openOffset: openOffsetOf(producers) };
 }
 
-/** Picks the batches to return from a scan: those from the one that holds `offset` on, while they fit. */
+/**
+ * Collects batches from a scan, starting with the one that contains `offset`, up to the size and offset
+ * limits.
+ */
 class Collector {
   readonly #records: Uint8Array[] = [];
   readonly #offset: number;
@@ -321,7 +334,7 @@ class Collector {
     this.#stopOffset = stopOffset;
   }
 
-  /** Takes the batch if it is one of those to return; returns whether it is. */
+  /** Adds the batch to the result if it is within the limits. Returns whether it was added. */
   visit(header: RecordBatchHeader, bytes: Uint8Array, at: number): boolean {
     const endOffset = lastOffsetOf(header) + 1;
     if (endOffset <= this.#offset || this.#isFull) return false;
@@ -343,18 +356,21 @@ class Collector {
   }
 }
 
-/** Thrown when a segment that must be whole is damaged. */
+/** Thrown when a segment contains an invalid batch or ends too early. */
 export class DamagedSegment extends Error {
-  /** The first batch that cannot be read. */
+  /** The offset of the first unreadable batch. */
   readonly offset: number;
 
   constructor(segment: Segment, offset: number) {
-    super(`segment ${segment.baseOffset} is damaged at offset ${offset}`);
+    super(`segment ${segment.baseOffset} is corrupt at offset ${offset}`);
     this.offset = offset;
   }
 }
 
-/** Later markers end transactions that are open in this segment, or begin later. */
+/**
+ * Returns whether the search can stop at this segment, because no later marker can abort records below
+ * `toOffset`.
+ */
 function isLast({ openOffset }: SegmentTransactions, endOffset: number, toOffset: number): boolean {
   return Math.min(openOffset, endOffset) >= toOffset;
 }

@@ -1,7 +1,7 @@
 /**
- * Restores a log from its files. After a clean stop, a few cheap checks are enough. Otherwise everything from
- * the recovery point on is scanned, and `batch-scan.ts` judges what follows the valid batches: a torn tail is
- * cut off, while corruption is left as it is and marks the log `failed`.
+ * Recovers a log from its files at startup. After a clean shutdown, a few cheap checks are enough. Otherwise
+ * the log is scanned from the recovery point, and `batch-scan.ts` classifies any bytes after the valid
+ * batches. A torn tail is truncated. Corruption is left on disk and marks the log as `failed`.
  */
 
 import type { SharedLines } from '../platform/logging/shared-lines.ts';
@@ -30,9 +30,9 @@ export interface RecoveryOptions {
   readonly checkpoint: OffsetsCheckpoint | undefined;
   /** The directory was closed cleanly. */
   readonly isClean: boolean;
-  /** The machine went down since then, so unsynced writes may be on disk only in part. */
+  /** The machine has restarted since the log was last open, so unsynced writes may be only partly on disk. */
   readonly pageCacheLost: boolean;
-  /** A sync failed last time: what the page cache shows may not be on the disk, so it is written again. */
+  /** An fsync failed in the last run. Data in the page cache may not be on disk, so recovery writes it again. */
   readonly mustRewrite: boolean;
   readonly lines: SharedLines;
 }
@@ -76,7 +76,7 @@ class Recovery {
     await this.#listFiles();
     await this.#dropBelowStart();
     const [first] = this.#bases;
-    // Without a segment, the newest snapshot marks where the log ended when its last segment was closed.
+    // If there are no segments, the offset of the newest producer snapshot is the end of the log.
     if (checkpoint === undefined) state.startAt(first ?? this.#snapshots.at(-1) ?? 0, this.#nowWallMs);
     if (first === undefined && this.#recoveryPoint <= state.logStartOffset) {
       await this.#openEmpty();
@@ -107,7 +107,10 @@ class Recovery {
     this.#hasEpochs = listing.hasEpochs;
   }
 
-  /** With thousands of logs, each look for a file that is not there counts. */
+  /**
+   * Reads the leader epoch checkpoint only if the listing has it. Failed opens slow down startup with
+   * thousands of logs.
+   */
   async #readEpochs(): Promise<readonly EpochStart[] | undefined> {
     const epochs = this.#hasEpochs ? await this.#files.readEpochs() : [];
     this.#state.epochsOnDisk = epochs ?? [];
@@ -128,17 +131,17 @@ class Recovery {
   }
 
   /**
-   * Everything below this offset must be there. It is 0 if nothing above the log start was promised: then a
-   * power loss may have brought back any part of the deleted records below.
+   * The offset below which all records must be present. It is 0 if the recovery point is not above the log
+   * start, because a power loss may then have restored any subset of the deleted segments.
    */
   get #promisedOffset(): number {
     return this.#recoveryPoint > this.#state.logStartOffset ? this.#recoveryPoint : 0;
   }
 
   /**
-   * Removes segments that a deletion was about to remove, provided that a snapshot knows their producers. It
-   * lies where the next segment begins, or at the log start if all were deleted, and is missing if the crash
-   * came first.
+   * Completes an interrupted deletion of the segments below the log start, provided that a snapshot preserves
+   * their producer states. That snapshot is at the first retained segment, or at the log start if all
+   * segments were deleted. It is missing if the crash happened before it was written.
    */
   async #dropBelowStart(): Promise<void> {
     const { logStartOffset } = this.#state;
@@ -149,9 +152,9 @@ class Recovery {
   }
 
   /**
-   * Opens a log that has no segments and misses none. Retention may have removed them all, and what is known
-   * of their producers and epochs still counts. If the producers are not known, the epoch before the start is
-   * dropped as well, so that a leader sends both (`mustStartOver` in `replication/`).
+   * Opens a log that legitimately has no segments, for example after retention deleted them all, and loads
+   * its producer states and epochs. If the producer snapshot is missing, the epochs are dropped too, so that
+   * the leader sends both (`mustStartOver` in `replication/`).
    */
   async #openEmpty(): Promise<void> {
     const state = this.#state;
@@ -163,7 +166,7 @@ class Recovery {
     if (snapshot !== undefined) state.producers = state.producers.replacedBy(snapshot.producers);
   }
 
-  /** Opens the log without a scan. Returns false if its files are not as a clean stop leaves them. */
+  /** Opens the log without a scan. Returns false if its files do not match a clean shutdown. */
   async #openClean(): Promise<boolean> {
     const endOffset = this.#recoveryPoint;
     const lastBase = this.#bases.at(-1) ?? 0;
@@ -180,7 +183,7 @@ class Recovery {
     } else if (lastBase !== endOffset) {
       return false;
     }
-    // The snapshot at the beginning of an empty segment tells of the segment before.
+    // If the active segment is empty, the snapshot's aborted transactions belong to the previous segment.
     active.transactions = noTransactions();
     if (active.sizeBytes > 0) active.transactions.aborted.push(...snapshot.aborted);
     this.#state.producers = this.#state.producers.replacedBy(snapshot.producers);
@@ -211,7 +214,8 @@ class Recovery {
       const nextBase = this.#bases[i + 1];
       const isWhole = segment.sizeBytes === sizeBytes && (nextBase ?? endOffset) === endOffset;
       if (isWhole && nextBase !== undefined) {
-        // The crash may have come before its snapshot was written, and the segment may soon be deleted.
+        // Write this segment's snapshot again. The crash may have prevented it, and retention may soon delete
+        // the segment.
         state.closed(segment);
         continue;
       }
@@ -225,7 +229,8 @@ class Recovery {
     }
     state.restore(segments, endOffset);
     if (state.failed !== undefined) return;
-    // A file without a record below the recovery point may not even have its name on the disk.
+    // Include empty segments: a file with no record below the recovery point may not have a durable directory
+    // entry.
     const unsynced = segments.filter(
       ({ baseOffset, endOffset: end }) => Math.max(baseOffset + 1, end) > this.#recoveryPoint,
     );
@@ -241,12 +246,14 @@ class Recovery {
   }
 
   /**
-   * Loads epochs and producers as of the start of a segment, to scan from there: the one that holds the
-   * recovery point, or an older one that has a good snapshot. Returns the segment's position in the list.
+   * Chooses the segment at which the scan starts, and loads the epochs and producer states at its base
+   * offset. This is the segment that contains the recovery point, or an older one with a valid snapshot.
+   * Returns its index.
    */
   async #loadStateBefore(): Promise<number> {
     const epochs = await this.#readEpochs();
-    // If a segment begins right at the recovery point, it may be newer than the file of epochs (`epochsDue`).
+    // A segment that starts exactly at the recovery point may be newer than the epoch checkpoint (see
+    // `epochsDue`).
     const last = this.#bases.findLastIndex((base) => base < this.#recoveryPoint);
     let from = epochs === undefined ? 0 : Math.max(last, 0);
     for (; from >= 0; from--) {
@@ -285,13 +292,13 @@ class Recovery {
     const damage = await inspectCorruption(this.#files, baseOffset, at).catch((error) => {
       if (!isUnreadable(error)) throw error;
     });
-    // A write that never completed leaves sectors that can be read, so this is not a torn tail.
+    // An interrupted write leaves readable sectors, so a read error cannot be a torn tail.
     if (damage === undefined) return { verdict: 'corrupt', reason: 'the disk cannot read it' };
     const { validBehind, unwrittenSector, isCutShort, isPadding } = damage;
     return classifyCorruption({
       offset: endOffset,
       recoveryPoint: this.#promisedOffset,
-      // A segment is begun only once the one before it is durable.
+      // A segment is created only after the previous one is durable, so a later segment counts as valid data.
       validBehind: validBehind || hasNext,
       unwrittenSector: unwrittenSector && !hasNext,
       isCutShort,
@@ -304,7 +311,7 @@ class Recovery {
   async #cutTail(segment: Segment, i: number, { reason }: Verdict): Promise<void> {
     const { baseOffset, endOffset, sizeBytes } = segment;
     const { logger, events } = this.#options.context;
-    logger.info({ ...this.#ids, endOffset, reason }, 'Cutting off the torn tail of a log');
+    logger.info({ ...this.#ids, endOffset, reason }, 'Truncating the torn tail of a log');
     events.truncations.add();
     for (const later of this.#bases.slice(i + 1).reverse()) {
       await this.#files.removeSegment(later);
@@ -320,14 +327,14 @@ class Recovery {
       .map((base) => Segment.ofFile(base, base, 0, this.#nowWallMs));
     this.#state.fail(logEndOffset, unreachable);
     const { logger, events } = this.#options.context;
-    logger.error({ ...this.#ids, logEndOffset, reason }, 'The log is corrupt and stands down');
+    logger.error({ ...this.#ids, logEndOffset, reason }, 'The log is corrupt; taking it offline');
     events.corruptions.add();
   }
 
   /**
-   * True if nothing that is left lies above the log start. If the log ends exactly there, a power loss may
-   * have brought back the last of the deleted segments, which knows fewer producers than the snapshot at the
-   * start.
+   * Returns whether all remaining records are below the log start. A log that ends exactly at its start may
+   * consist of a deleted segment that reappeared after a power loss. The snapshot at the log start then has
+   * the more complete producer states.
    */
   #isAllDeleted(): boolean {
     const { logStartOffset, logEndOffset, cleanEndOffset } = this.#state;
@@ -335,16 +342,16 @@ class Recovery {
     return cleanEndOffset === undefined && this.#snapshots.includes(logStartOffset);
   }
 
-  /** Removes all segments, because nothing below the log start is wanted any more. */
+  /** Deletes all segments, which contain only records below the log start. */
   async #emptyAtStart(): Promise<void> {
     for (const base of this.#bases.toReversed()) await this.#files.removeSegment(base);
     await this.#files.syncFolder();
     this.#state.startAt(this.#state.logStartOffset, this.#nowWallMs);
-    // The records that are left do not tell who wrote the last ones below the start, so ask the files.
+    // Reload producer states and epochs from their files, because those from the scan may be incomplete.
     await this.#openEmpty();
   }
 
-  /** Sets what does not depend on how the log was opened. */
+  /** Restores the checkpointed offsets and trims the epochs, with or without a preceding scan. */
   #finish(): void {
     const state = this.#state;
     state.highWatermark = Math.min(

@@ -1,6 +1,6 @@
 /**
- * Reads the closed segments of one log again, to find damage before a reader needs them. Disks lose bits of data
- * that nobody reads for months, and by then the other replicas may have lost theirs.
+ * Verifies the closed segments of one log in the background. Bit rot in data that is not read for months
+ * would otherwise go unnoticed until the other replicas may be corrupt too.
  */
 
 import { asError } from '../platform/as-error.ts';
@@ -12,7 +12,7 @@ import type { Segment } from './segment.ts';
 import { scanSegment } from './segment-scan.ts';
 import { Interrupted, type Pace, Walk } from './segment-walk.ts';
 
-/** Returns the closed segments that nobody has checked since `beforeWallMs`, as far as their files are finished. */
+/** Returns the closed, fully written segments that have not been verified since `beforeWallMs`. */
 function dueSegments(
   { segments, rolled, durableOffset }: Pick<LogState, 'segments' | 'rolled' | 'durableOffset'>,
   beforeWallMs: number,
@@ -46,16 +46,19 @@ export class LogScrub {
         onDamage(cause, soundOffset);
         return;
       }
-      // The last copy goes on with what is left of it: nobody may ever need the damaged part.
+      // The last in-sync replica stays online, because consumers may never need the corrupt part.
       context.logger.error(
         { ...id, reason: asError(cause).message, soundOffset },
-        'A part of the log is damaged, and no other replica is in sync',
+        'Part of the log is corrupt, and no other replica is in sync',
       );
       context.events.corruptions.add();
     });
   }
 
-  /** Checks what is due, and returns how many bytes that were. @throws KafkaError after damage, which the reader reports */
+  /**
+   * Verifies the segments that are due and returns their total size.
+   * @throws KafkaError on corruption, which the reader has already reported
+   */
   async run(pace: Pace, nowWallMs: number, beforeWallMs: number): Promise<number> {
     const { generation } = this.#state;
     const isVoid = () =>
@@ -68,7 +71,7 @@ export class LogScrub {
         await this.#check(segment, walk);
       } catch (error) {
         if (error instanceof Interrupted) return bytes;
-        // Damage that nobody can repair now is looked at again when the segment is due again.
+        // The corruption cannot be repaired now, so do not check this segment again until the next interval.
         segment.checkedWallMs = nowWallMs;
         throw error;
       }
@@ -79,8 +82,8 @@ export class LogScrub {
   }
 
   /**
-   * Reads a segment whole. The walk checks what the disk alone can spoil, which is the checksum of each batch and its
-   * place. Whatever depends on the state of the log could turn out wrong on all replicas at once.
+   * Verifies the checksum and offset of every batch in a segment. Checks that depend on the log's state are
+   * omitted, because they could fail on all replicas at once.
    */
   async #check(segment: Segment, walk: Walk): Promise<void> {
     const steps = walk.steps(segment, (from) =>

@@ -1,7 +1,7 @@
 /**
- * The state of a partition's log in memory, synchronous and without I/O: what was appended, what of it is on
- * disk, and what was cut off. The writer (`log-writer.ts`) carries it over to the files and reports back with
- * `published`.
+ * The in-memory state of a partition log: its appends, how much of them is on disk, and any pending
+ * truncation. All methods are synchronous and do no I/O. `log-writer.ts` writes the state to disk and reports
+ * its progress through `published`.
  */
 
 import type { RecordBatchHeader } from '../protocol/record-batch.ts';
@@ -15,7 +15,7 @@ import { indexedBatch, type SegmentIndex } from './segment-index.ts';
 import type { Tail } from './tail-cache.ts';
 
 export interface FetchedRecords {
-  /** Whole batches, as views: never change them. The first may begin before the offset that was asked for. */
+  /** Complete batches, as views that must not be modified. The first may start before the requested offset. */
   readonly records: Uint8Array[];
   /** The offset to read from next. */
   readonly nextOffset: number;
@@ -30,16 +30,16 @@ export interface PendingWrite {
   endOffset: number;
 }
 
-/** A cut that is decided but not yet on disk. No append is allowed until it is. */
+/** A truncation that is applied in memory but not yet on disk. No append is allowed until it is durable. */
 export interface PendingCut {
-  /** `reset`: nothing stays, and the log starts anew at `offset`. */
+  /** A `reset` discards all records and restarts the log at `offset`. */
   readonly kind: 'truncate' | 'reset';
   readonly offset: number;
-  /** The batch that begins at `offset`; `undefined` if it must be looked up on disk. */
+  /** The location of the batch that starts at `offset`, or `undefined` if it must be looked up on disk. */
   readonly at: { readonly segment: Segment; readonly position: number } | undefined;
   /** Segments to remove, ascending. */
   readonly doomed: readonly Segment[];
-  /** The epochs before the cut. A crash may bring back the records that they belong to. */
+  /** The epochs before the truncation. They are still checkpointed, because a crash may undo the truncation. */
   readonly epochs: readonly EpochStart[];
 }
 
@@ -52,45 +52,51 @@ export interface RolledSegment {
 
 export class LogState {
   config: LogConfig;
-  /** The flush mode in effect. After a change of the config, the writer switches in its next round. */
+  /** The flush mode in effect. After a config change, the writer updates it in its next flush. */
   flush: LogConfig['flush'] = 'sync';
-  /** Never empty; the last one is active. */
+  /** The segments in offset order. There is always at least one, and the last is the active segment. */
   segments: Segment[];
   readonly tail: Tail;
   epochs = new LeaderEpochs();
   producers: ProducerStates;
   logStartOffset = 0;
   logEndOffset = 0;
-  /** Everything below is as safe as the log's `flush` config asks. */
+  /** Records below this offset are fsynced (`flush=sync`) or in the page cache (`flush=os`). */
   syncedOffset = 0;
-  /** Everything below is fdatasynced. */
+  /** Records below this offset are fsynced, regardless of the flush mode. */
   durableOffset = 0;
   highWatermark = 0;
   failed: 'corrupt' | undefined;
-  /** In a log that `failed`, everything below is sound. */
+  /** If the log has `failed`, the records below this offset are still valid. */
   soundOffset = 0;
-  /** Segments behind damage that was found at start. No read reaches them. */
+  /** Segments that follow corruption found at startup. They are never read. */
   unreachable: Segment[] = [];
-  /** Counts cuts. Work of an older generation is void: its offsets may hold other records now (ABA). */
+  /**
+   * Incremented by each truncation. Work from an older generation is stale, because its offsets may now hold
+   * other records.
+   */
   generation = 0;
   cut: PendingCut | undefined;
   /** Closed segments that the writer has not finished yet, with the producer states at their end. */
   rolled: RolledSegment[] = [];
-  /** Segments that were dropped off the front of the log, but whose files still exist. */
+  /** Segments below the log start whose files have not been deleted yet. */
   dropped: readonly Segment[] = [];
-  /** The end of the log at a clean start. Until that changes, its files are as a clean stop leaves them. */
+  /** The log end offset after a clean startup. While the log is unchanged, shutdown has nothing to write. */
   cleanEndOffset: number | undefined;
-  /** The contents of the file of leader epochs. */
+  /** The current contents of `leader-epoch-checkpoint`. */
   epochsOnDisk: readonly EpochStart[] = [];
-  /** Where the last run of compaction ended. */
+  /** The offset at which the last compaction ended. */
   cleanedOffset = 0;
-  /** Every replica is in sync, so each has what is below the high watermark. Set by the layer above. */
+  /** True if all replicas are in sync and so have every committed record. Set by the replication layer. */
   isOnAllReplicas = true;
-  /** Another replica is in sync, from which this one can be rebuilt. Set by the layer above. */
+  /**
+   * True if another replica is in sync, so that this one can be rebuilt from it. Set by the replication
+   * layer.
+   */
   isOnAnotherReplica = false;
-  /** Set while the files of cleaned segments take the place of others. Reads from files wait for it. */
+  /** Set while compaction swaps segment files. Reads from disk wait for it. */
   replacing: Promise<void> | undefined;
-  /** Counts the segments that were replaced. */
+  /** Incremented each time compaction replaces segments. */
   replacements = 0;
 
   constructor(o: {
@@ -109,7 +115,7 @@ export class LogState {
 
   get active(): Segment {
     const active = this.segments.at(-1);
-    if (active === undefined) throw new Error('a log without a segment');
+    if (active === undefined) throw new Error('the log has no segment');
     return active;
   }
 
@@ -131,13 +137,13 @@ export class LogState {
     this.cleanedOffset = offset;
   }
 
-  /** Takes over what recovery found on disk, all of it durable. */
+  /** Installs the segments that recovery found on disk and treats them as durable. */
   restore(segments: Segment[], endOffset: number): void {
     this.segments = segments;
     this.#setEnd(endOffset);
   }
 
-  /** Appends one batch whose offsets go on from the log's end. */
+  /** Appends one batch, whose base offset must equal the log end offset. */
   append(header: RecordBatchHeader, bytes: Uint8Array, nowWallMs: number): void {
     const { baseOffset, partitionLeaderEpoch } = header;
     const batch = indexedBatch(header, bytes, nowWallMs);
@@ -151,7 +157,7 @@ export class LogState {
     this.tail.push({ baseOffset, endOffset: lastOffset + 1, bytes, segment, position });
   }
 
-  /** Notes who wrote a batch of `segment`, and the transaction that it ends. */
+  /** Updates the producer state for a batch. If the batch aborts a transaction, records that in `segment`. */
   noteProducer(segment: Segment, header: RecordBatchHeader, bytes: Uint8Array, nowWallMs: number): void {
     const aborted = this.producers.update(header, bytes, nowWallMs);
     if (aborted !== undefined) segment.transactions?.aborted.push(aborted);
@@ -163,7 +169,10 @@ export class LogState {
     this.segments.push(new Segment(this.logEndOffset, nowWallMs));
   }
 
-  /** Closes a segment of a compacted log that is due although nobody writes: only closed ones are compacted. */
+  /**
+   * Rolls the active segment of an idle compacted log after `segment.ms`, because only closed segments are
+   * compacted.
+   */
   rollsIdle(nowWallMs: number): boolean {
     const { config, active } = this;
     const isDue = active.sizeBytes > 0 && nowWallMs - active.createdWallMs > config.segmentMs;
@@ -172,14 +181,14 @@ export class LogState {
     return true;
   }
 
-  /** Lets the writer store the index of `segment` and the producer states at its end. */
+  /** Queues the index and producer snapshot of a closed segment for the writer. */
   closed(segment: Segment): void {
     this.rolled.push({ segment, index: segment.index, producers: this.encodedProducers(segment) });
     if (segment.transactions !== undefined)
       segment.transactions.openOffset = openOffsetOf(this.producers.entries());
   }
 
-  /** The present producer states, as the contents of a snapshot file at the end of `segment`. */
+  /** Encodes the current producer states as the snapshot for the end of `segment`. */
   encodedProducers(segment = this.active): Uint8Array {
     const aborted = segment.transactions?.aborted ?? [];
     return encodeProducers({ producers: this.producers.entries(), aborted });
@@ -201,7 +210,7 @@ export class LogState {
     return writes;
   }
 
-  /** Takes the writer's report of how far it got. Returns whether `syncedOffset` moved. */
+  /** Records the progress of a flush. Returns whether `syncedOffset` advanced. */
   published(generation: number, endOffset: number, durableOffset: number): boolean {
     if (generation !== this.generation) return false;
     this.durableOffset = Math.max(this.durableOffset, durableOffset);
@@ -226,8 +235,9 @@ export class LogState {
   }
 
   /**
-   * Cuts off everything from the batch that holds `offset` on, in memory at once; `cut` tells the writer. If
-   * that batch is not in memory, the exact end is known only once the writer has found it on disk.
+   * Removes the batch that contains `offset` and all later batches from memory, and sets `truncation` for the
+   * writer. If that batch is not cached, the exact end offset is known only after the writer has located it
+   * on disk.
    */
   truncate(offset: number): void {
     this.generation += 1;
@@ -246,23 +256,24 @@ export class LogState {
     if (found !== undefined) this.cutSegments(found.segment, found.baseOffset, found.position);
   }
 
-  /** Cuts off the batch at `position` and everything after it. Its segment becomes the active one. */
+  /** Removes the batch at `position` and all later batches. Its segment becomes the active segment. */
   cutSegments(segment: Segment, offset: number, position: number): void {
     const keep = this.segments.indexOf(segment) + 1;
     const doomed = this.segments.splice(keep);
     for (const gone of doomed) gone.removed = true;
     segment.truncate(offset, position);
-    // Entries of segments dropped off the front stay: soon nothing else will know the producers there.
+    // Keep the pending snapshots of segments below the log start, which will be the only record of their
+    // producers.
     this.rolled = this.rolled.filter((entry) => entry.segment !== segment && !doomed.includes(entry.segment));
     this.#shrinkTo(offset);
-    if (this.cut === undefined) throw new Error('segments are cut without a cut');
+    if (this.cut === undefined) throw new Error('cannot truncate segments without a pending truncation');
     this.cut = { ...this.cut, offset, at: { segment, position }, doomed: [...doomed, ...this.cut.doomed] };
   }
 
   /**
-   * Drops everything and starts anew at `offset`, in memory at once; `cut` tells the writer. `epochBefore` is
-   * the epoch of the record before `offset` (-1: unknown), and `producers` are the states of those who wrote
-   * the records up to there.
+   * Discards all records in memory, restarts the log at `offset` and sets `truncation` for the writer.
+   * `epochBefore` is the epoch of the record before `offset` (-1 if unknown), and `producers` are the
+   * producer states at `offset`.
    */
   reset(offset: number, epochBefore: number, producers: readonly ProducerEntry[], nowWallMs: number): void {
     this.generation += 1;
@@ -277,7 +288,7 @@ export class LogState {
     this.cut = { kind: 'reset', offset, at: undefined, doomed, epochs: [] };
   }
 
-  /** Drops segments below the log start from the front, for their files to be removed. The active one stays. */
+  /** Queues the segments below the log start for deletion, except for the active segment. */
   dropHidden(): void {
     const offset = Math.min(this.logStartOffset, this.#settledOffset);
     const keep = this.segments.findIndex((segment) => segment.endOffset > offset);
@@ -286,7 +297,7 @@ export class LogState {
     this.dropped = [...this.dropped, ...dropped];
   }
 
-  /** Puts a cleaned segment in the place of those that it was made of; its file is there after `done`. */
+  /** Replaces `segments` with their compacted version, whose file is in place once `done` resolves. */
   replace(segments: readonly Segment[], cleaned: Segment, done: Promise<void>): void {
     this.segments.splice(this.segments.indexOf(segments[0] as Segment), segments.length, cleaned);
     for (const segment of segments) segment.removed = true;
@@ -295,7 +306,7 @@ export class LogState {
     this.tail.forgetBefore(cleaned.endOffset);
   }
 
-  /** Everything below is decided: no open transaction has a record there. */
+  /** The offset below which all records are committed and belong to no open transaction. */
   get lastStableOffset(): number {
     const { producers, highWatermark, logStartOffset } = this;
     // Retention may remove the first records of a transaction that is still open.
@@ -314,8 +325,8 @@ export class LogState {
   }
 
   /**
-   * Takes note that a log start is on disk. No crash brings back the records below it, so nobody asks for
-   * their epochs any more.
+   * Call once a new log start offset is durable. A crash can no longer restore the records below it, so their
+   * epochs are removed.
    */
   startPersisted(offset: number): void {
     this.epochs.truncateFromStart(Math.min(offset, this.logStartOffset));
@@ -331,7 +342,7 @@ export class LogState {
     return expired.length;
   }
 
-  /** Marks the log as damaged: promised records cannot be read, except for those below `soundOffset`. */
+  /** Marks the log as corrupt. Only the records below `soundOffset` are known to be valid. */
   fail(soundOffset: number, unreachable: Segment[]): void {
     this.failed = 'corrupt';
     this.soundOffset = soundOffset;
@@ -339,8 +350,8 @@ export class LogState {
   }
 
   /**
-   * Takes note that `cut` is durable. Damage within the cut is gone with it, but damage that a read found
-   * further below meanwhile is not.
+   * Call once the pending truncation is durable. Clears `failed` if the truncation removed the corrupt
+   * records, but not if a read has since found corruption at a lower offset.
    */
   cutDone(): void {
     if (this.cut?.kind === 'reset' || this.soundOffset >= this.logEndOffset) this.failed = undefined;
@@ -352,7 +363,7 @@ export class LogState {
     return segmentFor(this.segments, offset);
   }
 
-  /** Everything below is replicated and written, so its files may be removed. */
+  /** Records below this offset are replicated and written, so their segments may be deleted. */
   get #settledOffset(): number {
     return Math.min(this.highWatermark, this.syncedOffset);
   }

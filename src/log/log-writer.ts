@@ -1,7 +1,10 @@
 /**
- * Carries a log from memory over to its files, as its part of a group-commit round. One call runs at a time.
- * Durability depends on the order: a cut is durable before anything appended after it is written, an older
- * segment is durable before a newer one is written, and only what is as safe as `flush` asks is published.
+ * Writes a log's in-memory state to its files, one flush at a time. Durability depends on three ordering
+ * rules:
+ *
+ * - A truncation is durable before any later append is written.
+ * - A segment is durable before the next segment is written.
+ * - An offset is published only when its records are as durable as the `flush` config requires.
  */
 
 import { KafkaError } from '../protocol/errors.ts';
@@ -15,7 +18,7 @@ import type { Segment } from './segment.ts';
 import { scanSegment } from './segment-scan.ts';
 import { WriteModeSelector } from './write-mode.ts';
 
-/** A log with no more than this in its last segment is scanned at the next start, even after a clean stop. */
+/** An active segment up to this size is scanned at the next startup, even after a clean shutdown. */
 const SCANNED_BYTES_MAX = 64 * 2 ** 10;
 
 export class LogWriter {
@@ -25,13 +28,16 @@ export class LogWriter {
   readonly #reader: LogReader;
   readonly #context: LogContext;
   readonly #onError: (error: unknown) => void;
-  /** Where the padding of a direct write begins. Only the last file of a log may have any. */
+  /**
+   * The position at which the padding of the last direct write starts. Only the last segment may have
+   * padding.
+   */
   #padding: { readonly segment: Segment; readonly position: number } | undefined;
-  /** Set after a reset: only the checkpoint can tell where an empty log starts. */
+  /** Set after a reset, because the checkpoint is the only record of an empty log's start offset. */
   #mustTellStart = false;
   /**
-   * The last of the housekeeping jobs and cuts. They run one after the other, because they create and remove
-   * files of the same names.
+   * The tail of the queue of truncations and housekeeping jobs. They run serially, because they create and
+   * delete files with the same names.
    */
   #lastExclusive: Promise<unknown> = Promise.resolve();
 
@@ -60,8 +66,8 @@ export class LogWriter {
   }
 
   /**
-   * Brings the files up to date with the present state in memory. Returns whether `syncedOffset` moved.
-   * Whatever is cut meanwhile is left to the next call.
+   * Writes the current in-memory state to disk. Returns whether `syncedOffset` advanced. A truncation that
+   * occurs during the call is handled by the next call.
    */
   async flush(): Promise<boolean> {
     const state = this.#state;
@@ -72,14 +78,16 @@ export class LogWriter {
     const endOffset = state.logEndOffset;
     const durableOffset = await this.#writePending();
     if (cut !== undefined && generation === state.generation) await this.exclusively(() => this.#reload());
-    // A cut came in between, so these offsets may belong to other records now: publish nothing.
+    // The log was truncated during the write, so these offsets may now hold other records. Do not publish
+    // them.
     if (generation !== state.generation) return false;
     if (cut !== undefined) state.cutDone();
     const moved = state.published(generation, endOffset, Math.min(durableOffset, endOffset));
     this.#mustTellStart ||= cut?.kind === 'reset';
     if (this.#mustTellStart) await this.#context.persistOffsets();
     this.#mustTellStart = false;
-    // In the background: no caller waits for the index and the snapshot of a closed segment.
+    // Write the indexes and snapshots of closed segments in the background, since no acknowledgement depends
+    // on them.
     if (state.rolled.length > 0)
       this.exclusively(() => this.#finishRolled()).catch((error) => {
         if (!isDiskFull(error)) this.#onError(error);
@@ -87,7 +95,7 @@ export class LogWriter {
     return moved;
   }
 
-  /** Makes everything durable, and spares the next start the scan of a large segment. No appends may follow. */
+  /** Fsyncs the log and writes the files that let the next startup skip a scan. No appends may follow. */
   async close(): Promise<void> {
     const state = this.#state;
     await this.exclusively(() => this.#finishRolled());
@@ -99,13 +107,14 @@ export class LogWriter {
       await this.#sync(active);
       state.published(state.generation, state.logEndOffset, state.logEndOffset);
     }
-    // To scan so little takes less time than the three files that would spare it.
+    // Scanning a small segment at startup is faster than using two index files and a snapshot.
     if (active.sizeBytes > 0 && active.sizeBytes <= SCANNED_BYTES_MAX) return;
     const { entries } = state.epochs;
     if (!agreeBelow(state.logEndOffset, entries, state.epochsOnDisk)) await this.writeEpochs([...entries]);
     if (active.created && active.index)
       await this.#files.writeIndex(active.baseOffset, active.index.encode());
-    // Keep the snapshot where an empty segment begins: perhaps no other file knows the earlier producers.
+    // Do not overwrite the snapshot at the start of an empty segment. It may be the only record of earlier
+    // producers.
     if (active.sizeBytes > 0) await this.#files.writeSnapshot(state.logEndOffset, state.encodedProducers());
   }
 
@@ -114,24 +123,28 @@ export class LogWriter {
     this.#state.epochsOnDisk = entries;
   }
 
-  /** Makes the log start durable and removes the dropped segments. After a failure, the next call goes on. */
+  /**
+   * Checkpoints the log start offset and deletes the segments below it. After a failure, the next call
+   * resumes.
+   */
   async deleteDropped(): Promise<void> {
     const state = this.#state;
     const remove = async () => {
       const { dropped, logStartOffset } = state;
       for (const segment of dropped) {
         this.#context.indexCache.forget(segment);
-        // Remove the indexes first. Nobody needs them, and on a full disk the next steps need their room.
+        // Delete the indexes first, to free the space that the next steps need on a full disk.
         await this.#files.removeIndex(segment.baseOffset);
       }
-      // Write the producer snapshots, so that the producers of these segments stay known.
+      // Write pending producer snapshots, so that the producer states outlive these segments.
       await this.#finishRolled();
-      // The new start must be durable first, or the gap at the front would look like lost data.
+      // The new log start offset must be durable first, or recovery would treat the deleted segments as lost
+      // data.
       await this.#context.persistOffsets();
       state.startPersisted(logStartOffset);
       for (const segment of dropped) {
-        // A reset came in between and dropped the producer snapshots that were still to be written. Keep the
-        // files, since a crash may bring back the log that it replaces.
+        // A concurrent reset discarded the pending producer snapshots. Keep the files, because a crash may
+        // undo the reset.
         if (!state.dropped.includes(segment)) return;
         const { baseOffset } = segment;
         await this.#files.removeSegment(baseOffset);
@@ -153,21 +166,21 @@ export class LogWriter {
     for (const { baseOffset } of this.#state.segments) await this.#files.removeIndex(baseOffset);
   }
 
-  /** Resolves once no job touches the files any more. By then, the log must take no more calls. */
+  /** Resolves when all queued file jobs have finished. The log must already be closed. */
   async idle(): Promise<void> {
     await this.#lastExclusive;
   }
 
-  /** Runs a job that creates or removes files, after those before it. */
+  /** Runs a job that creates or deletes files, after all previously queued jobs. */
   exclusively<T>(act: () => Promise<T>): Promise<T> {
     const run = this.#lastExclusive.then(act);
-    this.#lastExclusive = run.catch(() => {}); // the caller sees it
+    this.#lastExclusive = run.catch(() => {}); // The caller receives the error.
     return run;
   }
 
   /**
-   * Switches to the flush mode of the config. What counts without a sync may come back with holes after a
-   * power loss, and would look like corruption unless the checkpoint says `os` by then.
+   * Switches to the configured flush mode. The checkpoint must record `os` before the first unsynced write: a
+   * power loss can leave holes in such writes, and recovery would otherwise treat them as corruption.
    */
   async #changeFlush(): Promise<void> {
     const state = this.#state;
@@ -181,7 +194,7 @@ export class LogWriter {
     }
   }
 
-  /** Writes what is in memory only. Resolves to the offset below which everything is durable. */
+  /** Writes the unwritten batches. Resolves to the offset below which all records are durable. */
   async #writePending(): Promise<number> {
     const state = this.#state;
     const { generation, writtenOffset } = state;
@@ -198,14 +211,14 @@ export class LogWriter {
     for (const write of writes) {
       if (generation !== state.generation) return 0;
       if (await this.#write(write)) durableOffset = write.endOffset;
-      // Count this write now: if the next one finds no room, only that one may be cut back and tried again. A
-      // segment that is cut back while another follows it would look damaged.
+      // Advance after each write, so that a full disk rolls back and retries only the write that failed.
+      // Rolling back a segment that already has a successor would look like corruption.
       if (generation === state.generation) state.tail.writtenOffset = write.endOffset;
     }
     return durableOffset;
   }
 
-  /** Makes a segment durable, including whatever an earlier sync on a full disk lost of it. */
+  /** Fsyncs a segment, first rewriting any data that an earlier failed fsync may have dropped. */
   async #sync(segment: Segment): Promise<void> {
     try {
       if (segment.removed) return;
@@ -213,19 +226,22 @@ export class LogWriter {
       await this.#orDoubt(segment, this.#files.sync(segment.baseOffset));
       segment.mustRewrite = false;
     } catch (error) {
-      // Retention may have taken the file away meanwhile.
+      // Ignore the error if retention has deleted the segment in the meantime.
       if (!segment.removed) throw error;
     }
   }
 
-  /** Waits for an operation that ends with a sync. */
+  /** Waits for an operation that ends in an fsync, and handles a failure of that fsync. */
   #orDoubt(segment: Segment, synced: Promise<void>): Promise<void> {
     return synced.catch(async (error) => {
       throw await this.#noted(segment, error);
     });
   }
 
-  /** If a sync found no room, notes what may be lost, and returns the error of a full disk, as of any other write. */
+  /**
+   * If an fsync failed on a full disk, marks the segment for rewriting and returns the disk-full error. Other
+   * errors are returned unchanged.
+   */
   async #noted(segment: Segment, error: unknown): Promise<unknown> {
     const cause = error instanceof FailedSync ? error.cause : undefined;
     if (!isDiskFull(cause)) return error;
@@ -234,8 +250,8 @@ export class LogWriter {
   }
 
   /**
-   * Notes that a sync of this segment failed. Another sync counts only after everything that is not durable
-   * yet was written again. The mark on disk tells the next start the same, should this process die first.
+   * Records a failed fsync. All unsynced data in the segment must be written again before another fsync can
+   * be trusted. The failure is also recorded on disk, in case the process exits first.
    */
   async #doubt(segment: Segment): Promise<void> {
     segment.mustRewrite = true;
@@ -243,8 +259,8 @@ export class LogWriter {
   }
 
   /**
-   * Writes the unsynced part of a segment again, from the page cache, which alone has it by now. If the page
-   * cache dropped it as well, the process ends, and the next start judges what is left.
+   * Rewrites the unsynced part of a segment from the page cache, which holds the only copy. If the page cache
+   * has dropped it too, the process exits and recovery examines the remaining data.
    */
   async #rewrite(segment: Segment): Promise<void> {
     const { baseOffset } = segment;
@@ -254,7 +270,7 @@ export class LogWriter {
     const from = { position: 0, offset: baseOffset, endPosition, rewriteFrom };
     const { nextOffset } = await scanSegment(this.#files, baseOffset, from, () => {});
     if (nextOffset < endOffset)
-      throw new Error(`a full disk lost what segment ${baseOffset} had from offset ${nextOffset} on`);
+      throw new Error(`segment ${baseOffset} lost its records from offset ${nextOffset} on because the disk was full`);
   }
 
   async #cutPadding(): Promise<void> {
@@ -269,7 +285,8 @@ export class LogWriter {
     const bytes = parts.reduce((sum, part) => sum + part.length, 0);
     const way = this.ways.next(this.#state.flush, bytes, this.#padding?.segment === segment);
     const sync = way !== 'unsynced';
-    // Any other write may end amid the padding when the process is killed, and would then look whole, but wrong.
+    // Remove the padding before any other kind of write. If the process were killed during such a write, the
+    // padding would make the partial batch look complete but corrupt.
     if (this.#padding && (way !== 'direct' || this.#padding.segment !== segment))
       await this.exclusively(() => this.#cutPadding());
     segment.mayExist = true;
@@ -281,9 +298,10 @@ export class LogWriter {
     } catch (thrown) {
       const error = await this.#noted(segment, thrown);
       if (isDiskFull(error)) {
-        // NFS reports a failed write with a later one, so the loss may concern records that already count.
+        // NFS reports a write error on a later write, so records that were already acknowledged may be
+        // affected.
         if (!sync) await this.#doubt(segment);
-        // The part that did fit is of no use, and others need its room, above all the metadata log.
+        // Roll back the partial write to free its space, above all for the metadata log.
         await this.#orDoubt(segment, this.#files.truncate(segment.baseOffset, position));
       }
       throw error;
@@ -303,7 +321,7 @@ export class LogWriter {
       const [next] = state.rolled;
       if (next === undefined || next.segment.endOffset > state.writtenOffset) return;
       await this.#finish(next);
-      // The segment was cut meanwhile, so look again at what is left.
+      // The log was truncated in the meantime, so check the queue again.
       if (generation !== state.generation) continue;
       state.published(generation, 0, next.segment.endOffset);
       state.rolled = state.rolled.filter((entry) => entry !== next);
@@ -322,19 +340,19 @@ export class LogWriter {
       if (!isDiskFull(error)) throw error;
       this.#context.logger.debug({ folder: this.#files.folder, baseOffset }, 'Disk full, index not written');
     }
-    // If there is no room for the snapshot, the segment is finished later: once it is deleted, no scan can
-    // tell its producers.
+    // On a full disk this throws and is retried later. Unlike an index, a snapshot cannot be rebuilt once its
+    // segment is deleted.
     await this.#files.writeSnapshot(endOffset, producers);
   }
 
-  /** Carries out `state.cut` on disk. This may begin again after a failure or a further cut. */
+  /** Applies the pending truncation to the files. Safe to repeat after a failure or a further truncation. */
   async #carryOutCut(generation: number): Promise<void> {
     const state = this.#state;
     await this.#cutPadding();
     if (state.cut?.kind === 'truncate' && state.cut.at === undefined) await this.#locateCut(generation);
-    // Write the snapshots first: the producer states before the cut will be read from them.
+    // Write pending snapshots first, because the producer states are rebuilt from them after the truncation.
     await this.#finishRolled();
-    // First lower the recovery point in the checkpoint, or the records removed now would count as lost.
+    // Lower the checkpointed recovery point first, or recovery would treat the truncated records as lost.
     if (generation === state.generation) await this.#context.persistOffsets();
     const { cut } = state;
     if (generation !== state.generation || cut === undefined) return;
@@ -349,7 +367,7 @@ export class LogWriter {
   }
 
   async #truncateFiles(cut: NonNullable<LogState['cut']>): Promise<void> {
-    // Take the active segment now: by the time its file is cut, a further cut may have made another active.
+    // Capture the active segment now, because a further truncation may change it during the awaits below.
     const { active } = this.#state;
     // Remove the newest first, each durably before the next, so that a crash leaves a prefix, never a gap.
     for (const segment of cut.doomed.toReversed()) {
@@ -375,7 +393,7 @@ export class LogWriter {
     for (const segment of this.#state.segments) segment.mayExist = false;
   }
 
-  /** Loads what appends need after a truncation: the index of the active segment and the producer states. */
+  /** Reloads the active segment's index and the producer states, which appends need after a truncation. */
   async #reload(): Promise<void> {
     const state = this.#state;
     const { generation, active } = state;

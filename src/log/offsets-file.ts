@@ -21,29 +21,29 @@ export class OffsetsFile {
     this.#filesAtOnceMax = filesAtOnceMax;
   }
 
-  /** Returns the last checkpoint by the names of the logs; it is empty if the file is missing or damaged. */
+  /** Returns the checkpoint entries by log name. The map is empty if the file is missing or corrupt. */
   async read(): Promise<Map<string, OffsetsCheckpoint>> {
     const bytes = await readChecked(this.#disk, `${this.#dir}/${OFFSETS_FILE}`);
     const entries = bytes && decodeOffsets(bytes);
     if (bytes !== undefined && entries === undefined) {
       this.#logger.warn(
         { dir: this.#dir },
-        'The offsets checkpoint is damaged; every log is scanned from its start',
+        'The offsets checkpoint is corrupt; scanning every log from its start',
       );
     }
     return new Map(entries?.map((entry) => [entry.name, entry]));
   }
 
-  /** Writes the offsets of these logs, after those of their leader epochs that are due. */
+  /** Writes the leader epoch checkpoints that are due, and then the offsets checkpoint. */
   async write(logs: readonly PartitionLog[]): Promise<void> {
-    // Take the offsets and the epochs at the same moment, so that no recovery point is ahead of the epochs
-    // that it lets a scan skip.
+    // Capture offsets and epochs together. Recovery does not scan below the recovery point, so the epoch
+    // files must be complete up to it.
     const entries = logs.map((log) => log.checkpoint()).filter((entry) => entry !== undefined);
     const epochs = logs.flatMap((log) => {
       const due = log.epochsDue();
       return due ? [{ log, due }] : [];
     });
-    // This waits for all of them even if one fails, because the next run writes to the same files.
+    // Waits for all writes even if one fails, because the next checkpoint writes the same files.
     await severalAtOnce(epochs, this.#filesAtOnceMax, ({ log, due }) => log.writer.writeEpochs(due));
     const bytes = encodeOffsets(entries);
     if (this.#onDisk !== undefined && equalBytes(bytes, this.#onDisk)) return;

@@ -1,6 +1,6 @@
 /**
- * One partition's log, as the layers above see it. Appends take effect in memory at once and become safe with
- * the next group-commit round; reads come from memory when they can.
+ * The public interface of one partition's log. Appends take effect in memory immediately and reach the disk
+ * with the next group commit. Reads are served from memory when possible.
  */
 
 import { asError } from '../platform/as-error.ts';
@@ -27,19 +27,19 @@ import type { AbortedTransaction } from './transactions.ts';
 export class PartitionLog {
   readonly topicId: string;
   readonly partition: number;
-  /** `<topicId>-<partition>`, the name of its folder. */
+  /** The name of the partition directory, `<topicId>-<partition>`. */
   readonly name: string;
-  /** @internal Carries this log to its files. Only the directory may use it. */
+  /** @internal Writes this log to disk. For use by `LogDirectory` only. */
   readonly writer: LogWriter;
-  /** @internal Does this log's part of the group commit. Only the directory may use it. */
+  /** @internal Connects this log to the group commit. For use by `LogDirectory` only. */
   readonly flusher: LogFlusher;
-  /** @internal Compacts this log. Only the directory may use it. */
+  /** @internal Compacts this log. For use by `LogDirectory` only. */
   readonly cleaner: LogCleaner;
-  /** @internal Looks for damage in this log. Only the directory may use it. */
+  /** @internal Checks this log for corruption. For use by `LogDirectory` only. */
   readonly scrub: LogScrub;
-  /** Called after a round that moved `syncedOffset`. Set by the layer above. */
+  /** Called after a flush that advanced `syncedOffset`. Set by the replication layer. */
   onSynced: (log: PartitionLog) => void = () => {};
-  /** Called when damage was found in a log in use; see `failed`. */
+  /** Called when corruption is found in an open log. See `failed`. */
   onFailed: (log: PartitionLog) => void = () => {};
   readonly #state: LogState;
   readonly #context: LogContext;
@@ -85,7 +85,10 @@ export class PartitionLog {
     return this.#state.logEndOffset;
   }
 
-  /** Everything below is durable (`flush` = `sync`) or in the page cache (`os`). Only a cut moves it back. */
+  /**
+   * Records below this offset are fsynced (`flush=sync`) or in the page cache (`flush=os`). Only truncation
+   * lowers it.
+   */
   get syncedOffset(): number {
     return this.#state.syncedOffset;
   }
@@ -94,7 +97,7 @@ export class PartitionLog {
     return this.#state.highWatermark;
   }
 
-  /** Everything below is decided: consumers with `read_committed` read up to here. */
+  /** The offset up to which `read_committed` consumers may read. */
   get lastStableOffset(): number {
     return this.#state.lastStableOffset;
   }
@@ -104,7 +107,7 @@ export class PartitionLog {
     return this.#state.epochs.latest;
   }
 
-  /** For diagnostics and tests. */
+  /** The leader epoch history, for diagnostics and tests. */
   get epochs(): readonly EpochStart[] {
     return this.#state.epochs.entries;
   }
@@ -118,40 +121,43 @@ export class PartitionLog {
   }
 
   /**
-   * `corrupt`: records that were promised to be here cannot be read. The log takes no appends. Its owner
-   * stands down, then resets the log or truncates it to `soundOffset` or lower, and fetches the records
-   * again.
+   * Set to `corrupt` if records that were written cannot be read. The log then rejects appends. The replica
+   * must go offline, reset the log or truncate it to `soundOffset` or lower, and fetch the records again.
    */
   get failed(): 'corrupt' | undefined {
     return this.#state.failed;
   }
 
-  /** Everything below can be read. Differs from `logEndOffset` only in a log that `failed` while in use. */
+  /** Records below this offset are readable. It equals `logEndOffset` unless the log `failed` while open. */
   get soundOffset(): number {
     const { failed, soundOffset, logEndOffset } = this.#state;
     return failed === undefined ? logEndOffset : Math.min(soundOffset, logEndOffset);
   }
 
-  /** The last write met a full disk. Appends are refused until a retry (every `diskFullRetryMs`) succeeds. */
+  /**
+   * True if the last write hit a full disk. Appends are rejected until a retry (every `diskFullRetryMs`)
+   * succeeds.
+   */
   get isDiskFull(): boolean {
     return this.flusher.noRoom !== undefined;
   }
 
-  /** False while the disk is full, or almost: then nobody should append. */
+  /** False while the disk is full or below the free space threshold. Callers should not append then. */
   get hasRoom(): boolean {
     return !this.isDiskFull && !this.#context.freeSpace.isLow;
   }
 
-  /** More than half of `unwrittenBytesMax` is waiting for the disk, over the whole directory. */
+  /** True if more than half of `unwrittenBytesMax` is waiting to be written, across all logs. */
   get isBehind(): boolean {
     const { budget, limits } = this.#context;
     return budget.excessBytes() > limits.unwrittenBytesMax / 2;
   }
 
   /**
-   * Appends one batch from a client and stamps its offset and epoch into it in place. The log keeps `batch`,
-   * so do not change it afterwards. If an idempotent producer repeats a batch, nothing is appended, and the
-   * offsets that it got first come back. Throws `KafkaError`, and then nothing was appended.
+   * Appends one produced batch, writing its offset and leader epoch into it in place. The log keeps a
+   * reference to `batch`, so do not modify it afterwards. A retry by an idempotent producer is not appended
+   * and returns the original offsets.
+   * @throws KafkaError if the batch is rejected, in which case nothing was appended
    */
   appendAsLeader(
     batch: Uint8Array,
@@ -167,23 +173,27 @@ export class PartitionLog {
     if (budget.excessBytes() > limits.unwrittenBytesMax)
       throw new KafkaError(
         'REQUEST_TIMED_OUT',
-        `the disk does not keep up: more than ${limits.unwrittenBytesMax} bytes wait for it; try again later`,
+        `the disk cannot keep up: more than ${limits.unwrittenBytesMax} bytes are waiting to be written; retry later`,
       );
     const result = appendLeaderBatch(this.#state, batch, leaderEpoch, nowWallMs, options);
     if (!result.duplicate) this.flusher.defer();
-    // This includes a repeated batch whose first copy is still deferred.
+    // Also flush for a duplicate, because the original batch may still be deferred.
     if (round === 'next') this.writeDeferred();
     return result;
   }
 
-  /** Begins to write the batches that were appended as `deferred`. Until then they only join rounds that others ask for. */
+  /**
+   * Schedules a flush of the batches appended as `deferred`. Until then, they are written only if something
+   * else triggers a flush.
+   */
   writeDeferred(): void {
     this.flusher.requestDeferred();
   }
 
   /**
-   * Appends the end of a transaction, unless it was written before. Returns the offset below which it is then.
-   * Throws `KafkaError` if the producer or the coordinator has a successor.
+   * Appends a transaction marker, unless it is a duplicate. Returns the log end offset, which is past the
+   * marker.
+   * @throws KafkaError if the producer or the coordinator has been fenced
    */
   appendMarker(marker: SentMarker, leaderEpoch: number, nowWallMs: number): number {
     this.#checkLeader(leaderEpoch);
@@ -191,20 +201,20 @@ export class PartitionLog {
     return this.logEndOffset;
   }
 
-  /** Returns the log's entry of an idempotent producer. */
+  /** Returns the state of an idempotent producer. */
   producer(producerId: number): ProducerEntry | undefined {
     return this.#state.producers.get(producerId);
   }
 
-  /** All producers that the log knows, the longest silent first. */
+  /** Returns all producer states, least recently active first. */
   producers(): readonly ProducerEntry[] {
     return this.#state.producers.entries();
   }
 
   /**
-   * Appends batches fetched from the leader, as they are; a partial batch at the end is ignored. Throws
-   * `CORRUPT_MESSAGE` (and has appended what came before it) when a batch is damaged or does not follow the
-   * log's end.
+   * Appends batches fetched from the leader unchanged, ignoring a partial batch at the end.
+   * @throws KafkaError `CORRUPT_MESSAGE` if a batch is corrupt or does not start at the log end. Earlier
+   * batches stay appended.
    */
   appendAsFollower(records: Uint8Array): { lastOffset: number } {
     this.#checkWritable();
@@ -216,15 +226,15 @@ export class PartitionLog {
     }
   }
 
-  /** Notes that a leader's epoch begins at the log's end, before its first record (KIP-101). */
+  /** Records that a leader epoch starts at the log end offset, before its first record is written (KIP-101). */
   beginEpoch(epoch: number): void {
     this.#state.epochs.assign(epoch, this.#state.logEndOffset);
   }
 
   /**
-   * Reads whole batches, from the one that holds `offset` on, below `endOffset` and within `bytesMax` (but at
-   * least one, if it ends by `endOffset`). Returns a plain result if they are in memory, else a promise.
-   * Throws `OFFSET_OUT_OF_RANGE`.
+   * Reads complete batches below `endOffset`, starting with the one that contains `offset`. Only the first
+   * batch may exceed `bytesMax`. Returns a promise only if the batches must be read from disk.
+   * @throws KafkaError `OFFSET_OUT_OF_RANGE`
    */
   read(offset: number, bytesMax: number, endOffset: number): FetchedRecords | Promise<FetchedRecords> {
     const { logStartOffset, logEndOffset } = this.#state;
@@ -275,19 +285,19 @@ export class PartitionLog {
   }
 
   /**
-   * Removes the batch that holds `offset` and everything after it. This is durable when the promise resolves,
-   * and no append may be tried before. An `offset` below the log's start resets the log. A damaged log loses
-   * at least its damaged part.
+   * Removes the batch that contains `offset` and all later batches. Do not append until the promise resolves,
+   * when the truncation is durable. An `offset` below the log start resets the log. A corrupt log is
+   * truncated at least to its last valid batch.
    */
   truncateTo(offset: number): Promise<void> {
     this.#checkOpen();
     const state = this.#state;
     if (offset < state.logStartOffset) return this.resetTo(offset);
-    // Compaction relies on what was committed: it may have dropped a record here or elsewhere because of a
-    // newer one, or of a deletion, that is lost now.
+    // Committed records are being lost. Compaction on any replica may have removed older records because of
+    // them, so the whole log must be fetched again.
     if (state.config.isCompacted && offset < state.highWatermark) return this.resetTo(state.logStartOffset);
     if (offset >= state.logEndOffset && state.failed === undefined) {
-      // An epoch that this replica began as leader without writing a record must go, too (KIP-279).
+      // Also remove any epoch in which this replica was leader but wrote no record (KIP-279).
       state.epochs.truncateFromEnd(state.logEndOffset);
       return state.cut === undefined ? Promise.resolve() : this.flusher.cut();
     }
@@ -298,16 +308,16 @@ export class PartitionLog {
     return this.flusher.cut();
   }
 
-  /** Encodes the producers of the records below the log's start, for another replica that starts there. */
+  /** Encodes the producer states at the log start offset, for a follower that restarts its log there. */
   producerSnapshot(): Uint8Array {
     const producers = this.#state.producers.entriesBefore(this.#state.logStartOffset);
     return encodeProducers({ producers, aborted: [] });
   }
 
   /**
-   * Empties the log, so that it starts at `offset`. `epochBefore` is the epoch of the record before that (-1:
-   * unknown), and `producerSnapshot` is what another replica knows of the producers up to there. This is the
-   * way back from `failed`.
+   * Empties the log and restarts it at `offset`, which also clears `failed`. `epochBefore` is the epoch of
+   * the record before `offset` (-1 if unknown), and `producerSnapshot` holds the leader's producer states at
+   * `offset`.
    */
   resetTo(offset: number, epochBefore = -1, producerSnapshot?: Uint8Array): Promise<void> {
     this.#checkOpen();
@@ -327,7 +337,7 @@ export class PartitionLog {
     this.#state.advanceHighWatermark(offset);
   }
 
-  /** Notes whether every replica is in sync, and whether any other one is. */
+  /** Records whether all replicas are in sync, and whether at least one other replica is. */
   setOnAllReplicas(isOnAllReplicas: boolean, isOnAnotherReplica = false): void {
     this.#state.isOnAllReplicas = isOnAllReplicas;
     this.#state.isOnAnotherReplica = isOnAnotherReplica;
@@ -338,13 +348,16 @@ export class PartitionLog {
     if (this.writer.isDirty) this.flusher.request();
   }
 
-  /** Hides everything below `offset`, durably, and deletes segments there. Throws past the high watermark. */
+  /**
+   * Durably advances the log start offset and deletes the segments below it. Throws if `offset` is above the
+   * high watermark.
+   */
   async advanceLogStartOffset(offset: number): Promise<void> {
     this.#checkOpen();
     if (offset > this.#state.highWatermark) {
       throw new KafkaError(
         'OFFSET_OUT_OF_RANGE',
-        `the log start cannot pass the high watermark ${this.#state.highWatermark} to ${offset}`,
+        `cannot advance the log start to ${offset}, past the high watermark ${this.#state.highWatermark}`,
       );
     }
     if (offset <= this.#state.logStartOffset) return;
@@ -353,7 +366,7 @@ export class PartitionLog {
     await this.writer.deleteDropped();
   }
 
-  /** One pass of retention by time and size. */
+  /** Applies time-based and size-based retention once. */
   async applyRetention(nowWallMs: number): Promise<void> {
     const state = this.#state;
     state.producers.expire(nowWallMs - this.#context.limits.producerExpirationMs);
@@ -364,7 +377,7 @@ export class PartitionLog {
     const segments = state.expire(nowWallMs);
     if (segments > 0) {
       const { logStartOffset: offset } = state;
-      this.#context.logger.info({ name: this.name, offset, segments }, 'Retention removes segments');
+      this.#context.logger.info({ name: this.name, offset, segments }, 'Deleting segments past retention');
       this.#context.events.deletedSegments.add(segments);
       this.flusher.request();
     }
@@ -377,7 +390,7 @@ export class PartitionLog {
     return epochsDue(this.#state);
   }
 
-  /** Returns this log's entry for the directory's checkpoint; `undefined` while the log is being replaced. */
+  /** Returns this log's entry in the offsets checkpoint, or `undefined` while the log is being reset. */
   checkpoint(): OffsetsCheckpoint | undefined {
     return checkpointOf(this.name, this.#state);
   }
@@ -387,11 +400,11 @@ export class PartitionLog {
     return this.#state.cut !== undefined;
   }
 
-  /** @internal Resolves once nobody works on the files of a closed log, and frees its memory. */
+  /** @internal Waits for all file operations of a closed log, then frees its memory. */
   async idle(): Promise<void> {
     await this.cleaner.idle();
     await this.writer.idle();
-    // Unwritten batches would never be evicted, and would keep others behind them from being evicted.
+    // Unwritten batches are never evicted and would block the eviction of other logs' batches.
     this.#state.tail.truncate(-1);
   }
 
@@ -409,7 +422,7 @@ export class PartitionLog {
     if (this.#state.failed !== undefined || this.#isClosed || isDiskFull(cause)) return;
     this.#state.fail(soundOffset, []);
     const reason = asError(cause).message;
-    this.#context.logger.error({ ...this.#ids, reason, soundOffset }, 'The log is corrupt and stands down');
+    this.#context.logger.error({ ...this.#ids, reason, soundOffset }, 'The log is corrupt; taking it offline');
     this.#context.events.corruptions.add();
     this.onFailed(this);
   }
@@ -420,10 +433,10 @@ export class PartitionLog {
 
   #checkLeader(leaderEpoch: number): void {
     const last = this.#state.epochs.entries.at(-1);
-    // No leader can be later than this broker is now, so the batch with the later epoch is damaged, in a
-    // field that no checksum covers.
+    // The log cannot contain an epoch newer than the current leader's. The epoch field, which no checksum
+    // covers, must be corrupt.
     if (last !== undefined && last.epoch > leaderEpoch)
-      this.#fail(new Error(`epoch ${last.epoch} in the log of epoch ${leaderEpoch}`), last.startOffset);
+      this.#fail(new Error(`the log contains epoch ${last.epoch}, which is newer than the leader epoch ${leaderEpoch}`), last.startOffset);
     this.#checkWritable();
     this.writer.ways.isFollowing = false;
   }
@@ -431,7 +444,7 @@ export class PartitionLog {
   #checkWritable(): void {
     this.#checkOpen();
     if (this.#state.failed !== undefined) {
-      throw new KafkaError('KAFKA_STORAGE_ERROR', `the log ${this.name} is damaged and takes no appends`);
+      throw new KafkaError('KAFKA_STORAGE_ERROR', `cannot append to the log ${this.name} because it is corrupt`);
     }
     const { noRoom } = this.flusher;
     if (noRoom !== undefined) throw new KafkaError('KAFKA_STORAGE_ERROR', `the disk is full (${noRoom})`);

@@ -1,7 +1,7 @@
 /**
- * The idempotent producers that one log remembers: the epoch, the last five batches and the open transaction
- * of each. Any of the five batches in flight is recognised when it is sent again, and answered with its first
- * offset (KIP-98, KIP-360).
+ * Tracks the idempotent producers of one log: each producer's epoch, last five batches and open transaction.
+ * A retry of any of these batches is detected as a duplicate and returns the original offset (KIP-98,
+ * KIP-360).
  */
 
 import type { Decompressor } from '../protocol/decompression.ts';
@@ -25,32 +25,35 @@ export interface ProducerBatch {
 export interface ProducerEntry {
   readonly producerId: number;
   readonly epoch: number;
-  /** The wall clock of the last append, for expiry. */
+  /** The wall-clock time of the last append, used to expire idle producers. */
   readonly lastAppendMs: number;
-  /** Oldest first, all of `epoch`. */
+  /** The producer's most recent batches in `epoch`, oldest first. */
   readonly batches: readonly ProducerBatch[];
-  /** The epoch of the coordinator that ended its last transaction here; -1 if none did. */
+  /** The coordinator epoch of the producer's last transaction marker in this log, or -1. */
   readonly coordinatorEpoch: number;
-  /** The first offset of its open transaction; -1 if none is open. */
+  /** The first offset of the producer's open transaction, or -1. */
   readonly txnStartOffset: number;
 }
 
-/** The transaction coordinator's word that a transaction is open and has this partition (KIP-890). */
+/** The coordinator's confirmation that a transaction is open and includes this partition (KIP-890). */
 export interface Verification {
   /**
-   * The log's entry of the producer from before the coordinator was asked. If there is another one by now, a
-   * marker may have ended the transaction meanwhile.
+   * The producer's state when verification started. If it has been replaced since, a marker may have ended
+   * the transaction.
    */
   readonly entry: ProducerEntry | undefined;
-  /** No other transaction has this epoch. A marker that ends it then fences it, and one before it does not. */
+  /**
+   * True if the producer epoch is unique to this transaction. Epoch fencing then rejects late batches, so
+   * `entry` need not be compared.
+   */
   readonly hasOwnEpoch?: boolean;
 }
 
 export interface CheckOptions {
-  /** A producer that is not known here may begin at any sequence, as in Kafka. */
+  /** If true, an unknown producer may start at any sequence number, as in Kafka. */
   readonly mayGoOn?: boolean;
   readonly verification?: Verification | undefined;
-  /** The batch is only taken if the log ends here, unless it is in there already; -1: wherever the log ends. */
+  /** Rejects the batch unless the log ends at this offset or the batch is a duplicate. -1 disables the check. */
   readonly expectedEndOffset?: number | undefined;
   /** Decompresses the batch for validation, within the budget of its request. */
   readonly decompressor?: Decompressor | undefined;
@@ -60,7 +63,10 @@ export interface CheckOptions {
 
 /** A marker as the coordinator sends it. */
 export interface SentMarker extends TransactionMarker {
-  /** From 2 on, each transaction has an epoch of its own, and the marker has the next (KIP-890). */
+  /**
+   * From version 2, each transaction has its own producer epoch and its marker carries the next epoch
+   * (KIP-890).
+   */
   readonly transactionVersion: number;
 }
 
@@ -70,7 +76,7 @@ export function addSequence(sequence: number, delta: number): number {
 }
 
 export class ProducerStates {
-  /** In order of the last append, the longest silent first. */
+  /** Producer states by id, least recently active first. */
   readonly #producers: Map<number, ProducerEntry>;
   readonly #producersMax: number;
   readonly #unstable: UnstableTransactions;
@@ -85,12 +91,15 @@ export class ProducerStates {
     return this.#producers.size;
   }
 
-  /** Returns states with other entries and the same limit. */
+  /** Returns a new instance with the given entries and the same size limit. */
   replacedBy(entries: readonly ProducerEntry[]): ProducerStates {
     return new ProducerStates(this.#producersMax, entries);
   }
 
-  /** Everything from this offset on may belong to a transaction that is not decided; Infinity if nothing does. */
+  /**
+   * The first offset of the oldest transaction that is open or whose marker is not yet committed, or
+   * Infinity.
+   */
   get unstableOffset(): number {
     return this.#unstable.firstOffset;
   }
@@ -103,11 +112,12 @@ export class ProducerStates {
     return [...this.#producers.values()];
   }
 
-  /** Returns what is known of the batches below `offset`, and of transactions that have ended. */
+  /** Returns the producer states, omitting the batches and open transactions at or after `offset`. */
   entriesBefore(offset: number): ProducerEntry[] {
     return this.entries().flatMap((entry) => {
       const batches = entry.batches.filter(({ lastOffset }) => lastOffset < offset);
-      // Without any batch there is the epoch that a marker raised. It fences late batches, and the marker itself.
+      // Keep an entry that never had batches. It holds the epoch set by a marker, which fences late batches
+      // and repeats of the marker.
       if (batches.length === 0 && entry.batches.length > 0) return [];
       return [
         { ...entry, batches, txnStartOffset: entry.txnStartOffset < offset ? entry.txnStartOffset : -1 },
@@ -115,13 +125,13 @@ export class ProducerStates {
     });
   }
 
-  /** Takes note that everything below the high watermark is on every in-sync replica. */
+  /** Completes the transactions whose markers are below the high watermark. */
   settle(highWatermark: number): void {
     this.#unstable.settle(highWatermark);
   }
 
   /**
-   * Validates a batch from a client. If it repeats an earlier one, returns that one. Throws
+   * Validates a produced batch. If it is a duplicate, returns the original batch. Throws
    * `INVALID_PRODUCER_EPOCH`, `UNKNOWN_PRODUCER_ID`, `OUT_OF_ORDER_SEQUENCE_NUMBER`, `INVALID_TXN_STATE` or
    * `CONCURRENT_TRANSACTIONS` if the batch must not be appended.
    */
@@ -135,13 +145,13 @@ export class ProducerStates {
     if (repeated !== undefined) return repeated;
     checkTransaction(header, entry, verification);
     if (entry === undefined) {
-      // A producer that expired is not known either; its client then takes a new epoch, if it can (KIP-360).
-      // If it could begin at any sequence, its second batch might be accepted before its first, which would
-      // look as though the first had been written.
+      // An unknown producer must start at sequence 0. Otherwise its second batch could be accepted before its
+      // first, and the first would appear to have been written. A producer whose state has expired recovers
+      // from this error by bumping its epoch (KIP-360).
       if (baseSequence === 0 || mayGoOn) return undefined;
       throw new KafkaError(
         'UNKNOWN_PRODUCER_ID',
-        `producer ${producerId} is not known here, so it begins at sequence 0, not ${baseSequence}`,
+        `producer ${producerId} is unknown to this partition and must start at sequence 0, not ${baseSequence}`,
       );
     }
     const newest = producerEpoch === entry.epoch ? entry.batches.at(-1) : undefined;
@@ -156,42 +166,43 @@ export class ProducerStates {
   }
 
   /**
-   * Validates a marker of the transaction coordinator. Returns false if it was written before, so that there is
-   * nothing to append. Throws `INVALID_PRODUCER_EPOCH` or `TRANSACTION_COORDINATOR_FENCED` if another one has
-   * taken its place.
+   * Validates a transaction marker. Returns false for a duplicate, which need not be appended. Throws
+   * `INVALID_PRODUCER_EPOCH` or `TRANSACTION_COORDINATOR_FENCED` if the producer or the coordinator has been
+   * fenced.
    */
   checkMarker({ producerId, producerEpoch, coordinatorEpoch, transactionVersion }: SentMarker): boolean {
     const entry = this.#producers.get(producerId);
     if (entry === undefined) return true;
     const isOpen = entry.txnStartOffset >= 0;
     const hasOwnEpoch = transactionVersion >= 2;
-    // The marker of an earlier transaction must not end the next one, which has begun with its epoch (KIP-1228).
-    // Only the last epoch has no successor.
+    // A late marker must not end the next transaction, which uses the marker's epoch (KIP-1228). The maximum
+    // epoch is exempt, because it cannot be bumped.
     const isLate = hasOwnEpoch && isOpen && producerEpoch === entry.epoch && producerEpoch < EPOCH_MAX;
     if (producerEpoch < entry.epoch || isLate)
       throw new KafkaError(
         'INVALID_PRODUCER_EPOCH',
-        `producer ${producerId} has epoch ${entry.epoch} here; the marker has ${producerEpoch}`,
+        `the marker has epoch ${producerEpoch}, but producer ${producerId} is already at epoch ${entry.epoch}`,
       );
     if (coordinatorEpoch < entry.coordinatorEpoch)
       throw new KafkaError(
         'TRANSACTION_COORDINATOR_FENCED',
-        `a coordinator of epoch ${entry.coordinatorEpoch} wrote here; the marker comes from epoch ${coordinatorEpoch}`,
+        `the marker has coordinator epoch ${coordinatorEpoch}, but the partition has seen epoch ${entry.coordinatorEpoch}`,
       );
-    // Without an epoch of its own, a transaction is told from the next by the coordinator alone. So the first
-    // marker of a newer coordinator is written even if nothing is open: it fences the older one.
+    // When transactions share a producer epoch, only the coordinator can distinguish them. The first marker
+    // from a new coordinator is therefore written even if no transaction is open, to fence the old
+    // coordinator.
     const isWritten =
       !isOpen &&
       producerEpoch === entry.epoch &&
       (hasOwnEpoch || coordinatorEpoch === entry.coordinatorEpoch);
-    // The new object voids each `Verification` from before the marker.
+    // Replacing the entry object invalidates every `Verification` that started before this marker.
     if (isWritten) this.#producers.set(producerId, { ...entry });
     return !isWritten;
   }
 
   /**
-   * Notes a batch that was appended, whether it came from a client, a coordinator, a leader or a scan. Returns
-   * the transaction that it aborts.
+   * Updates the producer state for a batch that was appended, replicated or recovered. If the batch is an
+   * abort marker, returns the aborted transaction.
    */
   update(header: RecordBatchHeader, bytes: Uint8Array, nowWallMs: number): AbortedTransaction | undefined {
     const { producerId, producerEpoch, baseOffset, attributes } = header;
@@ -229,7 +240,7 @@ export class ProducerStates {
     return undefined;
   }
 
-  /** Forgets producers that have been silent since before `beforeWallMs`, unless a transaction is open. */
+  /** Removes the producers that have not appended since `beforeWallMs` and have no open transaction. */
   expire(beforeWallMs: number): void {
     for (const { producerId, lastAppendMs, txnStartOffset } of this.#producers.values()) {
       if (lastAppendMs < beforeWallMs && txnStartOffset < 0) this.#producers.delete(producerId);
@@ -269,7 +280,7 @@ function batchOf({ baseSequence, baseOffset, lastOffsetDelta }: RecordBatchHeade
   };
 }
 
-/** The batch that the producer sent before with the same sequences, if it did. */
+/** Returns the producer's earlier batch with the same sequence numbers, if there is one. */
 function repeatedBatch(entry: ProducerEntry, header: RecordBatchHeader): ProducerBatch | undefined {
   if (header.producerEpoch !== entry.epoch) return undefined;
   const { firstSequence, lastSequence } = batchOf(header);
@@ -279,8 +290,9 @@ function repeatedBatch(entry: ProducerEntry, header: RecordBatchHeader): Produce
 }
 
 /**
- * Checks that a batch fits the state of its producer's transaction. A transactional one belongs to the open
- * transaction, or begins one that the coordinator knows of: otherwise nobody would ever end it (KIP-890).
+ * Checks a batch against its producer's transaction state. A transactional batch must continue the open
+ * transaction or start one that the coordinator has verified. Otherwise it would cause a hanging transaction
+ * (KIP-890).
  */
 function checkTransaction(
   header: RecordBatchHeader,
@@ -291,28 +303,28 @@ function checkTransaction(
   if (entry !== undefined && producerEpoch < entry.epoch) {
     throw new KafkaError(
       'INVALID_PRODUCER_EPOCH',
-      `producer ${producerId} has epoch ${entry.epoch} here; the batch has the older epoch ${producerEpoch}`,
+      `the batch has epoch ${producerEpoch}, but producer ${producerId} is already at epoch ${entry.epoch}`,
     );
   }
   const isTransactional = (attributes & ATTRIBUTE.transactional) !== 0;
   const isOpen = entry !== undefined && entry.txnStartOffset >= 0;
   if (isOpen && !isTransactional)
-    throw new KafkaError('INVALID_TXN_STATE', `producer ${producerId} has an open transaction here`);
+    throw new KafkaError('INVALID_TXN_STATE', `producer ${producerId} sent a non-transactional batch during an open transaction`);
   if (isOpen && producerEpoch > entry.epoch)
     throw new KafkaError(
       'CONCURRENT_TRANSACTIONS',
-      `the transaction of producer ${producerId} with epoch ${entry.epoch} is not ended here yet`,
+      `the transaction of producer ${producerId} with epoch ${entry.epoch} is still open on this partition`,
     );
   if (!isTransactional || isOpen) return;
   if (verification === undefined)
     throw new KafkaError(
       'INVALID_TXN_STATE',
-      `producer ${producerId} (epoch ${producerEpoch}) has no open transaction here`,
+      `producer ${producerId} (epoch ${producerEpoch}) has no open transaction on this partition`,
     );
-  // The producer sends the batch again for this error, and the coordinator is asked anew.
+  // This error is retriable, and the retry verifies the transaction with the coordinator again.
   if (!verification.hasOwnEpoch && verification.entry !== entry)
     throw new KafkaError(
       'NOT_ENOUGH_REPLICAS',
-      `a transaction of producer ${producerId} ended while the coordinator was asked about this batch`,
+      `a transaction of producer ${producerId} ended while this batch was being verified with the coordinator`,
     );
 }

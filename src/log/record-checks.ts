@@ -1,4 +1,4 @@
-/** Checks that need the records of a batch, not only its header. A refusal names those at fault (KIP-467). */
+/** Validates the individual records of a batch. An error lists the invalid records (KIP-467). */
 
 import type { Decompressor } from '../protocol/decompression.ts';
 import { type ErrorName, KafkaError } from '../protocol/errors.ts';
@@ -9,7 +9,7 @@ import type { LogConfig } from './log-config.ts';
 
 const YEAR_MS = 365 * 24 * 3_600_000;
 const NO_TIMESTAMP = -1;
-/** A response names at most this many records of a batch, so that its size does not follow their number. */
+/** The maximum number of invalid records listed per batch, which bounds the size of the response. */
 const NAMED_RECORDS_MAX = 100;
 
 /** The records of a batch that break one rule. */
@@ -47,7 +47,7 @@ export function checkRecords(
 }
 
 function checkEach(cursor: RecordCursor, config: LogConfig, nowWallMs: number): number {
-  // Under LogAppendTime any timestamp passes that a reader can represent.
+  // With LogAppendTime, any timestamp that is a safe integer is accepted.
   const isCreateTime = config.timestampType === 'CreateTime';
   const earliestMs = Math.max(
     isCreateTime ? nowWallMs - config.timestampBeforeMaxMs : -Infinity,
@@ -66,7 +66,7 @@ function checkEach(cursor: RecordCursor, config: LogConfig, nowWallMs: number): 
       throw new RecordBatchError('corrupt', `record ${index} has the offset delta ${cursor.offsetDelta}`);
     const { timestamp } = cursor;
     if (timestamp > largestMs) largestMs = timestamp;
-    // A record without a timestamp passes, as in Kafka.
+    // A record without a timestamp is accepted, as in Kafka.
     if (timestamp !== NO_TIMESTAMP && (timestamp < earliestMs || timestamp > latestMs)) untimely.add(index);
     if (config.isCompacted && !cursor.hasKey) keyless.add(index);
   }
@@ -77,13 +77,13 @@ function checkEach(cursor: RecordCursor, config: LogConfig, nowWallMs: number): 
         ? tooFarAhead(largestMs, config, nowWallMs)
         : `the timestamp is before ${earliestMs}: message.timestamp.before.max.ms is ${config.timestampBeforeMaxMs}`,
     );
-  // Compaction keeps the last record of each key, so a record without one would have no place.
+  // Compaction retains the last record of each key, so every record needs a key.
   if (keyless.count > 0)
-    throw keyless.error('INVALID_RECORD', 'a compacted topic takes no record without a key');
+    throw keyless.error('INVALID_RECORD', 'a compacted topic requires a key in every record');
   return largestMs;
 }
 
-/** Describes a time from a clock that is far ahead: retention would keep the record forever. */
+/** Builds the error message for a timestamp too far in the future, which retention would never expire. */
 export function tooFarAhead(
   timestampMs: number,
   { timestampAfterMaxMs }: LogConfig,
@@ -93,7 +93,7 @@ export function tooFarAhead(
     { name: 'microseconds', perMs: 1e3 },
     { name: 'nanoseconds', perMs: 1e6 },
   ].find(({ perMs }) => Math.abs(timestampMs / perMs - nowWallMs) < YEAR_MS);
-  const cause = unit ? `it looks like ${unit.name}; timestamps are milliseconds` : 'compare the clocks';
+  const cause = unit ? `it looks like ${unit.name}; timestamps are milliseconds` : "check the producer's and the broker's clocks";
   return (
     `the timestamp ${timestampMs} is ${timestampMs - nowWallMs} ms ahead of the broker's clock, and message.timestamp.after.max.ms is ` +
     `${timestampAfterMaxMs}: ${cause}`

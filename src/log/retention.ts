@@ -1,11 +1,14 @@
-/** Selects what retention removes: whole segments below the high watermark, the oldest first. Pure. */
+/**
+ * Selects the segments that retention deletes: whole segments below the high watermark, oldest first. Does no
+ * I/O.
+ */
 
 import type { LogConfig } from './log-config.ts';
 import type { Segment } from './segment.ts';
 
 /**
- * Returns whether the largest timestamp of a segment can tell when it was written. One from the far future
- * (microseconds in place of milliseconds) would keep the segment and all behind it forever.
+ * Returns whether a segment's max timestamp can be used for retention. A timestamp in the far future (such as
+ * microseconds instead of milliseconds) would retain this segment and all later ones forever.
  */
 export function isPlausible(
   maxTimestamp: number,
@@ -40,8 +43,8 @@ export function expiredSegments(
 }
 
 /**
- * Returns when the newest record of a segment was written, or when it was appended if its timestamp is not
- * plausible. A segment whose largest timestamp was not loaded counts as young.
+ * Returns the time from which retention measures a segment's age: its max timestamp if plausible, otherwise
+ * the time of the last append. A segment whose max timestamp is not loaded does not expire.
  */
 function writtenMs({ maxTimestamp, appendedWallMs }: Segment, config: LogConfig, nowWallMs: number): number {
   if (maxTimestamp === undefined) return Number.POSITIVE_INFINITY;

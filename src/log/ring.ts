@@ -1,13 +1,14 @@
 /**
- * A queue with both ends open, which lets go of an item as soon as that is taken. An array does not: when it grows or is sliced, V8
- * leaves the old copy behind, and if that has grown old, all it names counts as alive until the next full garbage collection.
+ * A double-ended queue whose removed items can be garbage collected immediately. When a plain array grows or
+ * is sliced, V8 abandons the old backing store. If that store is in the old generation, it keeps its items
+ * alive until the next full collection.
  */
 
-/** A ring with more slots than this gives half of them back once three quarters are empty. */
+/** A ring with more slots than this halves its capacity when it is three quarters empty. */
 const KEPT_SLOTS_MAX = 64;
 
 export class Ring<T> {
-  /** Their number is zero or a power of two. */
+  /** The number of slots is zero or a power of two. */
   #slots: (T | undefined)[] = [];
   #head = 0;
   #length = 0;
@@ -16,7 +17,7 @@ export class Ring<T> {
     return this.#length;
   }
 
-  /** Counts from the first item; undefined where there is none. */
+  /** Returns the item at `index` from the front, or `undefined` if the index is out of range. */
   at(index: number): T | undefined {
     return index >= 0 && index < this.#length ? this.#slots[this.#slotOf(index)] : undefined;
   }

@@ -1,21 +1,22 @@
 /**
- * The group commit: each log has at most one round of writes and a sync in flight, and whatever arrives for it meanwhile
- * joins its next. A log waits for the syncs of others only while hundreds are written at once.
+ * Group commit. Each log has at most one flush (writes plus an fsync) in flight, and appends that arrive
+ * during a flush share the next one. Logs flush independently of each other, up to `RUNNING_MAX` at a time.
  */
 
 import type { Timers } from '../platform/ports.ts';
 import type { LogEvents } from './log-events.ts';
 
-/** The part of a log that a round needs. */
+/** The interface through which the group commit flushes a log. */
 export interface RoundLog {
-  /** There is something to write or to sync. */
+  /** True if the log has data to write or to fsync. */
   readonly isDirty: boolean;
   flush(): Promise<'done' | 'disk-full'>;
 }
 
 /**
- * Enough to keep the disk busy. A round that waits for it holds several kilobytes of promises and frames; with thousands of
- * them, these outlive the young generation, and collecting them took a third of a node's CPU time.
+ * The maximum number of concurrent flushes, which is enough to keep the disk busy. Each pending flush holds
+ * several kilobytes of promises and frames. With thousands pending, these reach V8's old generation, and
+ * collecting them costs a third of the node's CPU time.
  */
 export const RUNNING_MAX = 128;
 
@@ -25,10 +26,10 @@ export class Rounds {
   readonly #events: LogEvents;
   readonly #onError: (error: unknown) => void;
   readonly #dirty = new Set<RoundLog>();
-  /** Logs with appends for which nobody has asked for a round yet. */
+  /** Logs with appends for which no flush has been requested yet. */
   readonly #deferred = new Set<RoundLog>();
   readonly #running = new Map<RoundLog, Promise<void>>();
-  /** Logs whose round begins when another one ends, in this order. */
+  /** Logs that are waiting for a free flush slot, in FIFO order. */
   readonly #waiting = new Set<RoundLog>();
   #isScheduled = false;
   #isStopped = false;
@@ -41,18 +42,18 @@ export class Rounds {
     this.#onError = onError;
   }
 
-  /** True once `stop` was called, as it is when the disk fails. */
+  /** True after `stop`, which is called at shutdown and when the disk fails. */
   get isBroken(): boolean {
     return this.#isStopped;
   }
 
-  /** Lets the log's next round begin as soon as the present one is over. */
+  /** Schedules a flush of the log, to start after its current flush, if any. */
   request(log: RoundLog): void {
     if (this.#isStopped) return;
     this.#dirty.add(log);
     if (this.#running.has(log) || this.#isScheduled) return;
     this.#isScheduled = true;
-    // Start a little later, so that whatever else arrives in this turn of the event loop shares the round.
+    // Defer the start, so that all appends in this event loop iteration share the flush.
     this.#timers.soon(() => {
       this.#isScheduled = false;
       for (const dirty of this.#dirty) this.#start(dirty);
@@ -60,7 +61,7 @@ export class Rounds {
     });
   }
 
-  /** Notes appends that need no round until there is a request for one. */
+  /** Marks a log as having appends that need not be flushed until `request` is called. */
   defer(log: RoundLog): void {
     this.#deferred.add(log);
   }
@@ -69,12 +70,12 @@ export class Rounds {
     return this.#deferred.has(log);
   }
 
-  /** Reports that the disk failed outside of a round, so that the process ends. */
+  /** Reports a disk failure outside a flush, which makes the process exit. */
   fail(error: unknown): void {
     this.#onError(error);
   }
 
-  /** Leaves a closed log out from now on. Resolves once no round works on it. */
+  /** Stops flushing a closed log. Resolves when its current flush has finished. */
   async drop(log: RoundLog): Promise<void> {
     this.#deferred.delete(log);
     this.#dirty.delete(log);
@@ -84,7 +85,7 @@ export class Rounds {
     this.#waiting.delete(log);
   }
 
-  /** Resolves once no round is running or due. Logs that wait for a full disk do not count. */
+  /** Resolves when no flush is running or scheduled. Does not wait for logs that are blocked by a full disk. */
   async idle(): Promise<void> {
     for (const log of this.#deferred) this.request(log);
     while (!this.#isStopped && (this.#isScheduled || this.#running.size > 0)) {
@@ -92,7 +93,7 @@ export class Rounds {
     }
   }
 
-  /** Ends all rounds: nothing is promised from now on. */
+  /** Prevents any further flush from starting. */
   stop(): void {
     this.#isStopped = true;
     this.#wakeIdle();

@@ -1,6 +1,6 @@
 /**
- * The scrubber of a node: it goes from log to log and has each closed segment read once in a while, slowly. A
- * damaged copy stands down and is rebuilt from its peers, just as if a reader had met the damage.
+ * A node's scrubber, which periodically verifies every closed segment at a throttled rate. A corrupt replica
+ * goes offline and is rebuilt from its peers, just as if a fetch had found the corruption.
  */
 
 import type { Clock, Counter, Logger, Random, Timer, Timers } from '../platform/ports.ts';
@@ -32,11 +32,11 @@ export class Scrubber implements Pace {
     this.#bytesRead = options.events.meter.counter(LOG_METRICS.scrubbedBytes);
   }
 
-  /** Checks all that is due. */
+  /** Verifies all segments that are due. */
   async run(): Promise<void> {
     const { clock, random, logger, intervalMs } = this.#options;
     const logs = [...this.#options.logs()];
-    // A node that restarts often would otherwise never come to its last logs.
+    // Start at a random log, so that a node that restarts often still verifies all its logs eventually.
     const first = Math.floor(random.float() * logs.length);
     let bytes = 0;
     for (const log of [...logs.slice(first), ...logs.slice(0, first)]) {
@@ -45,7 +45,7 @@ export class Scrubber implements Pace {
       try {
         bytes += await log.scrub.run(this, nowWallMs, nowWallMs - intervalMs);
       } catch (error) {
-        // The log has reported the damage.
+        // A KafkaError means corruption, which the log has already reported.
         if (!(error instanceof KafkaError)) throw error;
       }
     }
@@ -62,7 +62,7 @@ export class Scrubber implements Pace {
     });
   }
 
-  /** Ends the run under way soon, however slowly it reads. */
+  /** Stops the scrubber and cancels its current throttle delay. */
   stop(): void {
     this.#isStopped = true;
     if (this.#wait === undefined) return;

@@ -1,7 +1,7 @@
 /**
- * The sparse index of one segment, in compact arrays. Once in about `intervalBytes`, it notes the offset and
- * position of a batch and the largest timestamp before it. It is only a hint: readers check what they find at
- * the position, and a scan can rebuild it.
+ * The sparse index of one segment, in typed arrays. About every `intervalBytes`, it records a batch's offset
+ * and file position and the largest timestamp before that batch. The index is only a hint: readers validate
+ * the batch at the position, and a scan can rebuild the index.
  */
 
 import { hasCodec, loadCodec } from '../protocol/compression.ts';
@@ -30,7 +30,7 @@ export interface EncodedIndex {
 
 const OFFSET_ENTRY_BYTES = 8;
 const TIME_ENTRY_BYTES = 12;
-/** End offset, size, largest timestamp, checksum. */
+/** An index file's trailer holds the segment's end offset, size and max timestamp, followed by a checksum. */
 const TRAILER_BYTES = 8 + 8 + 8 + 4;
 const FIRST_CAPACITY = 16;
 
@@ -44,7 +44,7 @@ export class SegmentIndex {
   isTrusted = true;
   readonly #intervalBytes: number;
   #count = 0;
-  /** Relative to the base offset. */
+  /** The indexed offsets, relative to the base offset. */
   #offsets = new Uint32Array(0);
   #positions = new Uint32Array(0);
   #timestampsBefore = new Float64Array(0);
@@ -90,7 +90,7 @@ export class SegmentIndex {
     return this.#entry(lastBelow(this.#timestampsBefore, this.#count, timestamp));
   }
 
-  /** Forgets everything at and after the batch that begins at `offset` and `position`. */
+  /** Removes the entries at and after the batch that starts at `offset` and `position`. */
   truncate(offset: number, position: number): void {
     this.#count = lastBelow(this.#positions, this.#count, position) + 1;
     this.endOffset = offset;
@@ -98,7 +98,10 @@ export class SegmentIndex {
     if (position === 0) this.maxTimestamp = -1;
   }
 
-  /** Forgets every entry, because one was wrong. Reads begin at the segment's start until new ones come. */
+  /**
+   * Discards all entries after one turned out to be wrong. Reads of those offsets then scan from the
+   * segment's start.
+   */
   clear(): void {
     this.#count = 0;
     this.isTrusted = true;
@@ -131,8 +134,8 @@ export class SegmentIndex {
   }
 
   /**
-   * Decodes the two files of a segment that ends at `endOffset` with `sizeBytes`. Returns `undefined` if they
-   * are incomplete, damaged, or of another state of the segment.
+   * Decodes a segment's two index files. Returns `undefined` if they are incomplete or corrupt, or do not
+   * match the segment's `endOffset` and `sizeBytes`.
    */
   static decode(
     offsets: Uint8Array,
@@ -145,7 +148,8 @@ export class SegmentIndex {
     const trailer = readIndexTrailer(offsets);
     const timeTrailer = readIndexTrailer(timestamps);
     if (trailer === undefined || timeTrailer === undefined) return undefined;
-    // The files were written by a release that trusted headers without a timestamp: see `largestTimestamp`.
+    // Older releases indexed -1 for batches whose header has no max timestamp. Rebuild such an index (see
+    // `largestTimestamp`).
     if (timeTrailer.maxTimestamp < 0 && of.sizeBytes > 0) return undefined;
     for (const { endOffset, sizeBytes } of [trailer, timeTrailer]) {
       if (endOffset !== of.endOffset || sizeBytes !== of.sizeBytes) return undefined;
@@ -201,7 +205,7 @@ export class SegmentIndex {
   }
 }
 
-/** Returns what a segment's index notes about a batch. */
+/** Returns the fields of a batch that the index needs. */
 export function indexedBatch(header: RecordBatchHeader, batch: Uint8Array, nowWallMs: number): IndexedBatch {
   const { baseOffset, sizeBytes } = header;
   const maxTimestamp = largestTimestamp(header, batch, nowWallMs);
@@ -217,7 +221,7 @@ export function largestTimestamp(header: RecordBatchHeader, batch: Uint8Array, u
   if (header.maxTimestamp >= 0) return header.maxTimestamp;
   const compression = compressionOf(batch);
   if (!hasCodec(compression)) {
-    // Have the codec ready for the next batch.
+    // Start loading the codec, so that it is available for the next batch.
     loadCodec(compression).catch(() => {});
     return unknown;
   }
@@ -231,7 +235,7 @@ export function largestTimestamp(header: RecordBatchHeader, batch: Uint8Array, u
   }
 }
 
-/** Returns the state of the segment that an index file was written for; `undefined` if it is damaged. */
+/** Decodes the trailer of an index file. Returns `undefined` if the checksum does not match. */
 export function readIndexTrailer(
   bytes: Uint8Array,
 ): { readonly endOffset: number; readonly sizeBytes: number; readonly maxTimestamp: number } | undefined {
@@ -250,7 +254,7 @@ function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
-/** Returns the place of the last of the first `count` ascending values that is < `bound`; -1 if none is. */
+/** Binary search: returns the index of the last value below `bound` among the first `count` values, or -1. */
 function lastBelow(values: Uint32Array | Float64Array, count: number, bound: number): number {
   let low = 0;
   let high = count;

@@ -1,4 +1,4 @@
-/** Walks a segment's file in large chunks, batch by batch, checking each. */
+/** Reads a segment file in large chunks and validates each batch. */
 
 import { hasUnwrittenSector, isPadding, PADDING_MARK } from '../platform/disk/blocks.ts';
 import type { RecordBatchHeader } from '../protocol/record-batch.ts';
@@ -8,8 +8,8 @@ import type { LogFiles } from './log-files.ts';
 
 const CHUNK_BYTES = 2 ** 20;
 /**
- * The bytes that are searched at once for a valid batch behind a broken one, and the size of the largest one
- * that is surely found.
+ * The window size of the search for a valid batch after a corrupt one. Windows overlap by `BATCH_BYTES_MAX`,
+ * so any batch up to that size is found.
  */
 const SEARCH_BYTES = 16 * 2 ** 20;
 const BATCH_BYTES_MAX = 16 * 2 ** 20;
@@ -26,7 +26,7 @@ export interface ScanStart {
   readonly offset: number;
   readonly endPosition: number;
   readonly rewriteFrom?: number | undefined;
-  /** So much is read at once, unless a batch is larger. */
+  /** The size of each read. It is increased for a larger batch. */
   readonly chunkBytes?: number;
 }
 
@@ -36,11 +36,11 @@ export interface ReadBatch {
 }
 
 /**
- * Visits the valid batches from `position` to at most `endPosition`, each with its bytes. Their offsets must
- * go on from `offset`. If a visitor returns `'stop'`, the walk ends with the present chunk.
+ * Visits the valid batches between `position` and `endPosition`. Their offsets must be contiguous from
+ * `offset`. If the visitor returns `'stop'`, the scan ends after the current chunk.
  *
- * With `rewriteFrom`, everything from that offset on is written again, with the very bytes that were checked,
- * so that the next sync covers it: see `FailedSync`.
+ * If `rewriteFrom` is set, the validated bytes from that offset on are written back, so that the next fsync
+ * covers them (see `FailedSync`).
  */
 export async function scanSegment(
   files: LogFiles,
@@ -71,7 +71,10 @@ export async function scanSegment(
   }
 }
 
-/** Reads part of a segment. An unreadable sector is damage like any other, and ends the valid part there. */
+/**
+ * Reads part of a segment. Returns no bytes for an unreadable sector, so that the scan treats it as
+ * corruption.
+ */
 async function readOrNothing(
   files: LogFiles,
   baseOffset: number,
@@ -87,8 +90,8 @@ async function readOrNothing(
 }
 
 /**
- * Examines what lies behind the valid batches of a segment. `validAt` is the position of the next valid
- * batch; -1 if there is none.
+ * Examines the bytes after the valid batches of a segment. `validAt` is the position of the next valid batch,
+ * or -1.
  */
 export async function inspectCorruption(
   files: LogFiles,
@@ -107,7 +110,8 @@ export async function inspectCorruption(
       cutShort = isCutShort(bytes, at.offset);
       padding = isPadding(bytes, position);
     }
-    // Where a direct write went over padding, a sector that it missed still has that.
+    // A sector that an interrupted direct write did not reach still holds the old padding. Treat it as
+    // unwritten.
     if (position === at.position && bytes[0] === PADDING_MARK) bytes[0] = 0;
     const next = findValidBatch(bytes, position === at.position ? 1 : 0, at.offset);
     unwrittenSector ||= hasUnwrittenSector(next < 0 ? bytes : bytes.subarray(0, next), position);

@@ -1,18 +1,18 @@
-/** Reads whole segments in the background: in small steps, at a limited pace, until the log changes under it. */
+/** Reads whole segments for compaction and scrubbing, in small, throttled steps. */
 
 import { DamagedSegment, type LogReader } from './log-reader.ts';
 import type { Segment } from './segment.ts';
 import type { ScanStart, SegmentScan } from './segment-scan.ts';
 
-/** So much is read and worked on at once, a few milliseconds' worth: the node serves others in between. */
+/** Bytes processed per step. A step lasts a few milliseconds, and the node serves requests between steps. */
 export const STEP_BYTES = 256 * 2 ** 10;
 
 export interface Pace {
-  /** Waits until so many more bytes may be read or written. */
+  /** Sleeps long enough to stay within the rate limit after `bytes` were read or written. */
   after(bytes: number): Promise<void>;
 }
 
-/** Ends a walk that has no use any more: its log is being cut, closed or removed, or its owner has to stop. */
+/** Thrown to cancel a walk because its log was truncated, closed or removed, or because the job has to stop. */
 export class Interrupted extends Error {}
 
 export class Walk {
@@ -26,12 +26,15 @@ export class Walk {
     this.isVoid = isVoid;
   }
 
-  /** Throws if the walk has no use any more. */
+  /** Throws `Interrupted` if the walk was cancelled or one of `segments` was removed. */
   check(segments: readonly Segment[]): void {
     if (this.isVoid() || segments.some(({ removed }) => removed)) throw new Interrupted();
   }
 
-  /** Goes over a segment step by step. `read` checks the next batches, and tells how far they are whole. */
+  /**
+   * Iterates over a segment, yielding after each step. `read` validates the next batches and returns where
+   * they end.
+   */
   async *steps(segment: Segment, read: (from: ScanStart) => Promise<SegmentScan>): AsyncGenerator<void> {
     const { baseOffset, sizeBytes: endPosition } = segment;
     let at = { position: 0, offset: baseOffset };

@@ -1,4 +1,4 @@
-/** One segment of a log: its file and how far it goes. Its bytes are in the file and in the log's tail. */
+/** The metadata of one log segment. Its data is in the segment file and in the tail cache. */
 
 import type { LogConfig } from './log-config.ts';
 import { type IndexedBatch, SegmentIndex } from './segment-index.ts';
@@ -10,7 +10,7 @@ const RELATIVE_MAX = 0xffffffff;
 export class Segment {
   readonly baseOffset: number;
   endOffset: number;
-  /** Includes what is only in memory so far. */
+  /** The segment's size, including batches that are not written yet. */
   sizeBytes = 0;
   /** The wall-clock time at which the first batch was appended; for rolling by time. */
   createdWallMs: number;
@@ -19,23 +19,23 @@ export class Segment {
    * it if the timestamps are not plausible.
    */
   appendedWallMs: number;
-  /** An active segment with batches always has it; that of a closed one is loaded when a read needs it. */
+  /** Always loaded for a non-empty active segment. The index of a closed segment is loaded on demand. */
   index: SegmentIndex | undefined;
   /** The largest timestamp; `undefined` for a closed segment until its index is needed. */
   maxTimestamp: number | undefined = -1;
-  /** An active segment always has them; those of a closed one are loaded when a reader needs them. */
+  /** Always loaded for the active segment. The transactions of a closed segment are loaded on demand. */
   transactions: SegmentTransactions | undefined = noTransactions();
-  /** The file exists and its folder entry is durable. */
+  /** True once the file exists and its directory entry is durable. */
   created = false;
   /** A write to the file has begun, so the file may exist. */
   mayExist = false;
-  /** A sync failed: what is not durable yet must be written again before another sync counts. */
+  /** True after a failed fsync. Unsynced data must be written again before another fsync can be trusted. */
   mustRewrite = false;
-  /** The segment was removed from the log, so a read under way must look again. */
+  /** True once the segment was removed from the log. In-flight reads must look up their segment again. */
   removed = false;
-  /** When the file was last checked; what is written now is no older than that. 0 if nobody knows. */
+  /** The time at which the segment was created or last scrubbed, or 0 if unknown. */
   checkedWallMs: number;
-  /** Counts truncations within the segment. What was read before one may be wrong after it. */
+  /** Incremented by each truncation of this segment, so that in-flight reads can detect stale data. */
   generation = 0;
 
   constructor(baseOffset: number, createdWallMs: number, index?: SegmentIndex) {
@@ -60,7 +60,7 @@ export class Segment {
     return segment;
   }
 
-  /** Returns whether this segment must be closed before `batch`. An empty segment takes any batch. */
+  /** Returns whether the segment must be rolled before appending `batch`. An empty segment accepts any batch. */
   mustRoll(batch: IndexedBatch, nowWallMs: number, config: LogConfig): boolean {
     if (this.sizeBytes === 0) return false;
     const sizeBytes = this.sizeBytes + batch.sizeBytes;
@@ -78,7 +78,7 @@ export class Segment {
     if (position === 0) this.createdWallMs = nowWallMs;
     if (position === 0) this.index = new SegmentIndex(this.baseOffset, indexIntervalBytes);
     if (this.index === undefined)
-      throw new Error(`segment ${this.baseOffset} is appended to without its index`);
+      throw new Error(`cannot append to segment ${this.baseOffset}: its index is not loaded`);
     this.index.add(batch);
     this.appendedWallMs = nowWallMs;
     this.sizeBytes = position + batch.sizeBytes;
@@ -87,7 +87,7 @@ export class Segment {
     return position;
   }
 
-  /** Cuts off everything from the batch at `offset` and `position` on. The index must be loaded. */
+  /** Removes the batch at `offset` and `position`, and all later batches. The index must be loaded. */
   truncate(offset: number, position: number): void {
     this.generation += 1;
     this.index?.truncate(offset, position);

@@ -1,9 +1,9 @@
 /**
- * Files by which one process tells the next how it stopped, and whether the controller knows:
+ * Marker files that record how the previous process shut down:
  *
- *     <dir>/.clean   exists only between a clean stop and the next start
- *     <dir>/.boot    the machine's boot id when the logs were last open
- *     <dir>/.loss    exists from a start that may have lost something until the controller knows of it
+ * - `.clean` exists only between a clean shutdown and the next startup.
+ * - `.boot` holds the machine's boot id from when the logs were last open.
+ * - `.loss` exists while a possible loss of unsynced writes has not been reported to the controller.
  */
 
 import type { Disk } from '../platform/ports.ts';
@@ -19,9 +19,9 @@ export class StopMarks {
   readonly #dir: string;
   readonly #bootId: string;
   readonly #lastBootId: string | undefined;
-  /** The last stop was clean: every log is as it was left. */
+  /** True if the last shutdown was clean. */
   readonly isClean: boolean;
-  /** An earlier process found that unsynced data may be gone, and ended before the controller knew. */
+  /** True if an earlier process detected a possible loss of unsynced data but exited before reporting it. */
   readonly #isUntold: boolean;
 
   private constructor(
@@ -39,22 +39,22 @@ export class StopMarks {
     this.#isUntold = names.includes(LOSS_FILE);
   }
 
-  /** Reads the marks and sets those of an open folder. Nothing may have been changed in the folder before. */
+  /** Reads the markers and updates them for an open directory. Call it before modifying any log. */
   static async take(disk: Disk, dir: string, names: readonly string[]): Promise<StopMarks> {
     const bootId = await disk.bootId();
     const lastBoot = await readChecked(disk, `${dir}/${BOOT_FILE}`);
     const marks = new StopMarks(disk, dir, names, bootId, lastBoot && new TextDecoder().decode(lastBoot));
-    // Note the loss first: once the other marks change, a later start could believe that nothing was lost.
+    // Write `.loss` first. Once the other markers change, a later startup could no longer detect the loss.
     if (!marks.nothingLost && !marks.#isUntold) await writeAtomically(disk, dir, LOSS_FILE, NOTHING);
     if (marks.isClean) {
-      // Remove the mark durably before anything changes, or a crash from now on would pass for a clean stop.
+      // Durably remove `.clean` before any write, or a later crash would look like a clean shutdown.
       await disk.remove(`${dir}/${CLEAN_FILE}`);
       await disk.syncDir(dir);
     }
     return marks;
   }
 
-  /** No acknowledged write can be gone, not even an unsynced one, or the controller knows of it already. */
+  /** True unless acknowledged but unsynced writes may have been lost without the controller knowing. */
   get nothingLost(): boolean {
     return !this.#isUntold && (this.isClean || !this.pageCacheLost);
   }
@@ -63,7 +63,10 @@ export class StopMarks {
     return this.#lastBootId !== this.#bootId;
   }
 
-  /** No boot id was noted, as after a disk failure, so nobody can tell what is in the page cache only. */
+  /**
+   * True if the boot id is missing, as after a disk failure. The page cache may then hold data that is not on
+   * disk.
+   */
   get isUnknown(): boolean {
     return this.#lastBootId === undefined && !this.isClean;
   }
@@ -87,7 +90,7 @@ export class StopMarks {
     await this.#disk.syncDir(this.#dir);
   }
 
-  /** Notes that the disk failed, so that the next start does not trust the page cache. */
+  /** Records a disk failure by deleting `.boot`, so that the next startup does not trust the page cache. */
   failed(): Promise<void> {
     return this.#disk.remove(`${this.#dir}/${BOOT_FILE}`);
   }

@@ -1,7 +1,7 @@
 /**
- * The batches that are still in memory. Each log has a `Tail` with its newest batches, in order and without a
- * gap. One `TailBudget` for the whole directory evicts the oldest beyond what readers reach back to, and beyond a limit in
- * bytes. A batch that is not on disk yet is never evicted.
+ * The in-memory cache of recent batches. Each log has a `Tail` that holds its newest batches, in order and
+ * without gaps. A `TailBudget` shared by all logs evicts the oldest batches when readers no longer need them
+ * or the size limit is reached. Unwritten batches are never evicted.
  */
 
 import { Ring } from './ring.ts';
@@ -9,7 +9,7 @@ import type { Segment } from './segment.ts';
 
 export interface TailBatch {
   readonly baseOffset: number;
-  /** The offset after the last one. */
+  /** The offset after the batch's last record. */
   readonly endOffset: number;
   readonly bytes: Uint8Array;
   readonly segment: Segment;
@@ -19,20 +19,23 @@ export interface TailBatch {
 
 interface CachedBatch extends TailBatch {
   readonly costBytes: number;
-  /** What the budget had been charged in all before this batch. */
+  /** The total bytes ever charged to the budget before this batch was added. It measures the batch's age. */
   readonly chargedBytes: number;
 }
 
-/** So much is kept although no reader has asked for it. */
+/** The cache keeps at least this many bytes, even without readers. */
 const KEPT_BYTES_MIN = 256 * 2 ** 10;
-/** `trim` looks past this many batches that are not on disk yet, then gives up until more is written. */
+/** `trim` stops after skipping this many unwritten batches. */
 const WAITING_MAX = 64;
 
 export class Tail {
   /** Batches that end at or below this are on disk and may be evicted. Set by the log. */
   writtenOffset = 0;
   readonly #budget: TailBudget;
-  /** In an array, evicted batches would outlive the cheap collections, and start a full one every 60 MB. */
+  /**
+   * A `Ring` is used because an array keeps evicted batches alive through minor GCs, causing a full GC every
+   * 60 MB.
+   */
   readonly #batches = new Ring<CachedBatch>();
 
   constructor(budget: TailBudget) {
@@ -55,16 +58,16 @@ export class Tail {
     this.#budget.trim();
   }
 
-  /** The batch that holds `offset`, if it is here. */
+  /** Returns the cached batch that contains `offset`, if any. */
   find(offset: number): CachedBatch | undefined {
     const batch = this.#batches.at(this.#search(offset));
     return batch !== undefined && batch.baseOffset <= offset ? batch : undefined;
   }
 
-  /** Returns whether the batch that holds `offset` is here for a reader, and tells the budget how far back that reaches. */
+  /** Returns whether the batch that contains `offset` is cached, and reports the read to the budget. */
   serves(offset: number): boolean {
     const batch = this.find(offset);
-    // Nobody knows how long ago a missing batch came, so its reader asks for the whole limit.
+    // The age of a missing batch is unknown, so a cache miss raises the target size to the limit.
     this.#budget.reached(batch?.chargedBytes ?? Number.NEGATIVE_INFINITY);
     return batch !== undefined;
   }
@@ -84,7 +87,7 @@ export class Tail {
     }
   }
 
-  /** Drops the batches that end at or before `offset`, as far as they are on disk. */
+  /** Evicts the written batches that end at or before `offset`. */
   forgetBefore(offset: number): void {
     while ((this.#batches.at(0)?.endOffset ?? Number.POSITIVE_INFINITY) <= offset) {
       if (!this.evictFirst()) return;
@@ -100,7 +103,7 @@ export class Tail {
     return true;
   }
 
-  /** The first batch that ends after `offset`. */
+  /** Returns the index of the first batch that ends after `offset`. */
   #search(offset: number): number {
     let low = 0;
     let high = this.#batches.length;
@@ -114,17 +117,21 @@ export class Tail {
 }
 
 /**
- * Keeps no more than readers need. A batch that waits here for two cheap garbage collections is freed by a full one alone, which
- * comes after each 64 MB of them and holds up everything for some 30 ms. At a few megabytes a second, every batch of a full cache
- * would wait so long, though followers and consumers have read it within milliseconds.
+ * Sizes the tail cache to what readers need. A batch that survives two minor GCs can only be freed by a full
+ * GC, which runs after every 64 MB of such batches and pauses the node for about 30 ms. At a few megabytes
+ * per second, every batch in a full cache would survive that long, although followers and consumers read it
+ * within milliseconds.
  */
 export class TailBudget {
   readonly #bytesMax: number;
   #bytes = 0;
   #chargedBytes = 0;
-  /** Twice the distance from the newest batch at which somebody has read lately. */
+  /** The target cache size: twice the largest recent lag of a reader, in bytes. */
   #wantedBytes = 0;
-  /** One entry for each batch, the oldest first. A truncated batch leaves its entry, which does no harm. */
+  /**
+   * The eviction queue, with one entry per batch, oldest first. Entries of truncated batches remain and are
+   * harmless.
+   */
   readonly #queue = new Ring<Tail>();
   #newestBuffer: ArrayBufferLike | undefined;
 
@@ -140,22 +147,23 @@ export class TailBudget {
     return this.#chargedBytes;
   }
 
-  /** Takes note of a read of the batch that came after so many bytes. */
+  /** Raises the target size after a read of the batch that was added at `chargedBytes`. */
   reached(chargedBytes: number): void {
     const wantedBytes = Math.min(2 * (this.#chargedBytes - chargedBytes), this.#bytesMax);
     this.#wantedBytes = Math.max(this.#wantedBytes, wantedBytes);
   }
 
   /**
-   * Returns what keeping a batch costs. A view keeps its whole buffer alive, so the first batch of a buffer
-   * (a network message, say) pays for all of it, and those that follow pay nothing.
+   * Charges a batch to the budget and returns its cost. A view keeps its whole buffer (such as a network
+   * message) alive, so the first batch in a buffer is charged for all of it and later batches are free.
    */
   charge(tail: Tail, bytes: Uint8Array): number {
     const costBytes = bytes.buffer === this.#newestBuffer ? 0 : bytes.buffer.byteLength;
     this.#newestBuffer = bytes.buffer;
     this.#bytes += costBytes;
     this.#chargedBytes += costBytes;
-    // A reader that comes back after the same distance still finds its batches, also if it is a third late.
+    // Shrink the target slowly, so that a periodic reader still hits the cache even if it lags a third more
+    // next time.
     this.#wantedBytes -= costBytes / 2;
     this.#queue.push(tail);
     return costBytes;
@@ -171,7 +179,7 @@ export class TailBudget {
     this.#bytes -= costBytes;
   }
 
-  /** Evicts the oldest batches down to what is wanted, as far as they are on disk. */
+  /** Evicts the oldest written batches until the cache is within its target size. */
   trim(): void {
     const keptBytes = Math.min(Math.max(this.#wantedBytes, KEPT_BYTES_MIN), this.#bytesMax);
     const waiting: Tail[] = [];

@@ -15,7 +15,7 @@ export interface TimestampedOffset {
   readonly leaderEpoch: number;
 }
 
-/** Stands for no timestamp; no record has one this small. */
+/** Means "no timestamp". It is smaller than any record's timestamp. */
 const NONE = -1;
 
 export class TimestampSearch {
@@ -40,8 +40,8 @@ export class TimestampSearch {
   }
 
   /**
-   * Finds the largest timestamp below `endOffset` and returns its first record. As a rule, this reads the end
-   * of one segment and one batch, because the indexes know the rest.
+   * Returns the first record with the largest timestamp below `endOffset`. With the help of the indexes, this
+   * usually reads only the end of one segment and one batch.
    */
   async largestBelow(endOffset: number): Promise<TimestampedOffset | undefined> {
     const timestamp = await this.#largestTimestamp(endOffset);
@@ -69,8 +69,8 @@ export class TimestampSearch {
   }
 
   /**
-   * Finds the largest timestamp of a segment below `endOffset`. The one that the segment claims may be too
-   * large, after a truncation or because of records at or after `endOffset`.
+   * Finds a segment's largest timestamp below `endOffset`. `segment.maxTimestamp` is only an upper bound,
+   * because it may come from truncated records or records at or after `endOffset`.
    */
   async #largestInSegment(segment: Segment, endOffset: number): Promise<number> {
     const end = Math.min(endOffset, segment.endOffset);
@@ -107,7 +107,10 @@ export class TimestampSearch {
   }
 }
 
-/** Loads the codec of a batch that may hold the answer. Without it the answer is less exact, but as safe. */
+/**
+ * Loads the codec of a batch that may contain the record. If that fails, the search falls back to the batch's
+ * base offset.
+ */
 async function loadCodecFor(batch: Uint8Array, timestamp: number): Promise<void> {
   const { attributes, maxTimestamp } = readBatchHeader(batch);
   const compression = attributes & ATTRIBUTE.compressionMask;
@@ -131,15 +134,15 @@ function firstRecordSince(
     }
     return undefined;
   } catch {
-    // The batch is malformed, or too expensive to decompress. Its start is a safe answer, because a reader that
-    // begins there can skip older records.
+    // The batch is malformed or too expensive to decompress. Returning its base offset is safe, because a
+    // consumer that starts there can skip the older records.
     return { offset: Math.max(baseOffset, startOffset), timestamp: maxTimestamp, leaderEpoch };
   }
 }
 
 /**
- * Returns whether the header shows that all records of a batch are older. A header without a timestamp shows
- * nothing: see `largestTimestamp`.
+ * Returns whether the header shows that all records of a batch are older than `timestamp`. The result is
+ * false for a header without a max timestamp (see `largestTimestamp`).
  */
 function isBefore(maxTimestamp: number, timestamp: number): boolean {
   return maxTimestamp >= 0 && maxTimestamp < timestamp;

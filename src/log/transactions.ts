@@ -1,19 +1,16 @@
-/**
- * What readers of a log must know of its transactions (KIP-98): which offsets are not decided yet, and which
- * transactions were aborted.
- */
+/** Tracks a log's open and aborted transactions for `read_committed` consumers (KIP-98). */
 
 /** A transaction whose records `read_committed` skips. */
 export interface AbortedTransaction {
   readonly producerId: number;
   readonly firstOffset: number;
-  /** The offset of its marker. */
+  /** The offset of the abort marker. */
   readonly lastOffset: number;
 }
 
 /** The transactions of one segment, stored with the producers' states at its end. */
 export interface SegmentTransactions {
-  /** Those whose marker is in this segment, in order of the markers. */
+  /** The aborted transactions whose marker is in this segment, in marker order. */
   readonly aborted: AbortedTransaction[];
   /** The first offset of the oldest transaction that is open at the end of the segment; Infinity if none is. */
   openOffset: number;
@@ -25,16 +22,16 @@ export function noTransactions(): SegmentTransactions {
 
 /** The transactions that hold the last stable offset back. */
 export class UnstableTransactions {
-  /** The first offset of each, ascending. */
+  /** The first offset of each unstable transaction, in ascending order. */
   readonly #starts: Set<number>;
-  /** Those whose marker is in the log, but not yet below the high watermark; in order of the markers. */
+  /** Transactions whose marker is appended but not yet below the high watermark, in marker order. */
   #decided: { readonly startOffset: number; readonly markerOffset: number }[] = [];
 
   constructor(openOffsets: readonly number[] = []) {
     this.#starts = new Set(openOffsets.toSorted((a, b) => a - b));
   }
 
-  /** The first offset of the oldest one; Infinity if there is none. */
+  /** The first offset of the oldest unstable transaction, or Infinity if there is none. */
   get firstOffset(): number {
     for (const offset of this.#starts) return offset;
     return Number.POSITIVE_INFINITY;
@@ -48,7 +45,7 @@ export class UnstableTransactions {
     this.#decided.push({ startOffset, markerOffset });
   }
 
-  /** Forgets the transactions whose marker is on every in-sync replica: no fail-over opens them again. */
+  /** Removes the transactions whose marker is below the high watermark, since a failover cannot reopen them. */
   settle(highWatermark: number): void {
     let settled = 0;
     for (const { startOffset, markerOffset } of this.#decided) {

@@ -1,4 +1,7 @@
-/** Takes removed partitions out of the way at once and deletes them later: mistakes can be undone by hand. */
+/**
+ * Moves removed partitions to `.trash` and deletes them after a delay, so that an operator can undo a
+ * mistake.
+ */
 
 import type { Disk, Timer, Timers } from '../platform/ports.ts';
 import { isDiskFull } from './file-helpers.ts';
@@ -10,7 +13,7 @@ export class Trash {
   readonly #folder: string;
   readonly #delayMs: number;
   readonly #onError: (error: unknown) => void;
-  /** The paths to delete, by the timers that will. */
+  /** The paths that are waiting for deletion, by timer. */
   readonly #pending = new Map<Timer, string>();
   #isHurried = false;
   #count = 0;
@@ -25,15 +28,15 @@ export class Trash {
   }
 
   /**
-   * Deletes what earlier runs left here, without a delay: on a full disk, this run may end as early as those
-   * did, and the room is needed.
+   * Immediately deletes whatever earlier processes left in the trash. On a full disk, the process may not
+   * live long enough for a delayed deletion.
    */
   async resume(): Promise<void> {
     for (const name of await this.#disk.readDir(this.#folder))
       this.#deleteLater(`${this.#folder}/${name}`, 0);
   }
 
-  /** Moves a folder of the directory here, durably. Does nothing if the folder is missing. */
+  /** Durably moves a partition directory to the trash. Does nothing if the directory is missing. */
   async take(folder: string): Promise<void> {
     if (!(await this.#disk.exists(folder))) return;
     const path = await this.#freeName(folder.slice(folder.lastIndexOf('/') + 1));
@@ -43,7 +46,7 @@ export class Trash {
     this.#deleteLater(path, this.#isHurried ? 0 : this.#delayMs);
   }
 
-  /** While it is hurried, it deletes without a delay, because the room is needed. */
+  /** While set, the trash is emptied without delay because disk space is low. */
   hurry(isHurried: boolean): void {
     this.#isHurried = isHurried;
     const paths = [...this.#pending.values()];

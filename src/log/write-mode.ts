@@ -1,13 +1,13 @@
 /**
- * Chooses how a log's batches are written. Consumers that lag read from the leader's page cache, while that of a follower would only
- * push it out, so a busy follower writes past it. A quiet one does not: padding costs a sync to cut off, which thousands of logs
- * would wait for at a fail-over.
+ * Chooses how a log's batches are written. A busy follower uses direct I/O, which leaves the page cache to
+ * leader partitions and their lagging consumers. A quiet follower does not: removing the padding of a direct
+ * write costs an fsync, which would slow down a failover of thousands of partitions.
  */
 
 import type { LogConfig } from './log-config.ts';
 import type { LogContext } from './log-context.ts';
 
-/** A `direct` write is synced too, and leaves padding. */
+/** A `direct` write bypasses the page cache, is also fsynced, and leaves padding after the last batch. */
 export type WriteMode = 'unsynced' | 'synced' | 'direct';
 
 const SECOND_MS = 1000;
@@ -24,7 +24,10 @@ export class WriteModeSelector {
     this.#context = context;
   }
 
-  /** A segment that `isPadded` stays with direct writes for as long as the replica follows. */
+  /**
+   * Returns the mode for the next write. A padded segment keeps using direct I/O while the replica is a
+   * follower.
+   */
   next(flush: LogConfig['flush'], bytes: number, isPadded: boolean): WriteMode {
     if (flush !== 'sync') return 'unsynced';
     const { clock, limits, mayPad } = this.#context;

@@ -9,14 +9,14 @@ import type { Endpoint, ReplicaKey, Voter } from './types.ts';
 import { isSame } from './types.ts';
 import { voterFromWire } from './wire.ts';
 
-/** The answer of one peer: its own disk, and the cluster it belongs to. A silent peer has no answer. */
+/** A peer's response to a bootstrap probe: its directory id and the cluster that it belongs to. */
 export interface PeerResponse {
   readonly directoryId: string;
-  /** Undefined when the peer is blank, too. */
+  /** Undefined if the peer has not joined a cluster either. */
   readonly cluster: Membership | undefined;
 }
 
-/** The facts that a node needs to take part: the id of the cluster, and its voters. */
+/** The cluster id and voter set that a node needs to join the quorum. */
 export interface Membership {
   readonly clusterId: string;
   readonly voters: readonly Voter[];
@@ -24,29 +24,27 @@ export interface Membership {
   readonly isCreator?: boolean;
 }
 
-/** A voter as the configuration names it. The id of its disk is only known once the voter has answered. */
+/** A voter from the configuration. Its directory id is unknown until it responds. */
 export interface ConfiguredVoter extends Partial<Endpoint> {
   readonly id: number;
 }
 
 export type BootstrapDecision =
   | { readonly kind: 'join'; readonly membership: Membership }
-  /** Every configured voter is blank, and it falls to this node to create the cluster, with these voters. */
+  /** No configured voter belongs to a cluster yet, so this node creates one with these voters. */
   | { readonly kind: 'create'; readonly voters: readonly Voter[] }
   | { readonly kind: 'wait'; readonly reason: string };
 
 /**
- * Decides what a blank node does, given the answers that it got:
+ * Decides what a node with an empty data directory does, given its peers' responses:
  *
- * | a peer knows a cluster | all configured voters answered | this node has the lowest id | then |
- * | --- | --- | --- | --- |
- * | yes | any | any | join it: as a voter if it names this node on this very disk, else as an observer |
- * | no | no | any | wait for those who did not answer |
- * | no | yes | yes | create the cluster |
- * | no | yes | no | wait for the lowest to create it |
+ * 1. If a peer belongs to a cluster, join it. The node is a voter only if the voter set has its node id and
+ * directory id. Otherwise it is an observer.
+ * 2. If a configured voter has not responded, wait.
+ * 3. If this node has the lowest id, create the cluster. Otherwise wait for that node to create it.
  *
- * A node whose disk was wiped therefore never votes as though it remembered its votes: its directory id is a
- * new one. When two nodes start at the same time, only one of them creates the cluster.
+ * A node with a wiped disk has a new directory id, so it cannot vote again after forgetting its votes. If two
+ * nodes start at the same time, only one creates the cluster.
  */
 export function decideBootstrap(
   self: ReplicaKey,
@@ -67,7 +65,7 @@ export function decideBootstrap(
   if (silent.length > 0) {
     return {
       kind: 'wait',
-      reason: `waiting for voter ${silent.join(', ')} to answer before the cluster is created`,
+      reason: `waiting for voter ${silent.join(', ')} to respond before the cluster is created`,
     };
   }
   const lowest = Math.min(...voterIds);
@@ -83,9 +81,9 @@ export function decideBootstrap(
 export interface BootstrapOptions {
   readonly self: ReplicaKey;
   readonly voters: readonly ConfiguredVoter[];
-  /** Create a cluster of this one voter without asking anybody. */
+  /** Creates a cluster with this node as its only voter, without contacting any peer. */
   readonly alone: boolean;
-  /** The newest version of the catalogue that this node can read. */
+  /** The highest protocol version that this node supports. */
   readonly catalogueVersion: number;
   readonly timers: Timers;
   readonly random: Random;
@@ -98,11 +96,14 @@ const PROBE_DELAY_MS_MAX = 1000;
 /** At most this many different reasons for waiting are logged. */
 const TOLD_MAX = 100;
 
-/** Handles the first start of a blank node: asks the configured voters until it is clear what to do. */
+/**
+ * Bootstraps a node with an empty data directory: probes the configured voters until it can join or create a
+ * cluster.
+ */
 export class Bootstrap {
   readonly #options: BootstrapOptions;
   readonly #answers = new Map<number, PeerResponse>();
-  /** The reason why a voter has not answered, by the id of the voter. */
+  /** The reason why the last probe failed, by voter id. */
   readonly #failures = new Map<number, string>();
   readonly #told = new Set<string>();
   #blockedOn: string | undefined;
@@ -115,7 +116,7 @@ export class Bootstrap {
     this.#options = options;
   }
 
-  /** The reason why this node does not take part yet. */
+  /** The reason why this node has not joined a cluster yet. */
   get blockedOn(): string | undefined {
     return this.#blockedOn;
   }
@@ -128,14 +129,14 @@ export class Bootstrap {
     const { catalogueVersion } = this.#options;
     for (let delayMs = PROBE_DELAY_MS_MIN; ; delayMs = Math.min(2 * delayMs, PROBE_DELAY_MS_MAX)) {
       await Promise.all(voterIds.filter((id) => id !== self.id).map((id) => this.#probe(id)));
-      if (this.#stopped) throw new RaftError('STOPPED', 'stopped before the node knew its cluster');
+      if (this.#stopped) throw new RaftError('STOPPED', 'stopped before the node joined a cluster');
       if (this.#isTooOld) throw tooOld(catalogueVersion);
       const decision = decideBootstrap(self, voterIds, this.#answers);
       if (decision.kind === 'create') return this.#create(decision.voters);
       if (decision.kind === 'join') {
         const { clusterId, voters } = decision.membership;
         const isVoter = voters.some((voter) => isSame(voter, self));
-        logger.info({ clusterId, isVoter }, 'Joining the cluster that a peer knows');
+        logger.info({ clusterId, isVoter }, 'Joining an existing cluster');
         return decision.membership;
       }
       this.#wait(decision.reason);
@@ -150,19 +151,21 @@ export class Bootstrap {
     });
     const reason = failures.length === 0 ? decided : `${decided} (${failures.join('; ')})`;
     this.#blockedOn = reason;
-    // Each reason is logged once, since two may alternate: a machine that is up without its node refuses the
-    // connection, and one that is down stays silent.
+    // Log each reason only once, because reasons can alternate: a machine whose node is stopped refuses the
+    // connection, and a machine that is down times out.
     if (this.#told.has(reason) || this.#told.size >= TOLD_MAX) return;
     this.#told.add(reason);
     this.#options.logger.info({ reason }, 'Not part of a cluster yet');
   }
 
-  /** Asks the voters again at once, because a peer that belongs to a cluster has called this node. */
+  /** Probes the voters again immediately, for example because a cluster member has contacted this node. */
   nudge(): void {
     this.#wake?.();
   }
 
-  /** A peer asks this node. One that had not answered here is up by now. */
+  /**
+   * Called when a peer probes this node. If that peer has not responded yet, it is now up, so probe it again.
+   */
   greetedBy(id: number): void {
     if (!this.#answers.has(id)) this.nudge();
   }
@@ -172,7 +175,10 @@ export class Bootstrap {
     this.nudge();
   }
 
-  /** The first voter set holds the addresses, for nodes that join after the configuration has changed. */
+  /**
+   * Creates the cluster. The first voter set includes addresses, for nodes that join after the configuration
+   * has changed.
+   */
   #create(founders: readonly ReplicaKey[]): Membership {
     const voters = founders.map((founder): Voter => {
       const { host, port } = this.#options.voters.find(({ id }) => id === founder.id) ?? {};
@@ -181,12 +187,12 @@ export class Bootstrap {
     const clusterId = uuidFrom(this.#options.random.bytes(16));
     this.#options.logger.info(
       { clusterId, voters },
-      'Creating a new cluster: every configured voter is blank',
+      'Creating a new cluster: no configured voter belongs to one',
     );
     return { clusterId, voters, isCreator: true };
   }
 
-  /** Asks one voter. Its older answer no longer counts: it may have another disk by now. */
+  /** Probes one voter. Its previous response is discarded, because its disk may have been replaced since. */
   async #probe(id: number): Promise<void> {
     const { self } = this.#options;
     this.#answers.delete(id);
@@ -204,7 +210,7 @@ export class Bootstrap {
       if (errorCode === ERROR_CODE.UNSUPPORTED_VERSION) this.#isTooOld = true;
       if (errorCode !== 0) return;
       if (nodeId !== id) {
-        this.#failures.set(id, `node ${nodeId} is there`);
+        this.#failures.set(id, `its address belongs to node ${nodeId}`);
         return;
       }
       const cluster = clusterId === null ? undefined : { clusterId, voters: voters.map(voterFromWire) };

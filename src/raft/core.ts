@@ -1,17 +1,16 @@
 /**
- * The metadata quorum: Raft (Ongaro & Ousterhout 2014, Ongaro's thesis) with pre-vote, check-quorum,
- * pipelined appends, observers and chunked snapshots. This folder may import `protocol/` and `platform/`; it
- * does not know what an entry means. Begin reading here. Each of the other files has one job:
+ * The metadata quorum: Raft (Ongaro & Ousterhout 2014, and Ongaro's thesis) with pre-vote, check-quorum,
+ * pipelined appends, observers and chunked snapshots. As in KRaft, a Raft term is called an epoch. This layer
+ * treats entries as opaque and may import `protocol/` and `platform/`. Start reading here.
  *
- * - the pure core: `types.ts` (inputs and effects), `state.ts` (the state that the roles share),
- *   `log-view.ts` (the log in memory), `voter-set.ts` and `voter-changes.ts` (the voters, and how they
- *   change), `roles.ts` (the transitions between roles), `election.ts`, `leader.ts`, `sending.ts`,
- *   `commit.ts`, `progress.ts`, `read-index.ts` (reads that write no entry), `follower.ts`, `snapshots.ts`;
- * - the shell: `raft-node.ts` (`RaftNode`, the class that other folders use), `driver.ts` (carries effects
- *   out), `view.ts` (what it announces), `wire.ts` (translates the core's messages into those of the catalogue), `bootstrap.ts` (safe first
- *   start), `voter-admin.ts` (changes of the voters for operators), `refused-peers.ts`, `describe.ts`,
- *   `metrics.ts`, `errors.ts`;
- * - the disk: `storage.ts` (group commit), `wal-format.ts`, `wal-recovery.ts`, `snapshot-file.ts`.
+ * - Pure core: `types.ts` (inputs and effects), `state.ts` (state shared by all roles), `log-view.ts` (the
+ *   in-memory log), `voter-set.ts` and `voter-changes.ts` (membership), `roles.ts` (role transitions),
+ *   `election.ts`, `leader.ts`, `sending.ts`, `progress.ts`, `read-index.ts` (linearizable reads),
+ *   `follower.ts`, `snapshots.ts`.
+ * - Shell: `raft-node.ts` (`RaftNode`, the public class), `driver.ts` (executes effects), `wire.ts` (converts
+ *   core messages to protocol messages), `bootstrap.ts` (first startup), `voter-admin.ts` (operators' voter
+ *   changes), `describe.ts`, `metrics.ts`, `errors.ts`.
+ * - Storage: `storage.ts` (group commit), `wal-format.ts`, `wal-recovery.ts`, `snapshot-file.ts`.
  */
 
 import { maybeCommit } from './commit.ts';
@@ -75,7 +74,10 @@ export class RaftCore {
     return this.#s.role === 'leader' ? leaderDeadlineMs(this.#s) : this.#s.electionDeadlineMs;
   }
 
-  /** Takes one input and returns the effects, in order. Throws when an invariant is broken: then crash. */
+  /**
+   * Processes one input and returns its effects in order. Throws if an invariant is violated; the caller must
+   * then crash.
+   */
   step(input: Input, nowMs: number): Effect[] {
     const s = this.#s;
     switch (input.kind) {
@@ -136,19 +138,22 @@ export class RaftCore {
     if (nowMs < s.electionDeadlineMs) return;
     if (s.mayStand) {
       startPreVote(s, nowMs);
-      // The others may have removed this node from the voters and send it no more entries. After a hello the
-      // leader sends it entries as to an observer, and from these it learns of its removal.
+      // This node may have been removed from the voter set without knowing. A hello registers it as an
+      // observer, so that it receives the entry that removed it.
       if (s.role === 'prospective' && s.electionAttempts > 1) this.#sayHello();
       return;
     }
     this.#seekLeader(nowMs);
   }
 
-  /** Asks the peers in turn who leads: an observer does so when it hears no leader. */
+  /**
+   * Queries the peers in turn for the current leader. An observer does this when it has lost contact with the
+   * leader.
+   */
   #seekLeader(nowMs: number): void {
     const s = this.#s;
     if (s.leaderId !== undefined)
-      s.note('No leader is heard: asking the voters for one', { leaderId: s.leaderId });
+      s.note('No contact with a leader; querying the voters', { leaderId: s.leaderId });
     s.leaderId = undefined;
     s.leaderContactMs = Number.NEGATIVE_INFINITY;
     armRetryTimer(s, nowMs);
@@ -157,7 +162,7 @@ export class RaftCore {
 
   #sayHello(): void {
     const s = this.#s;
-    // All voters that an old log names may be gone by now, so the configured ones are asked as well.
+    // Include the configured voters, because all voters in an outdated log may have been replaced.
     const seeds = s.seeds.filter(({ id }) => s.voters.every((voter) => voter.id !== id));
     const others = [...s.voters, ...seeds].filter(({ id }) => id !== s.self.id);
     const peer = others[s.helloTurn++ % Math.max(others.length, 1)];
@@ -171,21 +176,20 @@ export class RaftCore {
     s.needsFlush = true;
   }
 
-  /** Returns the reason why this change of the voters is refused now, or undefined when it is possible. */
+  /** Returns the reason why this voter change would be rejected now, or undefined if it is allowed. */
   refuseVoterChange(change: VoterChange, nowMs: number): VoterRefusal | undefined {
     const next = nextVoterSet(this.#s, change, nowMs);
     return typeof next === 'string' ? next : undefined;
   }
 
-  /** True while this node leads, has committed the no-op of its epoch, and is not handing over. */
+  /** True while this node is the leader, has committed its epoch's no-op, and is not transferring leadership. */
   get canPropose(): boolean {
     return this.#s.noOpCommitted && this.#s.resignDeadlineMs === Number.POSITIVE_INFINITY;
   }
 
   /**
-   * True while a live replica is being sent a snapshot. New snapshots would delete the one being sent, and
-   * the log entries that follow it. A slow replica would then be sent one snapshot after the other, and never
-   * catch up.
+   * True while a snapshot is being sent to a live replica. Taking new snapshots would delete that one and the
+   * entries after it, so a slow replica might never catch up.
    */
   isSendingSnapshot(nowMs: number): boolean {
     const { replicas, limits } = this.#s;
@@ -233,7 +237,7 @@ export class RaftCore {
       adoptEpoch(s, response.epoch, nowMs);
       return;
     }
-    // An answer to a request of an older epoch says nothing about this one.
+    // Ignore responses to requests from an earlier epoch.
     if (s.role !== 'leader' || request.type === 'hello' || request.epoch !== s.epoch) return;
     const progress = s.replicas.get(keyOf(from));
     if (!progress) return;
@@ -253,16 +257,16 @@ export class RaftCore {
   }
 
   /**
-   * A peer has named the leader, so this node registers there as an observer. It follows the leader at once,
-   * and does not wait for the first append: the leader may not know the address of a new node until that node
-   * has contacted it as a broker.
+   * Registers this node as an observer with the leader that a peer named. The node follows that leader
+   * without waiting for the first append, because the leader may not know a new node's address until it
+   * registers as a broker.
    */
   #onHelloResponse(from: ReplicaKey, response: HelloResponse, nowMs: number): void {
     const s = this.#s;
     if (s.leaderId !== undefined || response.epoch < s.epoch) return;
     if (response.leaderId === undefined || response.leaderId === s.self.id) return;
-    // The leader may belong to a voter set that is not in this log yet. Its directory id can stay empty then,
-    // since a hello is for a node, whatever its disk.
+    // The leader may be in a voter set that this log does not have yet. The directory id can then be empty,
+    // because a hello is addressed by node id only.
     const known = s.voters.find((voter) => voter.id === response.leaderId);
     const leader = known ?? { id: response.leaderId, directoryId: '' };
     if (!s.isVoter) {

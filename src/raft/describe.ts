@@ -4,7 +4,7 @@ import { isSame, keyOf } from './types.ts';
 export interface ReplicaDescription {
   readonly id: number;
   readonly directoryId: string;
-  /** The last index that it has on disk; -1 when this node does not know. */
+  /** The last index that the replica has on disk, or -1 if unknown. */
   readonly matchIndex: number;
   readonly lastContactMsAgo: number;
 }

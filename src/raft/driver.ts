@@ -7,18 +7,21 @@ import type { RaftStorage } from './storage.ts';
 import type { Effect, Entry, Input, ReplicaKey, Request, Response, Role } from './types.ts';
 import { isSeenBy, type View, viewOf } from './view.ts';
 
-/** Gives the entries their meaning. All calls are synchronous and in log order; a throw ends the process. */
+/**
+ * The state machine that Raft replicates. Calls are synchronous and in log order. An exception crashes the
+ * process.
+ */
 export interface StateMachine {
   /** Applies committed entries. An empty payload is a no-op. */
   apply(entries: readonly Entry[]): void;
-  /** Returns the state after everything applied so far, in parts that may be encoded when asked for. */
+  /** Returns a snapshot of the applied state, in parts that may be encoded lazily. */
   snapshot(): Iterable<Uint8Array>;
   restore(index: number, bytes: Uint8Array): void;
-  /** The newest version of the catalogue that all replicas can read, by the entries applied so far. */
+  /** Returns the cluster's feature level according to the entries applied so far. */
   catalogueLevel(): number;
   /** Checks that this node can read entries that may be committed. @throws RaftError CATALOGUE_TOO_OLD */
   check(entries: readonly Entry[]): void;
-  /** The no-op of this epoch, at `lastIndex`, and all before it are applied: this node may decide now. */
+  /** Called when this node is leader and has applied all entries up to its epoch's no-op at `lastIndex`. */
   onLeader(epoch: number, lastIndex: number): void;
   onNotLeader(): void;
 }
@@ -29,30 +32,33 @@ export interface RaftDriverOptions {
   readonly stateMachine: StateMachine;
   readonly platform: Pick<Platform, 'clock' | 'timers' | 'logger' | 'crash'>;
   readonly meter: Meter;
-  /** The last entry whose effect the state machine holds already. */
+  /** The last entry that the state machine has already applied. */
   readonly applied: { readonly index: number; readonly epoch: number };
   /** A snapshot is taken after this many applied entries, or this many bytes of them. */
   readonly snapshotEntries: number;
   readonly snapshotBytes: number;
-  /** Called when the role, the leader, the epoch or the voters changed, or whether proposals are taken. */
+  /** Called when the role, leader, epoch, voter set or `canPropose` changes. */
   onChange(): void;
-  /** Sends a request to another replica. Resolves with undefined when the answer was an error. */
+  /** Sends a request to another replica. Resolves to undefined for an error response. */
   request(to: ReplicaKey, request: Request): Promise<Response | undefined>;
 }
 
 /**
- * Confirmations of the leadership begin at least this long after each other. Each costs a message to every
- * voter and its answer, so a leader that is asked thousands of times a second has many callers share one.
+ * The minimum interval between leadership confirmations. Each costs a round trip to every voter, so
+ * concurrent callers share one.
  */
 const CONFIRM_INTERVAL_MS = 10;
 
-/** So many bytes of committed entries may take a good part of a second to apply: they may change thousands of partitions. */
+/**
+ * Above this size, the leader sends pending messages before it applies entries. Such entries can change
+ * thousands of partitions and take a large part of a second to apply.
+ */
 const APPLIED_AT_ONCE_BYTES_MAX = 2 ** 15;
 
-/** While a snapshot is being sent, the next one waits until it is due this many times over. */
+/** While a snapshot is being sent, the next one is postponed until this multiple of the snapshot threshold. */
 const POSTPONED_MAX = 10;
 
-/** Carries the core's effects out, in order, and feeds completions back. Holds no rule of the protocol. */
+/** Executes the core's effects in order and feeds the results back as inputs. It contains no protocol logic. */
 export class RaftDriver {
   readonly #options: RaftDriverOptions;
   #effects: Effect[] = [];
@@ -61,7 +67,7 @@ export class RaftDriver {
   #isFlushScheduled = false;
   readonly #waiting = new Map<number, (response: Response | undefined) => void>();
   readonly #confirming = new Map<number, (isLeader: boolean) => void>();
-  /** The confirmation that has not begun yet, which later callers share. */
+  /** The next scheduled leadership confirmation, shared by all callers until it starts. */
   #nextConfirmation: Promise<boolean> | undefined;
   #confirmedAtMs = Number.NEGATIVE_INFINITY;
   #nextToken = 1;
@@ -92,7 +98,7 @@ export class RaftDriver {
     return this.#applied.index;
   }
 
-  /** Feeds one input to the core and begins to carry out the effects. */
+  /** Feeds one input to the core and starts executing its effects. */
   input(input: Input): void {
     if (this.#isStopped) return;
     try {
@@ -104,7 +110,7 @@ export class RaftDriver {
     this.#afterStep();
   }
 
-  /** Passes a replica's request to the core. Resolves with undefined if this node stops before the answer. */
+  /** Passes a replica's request to the core. Resolves to undefined if this node stops before responding. */
   ask(from: ReplicaKey, request: Request): Promise<Response | undefined> {
     if (this.#isStopped) return Promise.resolve(undefined);
     const token = this.#nextToken++;
@@ -114,7 +120,7 @@ export class RaftDriver {
     });
   }
 
-  /** Resolves with true if this node still led at the time of the call, and nobody had taken over. */
+  /** Resolves to true if a majority confirms that this node was still the leader at the time of the call. */
   confirm(): Promise<boolean> {
     if (this.#nextConfirmation) return this.#nextConfirmation;
     const { clock, timers } = this.#options.platform;
@@ -124,7 +130,7 @@ export class RaftDriver {
     this.#nextConfirmation = new Promise((resolve) => {
       timers.set(delayMs, () => {
         this.#nextConfirmation = undefined;
-        // In a later epoch, another leader may have come and gone since the call.
+        // If the epoch has changed, another node may have been leader since the call.
         resolve(epoch === this.#options.core.state.epoch && this.#confirm());
       });
     });
@@ -141,7 +147,7 @@ export class RaftDriver {
     });
   }
 
-  /** Takes no further input, finishes the writes under way and gives out the replies that waited for them. */
+  /** Stops accepting input, completes in-flight writes and sends the replies that were waiting for them. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     if (this.#timer) this.#options.platform.timers.clear(this.#timer.handle);
@@ -152,7 +158,10 @@ export class RaftDriver {
     this.#confirming.clear();
   }
 
-  /** Carries effects out one at a time: what the state machine proposes meanwhile comes after them. */
+  /**
+   * Executes effects one at a time. Effects of proposals made during execution are queued after the current
+   * ones.
+   */
   #drain(): void {
     if (this.#isDraining) return;
     this.#isDraining = true;
@@ -168,9 +177,9 @@ export class RaftDriver {
   }
 
   /**
-   * Lets the messages to other replicas go first: they learn that the entries are committed, and apply them at the same
-   * time as this one. All other effects wait, and also the messages that depend on a write among them. Only a leader does
-   * so: the next request to a follower may come from a client that was told of the change already.
+   * Sends pending messages before a large apply, so that followers learn the commit index and apply the
+   * entries in parallel. All other effects wait, including messages queued after a write. Only a leader does
+   * this, because a follower's next request may come from a client that has already seen the change.
    */
   #applyLater(apply: Effect): void {
     const persistAt = this.#effects.findIndex(({ kind }) => kind === 'persist');
@@ -264,7 +273,7 @@ export class RaftDriver {
     } catch (error) {
       this.#options.platform.logger.debug(
         { to: to.id, type: request.type, error },
-        'A request of the quorum failed',
+        'A Raft request failed',
       );
     }
     if (response) this.input({ kind: 'response', from: to, request, response });
@@ -278,7 +287,7 @@ export class RaftDriver {
     try {
       return { ...request, chunk: await storage.readChunk(snapshot.index, position, lengthBytes) };
     } catch (error) {
-      // If the newest snapshot is lost, another is taken from memory, or the replica would wait forever.
+      // If the newest snapshot is unreadable, take a new one from memory, or the replica would wait forever.
       this.#isSnapshotLost ||= snapshot.index === core.state.snapshot.index;
       throw error;
     }
@@ -303,7 +312,10 @@ export class RaftDriver {
     this.#options.onChange();
   }
 
-  /** Counts the elections. Each epoch has one, and whoever leads in an epoch stood in its election. */
+  /**
+   * Updates the election metrics once per epoch. A leader also counts as having been a candidate in its
+   * epoch.
+   */
   #countElections(role: Role, epoch: number): void {
     if ((role === 'candidate' || role === 'leader') && epoch !== this.#stoodInEpoch) {
       this.#stoodInEpoch = epoch;
@@ -360,7 +372,7 @@ export class RaftDriver {
     try {
       for (const part of parts) {
         data.push(part);
-        // The event loop gets a turn after each part, so that the quorum does not miss this node.
+        // Yield to the event loop after each part, so that Raft heartbeats are not delayed.
         await new Promise<void>((resolve) => this.#options.platform.timers.soon(resolve));
         if (this.#isStopped) return;
       }

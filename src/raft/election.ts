@@ -6,9 +6,9 @@ import { isSame, keyOf } from './types.ts';
 const HINTED_ATTEMPTS_MAX = 10;
 
 /**
- * A starting voter asks for pre-votes soon. If there is a live leader, they do no harm. Two have nobody to wait for: a
- * voter that is a majority by itself, and the one that creates a cluster, whose first requests tell the other founders
- * that there is one now.
+ * Schedules a starting voter's first pre-vote, which is harmless if a leader exists. It starts immediately
+ * for a sole voter, and for the cluster's creator, whose requests announce the new cluster to the other
+ * voters.
  */
 export function awaitFirstElection(s: RaftState, isCreator: boolean, nowMs: number): void {
   if (isCreator) s.hintedAttempts = HINTED_ATTEMPTS_MAX;
@@ -16,9 +16,9 @@ export function awaitFirstElection(s: RaftState, isCreator: boolean, nowMs: numb
   if (s.isVoter && (isCreator || s.quorumSize === 1)) s.electionDeadlineMs = nowMs;
 }
 
-/** Asks whether an election could be won, without disturbing anybody (thesis 9.6). */
+/** Starts a pre-vote, which checks whether an election could be won without raising the epoch (thesis 9.6). */
 export function startPreVote(s: RaftState, nowMs: number): void {
-  s.note('No leader is heard: asking for pre-votes', {
+  s.note('No contact with a leader; starting a pre-vote', {
     lastIndex: s.log.lastIndex,
     lostLeaderId: s.leaderId,
   });
@@ -31,10 +31,10 @@ export function startPreVote(s: RaftState, nowMs: number): void {
   countVotes(s, nowMs);
 }
 
-/** Stands for election in the next epoch. */
+/** Starts an election in the next epoch. */
 function campaign(s: RaftState, nowMs: number, transfer: boolean): void {
   s.setHardState(s.epoch + 1, s.self);
-  s.note('Standing for election', { lastIndex: s.log.lastIndex, transfer });
+  s.note('Starting an election', { lastIndex: s.log.lastIndex, transfer });
   s.role = 'candidate';
   s.leaderId = undefined;
   s.leaderContactMs = Number.NEGATIVE_INFINITY;
@@ -59,7 +59,7 @@ function askVoters(s: RaftState, how: { preVote: boolean; transfer: boolean }): 
   }
 }
 
-/** The hard state of this epoch became durable: a candidate may now count the vote that it gave itself. */
+/** Called when the hard state is durable. Only then may a candidate count its own vote. */
 export function onHardStateSynced(s: RaftState, nowMs: number): void {
   if (s.role !== 'candidate' || s.syncedEpoch < s.epoch) return;
   s.votes.set(keyOf(s.self), true);
@@ -90,7 +90,7 @@ export function onVoteResponse(
   countVotes(s, nowMs);
 }
 
-/** Answers a vote or pre-vote request. */
+/** Handles a vote or pre-vote request. */
 export function onVoteRequest(
   s: RaftState,
   from: ReplicaKey,
@@ -102,10 +102,10 @@ export function onVoteRequest(
     onPreVoteRequest(s, from, request, token, nowMs);
     return;
   }
-  // A vote may be granted even if, by this log, this node or the candidate is no voter. One of the two logs
-  // may lack the newest voter set, and the vote may be the one that is needed (thesis 4.2.2, KIP-853). That
-  // is safe, because the candidate counts only the votes of its own set, and asked for this very disk. But
-  // while a leader is alive, a stranger must not raise the epoch: it may have been removed (thesis 4.2.3).
+  // A vote may be granted even if this node or the candidate is not in the local voter set. Either log may
+  // lack the newest set, and this vote may be needed (thesis 4.2.2, KIP-853). This is safe because the
+  // candidate counts only votes from its own set and addresses voters by directory id. While a leader is
+  // alive, however, a non-voter must not raise the epoch, because it may have been removed (thesis 4.2.3).
   const isStranger = !s.isVoter || !s.isVoterKey(from);
   const eligible = !isStranger || request.transfer || !hasLiveLeader(s, from, nowMs);
   if (eligible) adoptEpoch(s, request.epoch, nowMs);
@@ -116,7 +116,7 @@ export function onVoteRequest(
     s.note('Voted', { candidateId: from.id });
     armElectionTimer(s, nowMs);
   }
-  // Raft figure 2: the vote is on disk before the candidate hears of it, or a crashed node could vote twice.
+  // Raft figure 2: persist the vote before responding, or a node could vote twice after a crash.
   s.reply(token, { type: 'vote', epoch: s.epoch, granted }, { afterSync: true });
 }
 
@@ -127,8 +127,8 @@ function mayVoteFor(s: RaftState, candidate: ReplicaKey, request: VoteRequest): 
 }
 
 /**
- * Answers a pre-vote request, which changes nothing here. It is granted when an election is needed, since no
- * leader is alive, and the sender could win it.
+ * Handles a pre-vote request without changing any state. The pre-vote is granted if there is no live leader
+ * and the sender's log is up to date.
  */
 function onPreVoteRequest(
   s: RaftState,
@@ -144,7 +144,7 @@ function onPreVoteRequest(
   s.reply(token, { type: 'vote', epoch: s.epoch, granted }, { afterSync: false });
 }
 
-/** True when this node knows of a live leader, which neither resigns nor asks for pre-votes itself. */
+/** True if this node knows a live leader that is not resigning and is not the sender of the request. */
 function hasLiveLeader(s: RaftState, asking: ReplicaKey, nowMs: number): boolean {
   if (s.role === 'leader') return s.resignDeadlineMs === Number.POSITIVE_INFINITY;
   if (s.leaderId === undefined || s.leaderId === asking.id) return false;
@@ -152,8 +152,7 @@ function hasLiveLeader(s: RaftState, asking: ReplicaKey, nowMs: number): boolean
 }
 
 /**
- * The leader steps down and asks this voter to take over. The voter campaigns without pre-votes, because the
- * other followers might refuse them.
+ * Handles a leadership transfer to this voter. It skips the pre-vote, which the other followers might reject.
  */
 export function onEndEpoch(
   s: RaftState,
@@ -169,10 +168,10 @@ export function onEndEpoch(
   s.reply(token, { type: 'endEpoch', epoch }, { afterSync: false });
 }
 
-/** Takes a hint that a node's process is gone. If it led, its lease ends and this node soon asks around. */
+/** Handles a hint that a node's process is down. If that node was the leader, an election starts early. */
 export function onUnreachable(s: RaftState, id: number, nowMs: number): void {
   if (s.role === 'leader' || s.leaderId !== id) return;
-  s.note('The leader seems to be gone', { leaderId: id });
+  s.note('The leader appears to be down', { leaderId: id });
   s.leaderId = undefined;
   s.leaderContactMs = Number.NEGATIVE_INFINITY;
   s.hintedAttempts = HINTED_ATTEMPTS_MAX;

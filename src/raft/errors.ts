@@ -1,12 +1,12 @@
 /** The reasons why a node does not start. An operator has to act on all of them but `STOPPED`. */
 export type RaftErrorCode =
-  /** Files of the quorum's log are damaged in a way that no crash explains. */
+  /** The metadata log is corrupt in a way that a crash cannot explain. */
   | 'RAFT_LOG_CORRUPT'
-  /** This node belongs to a cluster (it knows the id), but the files of the quorum are gone. */
+  /** This node has a cluster id, but its metadata log is missing. */
   | 'RAFT_STATE_MISSING'
   /** The peers, or the files, belong to another cluster. */
   | 'FOREIGN_CLUSTER'
-  /** The log, or the cluster, is at a newer level of the catalogue than this node may read. */
+  /** The metadata log or the cluster is at a higher feature level than this node supports. */
   | 'CATALOGUE_TOO_OLD'
   /** `stop()` was called before the start was complete. */
   | 'STOPPED';
@@ -20,11 +20,10 @@ export class RaftError extends Error {
   }
 }
 
-/** The error of a node that the cluster refused for reading too old a version of the catalogue. */
+/** Builds the error for a node whose protocol version is below the cluster's feature level. */
 export function tooOld(catalogueVersion: number): RaftError {
   return new RaftError(
     'CATALOGUE_TOO_OLD',
-    `the cluster has reached a newer level of the catalogue than ${catalogueVersion}, which this node can read at most; ` +
-      'upgrade it, or raise catalogueVersion in its config',
+    `the cluster's feature level is higher than ${catalogueVersion}, the highest that this node supports; `,
   );
 }

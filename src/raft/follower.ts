@@ -2,7 +2,7 @@ import { adoptEpoch, followLeader } from './roles.ts';
 import type { RaftState } from './state.ts';
 import type { AppendRequest, AppendResponse, Entry, ReplicaKey } from './types.ts';
 
-/** Takes entries (or a heartbeat) from the leader of an epoch. Raft 5.3. */
+/** Handles entries or a heartbeat from the leader (Raft 5.3). */
 export function onAppendRequest(
   s: RaftState,
   from: ReplicaKey,
@@ -17,8 +17,8 @@ export function onAppendRequest(
   adoptEpoch(s, request.epoch, nowMs);
   followLeader(s, from.id, nowMs);
 
-  // Committed entries equal those of the leader (leader completeness), even the ones that a snapshot replaced
-  // here, so only later ones are compared.
+  // Only uncommitted entries need comparing. Committed ones match the leader's by leader completeness, even
+  // if a snapshot has replaced them here.
   const news = request.entries.filter((entry) => entry.index > s.commitIndex);
   if (request.prevIndex > s.commitIndex && s.log.epochAt(request.prevIndex) !== request.prevEpoch) {
     const hint = s.log.lastAtOrBefore(request.prevIndex, request.prevEpoch);
@@ -48,14 +48,14 @@ function checkCommitted(s: RaftState, entries: readonly Entry[]): void {
   }
 }
 
-/** Appends the missing entries, which replace a branch of another epoch at the same indexes. */
+/** Appends the entries that the log lacks, first truncating any conflicting entries. */
 function appendMissing(s: RaftState, entries: readonly Entry[]): void {
   const firstNew = entries.findIndex((entry) => s.log.epochAt(entry.index) !== entry.epoch);
   if (firstNew < 0) return;
   const missing = entries.slice(firstNew);
   const first = missing[0]?.index ?? 0;
   if (first <= s.log.lastIndex) {
-    s.note('Truncating a branch that was never committed', { fromIndex: first, lastIndex: s.log.lastIndex });
+    s.note('Truncating uncommitted entries that conflict with the leader', { fromIndex: first, lastIndex: s.log.lastIndex });
     s.log.truncateAfter(first - 1);
   }
   s.log.append(missing);
@@ -63,9 +63,9 @@ function appendMissing(s: RaftState, entries: readonly Entry[]): void {
 }
 
 /**
- * Tells the leader how far the logs agree. Entries are acknowledged once they are on disk. A heartbeat is
- * answered at once, so that a slow disk does not look like a dead follower; the answer claims only what is on
- * disk already.
+ * Responds with the index up to which the logs match. Entries are acknowledged only once they are on disk. A
+ * heartbeat is acknowledged immediately, with the index already on disk, so that a slow disk does not look
+ * like a dead follower.
  */
 function acknowledge(s: RaftState, token: number, agreed: number, hasEntries: boolean): void {
   const afterSync = !s.isEpochSynced || (hasEntries && agreed > s.log.syncedIndex);

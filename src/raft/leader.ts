@@ -1,4 +1,4 @@
-/** The reactions of a leader to answers, and to the passing of time. */
+/** The leader's handling of responses and timeouts. */
 
 import { maybeCommit } from './commit.ts';
 import {
@@ -16,9 +16,9 @@ import type { AppendRequest, AppendResponse, HelloRequest, ReplicaKey, Request }
 import { keyOf } from './types.ts';
 
 /**
- * Handles the answer of a replica that follows this epoch to an append.
- * @param confirmedIndex the index that the replica had confirmed when the request was sent; undefined when
- * the leader has given the request up since
+ * Handles an append response from a replica in the current epoch.
+ * @param confirmedIndex the replica's match index when the request was sent, or undefined if the request has
+ * expired
  */
 export function onAppendResponse(
   s: RaftState,
@@ -40,14 +40,14 @@ export function onAppendResponse(
 }
 
 /**
- * The replica lacks entries that it had confirmed to be on its disk. The disk lied, or is an older copy; no
- * rule of Raft covers that. Entries that were committed with its help now have one copy less, so the replica
- * counts only for what it confirms anew.
+ * Handles a replica that lacks entries which it had acknowledged, because its disk ignored an fsync or was
+ * restored from an older copy. Raft does not cover this case. The replica's match index is reset, so it
+ * counts toward a majority only for entries that it acknowledges again.
  */
 function onLostEntries(s: RaftState, progress: Progress, response: AppendResponse): void {
   const { id } = progress.key;
   const fields = { replicaId: id, hadConfirmed: progress.matchIndex, lastIndex: response.conflictIndex };
-  s.note('A replica lost entries of the quorum log that it had confirmed: is its disk sound?', fields);
+  s.note('A replica lost metadata log entries that it had acknowledged; check its disk', fields);
   progress.matchIndex = 0;
   becomeProbe(progress, s.log.lastAtOrBefore(response.conflictIndex, response.conflictEpoch).index + 1);
 }
@@ -65,27 +65,30 @@ function onMatch(s: RaftState, progress: Progress, request: AppendRequest, match
   }
 }
 
-/** Does what is due as time passes: heartbeats, lost requests, silent observers, check-quorum, hand-over. */
+/**
+ * Handles the leader's timers: heartbeats, request timeouts, observer expiry, check-quorum and leadership
+ * transfer.
+ */
 export function tickLeader(s: RaftState, nowMs: number): void {
   if (nowMs >= quorumDeadlineMs(s)) {
-    resign(s, nowMs, 'Resigning: a majority of the voters is silent');
+    resign(s, nowMs, 'Resigning: no response from a majority of the voters');
     return;
   }
   if (nowMs >= s.resignDeadlineMs) {
-    resign(s, nowMs, 'Resigning without a successor: none took over in time');
+    resign(s, nowMs, 'Resigning: the leadership transfer timed out');
     return;
   }
   for (const [key, progress] of s.replicas) {
     if (!progress.isVoter && nowMs - progress.lastContactMs >= s.limits.observerTimeoutMs) {
       s.replicas.delete(key);
-      s.note('Dropped a silent observer', { observerId: progress.key.id });
+      s.note('Removed an unresponsive observer', { observerId: progress.key.id });
       continue;
     }
     const lost = expireInFlight(progress, nowMs - s.limits.requestTimeoutMs);
     if (lost && progress.mode === 'replicate') becomeProbe(progress, progress.matchIndex + 1);
     sendAppends(s, progress, nowMs);
-    // This is the same sum as in `leaderDeadlineMs`. A difference could be rounded to just below the
-    // interval, and the tick would stay due forever.
+    // Use the same addition as `leaderDeadlineMs`. A subtraction could round to just below the interval, and
+    // the tick would then stay due forever.
     if (nowMs >= progress.lastSentMs + s.limits.heartbeatMs) sendHeartbeat(s, progress, nowMs);
   }
   maybeHandOver(s, nowMs);
@@ -100,7 +103,10 @@ export function leaderDeadlineMs(s: RaftState): number {
   return deadline;
 }
 
-/** Check-quorum (thesis 6.2): the time by which a majority, the leader included, must have been heard. */
+/**
+ * Check-quorum (thesis 6.2): the time at which the leader resigns unless it hears from a majority, counting
+ * itself.
+ */
 function quorumDeadlineMs(s: RaftState): number {
   const contacts = s.voters.map((voter) =>
     s.isSelf(voter)
@@ -110,20 +116,23 @@ function quorumDeadlineMs(s: RaftState): number {
   return reachedByMajority(contacts) + s.limits.checkQuorumMs;
 }
 
-/** A request got no reply: the leader goes back to what is confirmed, and retries at the next heartbeat. */
+/**
+ * Handles a failed request: the leader returns to the replica's match index and retries at the next
+ * heartbeat.
+ */
 export function onRequestFailed(progress: Progress, request: Request): void {
   if (progress.inFlight.delete(request)) adapt(progress, request, false);
   if (request.type === 'append' && progress.mode === 'replicate')
     becomeProbe(progress, progress.matchIndex + 1);
 }
 
-/** An observer has asked for the log, and is sent all entries from now on. Voters get them without asking. */
+/** Starts replicating to an observer that sent a hello. Voters need no registration. */
 export function registerObserver(s: RaftState, from: ReplicaKey, request: HelloRequest, nowMs: number): void {
   const key = keyOf(from);
   if (s.isVoterKey(from)) return;
   const known = s.replicas.get(key);
   if (known) {
-    // It asks again because it restarted or lost touch, so the requests in flight do not count any more.
+    // The observer restarted or lost contact, so discard its in-flight requests.
     known.inFlight.clear();
     known.lastContactMs = nowMs;
     becomeProbe(known, known.matchIndex + 1);
@@ -132,38 +141,38 @@ export function registerObserver(s: RaftState, from: ReplicaKey, request: HelloR
   }
   const observers = [...s.replicas.values()].filter((progress) => !progress.isVoter).length;
   if (observers >= s.limits.observersMax) {
-    s.note('Refused an observer: there are too many', { observerId: from.id, observers });
+    s.note('Rejected an observer: the observer limit is reached', { observerId: from.id, observers });
     return;
   }
   s.note('Registered an observer', { observerId: from.id, lastIndex: request.lastIndex });
-  // The last entry is sent even if the observer has it. Without an answer to it nothing is confirmed, and the
-  // observer would not be told of commits.
+  // Send the last entry even if the observer has it. Its response sets the match index, without which the
+  // observer would not learn the commit index.
   const progress = newProgress(from, false, Math.min(request.lastIndex + 1, s.log.lastIndex), nowMs);
   s.replicas.set(key, progress);
   sendAppends(s, progress, nowMs);
 }
 
 /**
- * Begins to hand leadership over, because this node stops or is no voter any more. From now on it takes no
- * proposals, and it asks a successor to campaign.
+ * Starts a leadership transfer because this node is shutting down or is no longer a voter. Proposals are
+ * rejected from now on.
  */
 export function startResigning(s: RaftState, nowMs: number): void {
   if (s.role !== 'leader' || s.resignDeadlineMs !== Number.POSITIVE_INFINITY) return;
   if (s.voters.every((voter) => s.isSelf(voter))) {
-    resign(s, nowMs, 'Resigning: this node stops, and it is the only voter');
+    resign(s, nowMs, 'Resigning: this node is the only voter and is shutting down');
     return;
   }
   s.note(
     s.isVoter
-      ? 'Handing leadership over: this node stops'
-      : 'Handing leadership over: this node is no voter any more',
+      ? 'Transferring leadership: this node is shutting down'
+      : 'Transferring leadership: this node is no longer a voter',
   );
   s.resignDeadlineMs = nowMs + s.limits.handoverTimeoutMs;
   s.handoverAskedMs = Number.NEGATIVE_INFINITY;
   maybeHandOver(s, nowMs);
 }
 
-/** Asks a voter that has the whole log to campaign. It asks one at a time: two would split the vote. */
+/** Requests an election from one fully caught-up voter. Two simultaneous candidates would split the vote. */
 export function maybeHandOver(s: RaftState, nowMs: number): void {
   if (s.role !== 'leader' || s.resignDeadlineMs === Number.POSITIVE_INFINITY) return;
   if (nowMs < s.handoverAskedMs + s.limits.heartbeatMs) return;

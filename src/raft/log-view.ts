@@ -13,11 +13,11 @@ export interface LogPosition {
 }
 
 /**
- * The log as this node has it in memory: every entry above `base`, the last entry that a snapshot replaced.
+ * The in-memory Raft log: all entries after `base`, which is the last entry replaced by a snapshot.
  *
- * `generation` counts how often a suffix was cut off. The completion of a write carries the generation in
- * which the write was issued. One of an older generation is ignored, because other entries may stand at those
- * indexes now (the append ABA of etcd-io/raft); the write that replaced them completes later.
+ * `generation` is incremented by each truncation, and each write completion carries the generation in which
+ * the write was issued. Completions from older generations are ignored, because their indexes may now hold
+ * other entries (the append ABA problem of etcd-io/raft).
  */
 export class LogView {
   #baseIndex: number;
@@ -52,7 +52,7 @@ export class LogView {
     return this.#entries.at(-1)?.epoch ?? this.#baseEpoch;
   }
 
-  /** Everything up to here is on this node's disk. */
+  /** The last index that is durable on this node. */
   get syncedIndex(): number {
     return this.#syncedIndex;
   }
@@ -61,7 +61,7 @@ export class LogView {
     return this.#generation;
   }
 
-  /** The last voter set in this log, committed or not. `voterSetIndex` is the entry that names it. */
+  /** The newest voter set in the log, committed or not. `voterSetIndex` is the index of its entry. */
   get voterSet(): VoterSet {
     return this.#voterSets.current;
   }
@@ -69,12 +69,12 @@ export class LogView {
     return this.#voterSets.currentIndex;
   }
 
-  /** The voter set that holds as of an entry. */
+  /** Returns the voter set in effect at `index`. */
   voterSetAt(index: number): VoterSet {
     return this.#voterSets.at(index);
   }
 
-  /** The voter set that holds as of an entry, and all later ones in this log. */
+  /** Returns the voter set in effect at `index` and all later ones. */
   voterSetsSince(index: number): VoterSet[] {
     return this.#voterSets.since(index);
   }
@@ -98,7 +98,7 @@ export class LogView {
   /** Entries from `first` on, as many as fit in `bytesMax`, but at least one if there is any. */
   batch(first: number, bytesMax: number): Entry[] {
     const start = first - this.#baseIndex - 1;
-    if (start < 0) throw new Error(`entry ${first} lies behind the snapshot at ${this.#baseIndex}`);
+    if (start < 0) throw new Error(`entry ${first} was replaced by the snapshot at ${this.#baseIndex}`);
     let end = start;
     let bytes = 0;
     while (end < this.#entries.length) {
@@ -114,7 +114,7 @@ export class LogView {
     return lastEpoch > this.lastEpoch || (lastEpoch === this.lastEpoch && lastIndex >= this.lastIndex);
   }
 
-  /** Adds entries behind the last one. */
+  /** Appends entries to the end of the log. */
   append(entries: readonly Entry[]): void {
     for (const entry of entries) {
       if (entry.index !== this.lastIndex + 1 || entry.epoch < this.lastEpoch) {
@@ -130,7 +130,7 @@ export class LogView {
   /** Removes every entry above `index`. */
   truncateAfter(index: number): void {
     if (index < this.#baseIndex)
-      throw new Error(`cannot cut at ${index}, behind the snapshot at ${this.#baseIndex}`);
+      throw new Error(`cannot truncate to ${index}, below the snapshot at ${this.#baseIndex}`);
     if (index >= this.lastIndex) return;
     this.#entries.length = index - this.#baseIndex;
     this.#voterSets.truncateAfter(index);
@@ -151,7 +151,7 @@ export class LogView {
     this.#generation++;
   }
 
-  /** Forgets entries up to `index`, which a durable snapshot holds. */
+  /** Discards the entries up to `index`, which a durable snapshot must cover. */
   compactTo(index: number): void {
     const epoch = this.epochAt(index);
     if (epoch === undefined) throw new Error(`cannot compact to ${index}: it is not in the log`);
@@ -161,7 +161,7 @@ export class LogView {
     this.#baseEpoch = epoch;
   }
 
-  /** Returns the entries that no persist effect has carried yet. They count as handed out from here on. */
+  /** Returns the entries that have not been passed to storage yet, and marks them as passed. */
   takeUnpersisted(): Entry[] {
     const first = this.#handedOut + 1;
     if (first > this.lastIndex) return [];
@@ -169,7 +169,7 @@ export class LogView {
     return this.slice(first, this.lastIndex);
   }
 
-  /** Notes a completed write. Only one of the present generation says anything about the present entries. */
+  /** Records a completed write, unless the log was truncated after the write was issued. */
   markSynced(index: number, generation: number): void {
     if (generation !== this.#generation) return;
     if (index > this.lastIndex) throw new Error(`synced ${index} of a log that ends at ${this.lastIndex}`);
@@ -177,9 +177,9 @@ export class LogView {
   }
 
   /**
-   * Finds the last entry at or before `index` whose epoch is at most `epoch`. Two logs cannot agree on the
-   * entries between the two, so the search for their common part skips a whole epoch per round trip (Raft
-   * 5.3; etcd-io/raft `findConflictByTerm`).
+   * Finds the last entry at or before `index` whose epoch is at most `epoch`. Later entries cannot match the
+   * other log, so the search for a common prefix skips a whole epoch per round trip (Raft 5.3;
+   * `findConflictByTerm` in etcd-io/raft).
    */
   lastAtOrBefore(index: number, epoch: number): LogPosition {
     let at = Math.min(index, this.lastIndex);
@@ -188,5 +188,5 @@ export class LogView {
   }
 }
 
-/** The approximate size of an entry beside its payload, in memory and on the wire. */
+/** The approximate size of an entry without its payload, in memory and on the wire. */
 const ENTRY_OVERHEAD_BYTES = 32;

@@ -7,7 +7,7 @@ export const RAFT_METRICS = {
     name: 'odradek_raft_epoch',
     type: 'gauge',
     help: 'Epoch of the metadata quorum',
-    worry: 'it grows again and again: the quorum cannot keep a leader',
+    worry: 'it keeps increasing: the quorum has no stable leader',
   },
   leader: {
     name: 'odradek_raft_is_leader',
@@ -17,52 +17,52 @@ export const RAFT_METRICS = {
   voter: {
     name: 'odradek_raft_is_voter',
     type: 'gauge',
-    help: '1 where the node votes; 0 where it observes',
+    help: '1 if this node is a voter; 0 if it is an observer',
   },
   awaitsVote: {
     name: 'odradek_raft_awaits_vote',
     type: 'gauge',
-    help: '1 on a voter that came back with an empty disk, until it votes again',
-    worry: 'it stays 1: the quorum tolerates one failure less',
+    help: '1 on a former voter that restarted with an empty disk, until it is a voter again',
+    worry: 'it stays 1: the quorum tolerates one failure fewer',
   },
-  lastIndex: { name: 'odradek_raft_last_index', type: 'gauge', help: 'Last entry of the metadata log here' },
+  lastIndex: { name: 'odradek_raft_last_index', type: 'gauge', help: 'Index of the last metadata log entry on this node' },
   commitIndex: {
     name: 'odradek_raft_commit_index',
     type: 'gauge',
-    help: 'Last entry that this node knows to be committed',
+    help: 'Index of the last entry that this node knows to be committed',
     worry: 'it lags behind that of the other nodes',
   },
   commitLag: {
     name: 'odradek_raft_commit_lag_entries',
     type: 'gauge',
-    help: 'Entries in the log here that are not known to be committed',
-    worry: 'it keeps growing on the leader: no majority acknowledges',
+    help: 'Metadata log entries on this node that are not known to be committed',
+    worry: 'it keeps growing on the leader: a majority of the voters is not acknowledging entries',
   },
   applyLag: {
     name: 'odradek_raft_apply_lag_entries',
     type: 'gauge',
-    help: 'Committed entries that are not applied to the image yet',
+    help: 'Committed entries that are not yet applied to the metadata image',
     worry: 'it is not near 0',
   },
   followerLag: {
     name: 'odradek_raft_follower_lag_entries',
     type: 'gauge',
     labels: ['node'],
-    help: 'On the leader: how far the disk of each voter and observer is behind',
+    help: 'Entries that each voter and observer has not yet written to disk, reported by the leader',
     worry: 'it keeps growing for a voter: one more failure may stop the quorum',
   },
   elections: {
     name: 'odradek_raft_elections_total',
     type: 'counter',
-    help: 'Elections in which this node stood',
-    worry: 'it grows while nodes neither stop nor start',
+    help: 'Elections in which this node was a candidate',
+    worry: 'it grows although no node is stopping or starting',
   },
   electionsWon: {
     name: 'odradek_raft_elections_won_total',
     type: 'counter',
     help: 'Elections that this node won',
   },
-  snapshots: { name: 'odradek_raft_snapshots_total', type: 'counter', help: 'Snapshots that this node took' },
+  snapshots: { name: 'odradek_raft_snapshots_total', type: 'counter', help: 'Metadata snapshots written by this node' },
 } satisfies Record<string, Metric>;
 
 /** The part of `RaftNode` that the metrics read. */

@@ -1,42 +1,42 @@
 import type { ReplicaKey, Request, SnapshotMeta } from './types.ts';
 
 /**
- * The way in which a leader sends a replica its log:
+ * The leader's replication mode for one replica, as in etcd:
  *
- * - `probe`: one append at a time, to find where the logs agree;
- * - `replicate`: appends are pipelined, `nextIndex` runs ahead of what is confirmed;
- * - `snapshot`: the entries that the replica needs are gone; chunks of a snapshot go out one at a time.
+ * - `probe`: one append at a time, to find where the logs match.
+ * - `replicate`: appends are pipelined, so `nextIndex` runs ahead of `matchIndex`.
+ * - `snapshot`: the needed entries were compacted, so a snapshot is sent, one chunk at a time.
  */
 type ProgressMode = 'probe' | 'replicate' | 'snapshot';
 
-/** A leader's knowledge of one other replica. */
+/** The leader's replication state for one other replica. */
 export interface Progress {
   readonly key: ReplicaKey;
-  /** By the leader's voter set. A promoted observer keeps its progress, and so does a removed voter. */
+  /** True if the replica is in the leader's voter set. Its progress is kept when this changes. */
   isVoter: boolean;
   mode: ProgressMode;
   /** Up to this index, the replica's log equals the leader's and is on the replica's disk. */
   matchIndex: number;
   /** The next entry to send. */
   nextIndex: number;
-  /** Unanswered requests, with the time, `matchIndex` and the leader's `round` when each was sent. */
+  /** In-flight requests, each with the time, `matchIndex` and ReadIndex round at which it was sent. */
   readonly inFlight: Map<
     Request,
     { readonly sentMs: number; readonly matchIndex: number; readonly round: number }
   >;
-  /** The latest `round` of the leader from which the replica has answered a request. */
+  /** The latest ReadIndex round in which the replica has responded. */
   answeredRound: number;
-  /** The time of the last answer. Any answer proves that the replica is alive and follows this epoch. */
+  /** The time of the last response. Any response shows that the replica is alive and in this epoch. */
   lastContactMs: number;
   lastSentMs: number;
-  /** The commit index that the replica was last told. */
+  /** The commit index last sent to the replica. */
   sentCommitIndex: number;
   transfer: { readonly snapshot: SnapshotMeta; position: number } | undefined;
-  /** The share of the allowed bytes that is sent at once. It shrinks when an answer comes too late. */
+  /** The fraction of the maximum request size to use. It shrinks when requests time out. */
   share: number;
 }
 
-/** However many requests were lost, at least this share and this many bytes are sent at once. */
+/** Lower bounds for the request size, however many requests have timed out. */
 const SHARE_MIN = 1 / 64;
 const BYTES_MIN = 16 * 1024;
 
@@ -57,26 +57,26 @@ export function newProgress(key: ReplicaKey, isVoter: boolean, nextIndex: number
   };
 }
 
-/** The bytes to send at once. Over a narrow link, all that is allowed might never arrive in time. */
+/** Returns the size of the next request. On a slow link, a full-size request might always time out. */
 export function bytesAtOnce({ share }: Progress, bytesMax: number): number {
   return Math.min(bytesMax, Math.max(BYTES_MIN, Math.floor(bytesMax * share)));
 }
 
-/** Adapts the share to whether a request was answered in time. Empty appends say nothing about the link. */
+/** Grows the request size after a response and halves it after a failure. Heartbeats are ignored. */
 export function adapt(progress: Progress, request: Request, isAnswered: boolean): void {
   const isEmpty = request.type === 'append' && request.entries.length === 0;
   if (isEmpty) return;
   progress.share = isAnswered ? Math.min(1, progress.share * 1.25) : Math.max(SHARE_MIN, progress.share / 2);
 }
 
-/** Goes back to what is confirmed, because something was lost or the replica answered with a conflict. */
+/** Switches to probe mode after a lost request or a log conflict. */
 export function becomeProbe(progress: Progress, nextIndex: number): void {
   progress.mode = 'probe';
   progress.transfer = undefined;
   progress.nextIndex = Math.max(nextIndex, progress.matchIndex + 1);
 }
 
-/** Forgets the requests that have waited too long for an answer. Returns whether there were any. */
+/** Removes the in-flight requests that have timed out. Returns whether there were any. */
 export function expireInFlight(progress: Progress, sentBeforeMs: number): boolean {
   let expired = false;
   for (const [request, { sentMs }] of progress.inFlight) {

@@ -47,7 +47,7 @@ export interface RaftNodeLimits extends RaftLimits, RaftStorageLimits {
   readonly snapshotEntries: number;
   readonly snapshotBytes: number;
   readonly proposalBytesMax: number;
-  /** Proposals that may wait to be committed. */
+  /** The maximum number of uncommitted proposals. */
   readonly proposalsPendingMax: number;
 }
 
@@ -63,27 +63,30 @@ export const DEFAULT_RAFT_NODE_LIMITS: RaftNodeLimits = {
 export interface RaftNodeOptions {
   readonly nodeId: number;
   readonly directoryId: string;
-  /** The configured voters: they found the cluster, and are asked for its leader. The log says who votes. */
+  /**
+   * The configured voters, used to bootstrap the cluster and discover the leader. The actual voter set is in
+   * the log.
+   */
   readonly voters: readonly ConfiguredVoter[];
   readonly platform: Pick<Platform, 'clock' | 'timers' | 'random' | 'disk' | 'logger' | 'meter' | 'crash'>;
-  /** A folder of its own, for the log and its snapshots. */
+  /** A dedicated directory for the log and its snapshots. */
   readonly dir: string;
   readonly stateMachine: StateMachine;
   readonly limits?: Partial<RaftNodeLimits>;
-  /** Create a cluster of this one voter, whatever the others say. */
+  /** Creates a cluster with this node as its only voter, without contacting any peer. */
   readonly bootstrapAlone?: boolean;
   /**
-   * The id of the cluster that this node is known to belong to, if any. The start then fails when the folder
-   * is blank or belongs to another cluster.
+   * The expected cluster id, if known. Startup then fails if the directory is empty or belongs to another
+   * cluster.
    */
   readonly clusterId?: string | undefined;
-  /** Returns the address at which the others reach this node, once it is known. */
+  /** Returns this node's advertised address, once it is known. */
   readonly endpoint?: () => Endpoint | undefined;
-  /** Called when another node of this cluster, which hears no leader, tells its address. */
+  /** Called when a node of this cluster announces its address while looking for the leader. */
   readonly onAnnounced?: (id: number, endpoint: Endpoint) => void;
   /**
-   * Called when another node tells the voters of its log and their addresses. It may name a leader that this
-   * node has never heard of.
+   * Called with the voters and addresses from a peer's hello response, which may include a leader unknown to
+   * this node.
    */
   readonly onVotersTold?: (voters: readonly Voter[]) => void;
   /** Called with the log that was found on disk. The node applies and sends nothing before the promise resolves. */
@@ -91,18 +94,21 @@ export interface RaftNodeOptions {
     readonly voters: readonly Voter[];
     readonly lastIndex: number;
   }) => Promise<void>;
-  /** The newest version of the catalogue that this node can read; `PROTOCOL_VERSION` by default. */
+  /** The highest protocol version that this node supports. Defaults to `PROTOCOL_VERSION`. */
   readonly catalogueVersion?: number;
-  /** Called when the role, the leader, the epoch or the voters changed, or whether proposals are taken. */
+  /** Called when the role, leader, epoch, voter set or `canPropose` changes. */
   readonly onChange?: () => void;
-  /** Calls an API of another node. Rejects when there is no answer within a timeout of its own. */
+  /** Sends a request to another node. The implementation must reject after a timeout. */
   send(toId: number, api: AnyApi, body: unknown): Promise<unknown>;
 }
 
-/** A blank node that is asked for a vote joins the asking node's cluster first, which takes some writes to disk. */
+/**
+ * The longest time that a Raft request waits for a bootstrapping node to join the cluster, which needs a few
+ * disk writes.
+ */
 const JOIN_MS_MAX = 200;
 
-/** One replica of the quorum's log. This is the class that other folders use. */
+/** One replica of the metadata log. This class is the public interface of `raft/`. */
 export class RaftNode {
   readonly #options: RaftNodeOptions;
   readonly #limits: RaftNodeLimits;
@@ -114,10 +120,10 @@ export class RaftNode {
   #driver: RaftDriver | undefined;
   #voterAdmin: VoterAdmin | undefined;
   readonly #refused: RefusedPeers;
-  /** Requests wait here until a blank node has joined. */
+  /** Holds incoming requests until the bootstrap is complete. */
   readonly #joining: Pause;
   #isStopping = false;
-  /** True once this node must not report itself as blank any more. */
+  /** True once this node belongs to a cluster, even if that is not on disk yet. */
   #hasCluster = false;
   /** This node has just created the cluster. */
   #isCreator = false;
@@ -139,7 +145,7 @@ export class RaftNode {
     return this.#core?.state.leaderId;
   }
 
-  /** The last leader other than this node, and the (monotonic) time at which it was last heard. */
+  /** The last leader other than this node, and the monotonic time of the last contact with it. */
   get lastLeader(): { readonly id: number; readonly contactMs: number } | undefined {
     return this.#core?.state.lastLeader;
   }
@@ -156,26 +162,26 @@ export class RaftNode {
   get clusterId(): string | undefined {
     return this.#clusterId;
   }
-  /** The voters by this node's log; empty until it knows its cluster. */
+  /** The voters according to this node's log. Empty until it has joined a cluster. */
   get voters(): readonly Voter[] {
     return this.#core?.state.voters ?? [];
   }
-  /** Seats of voters whose disks were wiped, until the same nodes take them with their new disks. */
+  /** Voter slots reserved for nodes whose disks were wiped, until they rejoin with their new directory ids. */
   get vacantSeats(): readonly Voter[] {
     return this.#core?.state.log.voterSet.vacant ?? [];
   }
-  /** True when this node votes; false until it knows its cluster. */
+  /** True if this node is a voter. False until it has joined a cluster. */
   get isVoter(): boolean {
     return this.#core?.state.isVoter ?? false;
   }
-  /** True while this node has a seat in the quorum that its current disk has not taken in a committed voter set. */
+  /** True while this node has a voter slot, but its current directory id is not in the committed voter set. */
   get awaitsVote(): boolean {
     return this.#core?.state.awaitsVote ?? false;
   }
   get #catalogueVersion(): number {
     return this.#options.catalogueVersion ?? PROTOCOL_VERSION;
   }
-  /** The newest version of the catalogue that all replicas can read, by the entries applied here. */
+  /** The cluster's feature level according to the entries applied on this node. */
   get #catalogueLevel(): number {
     return this.#core?.state.catalogueLevel ?? OLDEST_PROTOCOL_VERSION;
   }
@@ -189,15 +195,15 @@ export class RaftNode {
     return this.#bootstrap?.blockedOn;
   }
 
-  /** The quorum as this node sees it; a leader knows how far each replica is. */
+  /** Describes the quorum as this node sees it. Only the leader knows each replica's progress. */
   describe(): QuorumDescription | undefined {
     return this.#core && describeQuorum(this.#core.state, this.#options.platform.clock.monotonicMs());
   }
 
   /**
-   * Recovers the log and takes part. On a first start it resolves only once the node knows its cluster;
-   * `handle` works all the while. Throws RaftError when an operator has to act, or when `stop` was called
-   * meanwhile.
+   * Recovers the log and joins the quorum. On the first startup it resolves only after the bootstrap, during
+   * which `handle` already works.
+   * @throws RaftError if an operator must intervene, or if `stop` is called during startup
    */
   async start(): Promise<void> {
     const { platform, dir, clusterId } = this.#options;
@@ -247,7 +253,7 @@ export class RaftNode {
     if (this.#isStopping) this.#bootstrap.stop();
     const { clusterId, voters: members, isCreator = false } = await this.#bootstrap.run();
     this.#isCreator = isCreator;
-    // From here on this node must not answer that it is blank, or another might create a second cluster.
+    // From now on this node must not report that it has no cluster, or a peer might create a second one.
     this.#hasCluster = true;
     const recovered = await storage.initialize(clusterId, members);
     this.#bootstrap = undefined;
@@ -255,13 +261,13 @@ export class RaftNode {
   }
 
   #begin(storage: RaftStorage, { header, data, hardState, entries }: Recovered): void {
-    if (this.#isStopping) throw new RaftError('STOPPED', 'stopped before the start was through');
+    if (this.#isStopping) throw new RaftError('STOPPED', 'stopped before startup was complete');
     const { platform, stateMachine } = this.#options;
     if (header.index > 0) stateMachine.restore(header.index, data);
     stateMachine.check(entries);
     const start = {
       self: this.#self,
-      // The directory id stays empty, since a hello is for a node, whatever its disk.
+      // The directory id is empty, because a hello is addressed by node id only.
       seeds: this.#options.voters.map(({ id }) => ({ id, directoryId: '' })),
       hardState,
       snapshot: header,
@@ -275,12 +281,12 @@ export class RaftNode {
     const { isVoter, log } = core.state;
     platform.logger.info(
       { isVoter, epoch: hardState.epoch, snapshotIndex: header.index, lastIndex: log.lastIndex },
-      'Opened the quorum log',
+      'Opened the metadata log',
     );
     if (!isVoter && core.state.voters.some(({ id }) => id === this.#self.id)) {
       platform.logger.warn(
         { directoryId: this.#self.directoryId, voters: core.state.voters },
-        'This node voted with another disk, so it only observes now: the quorum lacks a voter',
+        'This node is a voter under a different directory id, so it runs as an observer and the quorum is one voter short',
       );
     }
     this.#clusterId = header.clusterId;
@@ -301,7 +307,7 @@ export class RaftNode {
     this.#joining.end();
   }
 
-  /** Stops the node. A leader hands over first; writes under way are finished; then nothing is answered. */
+  /** Stops the node after transferring leadership, if it is the leader, and completing in-flight writes. */
   async stop(): Promise<void> {
     this.#bootstrap?.stop();
     if (this.role === 'leader') {
@@ -327,27 +333,30 @@ export class RaftNode {
       const limit = `proposalBytesMax is ${this.#limits.proposalBytesMax}`;
       throw new KafkaError(
         'RECORD_LIST_TOO_LARGE',
-        `a metadata change takes ${payload.length} bytes; ${limit}`,
+        `the metadata change has ${payload.length} bytes, but ${limit}`,
       );
     }
     if (core.state.log.lastIndex - core.state.commitIndex >= this.#limits.proposalsPendingMax) {
-      throw new KafkaError('THROTTLING_QUOTA_EXCEEDED', 'too many metadata changes wait to be committed');
+      throw new KafkaError('THROTTLING_QUOTA_EXCEEDED', 'too many metadata changes are waiting to be committed; retry later');
     }
     const index = core.state.log.lastIndex + 1;
     this.#driver?.input({ kind: 'propose', payload });
     return index;
   }
 
-  /** Resolves if this node still led at the time of the call. @throws KafkaError NOT_CONTROLLER otherwise */
+  /**
+   * Resolves if this node was still the leader at the time of the call.
+   * @throws KafkaError NOT_CONTROLLER otherwise
+   */
   async confirmLeadership(): Promise<void> {
     if (!(await this.#driver?.confirm())) throw new KafkaError('NOT_CONTROLLER');
   }
 
   /**
-   * Adds or removes a voter, or changes its address; only the leader can. Resolves once the change is
-   * committed.
-   * @throws KafkaError with advice: NOT_CONTROLLER, UNSUPPORTED_VERSION, DUPLICATE_VOTER, VOTER_NOT_FOUND,
-   * INVALID_REQUEST, REQUEST_TIMED_OUT
+   * Adds or removes a voter, or changes its address. Must be called on the leader. Resolves once the change
+   * is committed.
+   * @throws KafkaError NOT_CONTROLLER, UNSUPPORTED_VERSION, DUPLICATE_VOTER, VOTER_NOT_FOUND, INVALID_REQUEST
+   * or REQUEST_TIMED_OUT
    */
   async changeVoters(change: VoterChange, timeoutMs: number): Promise<void> {
     if (!this.#voterAdmin || this.#isStopping) throw new KafkaError('NOT_CONTROLLER');
@@ -355,18 +364,21 @@ export class RaftNode {
   }
 
   /**
-   * Takes a hint that the process of node `id` is gone (its port refuses connections). If that node led, the
-   * quorum does not wait for its lease to end.
+   * Reports that node `id` refuses connections. If it was the leader, an election starts without waiting for
+   * the election timeout.
    */
   peerUnreachable(id: number): void {
     this.#driver?.input({ kind: 'unreachable', id });
   }
 
-  /** Answers one of the `RAFT_APIS`. @throws KafkaError if the request is not for this node or too early */
+  /**
+   * Handles a request for one of the `RAFT_APIS`.
+   * @throws KafkaError if the request is addressed to another replica or this node is not ready
+   */
   async handle(api: AnyApi, body: unknown): Promise<unknown> {
     if (api.key === QuorumHello.key) return this.#onHello(body as Complete<RequestOf<typeof QuorumHello>>);
-    // A node that asks for votes or sends entries knows a cluster. A blank node asks its peers for that at once, and answers
-    // as a member of it: the other node would ask again only after a while.
+    // The sender belongs to a cluster, so a bootstrapping node probes its peers now and responds once it has
+    // joined. Rejecting the request would delay the sender until its next retry.
     if (this.#bootstrap) {
       this.#bootstrap.nudge();
       if (!this.#joining.over) this.#joining.extend(JOIN_MS_MAX);
@@ -386,8 +398,8 @@ export class RaftNode {
   }
 
   /**
-   * Returns the error for a request that comes too early, or that is meant for another cluster or for a disk
-   * that this node had before.
+   * Returns an error code if this node is not ready, or if the request is for another cluster id, node id or
+   * directory id.
    */
   #refuse(target: TargetedBody): ErrorName | undefined {
     if (!this.#driver || this.#isStopping) return 'BROKER_NOT_AVAILABLE';

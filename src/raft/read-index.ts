@@ -1,7 +1,7 @@
 /**
- * ReadIndex (thesis 6.4): a leader that was replaced may not know it, so it must not answer from memory
- * alone. Once a majority has answered requests that were sent after a read came in, it is certain that nobody
- * had taken over when it came in. Nothing is written, and no clock is trusted.
+ * ReadIndex (thesis 6.4). A deposed leader may not know that it was replaced, so it cannot serve reads from
+ * memory alone. Once a majority has responded to a round of requests sent after the read arrived, the node is
+ * known to have been leader at that time. This needs no log write and does not rely on clocks.
  */
 
 import { reachedByMajority } from './progress.ts';
@@ -10,8 +10,8 @@ import type { RaftState } from './state.ts';
 import { keyOf } from './types.ts';
 
 /**
- * Takes a read and answers it by a `confirmed` effect. There is one round at a time; reads that come in
- * meanwhile share the next one.
+ * Queues a read, which later produces a `confirmed` effect. Reads that arrive during a round share the next
+ * round.
  */
 export function requestRead(s: RaftState, token: number, nowMs: number): void {
   if (s.role !== 'leader') {
@@ -22,7 +22,7 @@ export function requestRead(s: RaftState, token: number, nowMs: number): void {
   settleReads(s, nowMs);
 }
 
-/** Answers the reads that a majority has confirmed, and begins the next round when this one is complete. */
+/** Completes the reads that a majority has confirmed, and starts the next round if other reads are waiting. */
 export function settleReads(s: RaftState, nowMs: number): void {
   if (s.pendingReads.length === 0) return;
   const rounds = s.voters.map((voter) =>
@@ -36,9 +36,8 @@ export function settleReads(s: RaftState, nowMs: number): void {
   if (s.pendingReads.length === 0) return;
   if (s.round <= confirmed) s.round++;
   for (const progress of s.replicas.values()) {
-    // A replica with a request in flight needs no heartbeat, because the next request to it serves as well.
-    // In `probe` mode an append even has to wait until nothing is in flight, and heartbeats must not keep it
-    // from its turn.
+    // Skip replicas with a request in flight, because their next request will confirm the round too. In
+    // `probe` mode, extra heartbeats would also starve appends, which wait until nothing is in flight.
     if (progress.isVoter && progress.answeredRound < s.round && progress.inFlight.size === 0)
       sendHeartbeat(s, progress, nowMs);
   }

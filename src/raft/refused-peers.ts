@@ -1,9 +1,9 @@
 import type { Logger } from '../platform/ports.ts';
 
-/** At most this many different refusals are logged. */
+/** The maximum number of distinct rejections that are logged. */
 const TOLD_MAX = 100;
 
-/** Logs the refusal of a peer only once: a peer with a wrong configuration asks many times a second. */
+/** Logs each rejected peer only once, because a misconfigured peer retries many times per second. */
 export class RefusedPeers {
   readonly #logger: Logger;
   readonly #told = new Set<string>();
@@ -13,12 +13,12 @@ export class RefusedPeers {
   }
 
   foreign(clusterId: string | undefined, foreignClusterId: string): void {
-    this.#tell(foreignClusterId, { clusterId, foreignClusterId }, 'A node of another cluster was refused');
+    this.#tell(foreignClusterId, { clusterId, foreignClusterId }, 'Rejected a node from another cluster');
   }
 
   tooOld(peerId: number, catalogueVersion: number, catalogueLevel: number): void {
     const fields = { peerId, catalogueVersion, catalogueLevel };
-    const message = 'A node that reads too old a version of the catalogue was refused';
+    const message = 'Rejected a node whose protocol version is below the feature level';
     this.#tell(`${peerId} ${catalogueVersion}`, fields, message);
   }
 

@@ -7,14 +7,11 @@ import { keyOf } from './types.ts';
 
 export const NO_OP = new Uint8Array(0);
 
-/** After a hint that the leader is gone, each pre-vote follows after a random time between these two. */
+/** The range of the random delay before each pre-vote after a hint that the leader is down. */
 const HINT_JITTER_MS_MIN = 10;
 const HINT_JITTER_MS_MAX = 100;
 
-/**
- * Waits a whole election timeout for a leader to be heard. The timeout is random only for a node that may
- * stand for election; an observer just asks who leads.
- */
+/** Restarts the election timer. The timeout is randomized only for a node that may become a candidate. */
 export function armElectionTimer(s: RaftState, nowMs: number): void {
   const { electionTimeoutMs, electionTimeoutMsMax } = s.limits;
   s.electionDeadlineMs =
@@ -22,8 +19,8 @@ export function armElectionTimer(s: RaftState, nowMs: number): void {
 }
 
 /**
- * A leader that gave up waits to hear its successor. If it does not vote, nobody sends it anything until it
- * asks, so it asks soon.
+ * Sets the timer of a leader that stepped down. A non-voter uses the short retry timer, because the new
+ * leader does not contact it until it registers.
  */
 function awaitSuccessor(s: RaftState, nowMs: number): void {
   if (s.isVoter) armElectionTimer(s, nowMs);
@@ -31,9 +28,8 @@ function awaitSuccessor(s: RaftState, nowMs: number): void {
 }
 
 /**
- * Waits for the answers of a (pre-)vote round, or for the next try. The time is short at first and doubles
- * with each try. For a node that cannot stand for election it stays short: its questions disturb nobody, and
- * a broker outside the quorum learns of a new controller as soon as there is one.
+ * Sets the timer for the next pre-vote, election or hello. Candidates back off exponentially. Observers do
+ * not, because their requests are harmless and they should find a new controller quickly.
  */
 export function armRetryTimer(s: RaftState, nowMs: number): void {
   if (s.hintedAttempts > 0) {
@@ -63,7 +59,7 @@ export function adoptEpoch(s: RaftState, epoch: number, nowMs: number): void {
   s.leaderContactMs = Number.NEGATIVE_INFINITY;
 }
 
-/** Follows the leader of this epoch, which was just heard. */
+/** Becomes a follower of the leader that has just sent a request. */
 export function followLeader(s: RaftState, leaderId: number, nowMs: number): void {
   acceptLeader(s, leaderId);
   s.leaderContactMs = nowMs;
@@ -74,8 +70,8 @@ export function followLeader(s: RaftState, leaderId: number, nowMs: number): voi
 }
 
 /**
- * Follows the leader of this epoch that another node named. That leader may be gone, since the other node may
- * still be waiting for it. This one therefore goes on asking until it hears the leader itself.
+ * Follows a leader that another node reported. That leader may already be down, so this node keeps sending
+ * hellos until the leader contacts it.
  */
 export function followByHearsay(s: RaftState, leaderId: number, nowMs: number): void {
   acceptLeader(s, leaderId);
@@ -84,7 +80,7 @@ export function followByHearsay(s: RaftState, leaderId: number, nowMs: number): 
 
 function acceptLeader(s: RaftState, leaderId: number): void {
   if (s.role === 'leader' || (s.leaderId !== undefined && s.leaderId !== leaderId)) {
-    throw new Error(`two leaders in epoch ${s.epoch}: ${leaderId} beside ${s.leaderId ?? s.self.id}`);
+    throw new Error(`two leaders in epoch ${s.epoch}: ${leaderId} and ${s.leaderId ?? s.self.id}`);
   }
   if (s.leaderId !== leaderId) {
     s.leaderId = leaderId;
@@ -93,7 +89,7 @@ function acceptLeader(s: RaftState, leaderId: number): void {
   s.role = s.isVoter ? 'follower' : 'observer';
 }
 
-/** Takes the lead. A no-op opens the epoch, so that entries of older epochs can be committed (Raft 8). */
+/** Becomes leader and appends a no-op, so that entries of older epochs can be committed (Raft 8). */
 export function becomeLeader(s: RaftState, nowMs: number): void {
   s.role = 'leader';
   s.leaderId = s.self.id;
@@ -108,15 +104,15 @@ export function becomeLeader(s: RaftState, nowMs: number): void {
     s.replicas.set(keyOf(voter), newProgress(voter, true, s.log.lastIndex + 1, nowMs));
   }
   s.epochStartIndex = s.log.lastIndex + 1;
-  // The no-op repeats the voter set. A log then names the voters from its first entry on, even if its first
-  // snapshot has them only by hearsay.
+  // The no-op repeats the voter set. This corrects the initial snapshot of a new node, whose voters were only
+  // reported by a peer.
   const voterSet = s.mayNameVoters ? s.log.voterSet : undefined;
   s.log.append([{ index: s.epochStartIndex, epoch: s.epoch, payload: NO_OP, voterSet }]);
   s.note('Elected leader of the metadata quorum', { epochStartIndex: s.epochStartIndex });
   broadcast(s, nowMs);
 }
 
-/** Forgets everything that only a leader has. */
+/** Clears the leader-only state. */
 function stopLeading(s: RaftState): void {
   refuseReads(s);
   s.noOpCommitted = false;
@@ -125,7 +121,7 @@ function stopLeading(s: RaftState): void {
   s.resignDeadlineMs = Number.POSITIVE_INFINITY;
 }
 
-/** Gives leadership up for the rest of this epoch; only a higher epoch has a leader again. */
+/** Resigns. The quorum has no leader until one is elected in a higher epoch. */
 export function resign(s: RaftState, nowMs: number, message: string): void {
   s.note(message);
   stopLeading(s);
@@ -135,7 +131,7 @@ export function resign(s: RaftState, nowMs: number, message: string): void {
   awaitSuccessor(s, nowMs);
 }
 
-/** Answers all waiting reads that this node does not lead any more. */
+/** Fails all pending reads because this node is no longer the leader. */
 function refuseReads(s: RaftState): void {
   for (const { token } of s.pendingReads) s.emit({ kind: 'confirmed', token, isLeader: false });
   s.pendingReads = [];

@@ -1,10 +1,13 @@
-/** The messages of a leader: entries, heartbeats, and a snapshot where the entries are gone (Raft 5.3). */
+/**
+ * Sends the leader's requests: appends, heartbeats, and snapshots if the needed entries were compacted (Raft
+ * 5.3).
+ */
 
 import { bytesAtOnce, type Progress } from './progress.ts';
 import type { RaftState } from './state.ts';
 import type { AppendRequest, Request, SnapshotRequest } from './types.ts';
 
-/** Sends every replica what it lacks, as far as its window allows. */
+/** Sends each replica its missing entries, up to the limit on in-flight requests. */
 export function broadcast(s: RaftState, nowMs: number): void {
   s.needsFlush = false;
   for (const progress of s.replicas.values()) sendAppends(s, progress, nowMs);
@@ -19,7 +22,7 @@ export function sendAppends(s: RaftState, progress: Progress, nowMs: number): vo
   while (progress.inFlight.size < window && hasNews(s, progress)) sendAppend(s, progress, nowMs);
 }
 
-/** True when the replica lacks entries, or was not told yet that entries it has are committed. */
+/** True if the replica lacks entries or has not been sent the latest commit index for the entries it has. */
 function hasNews(s: RaftState, progress: Progress): boolean {
   if (progress.nextIndex <= s.log.lastIndex) return true;
   const known = Math.min(s.commitIndex, progress.nextIndex - 1);
@@ -43,8 +46,8 @@ function sendAppend(s: RaftState, progress: Progress, nowMs: number): void {
 }
 
 /**
- * Keeps the lease with a replica that is sent nothing else. A heartbeat says nothing about the log beyond
- * what the replica has confirmed.
+ * Sends an empty append to reset an idle replica's election timer. It refers only to entries that the replica
+ * has acknowledged.
  */
 export function sendHeartbeat(s: RaftState, progress: Progress, nowMs: number): void {
   const prevEpoch = s.log.epochAt(progress.matchIndex);
@@ -59,7 +62,7 @@ export function sendHeartbeat(s: RaftState, progress: Progress, nowMs: number): 
   sendTracked(s, progress, request, nowMs);
 }
 
-/** Sends the next chunk to a replica whose next entries are gone. One chunk is in flight at a time. */
+/** Sends the next snapshot chunk to a replica. Only one chunk is in flight at a time. */
 export function sendChunk(s: RaftState, progress: Progress, nowMs: number): void {
   if (!progress.transfer) {
     progress.mode = 'snapshot';

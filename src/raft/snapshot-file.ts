@@ -4,10 +4,9 @@ import { RaftError } from './errors.ts';
 import type { SnapshotMeta, Voter } from './types.ts';
 
 /**
- * The header of a snapshot file. The file is `u32 crc32c of the header | u32 headerBytes | header | data`.
- * The header is JSON, because it is small and worth reading by eye. It tells up to which entry the data goes,
- * who votes as of that entry, and the id of the cluster, which never changes. A node joins a cluster by
- * writing its first snapshot, at index 0 and without data.
+ * The header of a snapshot file, whose layout is `u32 crc32c of the header | u32 headerBytes | header |
+ * data`. The header is JSON, so that it is human-readable. It holds the last included entry, the voter set at
+ * that entry, and the cluster id. A node joins a cluster by writing an empty snapshot at index 0.
  */
 export interface SnapshotHeader extends SnapshotMeta {
   readonly clusterId: string;
@@ -18,17 +17,17 @@ const FIXED_BYTES = 8;
 const HEADER_BYTES_MAX = 1024 * 1024;
 const SUFFIX = '.snapshot';
 
-/** Names sort by index. */
+/** Returns a snapshot's file name, zero-padded so that names sort by index. */
 export const snapshotName = (index: number): string => `${String(index).padStart(16, '0')}${SUFFIX}`;
 
-/** Writes a snapshot atomically: temporary file, sync, rename, sync of the folder. */
+/** Writes a snapshot atomically: writes and fsyncs a temporary file, renames it, and fsyncs the directory. */
 export async function writeSnapshot(
   disk: Disk,
   dir: string,
   header: SnapshotHeader,
   data: readonly Uint8Array[],
 ): Promise<void> {
-  // Releases before version 3 of the catalogue read the voters from a field of their own.
+  // Releases before protocol version 3 read the voters from a top-level `voters` field.
   const { voters } = header.voterSet;
   const text = new TextEncoder().encode(JSON.stringify({ ...header, voters }));
   const fixed = new Uint8Array(FIXED_BYTES);
@@ -49,13 +48,13 @@ export async function writeSnapshot(
   await disk.syncDir(dir);
 }
 
-/** Indexes of the snapshots in a folder, ascending. */
+/** Returns the indexes of the snapshots in a directory, in ascending order. */
 export async function listSnapshots(disk: Disk, dir: string): Promise<number[]> {
   const names = await disk.readDir(dir);
   return names.filter((name) => name.endsWith(SUFFIX)).map((name) => Number.parseInt(name, 10));
 }
 
-/** Reads and checks a whole snapshot. A damaged one is an error, and never passed over for an older one. */
+/** Reads and verifies a snapshot. Corruption is an error: there is no fallback to an older snapshot. */
 export async function readSnapshot(
   disk: Disk,
   dir: string,
@@ -69,7 +68,7 @@ export async function readSnapshot(
     if (data.length !== header.sizeBytes || crc32c(data) !== header.crc) {
       throw new RaftError(
         'RAFT_LOG_CORRUPT',
-        `snapshot ${path} is damaged: its data does not match its checksum`,
+        `snapshot ${path} is corrupt: its data does not match its checksum`,
       );
     }
     return { header, data };
@@ -102,7 +101,7 @@ async function readHeader(
 ): Promise<{ readonly header: SnapshotHeader; readonly dataStart: number }> {
   const fixed = await file.read(0, FIXED_BYTES);
   const damaged = () =>
-    new RaftError('RAFT_LOG_CORRUPT', `snapshot ${path} is damaged: its header cannot be read`);
+    new RaftError('RAFT_LOG_CORRUPT', `snapshot ${path} is corrupt: its header cannot be read`);
   if (fixed.length < FIXED_BYTES) throw damaged();
   const view = new DataView(fixed.buffer, fixed.byteOffset, fixed.byteLength);
   const length = view.getUint32(4);

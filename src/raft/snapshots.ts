@@ -6,14 +6,14 @@ import { sendAppends, sendChunk } from './sending.ts';
 import type { IncomingSnapshot, RaftState } from './state.ts';
 import type { ReplicaKey, SnapshotMeta, SnapshotRequest, SnapshotResponse } from './types.ts';
 
-/** A snapshot is on disk, so the entries that it covers leave the log, except for a short tail (Raft 7). */
+/** Discards the log entries that a durable snapshot covers, except for the last `trailingEntries` (Raft 7). */
 export function onSnapshotSaved(s: RaftState, snapshot: SnapshotMeta): void {
   if (snapshot.index <= s.snapshot.index) return;
   if (snapshot.index > s.appliedIndex)
-    throw new Error(`a snapshot at ${snapshot.index} of state at ${s.appliedIndex}`);
+    throw new Error(`the snapshot at ${snapshot.index} is ahead of the applied index ${s.appliedIndex}`);
   s.snapshot = snapshot;
   const keepFrom = snapshot.index - s.limits.trailingEntries;
-  // Entries that are not on this disk yet stay, even if committed: the completion of their write needs them.
+  // Keep entries that are not durable locally, even if committed, because their pending write refers to them.
   const base = Math.min(keepFrom, s.log.syncedIndex);
   if (base <= s.log.baseIndex) return;
   s.log.compactTo(base);
@@ -43,8 +43,8 @@ export function onSnapshotResponse(
 }
 
 /**
- * Handles a chunk that did not arrive, or whose file is gone. The transfer goes on at the next heartbeat,
- * with a newer snapshot if there is one.
+ * Handles a chunk that was lost or could not be read. The transfer resumes at the next heartbeat, with a
+ * newer snapshot if there is one.
  */
 export function onChunkFailed(s: RaftState, progress: Progress): void {
   const { transfer } = progress;
@@ -54,8 +54,8 @@ export function onChunkFailed(s: RaftState, progress: Progress): void {
 // --- Follower ----------------------------------------------------------------------------------------------
 
 /**
- * Takes one chunk of a snapshot. The answer names the position at which to go on, so that lost and repeated
- * messages do no harm.
+ * Handles one snapshot chunk. The response contains the next position needed, so lost and duplicate chunks
+ * are harmless.
  */
 export function onSnapshotRequest(
   s: RaftState,
@@ -72,12 +72,12 @@ export function onSnapshotRequest(
   followLeader(s, from.id, nowMs);
   const { snapshot } = request;
   if (snapshot.sizeBytes > s.limits.snapshotBytesMax) {
-    s.note('Refused a snapshot: it is larger than snapshotBytesMax', { sizeBytes: snapshot.sizeBytes });
+    s.note('Rejected a snapshot: it is larger than snapshotBytesMax', { sizeBytes: snapshot.sizeBytes });
     answer(s, token, 0, false);
     return;
   }
   if (snapshot.index <= s.commitIndex || s.log.epochAt(snapshot.index) === snapshot.epoch) {
-    // This log holds everything in the snapshot already, and the snapshot proves that it is committed.
+    // The log already has all entries in the snapshot, and the snapshot implies that they are committed.
     if (snapshot.index > s.commitIndex) s.setCommitIndex(snapshot.index);
     s.incoming = undefined;
     answer(s, token, snapshot.sizeBytes, true);
@@ -91,7 +91,7 @@ export function onSnapshotRequest(
   s.incoming = undefined;
   const bytes = concat(incoming);
   if (crc32c(bytes) !== snapshot.crc) {
-    s.note('Refused a snapshot: its checksum is wrong', { index: snapshot.index });
+    s.note('Rejected a snapshot: its checksum does not match', { index: snapshot.index });
     answer(s, token, 0, false);
     return;
   }
@@ -124,7 +124,7 @@ function install(s: RaftState, meta: SnapshotMeta, bytes: Uint8Array): void {
 }
 
 function answer(s: RaftState, token: number, nextPosition: number, installed: boolean): void {
-  // `installed` lets the leader count this replica for the whole snapshot, so it must be on disk first.
+  // The leader advances the match index when it sees `installed`, so the snapshot must be on disk first.
   const afterSync = installed || !s.isEpochSynced;
   s.reply(token, { type: 'snapshot', epoch: s.epoch, nextPosition, installed }, { afterSync });
 }

@@ -17,18 +17,18 @@ import type {
 import { isSame, keyOf } from './types.ts';
 import { isIn } from './voter-set.ts';
 
-/** The start values of a core: the state that the disk held, and the settings. */
+/** The initial state of a core: the data recovered from disk, and the settings. */
 export interface RaftStart {
   readonly self: ReplicaKey;
-  /** The configured voters, which a replica asks for the leader besides the voters in its log. */
+  /** The configured voters. They are queried for the leader in addition to the voters in the log. */
   readonly seeds?: readonly ReplicaKey[];
   readonly hardState: HardState;
   readonly snapshot: SnapshotMeta;
   readonly entries: readonly Entry[];
   readonly limits: RaftLimits;
-  /** The version of the catalogue that all replicas can read; the newest by default. */
+  /** The cluster's feature level. Defaults to the highest supported level. */
   readonly catalogueLevel?: number;
-  /** Any 32-bit number; it must differ between the nodes, or their elections tie. */
+  /** A 32-bit seed for the election timeouts. It must differ between nodes to avoid repeated split votes. */
   readonly randomSeed: number;
   /** True for the node that has just created the cluster. */
   readonly isCreator?: boolean;
@@ -42,9 +42,8 @@ export interface IncomingSnapshot {
 }
 
 /**
- * The state that the roles share, and the few operations that every role needs. The rules are in the files of
- * the roles. This class only keeps track of what changed since the last step and must be persisted, and of
- * what is to be sent.
+ * The state shared by all Raft roles. The protocol rules are in the other files of the core. This class only
+ * collects the changes to persist and the messages to send during a step.
  */
 export class RaftState {
   readonly self: ReplicaKey;
@@ -63,30 +62,30 @@ export class RaftState {
 
   /** The highest epoch whose hard state is known to be durable. */
   syncedEpoch: number;
-  /** The time at which this node last heard the leader of its epoch; -Infinity without a lease. */
+  /** The time of the last contact with the current leader, or -Infinity if there is none. */
   leaderContactMs = Number.NEGATIVE_INFINITY;
-  /** The last leader other than this node, in any epoch, and the time at which it was last heard. */
+  /** The last leader other than this node, in any epoch, and the time of the last contact with it. */
   lastLeader: { readonly id: number; readonly contactMs: number } | undefined;
-  /** The time at which a node that does not lead acts again, by a pre-vote, a retry or a hello. */
+  /** The time at which a non-leader sends its next pre-vote or hello. */
   electionDeadlineMs = Number.POSITIVE_INFINITY;
   /** Failed elections in a row. */
   electionAttempts = 0;
-  /** Quick pre-votes left after a hint that the leader's process is gone. */
+  /** The remaining number of fast pre-vote attempts after a hint that the leader is down. */
   hintedAttempts = 0;
-  /** Answers of the present (pre-)vote round, by replica key. */
+  /** The votes received in the current pre-vote or election, by replica key. */
   votes = new Map<string, boolean>();
 
   /** The other replicas, by key. From here to `wipedSoughtMs`, all fields are for a leader only. */
   replicas = new Map<string, Progress>();
   epochStartIndex = 0;
-  /** True once an entry of this epoch is committed: only then does the leader know all that is committed. */
+  /** True once an entry of this epoch is committed. Only then is the leader's commit index up to date. */
   noOpCommitted = false;
   needsFlush = false;
-  /** Counts the times that this leader asked the voters whether it still leads, see `read-index.ts`. */
+  /** The number of the current ReadIndex round (see `read-index.ts`). */
   round = 0;
-  /** The reads that wait for such a round, in the order of their rounds. */
+  /** The reads that are waiting for a ReadIndex round, oldest first. */
   pendingReads: { readonly token: number; readonly round: number }[] = [];
-  /** Finite while this leader hands over. */
+  /** The deadline of the leadership transfer in progress, or Infinity. */
   resignDeadlineMs = Number.POSITIVE_INFINITY;
   handoverAskedMs = Number.NEGATIVE_INFINITY;
   wipedSoughtMs = Number.NEGATIVE_INFINITY;
@@ -95,7 +94,7 @@ export class RaftState {
   received: { readonly meta: SnapshotMeta; readonly bytes: Uint8Array } | undefined;
   helloTurn = 0;
 
-  /** The epoch that the state machine was told to lead. */
+  /** The epoch for which the state machine was last notified of leadership. */
   #toldLeading: number | undefined;
   #hardStateChanged = false;
   #outbox: Effect[] = [];
@@ -117,9 +116,8 @@ export class RaftState {
     if (this.log.lastEpoch > this.epoch) {
       throw new Error(`the log ends in epoch ${this.log.lastEpoch}, above the hard state's ${this.epoch}`);
     }
-    // A node that voted for itself may have led this epoch and lost an unsynced tail of it, so it never
-    // resumes the epoch (KAFKA-10527). No other role could resume it either, because a new leader always
-    // begins an epoch of its own.
+    // A node that voted for itself may have been leader in this epoch and lost unsynced entries, so it
+    // restarts as `resigned` (KAFKA-10527). It can become leader again only in a new epoch.
     const ledOnce = this.votedFor !== undefined && isSame(this.votedFor, this.self);
     this.role = this.isVoter ? (ledOnce ? 'resigned' : 'unattached') : 'observer';
   }
@@ -137,7 +135,10 @@ export class RaftState {
     return lowMs + this.random() * (highMs - lowMs);
   }
 
-  /** The last voter set in the log. It counts as soon as it is appended, committed or not (thesis 4.1). */
+  /**
+   * The newest voter set in the log. It takes effect when it is appended, before it is committed (thesis
+   * 4.1).
+   */
   get voters(): readonly Voter[] {
     return this.log.voterSet.voters;
   }
@@ -147,8 +148,8 @@ export class RaftState {
   }
 
   /**
-   * True when this node may stand for election. So may a voter whose removal is not known to be committed
-   * (thesis 4.2.2): if its log is the most up to date, the others cannot elect anybody else. It does not
+   * True if this node may become a candidate. That includes a voter whose removal is not known to be
+   * committed, because it may have the only log that can win an election (thesis 4.2.2). Such a node does not
    * count its own vote.
    */
   get mayStand(): boolean {
@@ -156,8 +157,8 @@ export class RaftState {
   }
 
   /**
-   * True while the quorum has a seat for this node that this disk has not taken. An uncommitted voter set does not count:
-   * the next leader may truncate it.
+   * True while this node has a voter slot, but its current directory id is not in the committed voter set. An
+   * uncommitted set is not enough, because the next leader may truncate it.
    */
   get awaitsVote(): boolean {
     if (isIn(this.log.voterSetAt(this.commitIndex), this.self)) return false;
@@ -165,7 +166,7 @@ export class RaftState {
     return sets.some(({ voters, vacant }) => [...voters, ...vacant].some(({ id }) => id === this.self.id));
   }
 
-  /** True when entries may name the voters. A replica of an older release would lose what they say. */
+  /** True if the feature level allows voter sets in log entries. Older releases would drop them. */
   get mayNameVoters(): boolean {
     return this.catalogueLevel >= FEATURE_LEVEL.voterSets;
   }
@@ -174,7 +175,7 @@ export class RaftState {
     return Math.floor(this.voters.length / 2) + 1;
   }
 
-  /** True when the hard state of this epoch is on disk. Before that, no reply may promise anything in it. */
+  /** True once this epoch's hard state is on disk. Until then, replies in this epoch must wait for the fsync. */
   get isEpochSynced(): boolean {
     return this.syncedEpoch >= this.epoch && !this.#hardStateChanged;
   }
@@ -187,7 +188,7 @@ export class RaftState {
     return isIn(this.log.voterSet, replica);
   }
 
-  /** Corrects the role of a following replica after its log changed: the log says whether it votes. */
+  /** Switches between follower and observer after the voter set in the log may have changed. */
   settleRole(): void {
     if (this.role === 'follower' || this.role === 'observer')
       this.role = this.isVoter ? 'follower' : 'observer';
@@ -227,9 +228,9 @@ export class RaftState {
   }
 
   /**
-   * Returns everything that this step decided, in the order in which the driver must begin it: a write comes
-   * before what depends on it. `notLeading` comes before applied entries, because a state machine that leads
-   * takes those for its own proposals.
+   * Returns this step's effects in execution order. A write precedes the effects that depend on it.
+   * `notLeading` precedes `apply`, because a leading state machine assumes that applied entries are its own
+   * proposals.
    */
   takeEffects(): Effect[] {
     const effects: Effect[] = [];

@@ -18,9 +18,9 @@ import type { WalFile } from './wal-recovery.ts';
 import { recoverWal, walName, walSequences } from './wal-recovery.ts';
 
 export interface RaftStorageLimits {
-  /** Once a file of the log has reached this size, a new one follows. */
+  /** The size at which a WAL file is rolled. */
   readonly walFileBytes: number;
-  /** One round of group commit writes at most this much, but always at least one write. */
+  /** The size limit of one group commit. A single larger write is still allowed. */
   readonly roundBytesMax: number;
 }
 
@@ -57,10 +57,9 @@ interface QueueItem {
 const SNAPSHOTS_KEPT = 2;
 
 /**
- * The disk of a replica: a write-ahead log of small files, and the snapshots before it. Writes are committed
- * in groups: one round of write and sync is under way at a time, and everything that arrives meanwhile forms
- * the next round. Any error of the disk ends the process, because after a failed sync nobody knows what is on
- * it (PostgreSQL 2018).
+ * A replica's storage: a write-ahead log (WAL) of small files, and snapshots. Writes use group commit: one
+ * flush is in flight at a time, and writes that arrive during it share the next one. Any disk error crashes
+ * the process, because the contents of the disk are unknown after a failed fsync (PostgreSQL, 2018).
  */
 export class RaftStorage {
   readonly #options: RaftStorageOptions;
@@ -68,7 +67,9 @@ export class RaftStorage {
   #files: WalFile[] = [];
   #current: DiskFile | undefined;
   #hardState: HardState = { epoch: 0, votedFor: undefined };
-  /** Set while the log on disk does not lead up to the snapshot. The next entries then begin with a reset. */
+  /**
+   * Set while the WAL does not connect to the snapshot. The next entries are then preceded by a reset record.
+   */
   #resetTo: LogPosition | undefined;
   #queue: QueueItem[] = [];
   #running: Promise<void> | undefined;
@@ -79,7 +80,10 @@ export class RaftStorage {
     this.#options = options;
   }
 
-  /** Opens a folder; `recovered` is undefined when it is blank. Throws RaftError when it is damaged. */
+  /**
+   * Opens the directory. `recovered` is undefined if it is empty.
+   * @throws RaftError if its files are corrupt
+   */
   static async open(
     options: RaftStorageOptions,
   ): Promise<{ readonly storage: RaftStorage; readonly recovered: Recovered | undefined }> {
@@ -98,10 +102,10 @@ export class RaftStorage {
       if (sequences.length === 0) return undefined;
       throw new RaftError(
         'RAFT_LOG_CORRUPT',
-        `${dir} holds a quorum log, but the snapshot that it starts from is gone`,
+        `${dir} contains a metadata log, but its snapshot is missing`,
       );
     }
-    // Files that a killed process had created may be in the page cache alone.
+    // The directory entries created by a killed process may exist only in the page cache.
     await this.#syncFolders();
     const { header, data } = await readSnapshot(disk, dir, newest);
     const wal = await recoverWal(disk, dir, sequences, header, logger);
@@ -113,11 +117,11 @@ export class RaftStorage {
   }
 
   /**
-   * Joins a cluster by writing the snapshot at index 0, which names the cluster and its voters. A node that
-   * joins later has these voters only by hearsay; its log soon corrects them.
+   * Joins a cluster by writing the snapshot at index 0, which holds the cluster id and the voters. For a node
+   * that joins later, these voters come from a peer and are soon superseded by those in the log.
    */
   async initialize(clusterId: string, voters: readonly Voter[]): Promise<Recovered> {
-    if (this.#clusterId !== undefined) throw new Error('the quorum log is initialized already');
+    if (this.#clusterId !== undefined) throw new Error('the metadata log is already initialized');
     const { disk, dir } = this.#options;
     const header: SnapshotHeader = {
       clusterId,
@@ -144,7 +148,7 @@ export class RaftStorage {
     else this.#enqueue({ effect: undefined, done });
   }
 
-  /** Writes a snapshot of the applied state. The log is written to meanwhile. */
+  /** Writes a snapshot of the applied state, concurrently with WAL writes. */
   async saveSnapshot(base: LogBase, data: readonly Uint8Array[]): Promise<SnapshotMeta> {
     const { index, epoch, voterSet } = base;
     const meta: SnapshotMeta = { index, epoch, ...measure(data), voterSet };
@@ -153,8 +157,8 @@ export class RaftStorage {
   }
 
   /**
-   * Reads a part of a snapshot. Before the first part the whole file is checked; otherwise its receiver would
-   * notice damage only at the end.
+   * Reads a snapshot chunk. The whole file is verified before the first chunk, because the receiver would
+   * detect corruption only at the end.
    */
   async readChunk(index: number, position: number, lengthBytes: number): Promise<Uint8Array> {
     const { disk, dir } = this.#options;
@@ -184,7 +188,7 @@ export class RaftStorage {
 
   async #run(): Promise<void> {
     try {
-      // The round begins after the code that runs now, so that all writes of that code share it.
+      // Wait for one microtask, so that all writes queued synchronously share the flush.
       await Promise.resolve();
       while (this.#queue.length > 0) {
         const round = this.#takeRound();
@@ -219,9 +223,8 @@ export class RaftStorage {
         hardStateChanged = true;
       }
       if (snapshot) {
-        // The hard state is written first, because recovery takes a snapshot whose epoch is above it for
-        // damage. The file of the snapshot comes next, because a log that was reset to a missing snapshot
-        // could not be read.
+        // Order matters. The hard state comes first, because recovery treats a snapshot with a higher epoch
+        // as corruption. The snapshot file comes next, because the reset record refers to it.
         if (hardStateChanged) await this.#writeFrame([], true);
         hardStateChanged = false;
         await this.#writeSnapshot(snapshot.meta, [snapshot.bytes]);
@@ -239,8 +242,8 @@ export class RaftStorage {
   async #writeFrame(records: readonly WalRecord[], hardStateChanged: boolean): Promise<void> {
     const { file, meta } = await this.#fileToAppendTo();
     const isNew = meta.sizeBytes === 0;
-    // A crash leaves a round whole or not at all, so one hard state is enough, the newest. A new file opens
-    // with it in any case, because the files before it may be deleted.
+    // A frame is atomic, so only the newest hard state is needed. Every new file starts with it, because
+    // earlier files may be deleted.
     const hardState: WalRecord = { kind: 'hardState', hardState: this.#hardState };
     const all = isNew || hardStateChanged ? [hardState, ...records] : records;
     const frame = encodeFrame(all, meta.sequence, meta.sizeBytes);
@@ -267,15 +270,15 @@ export class RaftStorage {
   }
 
   async #writeSnapshot(meta: SnapshotMeta, data: readonly Uint8Array[]): Promise<void> {
-    if (this.#clusterId === undefined) throw new Error('the quorum log is not initialized');
+    if (this.#clusterId === undefined) throw new Error('the metadata log is not initialized');
     const { disk, dir } = this.#options;
     await writeSnapshot(disk, dir, { ...meta, clusterId: this.#clusterId }, data);
-    // The previous snapshot stays, because it may be on its way to a follower.
+    // Keep the previous snapshot, which may still be in transfer to a follower.
     const old = (await listSnapshots(disk, dir)).slice(0, -SNAPSHOTS_KEPT);
     for (const index of old) await disk.remove(`${dir}/${snapshotName(index)}`);
   }
 
-  /** Makes the names of the folder's files durable, and the name of the folder itself in its parent. */
+  /** Fsyncs the directory and its parent. */
   async #syncFolders(): Promise<void> {
     const { disk, dir } = this.#options;
     await disk.syncDir(dir);

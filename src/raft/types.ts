@@ -22,10 +22,13 @@ export interface Endpoint {
   readonly port: number;
 }
 
-/** The voters of the quorum. The last voter set in the log counts, committed or not (thesis 4.1). */
+/** The voters of the quorum. The newest voter set in the log is in effect, committed or not (thesis 4.1). */
 export interface VoterSet {
   readonly voters: readonly Voter[];
-  /** Seats of wiped voters that were removed automatically. The same nodes take them with their new disks. */
+  /**
+   * Voter slots reserved for removed voters whose disks were wiped, until they rejoin with their new
+   * directory ids.
+   */
   readonly vacant: readonly Voter[];
 }
 
@@ -36,7 +39,7 @@ export type VoterChange =
   /** The voter moved to another address. */
   | { readonly kind: 'update'; readonly voter: Voter };
 
-/** The reasons why a node does not change the voter set. Some of them pass by themselves. */
+/** The reasons for rejecting a voter change. Some are transient. */
 export type VoterRefusal =
   | 'notLeader'
   | 'levelTooLow'
@@ -53,9 +56,8 @@ export type VoterRefusal =
   | 'tooManyVoters';
 
 /**
- * One log entry. Indexes and epochs start at 1. An entry with an empty payload means nothing to the state
- * machine: it is the no-op that opens an epoch, or a change of the voters. Both name the voter set that holds
- * from there on.
+ * One log entry. Indexes and epochs start at 1. An entry with an empty payload is a leader's initial no-op or
+ * a voter change. The state machine ignores it, and it carries the voter set in effect from that entry on.
  */
 export interface Entry {
   readonly index: number;
@@ -64,7 +66,7 @@ export interface Entry {
   readonly voterSet?: VoterSet | undefined;
 }
 
-/** The state that must be on disk before any reply that promises it (Raft figure 2, "persistent state"). */
+/** The state that must be on disk before any reply that depends on it (Raft figure 2, "persistent state"). */
 export interface HardState {
   readonly epoch: number;
   readonly votedFor: ReplicaKey | undefined;
@@ -77,15 +79,15 @@ export interface SnapshotMeta {
   readonly sizeBytes: number;
   /** CRC32C of the snapshot's bytes. */
   readonly crc: number;
-  /** The voter set that holds as of `index`. */
+  /** The voter set in effect at `index`. */
   readonly voterSet: VoterSet;
 }
 
 // --- Messages between cores --------------------------------------------------------------------------------
 
 /**
- * Asks for a vote (Raft 5.2), or with `preVote` for a pre-vote (thesis 9.6). In a pre-vote, `epoch` is the
- * sender's present epoch, which it has not left.
+ * Requests a vote (Raft 5.2) or, with `preVote`, a pre-vote (thesis 9.6). In a pre-vote, `epoch` is the
+ * sender's current epoch, not the next one.
  */
 export interface VoteRequest {
   readonly type: 'vote';
@@ -93,7 +95,7 @@ export interface VoteRequest {
   readonly epoch: number;
   readonly lastIndex: number;
   readonly lastEpoch: number;
-  /** True when the leader itself asked for this election (thesis 3.10). */
+  /** True if the election is a leadership transfer (thesis 3.10). */
   readonly transfer: boolean;
 }
 export interface VoteResponse {
@@ -115,7 +117,7 @@ export interface AppendResponse {
   readonly type: 'append';
   readonly epoch: number;
   readonly success: boolean;
-  /** On success: everything up to here matches the leader's log and is on the sender's disk. */
+  /** On success: the last index that matches the leader's log and is durable on the follower. */
   readonly matchIndex: number;
   /** On a mismatch: the sender's last entry that may match, see `LogView.lastAtOrBefore`. */
   readonly conflictIndex: number;
@@ -138,12 +140,12 @@ export interface SnapshotRequest {
 export interface SnapshotResponse {
   readonly type: 'snapshot';
   readonly epoch: number;
-  /** The position at which the sender wants the transfer to go on. */
+  /** The position of the next chunk that the follower needs. */
   readonly nextPosition: number;
   readonly installed: boolean;
 }
 
-/** An observer asks any node for the leader, and the leader for its entries. */
+/** Sent by an observer to discover the leader and to register with it. */
 export interface HelloRequest {
   readonly type: 'hello';
   readonly lastIndex: number;
@@ -154,7 +156,7 @@ export interface HelloResponse {
   readonly leaderId: number | undefined;
 }
 
-/** A leader that steps down asks its most caught-up voter to campaign at once (thesis 3.10, KIP-595). */
+/** Sent by a resigning leader to make a caught-up voter start an election immediately (thesis 3.10, KIP-595). */
 export interface EndEpochRequest {
   readonly type: 'endEpoch';
   readonly epoch: number;
@@ -170,7 +172,7 @@ export type Response = VoteResponse | AppendResponse | SnapshotResponse | HelloR
 // --- Inputs ------------------------------------------------------------------------------------------------
 
 export type Input =
-  /** The time of `deadlineMs()` has come. */
+  /** The deadline returned by `deadlineMs()` has passed. */
   | { readonly kind: 'tick' }
   /** A request from another replica; exactly one reply effect with this token follows. */
   | {
@@ -179,16 +181,16 @@ export type Input =
       readonly request: Request;
       readonly token: number;
     }
-  /** The reply to a request that this core sent. `request` must be the very object of the send effect. */
+  /** The response to a request from this core. `request` must be the same object as in the send effect. */
   | {
       readonly kind: 'response';
       readonly from: ReplicaKey;
       readonly request: Request;
       readonly response: Response;
     }
-  /** A request that got no reply: refused, timed out, or answered with an error. */
+  /** A request failed: the connection was refused, it timed out, or the response was an error. */
   | { readonly kind: 'failed'; readonly to: ReplicaKey; readonly request: Request }
-  /** A persist effect is durable; the three numbers are the effect's. */
+  /** A persist effect is durable. `epoch`, `index` and `generation` are copied from that effect. */
   | {
       readonly kind: 'persisted';
       readonly epoch: number;
@@ -199,25 +201,24 @@ export type Input =
   | { readonly kind: 'propose'; readonly payload: Uint8Array }
   /** An operator changes the voters. `refuseVoterChange` must have allowed the change as of `askedMs`. */
   | { readonly kind: 'changeVoters'; readonly change: VoterChange; readonly askedMs: number }
-  /** The applied entries say that all replicas can read this version of the catalogue. */
+  /** The applied entries have changed the cluster's feature level. */
   | { readonly kind: 'catalogueLevel'; readonly level: number }
-  /** Asks whether this node still leads. The answer is a `confirmed` effect with the same token. */
+  /** Requests a leadership confirmation. The result is a `confirmed` effect with the same token. */
   | { readonly kind: 'confirm'; readonly token: number }
-  /** Sends all proposals since the last flush, so that those of one turn of the event loop share appends. */
+  /** Replicates the pending proposals. Those from one event loop iteration are batched. */
   | { readonly kind: 'flush' }
   /** The driver made a snapshot of the applied state durable. */
   | { readonly kind: 'snapshotSaved'; readonly snapshot: SnapshotMeta }
-  /** A hint that this node's process is gone. A wrong guess is harmless. */
+  /** A hint that the process of node `id` is down. A wrong hint is harmless. */
   | { readonly kind: 'unreachable'; readonly id: number }
-  /** This node wants to stop: a leader hands over first. */
+  /** This node is shutting down. A leader transfers leadership first. */
   | { readonly kind: 'resign' };
 
 // --- Effects -----------------------------------------------------------------------------------------------
 
 /**
- * Write these to the disk in order, then feed `persisted` back with the same three numbers. An entry at or
- * before the last one written replaces it and everything behind it. A `snapshot` replaces the whole log
- * before it.
+ * Data for the driver to write in order and then confirm with a `persisted` input. An entry at an existing
+ * index replaces that entry and all later ones. A `snapshot` replaces the whole log.
  */
 export interface PersistEffect {
   readonly kind: 'persist';
@@ -243,12 +244,12 @@ export type Effect =
   | { readonly kind: 'restore'; readonly snapshot: SnapshotMeta; readonly bytes: Uint8Array }
   /** Apply these committed entries, in order. */
   | { readonly kind: 'apply'; readonly entries: readonly Entry[] }
-  /** The no-op of this epoch is committed and applied: this node may decide from now on. */
+  /** The no-op of this epoch is committed and applied, so the state machine may now act as leader. */
   | { readonly kind: 'leading'; readonly epoch: number; readonly index: number }
   | { readonly kind: 'notLeading' }
-  /** The answer to a `confirm` input: whether this node led when it was asked, and nobody had taken over. */
+  /** The result of a `confirm` input: whether this node was still the leader when the input arrived. */
   | { readonly kind: 'confirmed'; readonly token: number; readonly isLeader: boolean }
-  /** The start of the log left memory, so files that hold nothing above `index` may be deleted. */
+  /** The log was compacted up to `index`, so WAL files without later entries may be deleted. */
   | { readonly kind: 'compacted'; readonly index: number }
   /** A message for the process's logger. */
   | { readonly kind: 'note'; readonly fields: object; readonly message: string };
@@ -263,33 +264,33 @@ export type Role =
   | 'unattached';
 
 export interface RaftLimits {
-  /** The least time without a leader before pre-votes. The time is random, up to `electionTimeoutMsMax`. */
+  /** The minimum election timeout. The actual timeout is random, up to `electionTimeoutMsMax`. */
   readonly electionTimeoutMs: number;
   readonly electionTimeoutMsMax: number;
   readonly heartbeatMs: number;
-  /** A leader that hears no majority for this long resigns (check-quorum, thesis 6.2). */
+  /** A leader resigns after this long without responses from a majority (check-quorum, thesis 6.2). */
   readonly checkQuorumMs: number;
-  /** The first retry of a failed election comes after about this. It doubles up to the election timeout. */
+  /** The initial backoff after a failed election. It doubles up to the election timeout. */
   readonly electionRetryMs: number;
-  /** An unanswered request no longer counts as in flight after this time. */
+  /** A request without a response is considered lost after this time. */
   readonly requestTimeoutMs: number;
   readonly appendBytesMax: number;
   readonly appendsInFlightMax: number;
   readonly snapshotChunkBytes: number;
   readonly snapshotBytesMax: number;
-  /** Entries that stay in memory although a snapshot covers them, for followers that are a little late. */
+  /** The number of entries kept in memory below a snapshot, for followers that lag slightly. */
   readonly trailingEntries: number;
   readonly observersMax: number;
-  /** A leader forgets an observer that has answered nothing for this long. */
+  /** The leader removes an observer that has not responded for this long. */
   readonly observerTimeoutMs: number;
-  /** A stopping leader gives up handing over after this time. */
+  /** The timeout of a leadership transfer. */
   readonly handoverTimeoutMs: number;
   readonly votersMax: number;
-  /** An observer that lacks no more entries than this may become a voter. */
+  /** The maximum lag, in entries, at which an observer may become a voter. */
   readonly voterLagEntriesMax: number;
   /**
-   * When a voter has been silent for this long, and its node observes with another disk, that disk takes the
-   * seat. With Infinity, an operator has to replace the voter.
+   * A voter that has not responded for this long is replaced automatically if its node has rejoined as an
+   * observer with a new directory id. With Infinity, an operator must replace it.
    */
   readonly wipedVoterTimeoutMs: number;
 }

@@ -1,13 +1,13 @@
 import type { RaftCore } from './core.ts';
 import type { Role } from './types.ts';
 
-/** The facts whose changes `onChange` announces. */
+/** The state whose changes trigger `onChange`. */
 export interface View {
   readonly role: Role;
   readonly leaderId: number | undefined;
   readonly epoch: number;
   readonly canPropose: boolean;
-  /** An entry of this epoch is committed, so its leader decides by now. */
+  /** True once an entry of this epoch is committed, which means that its leader is active. */
   readonly isDecided: boolean;
   readonly voterSetIndex: number;
   readonly areVotersCommitted: boolean;
@@ -27,7 +27,7 @@ export function viewOf({ state, canPropose }: RaftCore): View {
   };
 }
 
-/** Compares field by field, without building another view, because every step calls this. */
+/** Returns whether `view` still matches the core. It avoids allocation because it runs after every step. */
 export function isSeenBy(view: View, { state, canPropose }: RaftCore): boolean {
   const { log, epoch, commitIndex } = state;
   const { voterSetIndex } = log;

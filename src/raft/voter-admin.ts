@@ -13,7 +13,7 @@ const POLL_MS = 20;
 /** Within this time a new leader learns which observers there are, and which voters are alive. */
 const REPLICAS_KNOWN_MS = 5000;
 
-/** These refusals pass by themselves, so the change waits for that. */
+/** Transient rejections. The change is retried until they clear or it times out. */
 const PASSING = new Set<VoterRefusal>([
   'epochOpen',
   'changePending',
@@ -21,7 +21,7 @@ const PASSING = new Set<VoterRefusal>([
   'notCaughtUp',
   'majoritySilent',
 ]);
-/** A new leader may be wrong about these, so they are waited out for `REPLICAS_KNOWN_MS` and no longer. */
+/** Rejections that a new leader may report wrongly. They are retried for at most `REPLICAS_KNOWN_MS`. */
 const SOON = new Set<VoterRefusal>(['notObserving', 'majoritySilent']);
 
 /** Changes the voters for operators: waits until the change is possible, and then until it is committed. */
@@ -34,21 +34,21 @@ export class VoterAdmin {
 
   /**
    * Resolves once the change is committed.
-   * @throws KafkaError with advice; after REQUEST_TIMED_OUT the change may still be made
+   * @throws KafkaError if the change fails. After REQUEST_TIMED_OUT, it may still take effect.
    */
   async change(change: VoterChange, timeoutMs: number): Promise<void> {
     const { core, platform, input } = this.#options;
     const { clock, logger } = platform;
     const startMs = clock.monotonicMs();
-    // A voter may count as silent a moment later, so the core makes the change as of the moment at which it
-    // was found to be possible.
+    // The core validates the change again using this timestamp, so that a voter cannot time out between the
+    // two checks.
     let askedMs = startMs;
     for (;;) {
       const refusal = core.refuseVoterChange(change, askedMs);
       if (refusal === undefined) break;
       const waitMs = SOON.has(refusal) ? Math.min(timeoutMs, REPLICAS_KNOWN_MS) : timeoutMs;
       if (!PASSING.has(refusal) || askedMs - startMs >= waitMs) {
-        logger.info({ change: change.kind, voter: change.voter, refusal }, 'Refused a change of the voters');
+        logger.info({ change: change.kind, voter: change.voter, refusal }, 'Rejected a voter change');
         throw refused(refusal, change);
       }
       await this.#sleep();
@@ -70,7 +70,7 @@ export class VoterAdmin {
       if (state.role !== 'leader' || state.epoch !== epoch || platform.clock.monotonicMs() >= deadlineMs) {
         throw new KafkaError(
           'REQUEST_TIMED_OUT',
-          'the change was appended, but not known to be committed in time; "odradek quorum describe" shows what became of it',
+          'the change was appended, but its commit was not confirmed in time; run "odradek quorum describe" to see whether it took effect',
         );
       }
       await this.#sleep();
@@ -85,43 +85,43 @@ export class VoterAdmin {
 function refused(refusal: VoterRefusal, { voter }: VoterChange): KafkaError {
   const { id, directoryId } = voter;
   const answers: Record<VoterRefusal, readonly [ErrorName, string]> = {
-    notLeader: ['NOT_CONTROLLER', 'this node does not lead the metadata quorum'],
+    notLeader: ['NOT_CONTROLLER', 'this node is not the leader of the metadata quorum'],
     levelTooLow: [
       'UNSUPPORTED_VERSION',
-      'not every node can read changes of the voters yet; upgrade those that "odradek cluster describe" names',
+      'not all nodes support voter changes yet; upgrade the nodes listed by "odradek cluster describe"',
     ],
-    handingOver: ['NOT_CONTROLLER', 'this node is handing the metadata quorum over'],
+    handingOver: ['NOT_CONTROLLER', 'this node is transferring leadership of the metadata quorum'],
     epochOpen: [
       'REQUEST_TIMED_OUT',
-      'the leader has not committed an entry of its epoch yet; see whether a majority of the voters is up',
+      'the leader has not committed an entry in its epoch yet; check that a majority of the voters is up',
     ],
     changePending: [
       'REQUEST_TIMED_OUT',
-      'another change of the voters is not committed yet, and they change one at a time; see whether a majority is up',
+      'another voter change is not committed yet, and only one is allowed at a time; check that a majority of the voters is up',
     ],
     duplicateVoter: [
       'DUPLICATE_VOTER',
-      `node ${id} votes already; where its disk was replaced, remove the voter with the old directory first`,
+      `node ${id} is already a voter; if its disk was replaced, first remove the voter with the old directory id`,
     ],
-    unknownVoter: ['VOTER_NOT_FOUND', `node ${id} does not vote; "odradek quorum describe" shows who does`],
+    unknownVoter: ['VOTER_NOT_FOUND', `node ${id} is not a voter; run "odradek quorum describe" to list the voters`],
     otherDirectory: [
       'VOTER_NOT_FOUND',
-      `node ${id} votes with another directory than ${directoryId}; "odradek quorum describe" shows which`,
+      `voter ${id} does not have the directory id ${directoryId}; run "odradek quorum describe" to find its directory id`,
     ],
     notObserving: [
       'VOTER_NOT_FOUND',
-      `node ${id} does not follow this quorum with directory ${directoryId}; start it first, with the voters of this cluster`,
+      `node ${id} is not an observer of this quorum with the directory id ${directoryId}; start it first, configured with the voters of this cluster`,
     ],
     notCaughtUp: [
       'REQUEST_TIMED_OUT',
-      `node ${id} does not hold the whole metadata log yet, or is silent; try again once its lag is near 0`,
+      `node ${id} has not caught up with the metadata log or is not responding; retry when its lag is near 0`,
     ],
     lastVoter: ['INVALID_REQUEST', `node ${id} is the only voter; add another one first`],
     majoritySilent: [
       'INVALID_REQUEST',
-      'a majority of the voters that this would leave does not answer, so nothing could be decided any more; bring voters back, or remove one that is gone',
+      'the new voter set would have no responsive majority and could not commit anything; restart the stopped voters, or remove one that is down',
     ],
-    tooManyVoters: ['INVALID_REQUEST', 'there are as many voters as there may be; remove one first'],
+    tooManyVoters: ['INVALID_REQUEST', 'the maximum number of voters is reached; remove one first'],
   };
   const [code, message] = answers[refusal];
   return new KafkaError(code, message);

@@ -7,11 +7,11 @@ import type { ReplicaKey, VoterChange, VoterRefusal, VoterSet } from './types.ts
 import { isSame, keyOf } from './types.ts';
 
 /**
- * Returns the voter set that a change leads to, or the reason why it is refused.
+ * Returns the voter set that results from a change, or the reason for rejecting the change.
  *
- * The voters change one at a time (thesis 4.1). A change is refused while the last one is uncommitted, and
- * until an entry of this epoch is committed. Without the second rule, two leaders could each append a change
- * that the other never saw, and be elected by majorities that share no voter (Ongaro, raft-dev, July 2015).
+ * Voters change one at a time (thesis 4.1). A change is rejected until both the previous change and an entry
+ * of this epoch are committed. Without the second rule, two leaders could each append a change that the other
+ * never saw, and be elected by disjoint majorities (Ongaro, raft-dev, July 2015).
  */
 export function nextVoterSet(s: RaftState, change: VoterChange, nowMs: number): VoterSet | VoterRefusal {
   if (s.role !== 'leader') return 'notLeader';
@@ -21,7 +21,8 @@ export function nextVoterSet(s: RaftState, change: VoterChange, nowMs: number): 
   if (s.log.voterSetIndex > s.commitIndex) return 'changePending';
   const next = apply(s, change, nowMs);
   if (typeof next === 'string' || change.kind === 'update') return next;
-  // If a majority of the new set did not answer, nothing could be committed any more, not even the way back.
+  // Without a responsive majority in the new set, nothing could be committed, not even a reversal of this
+  // change.
   const live = next.voters.filter((voter) => hasAnswered(s, voter, nowMs)).length;
   return live > next.voters.length / 2 ? next : 'majoritySilent';
 }
@@ -32,7 +33,7 @@ function apply(s: RaftState, change: VoterChange, nowMs: number): VoterSet | Vot
   const sitting = voters.find((voter) => voter.id === id);
   const stillVacant = vacant.filter((seat) => seat.id !== id);
   if (change.kind === 'add') {
-    // A node has one vote, whatever its disks, because requests find a voter by the id of its node.
+    // A node id may appear only once in the voter set, because requests are routed by node id.
     if (sitting) return 'duplicateVoter';
     if (voters.length >= s.limits.votersMax) return 'tooManyVoters';
     const progress = s.replicas.get(keyOf(change.voter));
@@ -58,15 +59,16 @@ function apply(s: RaftState, change: VoterChange, nowMs: number): VoterSet | Vot
 }
 
 /**
- * True when an operator removes a voter only to add its node again with a new disk. The seat stays vacant in between, as in
- * an automatic replacement, so the node does not report itself as in sync while the quorum is one voter short.
+ * True if an operator is removing a voter whose node has rejoined with a new directory id. Its slot stays
+ * reserved, as in an automatic replacement, so that the node does not report itself as in sync while the
+ * quorum is one voter short.
  */
 function isManualReplacement(s: RaftState, removed: ReplicaKey): boolean {
   if (s.limits.wipedVoterTimeoutMs !== Number.POSITIVE_INFINITY) return false;
   return [...s.replicas.values()].some(({ key }) => key.id === removed.id && !isSame(key, removed));
 }
 
-/** Carries out a change that `nextVoterSet` does not refuse. */
+/** Applies a voter change that `nextVoterSet` has accepted. */
 export function changeVoters(s: RaftState, change: VoterChange, nowMs: number): void {
   const next = nextVoterSet(s, change, nowMs);
   if (typeof next === 'string') throw new Error(`the voters cannot be changed: ${next}`);
@@ -75,8 +77,8 @@ export function changeVoters(s: RaftState, change: VoterChange, nowMs: number): 
 }
 
 /**
- * Appends a voter set. It counts from now on and not from its commit, because an entry that the old majority
- * alone committed could be lost by the new one.
+ * Appends a voter set. It takes effect immediately, because an entry committed by the old majority alone
+ * could be lost by the new one.
  */
 function appendVoterSet(s: RaftState, voterSet: VoterSet, nowMs: number): void {
   s.log.append([{ index: s.log.lastIndex + 1, epoch: s.epoch, payload: NO_OP, voterSet }]);
@@ -85,7 +87,8 @@ function appendVoterSet(s: RaftState, voterSet: VoterSet, nowMs: number): void {
       s.replicas.set(keyOf(voter), newProgress(voter, true, s.log.lastIndex, nowMs));
   }
   for (const [key, progress] of s.replicas) {
-    // A removed voter goes on as an observer and so hears of its removal. One that is gone is dropped.
+    // A removed voter continues as an observer, so that it learns of its removal. It is dropped if it is
+    // down.
     if (progress.isVoter && !s.isVoterKey(progress.key) && !isLive(s, progress.key, nowMs))
       s.replicas.delete(key);
     progress.isVoter = s.isVoterKey(progress.key);
@@ -93,21 +96,20 @@ function appendVoterSet(s: RaftState, voterSet: VoterSet, nowMs: number): void {
   broadcast(s, nowMs);
 }
 
-/** True once the removal of this leader is committed: it only stands in the way then (thesis 4.2.2). */
+/** True once this leader's removal from the voter set is committed. It must then step down (thesis 4.2.2). */
 export function isRemovedForGood(s: RaftState): boolean {
   return s.role === 'leader' && s.noOpCommitted && s.log.voterSetIndex <= s.commitIndex && !s.isVoter;
 }
 
 /**
- * Gives the seat of a wiped voter to the same node with its new disk. With an empty disk the node is another
- * replica: it only observes, and the quorum lacks its vote. Once the node holds the log, and the old replica
- * has been silent for long enough, the old one is removed, which makes a majority no harder to reach. Then
- * the new one is added. The seat is marked as vacant in between, so that the next leader can go on where this
- * one failed. If the old disk returns, nobody counts its vote.
+ * Automatically replaces a voter whose disk was wiped. Its node rejoins as an observer with a new directory
+ * id. Once that observer has caught up and the old replica has timed out, the old replica is removed (which
+ * makes a majority no harder to reach) and the new one is added. The slot is marked as vacant in between, so
+ * that the next leader can finish the replacement. If the old disk returns, its vote is ignored.
  */
 export function maybeReplaceWiped(s: RaftState, nowMs: number): void {
   if (s.role !== 'leader' || s.limits.wipedVoterTimeoutMs === Number.POSITIVE_INFINITY) return;
-  // This looks once per heartbeat interval. It does not wait for a tick, because a busy leader has none.
+  // Check once per heartbeat interval, on any input, because a busy leader receives no ticks.
   if (nowMs < s.wipedSoughtMs + s.limits.heartbeatMs) return;
   s.wipedSoughtMs = nowMs;
   for (const progress of s.replicas.values()) {
@@ -120,7 +122,7 @@ export function maybeReplaceWiped(s: RaftState, nowMs: number): void {
     appendVoterSet(s, change.kind === 'remove' ? { ...next, vacant: [...vacant, ...left] } : next, nowMs);
     s.note(
       change.kind === 'remove'
-        ? 'Removing a voter whose node came back with another disk'
+        ? 'Removing a voter whose node rejoined with a new directory id'
         : 'Adding a voter in place of one whose disk was wiped',
       { voter: keyOf(change.voter), newDirectoryId: progress.key.directoryId, index: s.log.lastIndex },
     );
@@ -134,8 +136,7 @@ function stepOfReplacing(s: RaftState, wiped: ReplicaKey, nowMs: number): VoterC
   if (seat) return { kind: 'add', voter: { ...wiped, endpoint: seat.endpoint } };
   const old = voters.find(({ id }) => id === wiped.id);
   if (!old || s.isSelf(old)) return undefined;
-  // It is not enough that another disk claims the id: two nodes may have been given the same one by mistake.
-  // The old replica must have been silent as well.
+  // The old replica must also be unresponsive, because two nodes may have been given the same id by mistake.
   const heardMs = s.replicas.get(keyOf(old))?.lastContactMs ?? nowMs;
   return nowMs - heardMs >= s.limits.wipedVoterTimeoutMs ? { kind: 'remove', voter: old } : undefined;
 }
@@ -149,8 +150,8 @@ function isCaughtUp(s: RaftState, progress: Progress, nowMs: number): boolean {
 }
 
 /**
- * True when the voter is alive and has confirmed entries to this leader. Being alive is not enough: a new
- * leader takes every voter for alive at first, even one that is gone for good.
+ * True if the voter is live and has acknowledged entries to this leader. Liveness alone is not enough,
+ * because a new leader initially assumes that all voters are live.
  */
 function hasAnswered(s: RaftState, voter: ReplicaKey, nowMs: number): boolean {
   const matchIndex = s.isSelf(voter) ? s.log.syncedIndex : (s.replicas.get(keyOf(voter))?.matchIndex ?? 0);
@@ -158,8 +159,8 @@ function hasAnswered(s: RaftState, voter: ReplicaKey, nowMs: number): boolean {
 }
 
 /**
- * True when the replica was heard lately, and no other disk of its node was heard since. A node has one disk
- * at a time. Once it is back with another one, the replica is gone, however little time has passed.
+ * True if the replica responded recently and its node has not appeared with another directory id since. A
+ * node has one disk at a time, so a new directory id means that the old replica is gone.
  */
 function isLive(s: RaftState, replica: ReplicaKey, nowMs: number): boolean {
   if (s.isSelf(replica)) return true;

@@ -5,15 +5,15 @@ export const isIn = (set: VoterSet, replica: ReplicaKey): boolean =>
   set.voters.some((voter) => isSame(voter, replica));
 
 interface Dated {
-  /** The entry, or the snapshot, that names the set. */
+  /** The index of the entry or snapshot that contains the set. */
   readonly index: number;
   readonly set: VoterSet;
 }
 
 /**
- * The voter sets that a log names, oldest first. The last one counts, committed or not (thesis 4.1). That is
- * safe because majorities of two sets that differ by one voter always share a replica, as long as no change
- * is made while another is still open. Truncating the log takes uncommitted sets back.
+ * The voter sets in a log, oldest first. The newest is in effect, committed or not (thesis 4.1). This is safe
+ * because only one change is pending at a time, and the majorities of two sets that differ by one voter
+ * always overlap. Truncating the log reverts uncommitted sets.
  */
 export class VoterSets {
   #sets: Dated[];
@@ -26,19 +26,19 @@ export class VoterSets {
     return this.#last.set;
   }
 
-  /** The index of the entry that names the current set. */
+  /** The index of the entry that contains the current set. */
   get currentIndex(): number {
     return this.#last.index;
   }
 
-  /** The set that holds as of an entry, which must not lie before the snapshot. */
+  /** Returns the set in effect at `index`, which must not be below the snapshot. */
   at(index: number): VoterSet {
     const dated = this.#sets.findLast((each) => each.index <= index) ?? this.#sets[0];
     if (!dated) throw new Error('unreachable: there is always a set');
     return dated.set;
   }
 
-  /** The set that holds as of an entry, and all later ones. */
+  /** Returns the set in effect at `index` and all later ones. */
   since(index: number): VoterSet[] {
     const first = this.#sets.findLastIndex((each) => each.index <= index);
     return this.#sets.slice(Math.max(first, 0)).map(({ set }) => set);
@@ -67,7 +67,10 @@ export class VoterSets {
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-/** JSON for the wire and the log, because voter sets are rare, small, and worth reading by eye. */
+/**
+ * Encodes a voter set for the wire and the WAL. It uses JSON for readability, since voter sets are small and
+ * rare.
+ */
 export const encodeVoterSet = ({ voters, vacant }: VoterSet): Uint8Array =>
   encoder.encode(JSON.stringify({ voters: voters.map(plain), vacant: vacant.map(plain) }));
 

@@ -5,20 +5,18 @@ import type { Entry, HardState } from './types.ts';
 import { decodeVoterSet, encodeVoterSet } from './voter-set.ts';
 
 /**
- * The format of the write-ahead log. A file is a run of frames, and each frame holds what one round of group
- * commit wrote. A crash therefore leaves whole rounds, and at most one torn frame, from the round whose sync
- * never returned:
+ * The format of the write-ahead log. A file is a sequence of frames, one per group commit. A crash therefore
+ * leaves at most one torn frame, whose fsync never returned.
  *
  *     frame  = u32 crc32c of all that follows | u32 bodyBytes | u32 file sequence | u32 position | body
  *     body   = record*
  *     record = u8 1 | f64 epoch | f64 voted id or -1 | u8 n | n bytes directory id  hard state
  *            | u8 2 | f64 index | f64 epoch | u32 n | n bytes payload               entry
- *            | u8 4 | f64 index | f64 epoch | u32 n | n bytes voter set             entry naming the voters
+ *            | u8 4 | f64 index | f64 epoch | u32 n | n bytes voter set             entry with a voter set
  *            | u8 3 | f64 index | f64 epoch                                         log reset to a snapshot
  *
- * The checksum covers the sequence of the file and the position in it, so a frame counts only where it was
- * written. Neither a misdirected write nor a payload that looks like a frame is taken for one. All integers
- * are big-endian.
+ * The checksum covers the file's sequence number and the frame's position, so a misdirected write or a
+ * payload that looks like a frame is never accepted as one. All numbers are big-endian.
  */
 const FRAME_HEADER_BYTES = 16;
 
@@ -35,7 +33,7 @@ const VOTER_SET = 4;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-/** Encodes one round as a frame, which has to be written at `position`. */
+/** Encodes the records of one group commit as a frame, which is valid only at `position` in file `sequence`. */
 export function encodeFrame(records: readonly WalRecord[], sequence: number, position: number): Uint8Array {
   let bytes = FRAME_HEADER_BYTES;
   for (const record of records) bytes += recordBytes(record);
@@ -50,7 +48,7 @@ export function encodeFrame(records: readonly WalRecord[], sequence: number, pos
   return frame;
 }
 
-/** The number of bytes that a record takes in a frame. */
+/** Returns the encoded size of a record. */
 export function recordBytes(record: WalRecord): number {
   if (record.kind === 'entry') return 21 + bodyOf(record.entry).length;
   if (record.kind === 'reset') return 17;
@@ -86,7 +84,7 @@ function writeRecord(frame: Uint8Array, view: DataView, start: number, record: W
   return start + 18 + directoryId.length;
 }
 
-/** Reads the frame at `position`; `undefined` when there is no whole, undamaged one. */
+/** Decodes the frame at `position`. Returns `undefined` if it is incomplete or corrupt. */
 export function decodeFrame(
   file: Uint8Array,
   sequence: number,
@@ -118,9 +116,9 @@ function readRecord(
 ): { readonly record: WalRecord; readonly end: number } | undefined {
   const type = view.getUint8(start);
   if (frameEnd - start < 17) return undefined;
-  // The checksum of the frame is right, so this is not damage but a type that this release does not know.
+  // The frame's checksum is valid, so an unknown record type comes from a newer release, not from corruption.
   if (type > VOTER_SET)
-    throw new RaftError('CATALOGUE_TOO_OLD', 'the quorum log was written by a newer release; run that');
+    throw new RaftError('CATALOGUE_TOO_OLD', 'the metadata log was written by a newer release; upgrade this node to that release');
   const first = view.getFloat64(start + 1);
   const second = view.getFloat64(start + 9);
   if (type === RESET) return { record: { kind: 'reset', index: first, epoch: second }, end: start + 17 };
@@ -145,9 +143,9 @@ function readRecord(
 }
 
 /**
- * True when the bytes from `position` to the end of the file may be what a crash left of the last frame: its
- * beginning, or all of it but for some sectors. A frame that is complete but wrong may have been synced, and
- * a vote or an entry promised because of it, so that is damage.
+ * True if the bytes from `position` to the end of the file may be a torn write: a prefix of a frame, or a
+ * frame with unwritten sectors. A complete but invalid frame is corruption, because its vote or entries may
+ * have been acknowledged.
  */
 export function isTornFrame(file: Uint8Array, position: number): boolean {
   const tail = file.slice(position);
@@ -155,12 +153,13 @@ export function isTornFrame(file: Uint8Array, position: number): boolean {
   const view = new DataView(tail.buffer);
   const bodyBytes = tail.length - FRAME_HEADER_BYTES;
   if (view.getUint32(4) <= bodyBytes) return false;
-  // The frame seems cut short, but perhaps its length is damaged. Then the checksum fits with the true one.
+  // The frame looks incomplete, but only its length field may be corrupt. In that case the checksum matches
+  // with the actual length.
   view.setUint32(4, bodyBytes);
   return crc32c(tail, 4) !== view.getUint32(0);
 }
 
-/** True when an undamaged frame follows behind `position`. What is broken before it is then no torn tail. */
+/** True if a valid frame follows `position`, which rules out a torn tail at `position`. */
 export function hasFrameBehind(file: Uint8Array, sequence: number, position: number): boolean {
   for (let at = position + 1; at <= file.length - FRAME_HEADER_BYTES; at++) {
     if (decodeFrame(file, sequence, at)) return true;

@@ -17,7 +17,7 @@ export interface RecoveredWal {
   readonly hardState: HardState;
   /** The entries above the snapshot, contiguous. */
   readonly entries: Entry[];
-  /** True when the log does not lead up to the snapshot. What it says is void then. */
+  /** True if the WAL does not connect to the snapshot, in which case its entries are discarded. */
   readonly isDetached: boolean;
 }
 
@@ -25,15 +25,15 @@ const PATTERN = /^(\d{10})\.wal$/;
 
 export const walName = (sequence: number): string => `${String(sequence).padStart(10, '0')}.wal`;
 
-/** The sequence numbers of the log's files in a folder, ascending. */
+/** Returns the sequence numbers of the WAL files in a directory listing. */
 export function walSequences(names: readonly string[]): number[] {
   return names.flatMap((name) => PATTERN.exec(name)?.[1] ?? []).map(Number);
 }
 
 /**
- * Restores the log as it was last written. Every record is replayed in the order of its writing, even those
- * at or below the snapshot: an overwrite there cuts off what stood above it, and skipping it would resurrect
- * the truncated tail (etcd-io/etcd 22442). Only then is the result cut to the snapshot.
+ * Recovers the log from the WAL. All records are replayed in order, including those at or below the snapshot:
+ * an overwrite there truncates later entries, and skipping it would resurrect them (etcd-io/etcd 22442).
+ * Entries covered by the snapshot are dropped afterwards.
  */
 export async function recoverWal(
   disk: Disk,
@@ -42,7 +42,7 @@ export async function recoverWal(
   snapshot: LogPosition,
   logger: Logger,
 ): Promise<RecoveredWal> {
-  // A crash while old files were deleted may leave some of them. Only the unbroken run at the end counts.
+  // A crash during the deletion of old files may leave gaps. Use only the last contiguous sequence of files.
   let start = sequences.length - 1;
   while (start > 0 && (sequences[start - 1] ?? 0) + 1 === sequences[start]) start--;
   const run = sequences.slice(Math.max(start, 0));
@@ -78,25 +78,23 @@ async function replayFile(
       position = frame.end;
     }
     if (position < bytes.length) {
-      // Each file is synced whole before the next is begun, and each round before the next, so only the last
-      // frame of the last file can be torn. Anything else is damage, and cutting it off could undo what was
-      // promised.
+      // Each frame is fsynced before the next is written, so only the last frame of the last file can be
+      // torn. Anything else is corruption, and truncating it could lose acknowledged votes or entries.
       const isTorn = isLast && !hasFrameBehind(bytes, sequence, position) && isTornFrame(bytes, position);
       if (!isTorn) {
         throw new RaftError(
           'RAFT_LOG_CORRUPT',
-          `${path} is damaged at byte ${position} in a way that no crash explains`,
+          `${path} is corrupt at byte ${position}, and a crash cannot be the cause`,
         );
       }
       logger.warn(
         { path, position, lostBytes: bytes.length - position },
-        'Cut a torn tail off the quorum log',
+        'Truncating the torn tail of the metadata log',
       );
       await file.truncate(position);
     }
-    // If only the process was killed, these bytes may be in the page cache alone, and they must be on disk
-    // before anybody relies on them. After a failed sync the cache takes the last frame for written (ATC'20),
-    // so a sync stores it only if it is written again.
+    // After a process crash, the last frame may exist only in the page cache, so fsync it. It is rewritten
+    // first, because a failed fsync marks its pages as clean (ATC'20).
     if (isLast) {
       await file.write(lastPosition, [bytes.subarray(lastPosition, position)]);
       await file.sync();
@@ -118,7 +116,7 @@ class Replay {
     this.#dir = dir;
   }
 
-  /** Replays one record. Returns the highest index that it names. */
+  /** Replays one record. Returns its index, or 0 for a hard state. */
   add(record: WalRecord): number {
     if (record.kind === 'hardState') {
       if (record.hardState.epoch < this.hardState.epoch)
@@ -143,17 +141,17 @@ class Replay {
     return entry.index;
   }
 
-  /** The entries above a snapshot; undefined when the log does not lead up to it. */
+  /** Returns the entries after a snapshot, or undefined if the log does not connect to it. */
   entriesAbove(snapshot: LogPosition): Entry[] | undefined {
     const newest = Math.max(snapshot.epoch ?? 0, this.#entries.at(-1)?.epoch ?? 0);
-    // The epoch for votes is written before any entry of that epoch, and so every crash keeps it. Without it
-    // this node might vote twice in an epoch.
+    // The hard state is written before any entry of its epoch, so a crash cannot cause this. With a lost hard
+    // state, the node could vote twice in one epoch.
     if (newest > this.hardState.epoch)
-      this.#fail(`it holds epoch ${newest}, above the ${this.hardState.epoch} that is noted for votes`);
+      this.#fail(`it contains epoch ${newest}, but its hard state has epoch ${this.hardState.epoch}`);
     const base = this.#base;
     if (!base) return [];
     if (base.index > snapshot.index) {
-      this.#fail(`the log begins behind ${base.index}, but the newest snapshot ends at ${snapshot.index}`);
+      this.#fail(`the log starts after entry ${base.index}, but the newest snapshot ends at ${snapshot.index}`);
     }
     const at = snapshot.index - base.index;
     const epoch = at === 0 ? (base.epoch ?? snapshot.epoch) : this.#entries[at - 1]?.epoch;
@@ -163,6 +161,6 @@ class Replay {
   }
 
   #fail(what: string): never {
-    throw new RaftError('RAFT_LOG_CORRUPT', `the quorum log in ${this.#dir} contradicts itself: ${what}`);
+    throw new RaftError('RAFT_LOG_CORRUPT', `the metadata log in ${this.#dir} is inconsistent: ${what}`);
   }
 }

@@ -24,16 +24,16 @@ export interface WireRequest {
   readonly body: unknown;
 }
 
-/** The facts about its sender that a request carries, besides the core's message. */
+/** The sender's details that are added to each request. */
 export interface Sender {
   readonly clusterId: string;
   readonly self: Voter;
-  /** The version of the catalogue that this node can read; `catalogueLevel` is the one that all can read. */
+  /** The highest protocol version that this node supports. `catalogueLevel` is the cluster's feature level. */
   readonly catalogueVersion: number;
   readonly catalogueLevel: number;
 }
 
-/** Translates a request of the core into a message of the catalogue. A snapshot has its chunk by now. */
+/** Converts a core request to a protocol message. A snapshot request must already contain its chunk. */
 export function toWire(request: Request, to: ReplicaKey, sender: Sender): WireRequest {
   const { clusterId, self, catalogueVersion, catalogueLevel } = sender;
   const target = { clusterId, voterId: to.id, voterDirectoryId: to.directoryId };
@@ -108,7 +108,7 @@ export function toWire(request: Request, to: ReplicaKey, sender: Sender): WireRe
   }
 }
 
-/** The fields that every request to a replica opens with. */
+/** The fields that identify the target replica of a request. */
 export interface TargetedBody {
   readonly clusterId: string;
   readonly voterId: number;
@@ -116,8 +116,8 @@ export interface TargetedBody {
 }
 
 /**
- * Translates another replica's message into a request for the core. A leader is named only by its id; the
- * voter set has the rest of its key.
+ * Converts a protocol message to a core request. A leader sends only its node id, so its directory id is
+ * looked up in the voter set.
  */
 export function requestFromWire(
   api: AnyApi,
@@ -180,8 +180,8 @@ function snapshotFromWire(body: RequestOf<typeof InstallSnapshot>, known: VoterS
       epoch: body.lastEpoch,
       sizeBytes: body.totalBytes,
       crc: body.crc,
-      // Below the level `FEATURE_LEVEL.voterSets` the message names no voters. They cannot have changed yet, so the
-      // known ones are right.
+      // Below `FEATURE_LEVEL.voterSets` the message has no voter set. Voters cannot change at those levels,
+      // so the known set is used.
       voterSet: body.voterSet.length > 0 ? decodeVoterSet(body.voterSet) : known,
     },
     position: body.position,
@@ -190,7 +190,7 @@ function snapshotFromWire(body: RequestOf<typeof InstallSnapshot>, known: VoterS
   };
 }
 
-/** Translates an answer of the core into a message of the catalogue. */
+/** Converts a core response to a protocol message. */
 export function responseToWire(response: Response): unknown {
   switch (response.type) {
     case 'vote': {
@@ -220,11 +220,11 @@ export function responseToWire(response: Response): unknown {
       return body;
     }
     case 'hello':
-      throw new Error('the answer to a hello tells of the cluster too: the node puts it together');
+      throw new Error('a hello response includes cluster details and must be built by RaftNode');
   }
 }
 
-/** Translates the answer to a request of this core for the core. The answer must not carry an error code. */
+/** Converts a successful protocol response to a core response. */
 export function responseFromWire(request: Request, wire: unknown): Response {
   switch (request.type) {
     case 'vote': {
@@ -262,6 +262,6 @@ export const voterToWire = ({ id, directoryId, endpoint }: Voter): WireVoter => 
 export const voterFromWire = ({ id, directoryId, host, port }: WireVoter): Voter =>
   host === '' ? { id, directoryId } : { id, directoryId, endpoint: { host, port } };
 
-/** The voters in the answer to a hello. */
+/** Returns the voters listed in a hello response. */
 export const votersTold = (wire: unknown): Voter[] =>
   (wire as ResponseOf<typeof QuorumHello>).voters.map(voterFromWire);

@@ -1,17 +1,23 @@
-/** Partitions that are copied at the same time. Each that arrives frees its old copy, before the others need room. */
+/**
+ * The maximum number of partitions copied concurrently. Each completed move frees disk space before later
+ * moves need it.
+ */
 export const COPIES_MAX = 10;
 /**
- * So much time without copies is made up for afterwards. It covers the way of an answer from the leader's disk to this
- * one; without it, copies would stay below the rate by as much.
+ * Unused quota accumulates for up to this long. It compensates for fetch latency, which would otherwise keep
+ * copies below the configured rate.
  */
 const QUIET_MS_MAX = 500;
 
 /**
- * Keeps what a broker copies for partitions that move to it below a rate, and has it copy a few at a time. An
- * answer is taken whole, and the next one waits until the rate makes up for it.
+ * Throttles the partitions being reassigned to this broker, by byte rate and by concurrency. A fetch response
+ * is always accepted in full, and the next fetch is delayed until the rate is met again.
  */
 export class CopyThrottle {
-  /** Infinity when there is no limit. It may change at any time, and then counts for what was copied before. */
+  /**
+   * The rate limit, or Infinity. It may change at any time, and a change also applies to bytes already
+   * copied.
+   */
   readonly #bytesPerSecMax: () => number;
   #debtBytes = 0;
   #debtMs = 0;
@@ -21,7 +27,7 @@ export class CopyThrottle {
     this.#bytesPerSecMax = bytesPerSecMax;
   }
 
-  /** The time that the next copy has to wait; 0 if it may begin. */
+  /** Returns how long the next fetch must wait, or 0. */
   waitMs(nowMs: number): number {
     const owedBytes = this.#owedBytes(nowMs);
     return owedBytes <= 0 ? 0 : (owedBytes / this.#bytesPerSecMax()) * 1000;
@@ -50,7 +56,7 @@ export class CopyThrottle {
     this.#begun.delete(partition);
   }
 
-  /** Negative while nothing is owed and more may be copied at once. */
+  /** Returns the bytes copied in excess of the rate. A negative value is unused quota. */
   #owedBytes(nowMs: number): number {
     const rate = this.#bytesPerSecMax();
     if (rate === Number.POSITIVE_INFINITY) return 0;

@@ -1,8 +1,8 @@
 /**
- * Finds the offset at which two logs diverge (KIP-101, KIP-279, KIP-595). A fetcher names the end of its log
- * and the epoch of its last record. The leader answers with the point at which its own log differs. The
- * fetcher truncates and asks again, until both agree. High watermarks play no part, because a follower's is
- * older than what was acknowledged.
+ * Finds the offset at which two logs diverge (KIP-101, KIP-279, KIP-595). A fetcher sends its log end offset
+ * and last epoch, and the leader responds with the point of divergence. The fetcher truncates and fetches
+ * again until the logs match. The high watermark is not used, because a follower's may be below records that
+ * were already acknowledged.
  */
 
 import type { EpochEnd, LogView } from './types.ts';
@@ -10,9 +10,9 @@ import type { EpochEnd, LogView } from './types.ts';
 type EpochLog = Pick<LogView, 'logStartOffset' | 'latestEpoch' | 'endOffsetForEpoch' | 'epochAt'>;
 
 /**
- * The leader's side. Returns undefined when the fetcher, whose log ends at `fetchOffset` with a record of
- * `lastFetchedEpoch`, has a prefix of this log. Otherwise returns the largest epoch at or below the fetcher's
- * that this log knows, and the offset at which it ends here.
+ * Runs on the leader. Returns undefined if the fetcher's log, which ends at `fetchOffset` in
+ * `lastFetchedEpoch`, is a prefix of this log. Otherwise returns this log's largest epoch at or below the
+ * fetcher's, with its end offset.
  */
 export function findDivergence(
   log: EpochLog,
@@ -26,11 +26,13 @@ export function findDivergence(
 }
 
 /**
- * The leader's side, for a follower that did not diverge: true when it must start over at the start of this
- * log. It must when it lacks records that were deleted here. It must also when its log ends exactly at this
- * log's start and nothing shows that its last record was in this log, too. If it kept that record and became
- * the leader, it would report producer state that never existed. A follower that was sent to the start of
- * another leader's log without a producer snapshot does not know the producers of the records before.
+ * Runs on the leader, for a follower that has not diverged. Returns true if the follower must discard its log
+ * and restart at the leader's log start offset, for one of three reasons:
+ *
+ * - It needs records that the leader has deleted.
+ * - Its log ends exactly at the leader's log start, in a different epoch. As a future leader it would report
+ *   producer state that never existed.
+ * - It restarted its log earlier without a producer snapshot, and so lacks the state of earlier producers.
  */
 export function mustStartOver(log: EpochLog, fetchOffset: number, lastFetchedEpoch: number): boolean {
   const { logStartOffset } = log;
@@ -40,9 +42,9 @@ export function mustStartOver(log: EpochLog, fetchOffset: number, lastFetchedEpo
 }
 
 /**
- * The fetcher's side: the offset to truncate to, given the leader's answer. Each round removes at least one
- * epoch, or all records beyond the leader's end of it, so both logs agree in the end. A result below the log
- * start means that this log holds none of the leader's records.
+ * Runs on the follower. Returns the offset to truncate to, given the leader's diverging epoch. Each
+ * truncation removes at least one epoch, or all records beyond the leader's end of that epoch, so the logs
+ * eventually match. A result below the log start means that the logs have no record in common.
  */
 export function truncationOffset(log: EpochLog, leaderEnd: EpochEnd): number {
   return Math.min(endOfEpoch(log, leaderEnd.epoch).endOffset, leaderEnd.endOffset);

@@ -1,23 +1,41 @@
 /**
- * Group commit across brokers. A producer with several requests in flight replaces each as soon as it is acknowledged, and the fetch
- * that makes the leader acknowledge comes just before those. Answered at once, it takes one half of the producer's requests, the next
- * fetch the other half, and so on for ever: twice the syncs, and each request waits for two rounds. So a fetch that confirms several
- * batches waits a moment for those that replace them.
+ * Briefly delays a follower's fetch so that a producer's pipelined batches share one fsync.
+ *
+ * A pipelining producer sends a new request as soon as one is acknowledged, and acknowledgements are
+ * triggered by a follower's fetch. If the leader responded to that fetch immediately, it would just miss the
+ * new requests. Fetches would then alternate between two halves of the pipeline, which doubles the fsyncs and
+ * makes each request wait for two fetch cycles. (A fetch cycle is the time from a response to the follower's
+ * next fetch.)
  */
 
 import type { Clock, Timer, Timers } from '../platform/ports.ts';
 
-/** Not each batch is replaced. The share is rounded down, so a producer of one batch at a time is not held up. */
+/**
+ * A fetch waits for this fraction of the batches in the last response. It is rounded down, so a producer that
+ * sends one batch at a time is not delayed.
+ */
 const AWAITED_SHARE = 0.9;
-/** With so many batches behind a single one, their producer may send no more until that is acknowledged, and then sends all it has. */
+/**
+ * If this many batches are queued after a single-batch response, wait for one more: the producer may be at
+ * its in-flight limit and send a large batch next.
+ */
 const CROWD_BATCHES = 3;
-/** Waits are measured in rounds, and no round counts as longer than this. */
+/** Delays are multiples of the last fetch cycle's duration, which is capped at this value. */
 const ROUND_MS_MAX = 20;
-/** Nothing is replaced before the slowest replica has it too, and the next round would end no sooner without that one. */
+/**
+ * The time, in fetch cycles, to wait for the slowest replica. Producers are not acknowledged before it has
+ * the batches.
+ */
 const COMMIT_ROUNDS = 1;
-/** A producer that sends at a pace of its own never replaces all in time, and each of its rounds takes so much longer. */
+/**
+ * The time, in fetch cycles, to wait for new batches. It is short because it adds latency for producers that
+ * do not pipeline.
+ */
 const PAUSE_ROUNDS = 0.5;
-/** Producers that sent much, and then hardly anything during the round, wait for their answers. Their next burst is worth more time. */
+/**
+ * A large response followed by few appends suggests that producers are blocked on acknowledgements, so wait
+ * longer for their next burst.
+ */
 const BURST = { bytesMin: 96 * 1024, lateShareMax: 0.25, rounds: 2 };
 
 export class FetchLinger {
@@ -25,9 +43,9 @@ export class FetchLinger {
   readonly #timers: Timers;
   readonly #onOver: () => void;
   #sent = { batches: 0, bytes: 0, atMs: 0 };
-  /** The batches that were appended since the last answer. */
+  /** The number of batches appended since the last response. */
   #batches = 0;
-  /** With so many of them the wait is over. */
+  /** The wait ends when `#batches` reaches this number. */
   #enoughBatches = 0;
   #isCommitted = false;
   #roundMs = 0;
@@ -45,7 +63,7 @@ export class FetchLinger {
     return this.#timer !== undefined;
   }
 
-  /** Call this with each answer to the follower. */
+  /** Call this for each response sent to the follower. */
   sent(batches: number, bytes: number): void {
     this.cancel();
     this.#sent = { batches, bytes, atMs: this.#clock.monotonicMs() };
@@ -53,7 +71,10 @@ export class FetchLinger {
     this.#isCommitted = false;
   }
 
-  /** Call this when the next fetch arrives. Returns whether that is to wait for `onOver`: never where rounds are very short. */
+  /**
+   * Call this when a fetch arrives. Returns true if it should wait for `onOver`. Very short fetch cycles
+   * never wait.
+   */
   begin(): boolean {
     const { batches, bytes, atMs } = this.#sent;
     this.#roundMs = Math.min(this.#clock.monotonicMs() - atMs, ROUND_MS_MAX);
@@ -91,7 +112,10 @@ export class FetchLinger {
     this.#setTimer();
   }
 
-  /** A burst may be smaller than the last one, so batches that could go wait no longer than a pause for the next. */
+  /**
+   * Sets the timer. Once batches are ready, it waits only briefly for each further one, because this burst
+   * may be smaller than the last.
+   */
   #setTimer(): void {
     const mayGo = this.#isCommitted && this.#batches > 0;
     const leftMs = this.#endMs - this.#clock.monotonicMs();

@@ -1,7 +1,7 @@
 /**
- * Serves the fetches of consumers and followers. A fetch that does not have `minBytes` yet waits here, for
- * `maxWaitMs` at most, and is read again when the high watermark (consumers) or the log end (followers) of
- * one of its partitions moves. Several moves in one turn of the event loop wake a fetch once.
+ * Serves fetches from consumers and followers. A fetch with less than `minBytes` available is parked for up
+ * to `maxWaitMs`. It is retried when the high watermark (for consumers) or log end offset (for followers) of
+ * one of its partitions advances, at most once per event loop iteration.
  */
 
 import type { Clock, Sample, Timer, Timers } from '../platform/ports.ts';
@@ -27,13 +27,15 @@ export interface FetchPurgatoryOptions {
 }
 
 /**
- * Reserves room for an answer. The fetch announces the size that its answer may have, and later the size that
- * it has; the result is how many of these bytes its caller may be sent. So no records are read for a caller
- * that does not read its answers.
+ * Reserves memory for a response and returns the number of bytes granted. It is called first with the maximum
+ * size and later with the actual size. This applies backpressure to clients that do not read their responses.
  */
 export type ReserveResponse = (bytesMax: number) => number;
 
-/** One partition of a fetch. `answer` is set when no records are read for it: an error or a divergence. */
+/**
+ * One partition of a fetch. `response` is set if the result is already known, such as an error or a diverging
+ * epoch.
+ */
 interface Wanted {
   readonly topicId: string;
   readonly entry: FetchEntry;
@@ -45,11 +47,11 @@ interface Wanted {
 interface Pass {
   readonly wanted: readonly Wanted[];
   readonly answers: FetchedPartition[];
-  /** The part of the fetch's own limit that was granted. */
+  /** The response size granted by `ReserveResponse`. */
   readonly bytesMax: number;
   bytes: number;
   isFinal: boolean;
-  /** True when the pass waited for the disk, so that offsets may have moved unnoticed meanwhile. */
+  /** True if the pass waited for a disk read, during which offsets may have advanced. */
   waited: boolean;
 }
 
@@ -58,11 +60,11 @@ class Fetch implements ParkedFetch {
   readonly reader: Reader;
   readonly minBytes: number;
   readonly bytesMax: number;
-  /** The partitions that the request names, but for those that the session watches. */
+  /** The partitions listed in the request, except those tracked by the session. */
   readonly named: Wanted[] = [];
-  /** Followers have one, consumers do not. */
+  /** The fetch session of a follower. Undefined for consumers. */
   readonly session: FollowerSession | undefined;
-  /** False for followers of releases that know of no sessions. */
+  /** False if the follower runs a release without follower fetch sessions. */
   readonly knowsSessions: boolean;
   readonly reserve: ReserveResponse;
   readonly respond: (response: FetchResponse) => void;
@@ -70,11 +72,11 @@ class Fetch implements ParkedFetch {
   timer: Timer | undefined;
   /** Only `parked` fetches can be woken. */
   state: 'new' | 'reading' | 'parked' | 'done' = 'new';
-  /** True when it was woken and has not been read again since. */
+  /** True if the fetch was woken and has not been retried yet. */
   isWoken = false;
-  /** The time on the meter's clock at which it was parked. */
+  /** The time at which the fetch was parked, on the meter's clock. */
   parkedAt = 0;
-  /** True when its time is up: it is then answered with the records that exist. */
+  /** True once the wait has expired. The fetch then returns whatever records are available. */
   isExpired: boolean;
 
   constructor(
@@ -108,7 +110,7 @@ class Fetch implements ParkedFetch {
 export class FetchPurgatory {
   readonly #options: FetchPurgatoryOptions;
   readonly #parked = new Set<Fetch>();
-  /** By the id of the follower. */
+  /** Fetch sessions by follower id. */
   readonly #sessions = new Map<number, FollowerSession>();
   #lastSessionId = NEW_SESSION;
   #woken: Fetch[] = [];
@@ -145,13 +147,13 @@ export class FetchPurgatory {
     sample(REPLICATION_METRICS.purgatory, followers, 'replica_fetch');
   }
 
-  /** Answers every parked fetch with the records that exist. Later fetches no longer wait. */
+  /** Completes every parked fetch with the available records. Later fetches do not wait. */
   close(): void {
     this.#isClosed = true;
     for (const fetch of [...this.#parked]) this.#expire(fetch);
   }
 
-  /** Checks each partition of a new request. A follower's position counts from this moment on. */
+  /** Validates each partition of a new request and records a follower's fetch offsets. */
   #admit({ fetcher, named, session }: Fetch, { topics }: FetchRequest): void {
     for (const { topicId, partitions } of topics) {
       for (const entry of partitions) {
@@ -168,7 +170,10 @@ export class FetchPurgatory {
     }
   }
 
-  /** Returns the session that a follower's fetch begins or goes on with; undefined if that has ended. */
+  /**
+   * Returns the session that a follower's fetch starts or continues, or undefined if its session id is
+   * unknown.
+   */
   #sessionOf({ replicaState, sessionId = 0 }: FetchRequest): FollowerSession | undefined {
     const known = this.#sessions.get(replicaState.replicaId);
     const goesOn = sessionId < NEW_SESSION;
@@ -182,7 +187,10 @@ export class FetchPurgatory {
     return session;
   }
 
-  /** A replica that sends a new fetch has given up its previous one, so the answer to that settles nothing. */
+  /**
+   * Completes a follower's previous fetch without updating the session, because the follower has abandoned
+   * it.
+   */
   #supersede(session: FollowerSession): void {
     const older = session.fetch;
     session.fetch = undefined;
@@ -212,7 +220,8 @@ export class FetchPurgatory {
 
   #read(fetch: Fetch, waitMs = 0): void {
     const bytesMax = fetch.reserve(fetch.bytesMax);
-    // The caller has more than enough unread answers already, so its fetch does not wait for more records.
+    // If nothing was granted, the client has too many unread responses, so respond without waiting for
+    // records.
     const isFinal = bytesMax <= 0 && fetch.bytesMax > 0;
     const wanted = fetch.session ? [...fetch.named, ...fetch.session.due] : fetch.named;
     this.#continue(fetch, { wanted, answers: [], bytesMax, bytes: 0, isFinal, waited: false }, waitMs);
@@ -254,8 +263,8 @@ export class FetchPurgatory {
       pass.isFinal = true;
       return fetchRejection(partition, entry, served);
     }
-    // A broker with a new disk asks for all partitions at once. Answers that do not fit come with a later
-    // fetch.
+    // A broker with a new disk needs producer snapshots for all partitions. Those that do not fit are sent in
+    // a later fetch.
     if (answer && pass.bytes >= pass.bytesMax) return served.reader.refuse('THROTTLING_QUOTA_EXCEEDED');
     // The first batch is sent even beyond the limits, or a fetcher with low limits would never make progress.
     const isRefused = pass.bytesMax <= 0 && bytesWanted > 0;
@@ -273,7 +282,7 @@ export class FetchPurgatory {
   }
 
   #park(fetch: Fetch, waited: boolean, waitMs: number): void {
-    // A fetch that is parked already was woken for every move since.
+    // An already parked fetch cannot have missed a wake-up.
     if (fetch.state === 'parked') return;
     fetch.state = 'parked';
     fetch.timer = this.#options.timers.set(waitMs, () => this.#expire(fetch));
@@ -297,7 +306,10 @@ export class FetchPurgatory {
     fetch.respond({ throttleTimeMs: 0, errorCode: 0, sessionId, responses: groupByTopic(wanted, answers) });
   }
 
-  /** Tells a session what its follower is sent. Returns the id to go on with; 0 when the session ends here. */
+  /**
+   * Updates a session with the response. Returns the session id for the next fetch, or 0 if the session is
+   * closed.
+   */
   #settle(
     { fetcher, knowsSessions }: Fetch,
     session: FollowerSession,
@@ -320,7 +332,7 @@ function addAnswer(pass: Pass, { entry }: Wanted, answer: FetchedPartition): voi
   for (const run of answer.records) pass.bytes += run.byteLength;
 }
 
-/** Answers are in the order of `wanted`: for a consumer, that of its request. */
+/** Groups partition responses by topic, preserving the order of a consumer's request. */
 function groupByTopic(
   wanted: readonly Wanted[],
   answers: readonly FetchedPartition[],

@@ -1,13 +1,13 @@
 /**
- * The follower's side of its fetch session with one leader (`follower-session.ts`): the partitions whose positions the leader
- * watches, and those that the next fetch has to name.
+ * The follower's side of its fetch session with one leader (see `follower-session.ts`). It tracks the
+ * positions that the leader is watching and the partitions that the next fetch must include.
  */
 
 import type { FetchRequest } from '../protocol/messages/fetch.ts';
 import type { PartitionFollower } from './partition-follower.ts';
 import type { FetchPosition } from './partition-follower-core.ts';
 
-/** The position that was sent for one partition, and the role that it was sent for. */
+/** A partition's fetch position as last sent to the leader. */
 export interface Asked {
   readonly followed: PartitionFollower;
   readonly position: FetchPosition;
@@ -16,21 +16,30 @@ export interface Asked {
 
 type Topic = FetchRequest['topics'][number];
 
-/** A fetch for partitions that were refused waits for a millisecond per so many of them, since their leader is busy. */
+/**
+ * Retries are delayed by 1 ms for every this many pending partitions, because a leader that rejects many
+ * partitions is busy.
+ */
 const PARTITIONS_PER_RETRY_MS = 100;
-/** One fetch names no more quiet partitions again. Thousands at once would hold up the records of the others for as long. */
+/**
+ * The maximum number of idle partitions refreshed per fetch. Thousands at once would delay the active
+ * partitions.
+ */
 const RENEWED_MAX = 250;
-/** But when fetches take long, a partition is late by no more than this share, or it would be taken for one that lags. */
+/**
+ * A refresh that is overdue by this fraction of its interval ignores `RENEWED_MAX`, or the replica would
+ * appear to lag.
+ */
 const RENEWAL_DELAY_MAX = 1 / 3;
 
 export class FollowedPartitions {
   readonly #partitionBytesMax: number;
   readonly #byId = new Map<string, Map<number, PartitionFollower>>();
-  /** In the order in which the next request names them. */
+  /** The partitions to include in the next request, in order. */
   readonly #due = new Set<PartitionFollower>();
   /** The positions that the leader watches, the oldest first. */
   readonly #asked = new Map<PartitionFollower, Asked>();
-  /** Partitions that requests leave out while their log is truncated, which may take long. */
+  /** Partitions omitted from requests while their log is being truncated, which can be slow. */
   readonly busy = new Set<PartitionFollower>();
   #size = 0;
 
@@ -63,25 +72,27 @@ export class FollowedPartitions {
     this.#asked.delete(followed);
   }
 
-  /** Returns the position that an answer for this partition is for; undefined if none is awaited. */
+  /** Returns the position last sent for a partition, or undefined if no response is expected for it. */
   asked(topicId: string, partition: number): Asked | undefined {
     const followed = this.#byId.get(topicId)?.get(partition);
     return followed && this.#asked.get(followed);
   }
 
-  /** Lets the next request name a partition. Until then, an answer for its last position counts. */
+  /**
+   * Includes a partition in the next request. Until then, a response for its last position is still accepted.
+   */
   askAgain(followed: PartitionFollower): void {
     if (this.#asked.has(followed)) this.#due.add(followed);
   }
 
-  /** Awaits no more answers for the last position of a partition, and lets the next request name it. */
+  /** Includes a partition in the next request and ignores further responses for its last position. */
   settle(followed: PartitionFollower): void {
     if (this.#asked.delete(followed)) this.#due.add(followed);
   }
 
   /**
-   * Call this when the leader watches nothing. Partitions that had no records come first in the next request, so that the
-   * size limit of an answer starves none.
+   * Includes all partitions in the next request, for a new session. Partitions that received no records come
+   * first, so that the response size limit does not starve them.
    */
   settleAll(): void {
     const settled = [...this.#due];
@@ -92,8 +103,8 @@ export class FollowedPartitions {
   }
 
   /**
-   * Returns what the next request names: the partitions that are due, and those that were named `renewalMs` ago. It
-   * stops once the leader watches `askedMax`.
+   * Returns the partitions for the next request: those that changed and those last sent `renewalMs` ago. It
+   * stops when the session has `askedMax` partitions.
    */
   ask(nowMs: number, renewalMs: number, askedMax: number): Topic[] {
     let renewed = 0;
@@ -118,8 +129,8 @@ export class FollowedPartitions {
   }
 
   /**
-   * The longest that a fetch may wait if the next ones are to name quiet partitions a few at a time. It ends halfway to the
-   * longest delay, so that those which become due meanwhile share them.
+   * Returns how long a fetch may wait while still leaving time to refresh idle partitions in small groups.
+   * The wait extends halfway into the allowed delay, so that more refreshes share a fetch.
    */
   untilRenewalMs(nowMs: number, renewalMs: number): number {
     const [oldest] = this.#asked.values();
@@ -128,7 +139,7 @@ export class FollowedPartitions {
     return ageMs >= renewalMs ? 0 : renewalMs * (1 + RENEWAL_DELAY_MAX / 2) - ageMs;
   }
 
-  /** The time at which to ask for the first partition that ends its backoff after `afterMs`; infinity if none does. */
+  /** Returns the earliest retry time after `afterMs` among the partitions in backoff, or Infinity. */
   earliestRetryMs(nowMs: number, afterMs = nowMs): number {
     let earliestMs = Number.POSITIVE_INFINITY;
     for (const followed of this.#due) {

@@ -1,7 +1,6 @@
 /**
- * What consumers read of a partition while this broker follows it (KIP-392): committed records, up to the high
- * watermark that the follower knows. Consumers whose position it cannot judge are sent back to the leader. One object
- * lives for one leader epoch.
+ * Serves consumer fetches on a follower (KIP-392), up to the follower's high watermark. A consumer whose
+ * position the follower cannot validate is sent back to the leader. Each instance lasts for one leader epoch.
  */
 
 import type { ErrorName } from '../protocol/errors.ts';
@@ -13,21 +12,21 @@ import type { PartitionOwner } from './partition-leader.ts';
 import { type FetchEntry, PartitionReader, type Reader } from './partition-reader.ts';
 import type { ReplicaLog } from './types.ts';
 
-/** Consumers come back within this time, unless they have stopped. */
+/** A follower is considered to have consumers for this long after the last consumer fetch. */
 const READERS_KEPT_MS = 10_000;
 
 export class FollowerReader extends PartitionReader implements FollowerReaders {
-  /** Stands where a leader has its reader. */
+  /** Mirrors `PartitionLeader.reader`, so that fetches can treat both roles alike. */
   readonly reader: PartitionReader = this;
   readonly #host: PartitionHost;
   readonly #owner: PartitionOwner;
   readonly #log: ReplicaLog;
   /**
-   * True once the leader has answered since the first consumer came. Before, the high watermark may be old, and after a
-   * change of leaders the end of the log may be cut off.
+   * True once the leader has responded since the first consumer arrived. Until then the high watermark may be
+   * stale, and the log may still be truncated after a leader change.
    */
   #isCurrent = false;
-  /** The last answer of the leader, or the beginning of the epoch. */
+  /** The time of the leader's last response, or of the start of the epoch. */
   #heardAtMs: number;
   #readAtMs = Number.NEGATIVE_INFINITY;
 
@@ -40,7 +39,7 @@ export class FollowerReader extends PartitionReader implements FollowerReaders {
     this.#heardAtMs = host.clock.monotonicMs();
   }
 
-  /** Returns the answer to a consumer that has to ask the leader; undefined when it may read here. */
+  /** Returns an error response if the consumer must fetch from the leader, or undefined if it may read here. */
   admitFetch({ fetchOffset, lastFetchedEpoch }: FetchEntry): FetchedPartition | undefined {
     const nowMs = this.#host.clock.monotonicMs();
     if (!this.#isInUse(nowMs)) this.#isCurrent = false;
@@ -63,7 +62,7 @@ export class FollowerReader extends PartitionReader implements FollowerReaders {
     return super.read(entry, reader, this.#isCurrent ? bytesMax : 0);
   }
 
-  /** Only the leader can say that an offset is out of range: consumers then give up their position. */
+  /** Only the leader may return `OFFSET_OUT_OF_RANGE`, because it makes consumers reset their position. */
   override refuse(code: ErrorName): FetchedPartition {
     return super.refuse(code === 'OFFSET_OUT_OF_RANGE' ? 'OFFSET_NOT_AVAILABLE' : code);
   }

@@ -1,10 +1,10 @@
 /**
- * The leader's side of a follower's fetch session, after KIP-227. A follower names a partition once, and the leader watches
- * that position until it has sent records or an error for it. So a fetch costs both brokers as much as has happened since the
- * last one, however many partitions are quiet.
+ * The leader's side of a follower's fetch session, modelled on KIP-227. The follower sends a partition's
+ * position once, and the leader watches it until it has returned records or an error. The cost of a fetch
+ * therefore depends on the number of active partitions, not idle ones.
  *
- * A session needs no epochs: its follower sends the next fetch only once it has the last answer, and begins a new session
- * whenever it gives one up. Only a position that a request names proves what the follower has; a watched one is only read from.
+ * Sessions need no epochs: the follower waits for each response, and starts a new session if it abandons a
+ * request. Only a position included in a request updates the follower's replication progress.
  */
 
 import type { Clock, Timers } from '../platform/ports.ts';
@@ -17,33 +17,36 @@ import type { FetchEntry } from './partition-reader.ts';
 import type { FollowerFetch, ParkedFetch } from './waiters.ts';
 
 /**
- * The session id by which a follower asks for a session. Those that it gets lie below. Releases without these sessions know
- * positive ids alone, those of consumers: they answer such a fetch in full, and without an id.
+ * The session id with which a follower requests a new session. Assigned ids are below it. Older releases know
+ * only consumers' positive ids, and return a full response without an id.
  */
 export const NEW_SESSION = -1;
 const SESSION_ID_MIN = -0x8000_0000;
-/** The high watermark in the fetch of a follower that can wait for news of it. */
+/** The high watermark sent by a follower that does not need immediate high watermark updates. */
 const UNWATCHED = Number.MAX_SAFE_INTEGER;
 
 export const sessionIdAfter = (id: number): number => (id === SESSION_ID_MIN ? NEW_SESSION : id) - 1;
 
-/** The high watermark that a follower has, if consumers wait there for a higher one (KIP-1166). */
+/**
+ * Returns the follower's high watermark if it wants immediate updates for its consumers (KIP-1166), otherwise
+ * `UNWATCHED`.
+ */
 export const knownHighWatermark = ({ highWatermark = UNWATCHED }: FetchEntry): number => highWatermark;
 
-/** True for an answer after which the follower has to name the partition again. */
+/** True if, after this response, the follower must send the partition's position again. */
 export function endsWatch({ errorCode, records, divergingEpoch }: FetchedPartition): boolean {
   return errorCode !== ERROR_CODE.NONE || records.length > 0 || divergingEpoch.epoch >= 0;
 }
 
 /**
- * The position that a follower named last for one partition. It lives as long as the leader epoch, and is armed anew by each
- * fetch that names the partition, since a busy one is named hundreds of times a second.
+ * A follower's latest fetch position for one partition. The object is reused for the whole leader epoch,
+ * because a busy partition is fetched hundreds of times per second.
  */
 export class Watch implements FollowerFetch {
   readonly topicId: string;
   readonly partition: Partition;
   entry: FetchEntry;
-  /** `due`: a part of the next answer. `spent`: the follower has to name the partition again. */
+  /** `quiet`: waiting for records. `due`: included in the next response. `spent`: waiting for a new position. */
   state: 'quiet' | 'due' | 'spent' = 'spent';
   readonly #session: FollowerSession;
   #led: PartitionLeader | undefined;
@@ -60,7 +63,7 @@ export class Watch implements FollowerFetch {
     return this.partition.led !== this.#led;
   }
 
-  /** True when a read would spend the watch, or bring a high watermark that the follower waits for. */
+  /** True if a read would return records, an error or a high watermark that the follower is waiting for. */
   get hasNews(): boolean {
     const { log } = this.partition;
     if (this.isEpochOver || log === undefined) return true;
@@ -93,7 +96,7 @@ export class Watch implements FollowerFetch {
 export class FollowerSession {
   readonly id: number;
   readonly gathering: FetchLinger;
-  /** The fetch under way. */
+  /** The session's in-flight fetch. */
   fetch: ParkedFetch | undefined;
   readonly #watches = new Map<Partition, Watch>();
   #due: Watch[] = [];
@@ -108,8 +111,8 @@ export class FollowerSession {
   }
 
   /**
-   * The partitions of the next answer: those that were named or woken since the last one. Those for which that had no room
-   * come first, also if they are named again, so that none starves.
+   * The partitions for the next response: those requested or woken since the last one. Partitions that did
+   * not fit into the last response come first, so that none starves.
    */
   get due(): readonly Watch[] {
     return this.#due.filter(isDue);
@@ -135,7 +138,7 @@ export class FollowerSession {
     } else if (watch.isEpochOver) this.forget(watch.partition);
   }
 
-  /** Takes note of what the follower is sent for the partitions that were read. */
+  /** Updates the watches after a response was sent to the follower. */
   answered(read: readonly object[], answers: readonly FetchedPartition[]): void {
     let batches = 0;
     let bytes = 0;

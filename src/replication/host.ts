@@ -1,4 +1,4 @@
-/** The part of the replica manager that the shell of a partition uses. */
+/** The services that the replica manager provides to a partition. */
 
 import type { Timers } from '../platform/ports.ts';
 import type { ChangingPartition } from './isr-updater.ts';
@@ -9,27 +9,33 @@ export interface PartitionHost extends FollowerHost {
   readonly nodeId: number;
   readonly logs: ReplicaLogs;
   readonly timers: Timers;
-  /** False until this process is registered: a restarted broker no longer leads what it led before. */
+  /**
+   * False until this process has registered with the controller. A restarted broker must not resume its
+   * earlier leaderships.
+   */
   isRegistered(): boolean;
   /** True when the session with the controller has lapsed, so that another leader may exist (KAFKA-14296). */
   isFenced(): boolean;
-  /** The rack of a broker to which consumers there may be sent; null if it has none. */
+  /** Returns a broker's rack for fetching from followers (KIP-392), or null if it has none. */
   rackOf(brokerId: number): string | null;
-  /** Asks the controller whether this broker still leads the partition in that epoch. */
+  /** Checks with the controller whether this broker is still the partition's leader in that epoch. */
   isLeader(partition: PartitionId, leaderEpoch: number): Promise<boolean>;
   /** Called when the partition's leader core has an ISR change to send. */
   isrChangeDue(partition: ChangingPartition): void;
   startFollowing(followed: PartitionFollower): void;
   stopFollowing(followed: PartitionFollower): void;
-  /** Fetches a partition from its leader at once, for news that a consumer here waits for. */
+  /**
+   * Fetches a partition from its leader immediately, because a consumer on this follower needs the high
+   * watermark.
+   */
   askLeader(partition: PartitionId): void;
   /** Reports that this broker cannot lead the partition, so that the controller elects another replica. */
   cannotLead(partition: PartitionId, leaderEpoch: number): void;
-  /** Reports to the controller that the local copy of a partition is damaged, or no longer is. */
+  /** Reports to the controller that the local replica is corrupt, or no longer is. */
   damageChanged(partition: PartitionId, isDamaged: boolean): void;
   /** True when the controller understands the reports of `damageChanged`. */
   canReportCorruption(): boolean;
-  /** True when committed metadata marks the local copy as damaged. */
+  /** True if committed metadata marks the local replica as corrupt. */
   isCorruptionKnown(partition: PartitionId): boolean;
   crash(error: Error): never;
 }

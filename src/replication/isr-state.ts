@@ -1,8 +1,7 @@
 /**
- * The in-sync replicas of one partition as its leader knows them: the ISR that the controller committed, and
- * the one change that may be under way (KIP-497). Every change is a compare-and-set on the partition epoch.
- * While its outcome is unknown, the high watermark must count the union of both, the maximal ISR. This is a
- * pure core.
+ * The leader's view of a partition's ISR: the set that the controller committed, and at most one pending
+ * change (KIP-497). Each change is a compare-and-set on the partition epoch. While its outcome is unknown,
+ * the high watermark must wait for the union of both sets, the maximal ISR. This class does no I/O.
  */
 
 import { ERROR_CODE } from '../protocol/errors.ts';
@@ -14,7 +13,10 @@ export interface IsrProposal {
   readonly partitionEpoch: number;
 }
 
-/** The outcome of an attempt; `unknown` when no answer came, as the change may still take effect. */
+/**
+ * The outcome of an AlterPartition attempt. It is `unknown` without a response, since the change may still
+ * take effect.
+ */
 export type AlterOutcome =
   | 'unknown'
   | {
@@ -32,13 +34,13 @@ interface Pending {
   readonly added: readonly number[];
   proposed: readonly number[];
   inFlight: boolean;
-  /** True when an earlier attempt got no answer and may still be on its way to the controller. */
+  /** True if an earlier attempt got no response and may still reach the controller. */
   uncertain: boolean;
   attempts: number;
   retryAtMs: number;
 }
 
-/** Errors that say that the controller changed nothing. After any other error the proposal is sent again. */
+/** Errors that guarantee that the controller changed nothing. After any other error the proposal is retried. */
 const REJECTIONS: ReadonlySet<number> = new Set([
   ERROR_CODE.INELIGIBLE_REPLICA,
   ERROR_CODE.INVALID_REQUEST,
@@ -86,7 +88,7 @@ export class IsrState {
     return this.#pending !== undefined;
   }
 
-  /** Starts a change. No other change may be under way. */
+  /** Starts an ISR change. No other change may be pending. */
   propose(isr: readonly number[], nowMs: number): void {
     if (this.#pending) throw new Error(`a change of the ISR is pending already: ${this.#describe()}`);
     const added = isr.filter((id) => !this.#isr.has(id));
@@ -117,8 +119,8 @@ export class IsrState {
   }
 
   /**
-   * Takes in the outcome of the attempt with this id, which may arrive before or after the metadata update of
-   * the same change (KAFKA-12686).
+   * Handles the outcome of attempt `id`, which may arrive before or after the metadata update for the same
+   * change (KAFKA-12686).
    */
   settle(id: number, outcome: AlterOutcome, leaderEpoch: number, nowMs: number): Settled {
     const pending = this.#pending;
@@ -129,18 +131,18 @@ export class IsrState {
       return this.#retry(pending, nowMs);
     }
     if (outcome.errorCode === ERROR_CODE.NONE) {
-      // A leader that was replaced keeps counting the union until the metadata says so.
+      // A deposed leader keeps using the maximal ISR until the metadata update arrives.
       if (outcome.leaderEpoch !== leaderEpoch) return this.#retry(pending, nowMs);
       if (outcome.partitionEpoch < this.#partitionEpoch) return this.#retry(pending, nowMs);
       this.#commit(outcome.isr, outcome.partitionEpoch);
       return 'committed';
     }
-    // Any other error does not prove that nothing was changed: an earlier attempt may have succeeded and its
-    // answer been lost.
+    // After any other error the ISR may have changed, because an earlier attempt may have succeeded and lost
+    // its response.
     if (!REJECTIONS.has(outcome.errorCode)) return this.#retry(pending, nowMs);
     if (pending.uncertain && pending.added.length > 0) {
-      // An attempt to expand may still arrive late and be accepted. Setting the committed ISR again moves the
-      // partition epoch, which fences it; until that is done the replicas that it would add keep counting.
+      // A delayed expansion request could still be accepted. Proposing the committed ISR again bumps the
+      // partition epoch, which fences that request. Until then, the added replicas stay in the maximal ISR.
       pending.proposed = [...this.#isr];
       return this.#retry(pending, nowMs);
     }
@@ -148,7 +150,7 @@ export class IsrState {
     return 'rolledBack';
   }
 
-  /** Takes over committed metadata. Returns false, and ignores it, when it is not newer than known. */
+  /** Applies committed metadata. Returns false, and ignores it, unless its partition epoch is newer. */
   update(isr: readonly number[], partitionEpoch: number): boolean {
     if (partitionEpoch <= this.#partitionEpoch) return false;
     // The pending change was proposed for an older partition epoch, so either it is this update or it can

@@ -1,7 +1,6 @@
 /**
- * Sends the ISR changes of all partitions led here to the controller. Changes that become due in one turn of
- * the event loop share one AlterPartition request. Each partition has at most one change in flight, and its
- * core handles the answer.
+ * Sends the ISR changes of this broker's leader partitions to the controller. Changes from one event loop
+ * iteration share one AlterPartition request. Each partition has at most one change in flight.
  */
 
 import { asError } from '../platform/as-error.ts';
@@ -18,7 +17,7 @@ export interface ChangingPartition {
   readonly topicId: string;
   readonly partition: number;
   readonly core: PartitionLeaderCore;
-  /** Carries out what the core decided when it took in the outcome. */
+  /** Applies the core's decisions after it has handled the outcome. */
   afterStep(): void;
 }
 
@@ -46,16 +45,16 @@ export class IsrUpdater {
     this.#options = options;
   }
 
-  /** The partition's leader has a proposal due; it is taken and sent at the end of this turn. */
+  /** Queues a partition's ISR proposal, to be sent at the end of this event loop iteration. */
   enqueue(partition: ChangingPartition): void {
     if (this.#due.size === 0) this.#options.timers.soon(() => this.#flush());
     this.#due.add(partition);
   }
 
   /**
-   * Asks the controller whether this broker still leads the partition in that epoch. The question is an ISR
-   * change with an impossible partition epoch: the controller refuses the leader because of that epoch, and
-   * any other broker because it is not the leader.
+   * Checks with the controller whether this broker is still the partition's leader in that epoch. It sends an
+   * AlterPartition request with an invalid partition epoch. Only the current leader gets
+   * `INVALID_UPDATE_VERSION`; any other broker fails the leader check first.
    */
   async isLeader({ topicId, partition }: PartitionId, leaderEpoch: number): Promise<boolean> {
     const { nodeId, brokerEpoch, alterPartition } = this.#options;
@@ -89,7 +88,7 @@ export class IsrUpdater {
     } catch (error) {
       logger.warn(
         { reason: asError(error).message, partitions: sent.length },
-        'Got no answer to ISR changes, will send them again',
+        'No response to ISR changes; retrying',
       );
     }
     const nowMs = clock.monotonicMs();
@@ -100,7 +99,7 @@ export class IsrUpdater {
       const error = typeof outcome === 'object' ? errorDefinition(outcome.errorCode).name : outcome;
       const { topicId, partition: index } = partition;
       const isr = proposal.isr.map(({ brokerId }) => brokerId);
-      // The controller logs each change that it made, also one of which the metadata told first.
+      // Log only failures, because the controller logs every successful change.
       if (settled === 'retry' || settled === 'rolledBack')
         lines.add('info', { topicId, partition: index, isr, error, settled }, 'Could not change an ISR');
       partition.afterStep();
@@ -127,7 +126,7 @@ export class IsrUpdater {
   }
 }
 
-/** The outcome is unknown without an answer for this partition, or when the whole request failed. */
+/** The outcome is `unknown` if the request failed as a whole or the response omits this partition. */
 function outcomeFor(
   response: AlterPartitionResponse | undefined,
   { topicId, partition }: ChangingPartition,

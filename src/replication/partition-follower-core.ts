@@ -1,9 +1,9 @@
 /**
- * Decides what a follower of one partition does with the answer to its fetch. This is a pure core, and one
- * object lives for one leader epoch.
+ * Decides how a follower handles a fetch response for one partition, without I/O. Each instance lasts for one
+ * leader epoch.
  *
- * The order matters. An answer to a fetch that the follower would no longer send is dropped. Then divergence
- * is handled. Only an answer that fits the end of the log brings records and a high watermark (KAFKA-14704).
+ * The order of checks matters. Stale responses are dropped first, and divergence is handled next. Records and
+ * the high watermark are accepted only from a response that matches the log end (KAFKA-14704).
  */
 
 import { ERROR_CODE } from '../protocol/errors.ts';
@@ -26,7 +26,7 @@ export interface FetchPosition {
 export type FollowerAction =
   /** The fetch or its leader epoch is out of date. */
   | { readonly kind: 'drop' }
-  /** The leader's log diverges: truncate, then fetch again. This answer brings no high watermark. */
+  /** The logs diverge: truncate, then fetch again. The response's high watermark is ignored. */
   | { readonly kind: 'truncate'; readonly offset: number }
   /**
    * The leader has no records that continue this log: start over at the leader's log start, with the epoch
@@ -38,9 +38,9 @@ export type FollowerAction =
       readonly epochBefore: number;
       readonly producerSnapshot: Uint8Array | undefined;
     }
-  /** Append the records, if any, then take over the result of `progressAfterAppend`. */
+  /** Append the records, if any, then apply the result of `progressAfterAppend`. */
   | { readonly kind: 'append'; readonly records: readonly Uint8Array[] }
-  /** Ask again later. */
+  /** Retry the fetch after a backoff. */
   | { readonly kind: 'backOff'; readonly errorCode: number };
 
 export class PartitionFollowerCore {
@@ -55,8 +55,8 @@ export class PartitionFollowerCore {
   }
 
   /**
-   * The position of the next fetch. All records below the log end must be synced by then, since the leader
-   * takes the position as proof of that.
+   * Returns the position for the next fetch. The log must be synced first, because the leader treats all
+   * records below the fetch offset as durable.
    */
   position(): FetchPosition {
     return {
@@ -95,9 +95,9 @@ export class PartitionFollowerCore {
   }
 
   /**
-   * Starting over deletes the local log, so it needs proof that the leader has none of its records: this log
-   * ends at or before the leader's log start, or holds no record. A log that reaches beyond the leader's end
-   * has diverged, which the leader reports by epoch.
+   * A reset deletes the local log, so it is allowed only if that log is empty or ends at or before the
+   * leader's log start. A log that extends past the leader's end is handled through the diverging epoch
+   * instead.
    */
   #onOutOfRange(answer: FetchedPartition): FollowerAction {
     const { logStartOffset, logEndOffset } = this.#log;

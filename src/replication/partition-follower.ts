@@ -1,6 +1,6 @@
 /**
- * A partition while this broker follows its leader: the shell around the follower core. The fetcher gets the
- * next position to fetch from it and hands it the answers. One object lives for one leader epoch.
+ * The follower role of a partition, which executes the decisions of `PartitionFollowerCore`. It gives the
+ * fetcher the next position and applies the responses. Each instance lasts for one leader epoch.
  */
 
 import type { Clock, Logger } from '../platform/ports.ts';
@@ -19,26 +19,29 @@ import type { PartitionAssignment, ReplicaLog, ReplicationLimits } from './types
 export type Exclusively = (operation: () => Promise<void>) => Promise<void>;
 
 /**
- * The result of applying an answer: `progressed` says whether to fetch again at once, and `done` settles when
- * this partition may be fetched again.
+ * The result of applying a fetch response. If `progressed`, fetch again immediately. If `done` is set, wait
+ * for it before fetching this partition again.
  */
 export interface Applied {
   readonly progressed: boolean;
   readonly done?: Promise<void>;
 }
 
-/** A new leader refuses its followers until it knows that it leads, which is often only some milliseconds. */
+/**
+ * The initial backoff. It is short because a new leader often rejects fetches for only a few milliseconds,
+ * until its metadata arrives.
+ */
 const REFUSED_MS_MIN = 5;
 const NOTHING: Applied = { progressed: false };
 
-/** The consumers that read here, as the following of the leader sees them. */
+/** The interface between replication and the consumers that fetch from this follower. */
 export interface FollowerReaders {
   /**
-   * The high watermark to name in the fetches from the leader, which answers as soon as it has a higher one (KIP-1166).
-   * Undefined while no consumer reads here: news of it then come with the next records.
+   * The high watermark to send in fetches, so that the leader responds as soon as it has a higher one
+   * (KIP-1166). Undefined while this follower has no consumers; updates then arrive with the next records.
    */
   knownHighWatermark(nowMs: number): number | undefined;
-  /** Called after each answer of the leader that fitted this log. Returns true when it had news for consumers. */
+  /** Called after each successful fetch from the leader. Returns true if consumers were woken. */
   onResponse(hasNewHighWatermark: boolean): boolean;
 }
 
@@ -48,7 +51,7 @@ export interface FollowerHost {
   readonly logger: Logger;
   readonly events: ReplicationEvents;
   readonly limits: ReplicationLimits;
-  /** Limits the bytes that all partitions which move to this broker copy together. */
+  /** The throttle shared by all partitions being reassigned to this broker. */
   readonly copies: CopyThrottle;
 }
 
@@ -64,7 +67,7 @@ export class PartitionFollower {
   #failures = 0;
   #isOver = false;
   #isCopying: boolean;
-  /** It has had all records of its leader. What comes since is copied at once, whoever else is copied. */
+  /** True once the replica has caught up. It is then exempt from the limit on concurrent copies. */
   #hasCaughtUp = false;
   #waiters: (() => void)[] = [];
 
@@ -85,15 +88,15 @@ export class PartitionFollower {
     this.core = new PartitionFollowerCore(assignment.leader, assignment.leaderEpoch, log);
   }
 
-  /** Takes over new metadata of the same leader epoch. */
+  /** Applies new metadata within the same leader epoch. */
   update({ isCopying }: PartitionAssignment): void {
     this.#isCopying = isCopying;
     if (!isCopying) this.#host.copies.end(this);
   }
 
   /**
-   * No fetch includes this partition before this time: after an error, while the disk is full, or while others
-   * are copied first or have used up what may be copied.
+   * The earliest time at which this partition may be fetched. It is in the future after an error, while the
+   * disk is full, or while a reassignment is throttled.
    */
   get retryAtMs(): number {
     if (!this.#isCopying && this.#log.hasRoom) return this.#retryAtMs;
@@ -101,7 +104,8 @@ export class PartitionFollower {
     const nowMs = clock.monotonicMs();
     const mayCopy = this.#log.hasRoom && (this.#hasCaughtUp || copies.hasTurn(this));
     const waitMs = mayCopy ? copies.waitMs(nowMs) : Number.POSITIVE_INFINITY;
-    // The disk may get room, the rate be raised, or another copy end, at any time.
+    // Cap the wait, because free space, the rate limit and the number of running copies can change at any
+    // time.
     return waitMs > 0 ? nowMs + Math.min(waitMs, limits.fetchBackoffMsMax) : this.#retryAtMs;
   }
 
@@ -109,16 +113,16 @@ export class PartitionFollower {
     return this.#log.logStartOffset;
   }
 
-  /** Returns what the next fetch asks for. A copy begins with its first one. */
+  /** Returns the position for the next fetch. The first fetch of a reassigned replica occupies a copy slot. */
   position(): FetchPosition {
     if (this.#isCopying && !this.#hasCaughtUp) this.#host.copies.begin(this);
     return this.core.position();
   }
 
-  /** Applies the answer to the fetch that asked from `asked`. */
+  /** Applies the response to a fetch that was sent with the position `asked`. */
   apply(asked: FetchPosition, answer: FetchedPartition): Applied {
-    // A damaged log is never truncated: the rest would pass for a sound log that is shorter than what this
-    // replica confirmed.
+    // Never truncate a corrupt log here. It would then look valid although it lacks records that this replica
+    // acknowledged.
     if (this.#isOver || this.#log.failed) return NOTHING;
     const action = this.core.onResponse(asked, answer);
     switch (action.kind) {
@@ -136,9 +140,8 @@ export class PartitionFollower {
   }
 
   /**
-   * Resolves when all appended records are durable, the role is over, or the disk is full. A full disk may
-   * stay so forever, and other partitions that follow the same leader must not wait for it. Undefined when
-   * there is nothing to wait for.
+   * Resolves when all appended records are durable, the role ends, or the disk is full. A full disk must not
+   * block other partitions with the same leader. Returns undefined if there is nothing to wait for.
    */
   synced(): Promise<void> | undefined {
     if (this.#isOver || this.#isSynced || this.#log.isDiskFull) return undefined;
@@ -153,7 +156,7 @@ export class PartitionFollower {
     if (this.#log.isDiskFull) this.#wakeWaiters();
   }
 
-  /** Ends the role. Answers that arrive later change nothing. */
+  /** Ends the follower role. Later responses are ignored. */
   end(): void {
     this.#isOver = true;
     this.#host.copies.end(this);
@@ -194,7 +197,7 @@ export class PartitionFollower {
     try {
       await this.#log.advanceLogStartOffset(offset);
     } catch (error) {
-      // The disk may be full, or the log closed meanwhile. The log start follows with a later answer.
+      // The disk may be full or the log closed. A later fetch response advances the log start again.
       if (!(error instanceof KafkaError)) throw error;
       const { topicId, partition } = this;
       this.#host.logger.warn({ topicId, partition, offset, err: error }, 'Could not advance the log start');
@@ -208,8 +211,7 @@ export class PartitionFollower {
     const { topicId, partition } = this;
     const { leaderId, leaderEpoch } = this.core;
     const { logStartOffset, logEndOffset, highWatermark, latestEpoch } = this.#log;
-    // Nothing is lost when the truncation only gives up a leader epoch without records, so that is no
-    // warning.
+    // A truncation that only removes an empty leader epoch loses no records, so it is logged at debug level.
     const isCut = action.kind === 'reset' || action.offset < logEndOffset;
     this.#host.logger[isCut ? 'warn' : 'debug'](
       {
@@ -245,10 +247,11 @@ export class PartitionFollower {
     const { topicId, partition } = this;
     const { leaderId, leaderEpoch } = this.core;
     const error = errorDefinition(errorCode).name;
-    // The leader logs its refusals itself. Most of them end as soon as it hears that it leads.
+    // Debug level is enough: the leader logs its rejections, and most stop as soon as its metadata is
+    // current.
     this.#host.logger.debug(
       { topicId, partition, leaderId, leaderEpoch, error, delayMs },
-      'Could not fetch from the leader, will try again',
+      'Could not fetch from the leader; retrying',
     );
   }
 

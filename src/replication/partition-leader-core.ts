@@ -1,12 +1,10 @@
 /**
- * The decisions of a partition's leader: how far each follower is, which replicas are in sync (KIP-497,
- * KIP-841, KIP-903), and the high watermark, the offset below which every in-sync replica has every record on
- * its disk. This is a pure core: it reads the log's offsets through a view, and its shell
- * (`partition-leader.ts`) carries out the decisions.
+ * The logic of a partition leader: follower progress, ISR membership (KIP-497, KIP-841, KIP-903) and the high
+ * watermark, below which every in-sync replica has all records on disk. It does no I/O; `partition-leader.ts`
+ * executes its decisions.
  *
- * One object lives for one leader epoch, so knowledge about a follower never outlasts the epoch. A replica
- * that was removed and came back empty in one metadata update counts only from its first fetch in this epoch
- * on.
+ * Each instance lasts for one leader epoch, and so does its follower state. A replica that was removed and
+ * added back empty within one metadata update therefore has no progress until it fetches again.
  */
 
 import { type AlterOutcome, IsrState, type Settled } from './isr-state.ts';
@@ -23,10 +21,7 @@ export interface LeaderAssignment {
 /** A follower's fetch. All records below `fetchOffset` are on its disk and agree with this log. */
 export interface FollowerFetch {
   readonly brokerId: number;
-  /**
-   * The broker epoch of the process that fetches. Its state is proven for this epoch only, and no longer once
-   * it restarts (KIP-903).
-   */
+  /** The follower's broker epoch. Its progress is valid only for this epoch, not after a restart (KIP-903). */
   readonly brokerEpoch: number;
   readonly fetchOffset: number;
   readonly logStartOffset: number;
@@ -42,25 +37,28 @@ export interface LeaderProposal {
 
 export type FollowerFetchResult = 'recorded' | 'notAReplica' | 'staleBrokerEpoch';
 
-/** The leader's knowledge about one follower in this leader epoch. */
+/** The leader's state for one follower in this leader epoch. */
 interface FollowerState {
   readonly brokerId: number;
   brokerEpoch: number;
   /**
-   * The broker epoch for which it was proposed as a member. It stays the same however often the proposal is
-   * sent, because a restarted process has to catch up anew (KIP-903).
+   * The broker epoch with which the follower was proposed for the ISR. Retries keep this value, because a
+   * restarted follower must catch up again (KIP-903).
    */
   provenEpoch: number;
-  /** The end of its durable log; -1 until it has fetched in this leader epoch. */
+  /** The follower's durable log end offset, or -1 until it fetches in this leader epoch. */
   fetchOffset: number;
-  /** The start of its log; -1 until it has fetched in this leader epoch. */
+  /** The follower's log start offset, or -1 until it fetches in this leader epoch. */
   logStartOffset: number;
   lastFetchMs: number;
   /** The end of the leader's log at an earlier fetch, which the follower has yet to reach. */
   goal: { readonly leaderEnd: number; readonly setMs: number };
-  /** It has every record that the leader had at this time. */
+  /** The follower has every record that the leader had at this time. */
   lastCaughtUpMs: number;
-  /** It is not proposed before this time: the controller refused it (fenced, shutting down, restarted). */
+  /**
+   * The follower is not proposed for the ISR before this time, because the controller rejected it (fenced,
+   * shutting down or restarted).
+   */
   ineligibleUntilMs: number;
 }
 
@@ -70,7 +68,7 @@ type LeaderLimits = Pick<
 >;
 
 const NEVER = Number.NEGATIVE_INFINITY;
-/** The follower has not fetched yet, so it can have reached nothing. */
+/** The unreachable goal of a follower that has not fetched yet. */
 const NO_GOAL: FollowerState['goal'] = { leaderEnd: Number.POSITIVE_INFINITY, setMs: NEVER };
 
 export class PartitionLeaderCore {
@@ -114,12 +112,12 @@ export class PartitionLeaderCore {
     return this.#highWatermark;
   }
 
-  /** Every record below is on all in-sync replicas. Produce requests with `acks=all` wait for this offset. */
+  /** Records below this offset are on all in-sync replicas. Produce requests with `acks=all` wait for it. */
   get acknowledgedOffset(): number {
     return this.#highWatermark;
   }
 
-  /** No in-sync replica has a record below. DeleteRecords waits for this offset. */
+  /** The smallest log start offset in the ISR. DeleteRecords waits for it. */
   get lowWatermark(): number {
     let offset = this.#log.logStartOffset;
     for (const { brokerId, logStartOffset } of this.#followers)
@@ -127,7 +125,7 @@ export class PartitionLeaderCore {
     return offset;
   }
 
-  /** The followers in sync whose logs hold this position. */
+  /** Returns the in-sync followers whose logs contain `offset`. */
   holdersOf(offset: number): number[] {
     return this.#followers
       .filter(({ brokerId, logStartOffset, fetchOffset }) => {
@@ -158,19 +156,21 @@ export class PartitionLeaderCore {
     return this.#isr.committed.size >= this.#requiredReplicas;
   }
 
-  /** The error message for a refused producer: how many in-sync replicas are missing, and which. */
+  /**
+   * Builds the `NOT_ENOUGH_REPLICAS` message, which lists the replicas that are in sync and those that are
+   * not.
+   */
   describeShortage(): string {
     const inSync = this.#isr.committed;
     const others = this.#followers.map(({ brokerId }) => brokerId).filter((id) => !inSync.has(id));
     return (
-      `${inSync.size} of ${this.#requiredReplicas} in-sync replicas that min.insync.replicas asks for; ` +
-      `in sync: broker ${[...inSync].sort((a, b) => a - b).join(', ')}; down or behind: broker ${others.join(', ')}`
+      `${inSync.size} of ${this.#requiredReplicas} in-sync replicas required by min.insync.replicas; `
     );
   }
 
   /**
-   * Takes over committed metadata of this leader epoch, which may arrive before or after the replies to
-   * proposals. Returns true when it was new.
+   * Applies committed metadata for this leader epoch, which may arrive before or after an AlterPartition
+   * response. Returns true if it was new.
    */
   update(assignment: LeaderAssignment, nowMs: number): boolean {
     const before = this.#isr.maximal;
@@ -194,11 +194,11 @@ export class PartitionLeaderCore {
     return this.#advanceHighWatermark(nowMs);
   }
 
-  /** Takes in a follower's fetch in this leader epoch, after its position was found to agree with the log. */
+  /** Records a follower's fetch. The caller must have checked that the follower's log has not diverged. */
   onFollowerFetch(fetch: FollowerFetch, nowMs: number): FollowerFetchResult {
     const follower = this.#follower(fetch.brokerId);
     if (!follower) return 'notAReplica';
-    // The fetch was sent before that broker restarted, so it proves nothing about the log of the new process
+    // Ignore a fetch sent before the follower restarted, because the new process may have a different log
     // (KIP-903).
     if (fetch.brokerEpoch < Math.max(0, follower.brokerEpoch)) return 'staleBrokerEpoch';
     this.#recordFetch(follower, fetch, nowMs);
@@ -207,10 +207,11 @@ export class PartitionLeaderCore {
     return 'recorded';
   }
 
-  /** Called as time passes: proposes to remove lagging members from the ISR. */
+  /** Called periodically. Proposes to remove lagging followers from the ISR. */
   tick(nowMs: number): void {
     if (!this.#isr.isPending) this.#maybeProposeShrink(nowMs);
-    // A caught-up follower that stalled no longer holds the high watermark back.
+    // A follower that was about to join the ISR may have stalled, and then no longer holds back the high
+    // watermark.
     this.#advanceHighWatermark(nowMs);
   }
 
@@ -275,9 +276,9 @@ export class PartitionLeaderCore {
   }
 
   /**
-   * The high watermark waits for a follower that keeps up and will be proposed at its next fetch. Otherwise,
-   * under steady load, it would stay ahead of that follower forever. It does not wait for a follower that the
-   * controller refuses.
+   * True for a follower that is keeping up and may join the ISR at its next fetch, unless the controller has
+   * rejected it. The high watermark waits for such a follower, which could otherwise never reach it under
+   * steady load.
    */
   #isAboutToJoin(follower: FollowerState, nowMs: number): boolean {
     return (
@@ -295,7 +296,8 @@ export class PartitionLeaderCore {
       follower.ineligibleUntilMs = NEVER;
       follower.goal = NO_GOAL;
     }
-    // Under steady load a follower never reaches the end, but one after the other what was the end before.
+    // Under steady load a follower never reaches the current log end. Reaching an earlier log end counts as
+    // being caught up at that earlier time.
     const { goal } = follower;
     if (fetch.fetchOffset >= leaderEnd) follower.lastCaughtUpMs = nowMs;
     else if (fetch.fetchOffset >= goal.leaderEnd)
@@ -312,7 +314,8 @@ export class PartitionLeaderCore {
     // Below the start of this epoch, the follower's log may still hold or lack records that an earlier leader
     // acknowledged.
     if (follower.fetchOffset < Math.max(this.#highWatermark, this.epochStartOffset)) return;
-    // While replicas are missing, the high watermark stands still and the log may go on far beyond it.
+    // Reaching the high watermark is not enough: below `min.insync.replicas` it stalls, and the log end may
+    // be far ahead.
     if (this.#isLagging(follower, nowMs)) return;
     follower.provenEpoch = follower.brokerEpoch;
     this.#isr.propose([...this.#isr.committed, follower.brokerId].sort(ascending), nowMs);
@@ -326,14 +329,14 @@ export class PartitionLeaderCore {
     this.#isr.propose([...this.#isr.committed].filter((id) => !lagging.has(id)).sort(ascending), nowMs);
   }
 
-  /** True for a follower that has lacked records for so long that it is not in sync. */
+  /** True if the follower has not caught up within `replica.lag.time.max.ms`. */
   #isLagging({ fetchOffset, lastCaughtUpMs }: FollowerState, nowMs: number): boolean {
     return (
       fetchOffset !== this.#log.logEndOffset && nowMs - lastCaughtUpMs > this.#limits.replicaLagTimeMaxMs
     );
   }
 
-  /** A replica that left the ISR may be dead, so it must fetch again before its position counts. */
+  /** Resets the progress of replicas that left the ISR. They may be down, so they must fetch again first. */
   #forgetThoseWhoLeft(before: ReadonlySet<number>): void {
     for (const follower of this.#followers) {
       if (!before.has(follower.brokerId) || this.#isr.maximal.has(follower.brokerId)) continue;

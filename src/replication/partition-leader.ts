@@ -1,7 +1,7 @@
 /**
- * A partition while this broker leads it: the shell around the leader core. It appends, waits for
- * acknowledgements and carries out what the core decided; `partition-reader.ts` serves the reads. One object
- * lives for one leader epoch.
+ * The leader role of a partition. It appends records, waits for acknowledgements and executes the decisions
+ * of `PartitionLeaderCore`. Reads are served by `partition-reader.ts`. Each instance lasts for one leader
+ * epoch.
  */
 
 import type { CheckOptions, ProducerEntry, SentMarker, Verification } from '../log/producer-states.ts';
@@ -26,15 +26,15 @@ export type DeletedRecords = DeleteRecordsResponse['topics'][number]['partitions
 export interface Fetcher {
   readonly replicaId: number;
   readonly replicaEpoch: number;
-  /** The rack of a consumer that may be sent to a follower there; else empty. */
+  /** The consumer's rack if it can fetch from followers, otherwise empty. */
   readonly rackId: string;
 }
 
-/** The partition as its roles see it. */
+/** The part of `Partition` that the leader and follower roles use. */
 export interface PartitionOwner extends PartitionId {
   readonly assignment: PartitionAssignment;
   readonly waiters: PartitionWaiters;
-  /** The leader that a refused client or follower should ask instead, as far as this broker knows. */
+  /** Returns the current leader as known to this broker, as a hint for error responses. */
   currentLeader(): CurrentLeader;
 }
 
@@ -43,12 +43,12 @@ export type CurrentLeader = FetchedPartition['currentLeader'];
 interface Written {
   readonly baseOffset: number;
   readonly endOffset: number;
-  /** Unset for a marker, which does not wait for other records to gather. */
+  /** The number of batches written. Unset for a transaction marker, which ends the fetch linger immediately. */
   readonly batches?: number;
 }
 
 const NO_LEADER = { leaderId: -1, leaderEpoch: -1 } as const;
-/** Asks DeleteRecords to delete every committed record. */
+/** The DeleteRecords offset that deletes all committed records. */
 const UP_TO_HIGH_WATERMARK = -1;
 
 export class PartitionLeader implements ChangingPartition {
@@ -79,10 +79,13 @@ export class PartitionLeader implements ChangingPartition {
     this.reader = new PartitionReader(host, owner, this.core, log);
   }
 
-  /** Carries out what the core decided in its last step. */
+  /**
+   * Applies the core's latest state: advances the high watermark, completes waiting requests and queues ISR
+   * changes.
+   */
   afterStep(): void {
     const { core } = this;
-    // The answer to an ISR change may come after the role has ended, when the log belongs to another role.
+    // An AlterPartition response may arrive after this role has ended, when another role owns the log.
     if (this.#isOver) return;
     if (core.highWatermark > this.#log.highWatermark) {
       this.#log.setHighWatermark(core.highWatermark);
@@ -93,16 +96,16 @@ export class PartitionLeader implements ChangingPartition {
     if (core.hasDueProposal(this.#host.clock.monotonicMs())) this.#host.isrChangeDue(this);
   }
 
-  /** Ends the leader epoch. Answers that arrive later no longer move the log. */
+  /** Ends the leader role. Later responses no longer affect the log. */
   end(): void {
     this.#isOver = true;
     this.reader.end();
     this.#log.writeDeferred();
   }
 
-  /** Takes over new metadata of the same leader epoch. */
+  /** Applies new metadata within the same leader epoch. */
   update(assignment: PartitionAssignment): void {
-    // The followers that deferred records waited for may have left the ISR.
+    // Deferred writes wait for a follower fetch. Flush them now, because the followers may have left the ISR.
     this.#log.writeDeferred();
     this.core.update(assignment, this.#host.clock.monotonicMs());
     this.afterStep();
@@ -114,13 +117,13 @@ export class PartitionLeader implements ChangingPartition {
   }
 
   tick(nowMs: number): void {
-    // The followers may have stopped fetching.
+    // Flush deferred writes in case the followers have stopped fetching.
     this.#log.writeDeferred();
     this.core.tick(nowMs);
     this.afterStep();
   }
 
-  /** Appends, then waits as `acks` demands. Never rejects: a refusal is an error code in the answer. */
+  /** Appends records and waits as `acks` requires. Errors are returned as error codes, never thrown. */
   produce(
     records: readonly Uint8Array[],
     acks: number,
@@ -130,7 +133,8 @@ export class PartitionLeader implements ChangingPartition {
     return this.#append(acks, timeoutMs, (nowWallMs) => {
       let baseOffset = -1;
       let endOffset = -1;
-      // What waits for the followers anyway is written when they are sent it, in as few syncs as they need.
+      // With `acks=all`, defer the write until a follower fetches the batch. The request waits for that
+      // anyway, and more batches share one fsync.
       const round = acks === -1 && this.core.isr.size > 1 ? 'deferred' : 'next';
       for (const run of records) {
         const appended = this.#log.appendAsLeader(run, this.core.leaderEpoch, nowWallMs, options, round);
@@ -141,7 +145,7 @@ export class PartitionLeader implements ChangingPartition {
     });
   }
 
-  /** Writes the end of a transaction, and waits until every in-sync replica has it. */
+  /** Writes a transaction marker and waits until every in-sync replica has it. */
   writeMarker(marker: SentMarker, timeoutMs: number): ProducedPartition | Promise<ProducedPartition> {
     return this.#append(-1, timeoutMs, (nowWallMs) => ({
       baseOffset: -1,
@@ -150,8 +154,8 @@ export class PartitionLeader implements ChangingPartition {
   }
 
   /**
-   * Returns what the coordinator has to confirm before the log takes a transactional batch; undefined if the
-   * log can judge the batch alone.
+   * Returns a `Verification` if the coordinator must verify a transactional batch before it is appended, or
+   * undefined if the log's producer state is enough.
    */
   unverified(producerId: number, producerEpoch: number): Verification | undefined {
     const entry = this.#log.producer(producerId);
@@ -175,7 +179,7 @@ export class PartitionLeader implements ChangingPartition {
     if (acks === -1 && !core.hasEnoughReplicas)
       return this.#refuse('NOT_ENOUGH_REPLICAS', core.describeShortage());
     if (this.#waiters.produceCount >= limits.pendingProducesMax) {
-      const message = `${limits.pendingProducesMax} produce requests wait for this partition; try again later`;
+      const message = `${limits.pendingProducesMax} produce requests are already waiting for this partition; retry later`;
       return this.#refuse('REQUEST_TIMED_OUT', message);
     }
     const nowWallMs = clock.wallMs();
@@ -191,16 +195,16 @@ export class PartitionLeader implements ChangingPartition {
     this.#waiters.wakeFollowers(batches);
     const isAppendTime = this.#log.config.timestampType === 'LogAppendTime';
     const produced = this.#answer('NONE', null, baseOffset, isAppendTime ? nowWallMs : -1);
-    // With `acks=0` nobody waits for an answer. When the disk falls behind, the request is held here, so that
-    // the connection is not read until the disk has caught up.
+    // A producer with `acks=0` does not wait for responses. To apply backpressure when the disk falls behind,
+    // hold the request, which pauses reading from the connection.
     if (acks === 0) return this.#log.isBehind ? this.#untilWritten(produced, endOffset, timeoutMs) : produced;
     return this.#acknowledge(produced, endOffset, acks, Math.min(timeoutMs, limits.produceTimeoutMsMax));
   }
 
   /**
-   * Checks that the fetcher's log is a prefix of this one, and notes how far a follower is. Returns the
-   * answer when no records need to be read for it (an error or the divergence), as a function when it may be
-   * large; otherwise undefined.
+   * Checks that the fetcher's log is a prefix of this one, and records a follower's progress. Returns
+   * undefined if records should be read. Otherwise returns the response (an error or a diverging epoch), or a
+   * function that builds it if it may be large.
    */
   admitFetch(
     entry: FetchEntry,
@@ -212,7 +216,7 @@ export class PartitionLeader implements ChangingPartition {
     | undefined {
     const { core, reader } = this;
     const isFollower = fetcher.replicaId >= 0;
-    // A follower that does not name this leader epoch proves nothing about its log in it.
+    // A follower's position is meaningful only if it was sent for the current leader epoch.
     if (isFollower && entry.currentLeaderEpoch !== core.leaderEpoch)
       return reader.refuse('UNKNOWN_LEADER_EPOCH');
     const diverging = findDivergence(this.#log, entry.fetchOffset, entry.lastFetchedEpoch);
@@ -238,7 +242,7 @@ export class PartitionLeader implements ChangingPartition {
     return undefined;
   }
 
-  /** Sends a consumer to a follower in its rack, unless this broker is there, too (KIP-392). */
+  /** Redirects a consumer to a follower in its rack, unless the leader is in that rack too (KIP-392). */
   #nearer(fetchOffset: number, rackId: string): FetchedPartition | undefined {
     const { nodeId, rackOf } = this.#host;
     if (rackId === '' || rackOf(nodeId) === rackId) return undefined;
@@ -247,8 +251,8 @@ export class PartitionLeader implements ChangingPartition {
   }
 
   /**
-   * Moves the log start to `offset`, then waits until every in-sync replica has done the same: whichever leads
-   * next must not bring the records back.
+   * Advances the log start to `offset` and waits until all in-sync replicas have done so, so that the records
+   * cannot reappear after a failover.
    */
   async deleteRecords(offset: number, timeoutMs: number): Promise<DeletedRecords> {
     const { core, partition: partitionIndex } = this;
@@ -296,7 +300,7 @@ export class PartitionLeader implements ChangingPartition {
         if (isAll && !this.core.hasEnoughReplicas)
           return this.#refuse('NOT_ENOUGH_REPLICAS_AFTER_APPEND', this.core.describeShortage());
         const where = isAll ? 'every in-sync replica' : `the disk of broker ${this.#host.nodeId}`;
-        return this.#refuse('REQUEST_TIMED_OUT', `not on ${where} within ${timeoutMs} ms`);
+        return this.#refuse('REQUEST_TIMED_OUT', `the records did not reach ${where} within ${timeoutMs} ms`);
       });
   }
 
@@ -309,7 +313,7 @@ export class PartitionLeader implements ChangingPartition {
     return produced;
   }
 
-  /** Adds the broker's id to a storage error, so that its reader knows which disk is meant. */
+  /** Adds the broker id to a storage error, so that the client can identify the disk. */
   #explain({ code, message }: KafkaError): string {
     return code === 'KAFKA_STORAGE_ERROR' ? `broker ${this.#host.nodeId}: ${message}` : message;
   }

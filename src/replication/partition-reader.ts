@@ -1,6 +1,6 @@
 /**
- * What consumers and followers read of a partition while this broker leads it: records, offsets by time, and where epochs
- * end. One object lives for one leader epoch.
+ * Serves Fetch, ListOffsets and OffsetForLeaderEpoch for one partition. Each instance lasts for one leader
+ * epoch.
  */
 
 import { restOfBatch } from '../log/compaction/rest-of-batch.ts';
@@ -38,17 +38,17 @@ const NO_RECORDS: readonly Uint8Array[] = [];
 
 const LATEST_TIMESTAMP = -1;
 const EARLIEST_TIMESTAMP = -2;
-/** KIP-734: asks for the offset of the record with the largest timestamp. */
+/** The ListOffsets timestamp for the record with the largest timestamp (KIP-734). */
 const MAX_TIMESTAMP = -3;
-/** KIP-405: asks for the earliest offset that is on the broker's own disk, not only in tiered storage. */
+/** The ListOffsets timestamp for the earliest offset on the broker's local disk (KIP-405). */
 const EARLIEST_LOCAL_TIMESTAMP = -4;
 /**
- * KIP-1005 asks for the last offset in tiered storage, KIP-1023 for the first one not there yet. No log is
- * tiered here, so the answer is "unknown".
+ * The ListOffsets timestamps for the last tiered offset (KIP-1005) and the first offset pending upload
+ * (KIP-1023). Tiered storage is not supported, so both return -1.
  */
 const NEVER_TIERED: ReadonlySet<number> = new Set([-5, -6]);
 
-/** The part of the leader epoch that a reader has to know. */
+/** The leader state that a reader needs. */
 type Leadership = Pick<PartitionLeaderCore, 'leaderEpoch' | 'isHighWatermarkCurrent'>;
 
 export class PartitionReader {
@@ -83,7 +83,7 @@ export class PartitionReader {
     if (fetchOffset >= endOffset || bytesMax <= 0)
       return answer({ records: NO_RECORDS, nextOffset: fetchOffset });
     if (reader === 'follower') this.#log.writeDeferred();
-    // The records may have been deleted since the follower named this position.
+    // The records may have been deleted since the follower sent this position.
     if (reader === 'follower' && fetchOffset < this.#log.logStartOffset) return this.startOver(entry);
     return this.#read(fetchOffset, bytesMax, endOffset, answer);
   }
@@ -113,7 +113,7 @@ export class PartitionReader {
     }
   }
 
-  /** Adds the aborted transactions among the records, for readers that skip them. */
+  /** Builds the fetch response, including the aborted transactions for a `read_committed` consumer. */
   #answerTo(
     reader: Reader,
     fetchOffset: number,
@@ -130,9 +130,9 @@ export class PartitionReader {
   }
 
   /**
-   * Sends a follower to this log's start, with the epoch and the producers of the records before it. After
-   * DeleteRecords the log may start within a batch. The follower then starts where that batch begins, and is
-   * sent the whole batch from there.
+   * Builds the response that makes a follower restart at this log's start offset, with the preceding epoch
+   * and the producer states. After DeleteRecords the log may start in the middle of a batch. The follower
+   * then restarts at that batch's base offset and receives the whole batch.
    */
   startOver({ fetchOffset, lastFetchedEpoch }: FetchEntry): FetchedPartition | Promise<FetchedPartition> {
     const { logStartOffset, logEndOffset } = this.#log;
@@ -151,12 +151,12 @@ export class PartitionReader {
     });
   }
 
-  /** Tells a reader where its log parts from this one. */
+  /** Builds a response with the epoch at which the fetcher's log diverges. */
   diverging(from: EpochEnd): FetchedPartition {
     return this.#fetched(ERROR_CODE.NONE, NO_RECORDS, from);
   }
 
-  /** Tells a consumer to read from another replica, which is nearer to it (KIP-392). */
+  /** Builds a response that redirects a consumer to its preferred read replica (KIP-392). */
   redirect(preferredReadReplica: number): FetchedPartition {
     return { ...this.#fetched(ERROR_CODE.NONE, NO_RECORDS), preferredReadReplica };
   }
@@ -172,8 +172,8 @@ export class PartitionReader {
     if (timestamp === LATEST_TIMESTAMP) {
       // KIP-207: the high watermark may still be lower than an offset that the previous leader returned.
       if (!this.#core.isHighWatermarkCurrent) return this.#listed('OFFSET_NOT_AVAILABLE', -1, -1, -1);
-      // This is the epoch of the last record, not the current one. Consumers later ask where it ended, and an
-      // epoch without records is unknown.
+      // Return the epoch of the last record, not the current leader epoch. Consumers later validate it with
+      // OffsetForLeaderEpoch, which does not know epochs without records.
       const endOffset = this.#endFor(reader);
       return this.#listed('NONE', endOffset, -1, log.epochAt(endOffset - 1));
     }
@@ -196,8 +196,8 @@ export class PartitionReader {
   }
 
   /**
-   * Returns the offset at which the records of an epoch end. A reader that knows a newer epoch than this log
-   * has read records that are lost.
+   * Returns the end offset of an epoch. If the epoch is newer than any in this log, the client has read
+   * records that this log lacks.
    */
   epochEnd(leaderEpoch: number): EpochEndOffset | Promise<EpochEndOffset> {
     const { partition } = this.#ids;
@@ -210,9 +210,9 @@ export class PartitionReader {
   }
 
   /**
-   * Records that a reader has and this log lacks may have come from a newer leader that this broker has not
-   * heard of. Readers take `lacking` as proof of a loss, so it is returned only once the controller has
-   * confirmed that this broker still leads.
+   * Returns `lacking`, a response that clients treat as data loss, only if the controller confirms that this
+   * broker is still the leader. Otherwise the client's records may come from a newer leader, and `rejection`
+   * is returned.
    */
   async unlessReplaced<Answer>(lacking: Answer, refusal: Answer): Promise<Answer> {
     return (await this.#host.isLeader(this.#ids, this.#core.leaderEpoch)) ? lacking : refusal;
@@ -252,7 +252,7 @@ export class PartitionReader {
   }
 }
 
-/** A follower appends what it gets, so that must begin where its log ends. */
+/** Trims the first batch to start at `offset`, because a follower can append only at its log end. */
 function beginningAt(offset: number, found: FetchedRecords): FetchedRecords {
   const first = found.records[0];
   if (first === undefined || readInt64(first, FIELD.baseOffset) >= offset) return found;
@@ -260,8 +260,8 @@ function beginningAt(offset: number, found: FetchedRecords): FetchedRecords {
 }
 
 /**
- * Returns whether compaction emptied all of these batches. A consumer is sent what follows instead: kafkajs would
- * ask for the same offset forever.
+ * Returns whether compaction emptied all of these batches. They are skipped for consumers, because kafkajs
+ * would fetch the same offset forever.
  */
 function hasNoRecords({ records }: FetchedRecords): boolean {
   return records.length > 0 && records.every((batch) => readInt32(batch, FIELD.recordCount) === 0);

@@ -1,9 +1,9 @@
 /**
- * One replica on this broker. It opens its log and takes the role that the metadata assigns; the roles
- * themselves are in `partition-leader.ts` and `partition-follower.ts`.
+ * One replica on this broker. It opens its log and assumes the role that the metadata assigns
+ * (`partition-leader.ts` or `partition-follower.ts`).
  *
- * A role change ends the old role at once. The new role begins after the operation under way on the log
- * (opening, truncating) has ended, and follows the newest assignment of that moment.
+ * A role change ends the old role immediately. The new role starts once any running log operation (opening or
+ * truncating) has finished, based on the newest assignment at that time.
  */
 
 import { asError } from '../platform/as-error.ts';
@@ -35,7 +35,7 @@ export class Partition implements PartitionOwner {
   #log: ReplicaLog | undefined;
   #led: PartitionLeader | undefined;
   #followed: PartitionFollower | undefined;
-  /** Serves consumers while this broker follows. */
+  /** Serves consumer fetches while this replica is a follower. */
   #followerReader: FollowerReader | undefined;
   /** Set while the log is being opened, truncated or rebuilt. No new role begins before it settles. */
   #busy: Promise<void> | undefined;
@@ -62,7 +62,7 @@ export class Partition implements PartitionOwner {
     return this.#log;
   }
 
-  /** True after its log could not be opened or cut, until that is tried again. */
+  /** True from a failure to open or truncate the log until the next attempt. */
   get isRetrying(): boolean {
     return this.#retryAtMs > 0;
   }
@@ -73,9 +73,9 @@ export class Partition implements PartitionOwner {
   }
 
   /**
-   * Returns the led partition, or the error that says why this broker cannot serve the request. `leaderEpoch`
-   * is the epoch that the sender expects (-1: any); `replicaId` is the follower that asks (-1: a client). An
-   * epoch that this broker does not know yet and one that is over have different errors (KIP-320).
+   * Returns the leader role, or the error code if this broker cannot serve the request. `leaderEpoch` is the
+   * epoch that the sender expects (-1 for any), and `replicaId` is the follower's id (-1 for a client). Newer
+   * and older epochs get different errors (KIP-320).
    */
   ledFor(leaderEpoch: number, replicaId: number): PartitionLeader | ErrorName {
     const known = this.#assignment.leaderEpoch;
@@ -100,9 +100,9 @@ export class Partition implements PartitionOwner {
   }
 
   /**
-   * Set while this broker creates the log of a new partition that it is to lead; settles when that is done.
-   * Clients send requests as soon as they know of a new topic, which is before its log is on disk. It is not
-   * set while a log is truncated, since that may never end on a full disk.
+   * A promise for the creation of the log, while this broker is becoming leader of a new partition. Requests
+   * wait for it, because clients learn of a topic before its logs exist. It is not set during a truncation,
+   * which may never finish on a full disk.
    */
   get opening(): Promise<void> | undefined {
     const isNew = this.#state === 'opening' && !this.#log;
@@ -116,12 +116,12 @@ export class Partition implements PartitionOwner {
     return { leaderId: isUnsure ? -1 : leader, leaderEpoch };
   }
 
-  /** Set while this broker follows another one. */
+  /** Set while this replica is a follower. */
   get followed(): PartitionFollower | undefined {
     return this.#followed;
   }
 
-  /** Takes over committed metadata. An assignment older than the known one is ignored. */
+  /** Applies committed metadata. An assignment older than the current one is ignored. */
   assign(assignment: PartitionAssignment): void {
     const before = this.#assignment;
     if (this.#state === 'closed' || isOlder(assignment, before)) return;
@@ -138,13 +138,13 @@ export class Partition implements PartitionOwner {
     this.converge();
   }
 
-  /** Takes the role of the newest assignment, as far as that is possible now. */
+  /** Starts the role of the newest assignment, if that is possible now. */
   converge(): void {
     if (this.#busy || this.#state === 'closed' || this.#led || this.#followed) return;
     if (this.isRetrying && this.#host.clock.monotonicMs() < this.#retryAtMs) return;
     if (!this.#host.isRegistered() || !this.#isReplica(this.#assignment)) return;
-    // A log that exists is taken over at once: the heartbeat that gets this broker unfenced must report
-    // whether the log is damaged.
+    // Attach an existing log synchronously, because the heartbeat that unfences this broker must report
+    // whether it is corrupt.
     this.#log ??= this.#takeOver(this.#host.logs.get(this.topicId, this.partition));
     if (!this.#log) {
       void this.#exclusively(() => this.#createLog());
@@ -157,7 +157,7 @@ export class Partition implements PartitionOwner {
     else if (this.#state !== 'idle') this.#becomeIdle();
   }
 
-  /** Called at each `interval`th tick of the broker. */
+  /** Called once every `interval` ticks of the replica manager. */
   tick(nowMs: number, interval: number): void {
     if (this.#log?.failed && !this.#busy) this.#goOffline();
     this.#led?.tick(nowMs);
@@ -176,7 +176,7 @@ export class Partition implements PartitionOwner {
     this.waiters.wakeConsumers();
   }
 
-  /** Ends the role for good. The log stays on disk. */
+  /** Closes the replica permanently. Its log stays on disk. */
   close(): void {
     this.#endRole();
     this.waiters.abandonChanges();
@@ -185,9 +185,8 @@ export class Partition implements PartitionOwner {
   }
 
   /**
-   * Ends the role and deletes the log, after the removal of the topic was committed. This does not wait for
-   * an operation under way on the log: on a full disk, a truncation may itself wait for the space that the
-   * deletion frees.
+   * Closes the replica and deletes its log. It does not wait for a running log operation, because on a full
+   * disk a truncation may itself be waiting for the space that this deletion frees.
    */
   async remove(): Promise<void> {
     this.close();
@@ -209,7 +208,7 @@ export class Partition implements PartitionOwner {
     const { leaderEpoch, isr, partitionEpoch } = this.#assignment;
     const { logEndOffset, highWatermark } = log;
     this.#state = 'leader';
-    // The controller logs its elections. Thousands of partitions may take their roles at once.
+    // Use debug level: the controller logs elections, and thousands of partitions may change roles at once.
     this.#host.logger.debug(
       { topicId, partition, leaderEpoch, isr, partitionEpoch, logEndOffset, highWatermark },
       'Became leader',
@@ -246,10 +245,10 @@ export class Partition implements PartitionOwner {
   #becomeIdle(): void {
     this.#state = 'idle';
     const { leaderEpoch } = this.#assignment;
-    this.#host.logger.debug({ ...this.#ids(), leaderEpoch }, 'Nobody leads the partition');
+    this.#host.logger.debug({ ...this.#ids(), leaderEpoch }, 'The partition has no leader');
   }
 
-  /** Ends the current role and wakes or answers the requests that wait on it. */
+  /** Ends the current role, and wakes or fails the requests that are waiting on it. */
   #endRole(): void {
     if (this.#followed) this.#host.stopFollowing(this.#followed);
     this.#followed?.end();
@@ -261,8 +260,8 @@ export class Partition implements PartitionOwner {
     if (this.#state !== 'corrupt') this.#state = 'opening';
     this.waiters.wakeConsumers();
     if (!wasLeader) return;
-    // A leader that leads the next epoch as well never truncates in between, so produce requests can go on
-    // waiting for their offsets.
+    // If this broker also leads the next epoch, its log is not truncated, so produce requests can keep
+    // waiting.
     const { leader } = this.#assignment;
     if (leader !== this.#host.nodeId) this.waiters.abandonChanges();
     this.waiters.wakeFollowers();
@@ -295,7 +294,7 @@ export class Partition implements PartitionOwner {
     this.#followed?.onSynced();
   }
 
-  /** Runs an operation on the log that no new role may overlap, then takes the newest assigned role. */
+  /** Runs a log operation while blocking role changes, then starts the newest assigned role. */
   async #exclusively(operation: () => Promise<void>): Promise<void> {
     while (this.#busy) await this.#busy;
     const run = operation()
@@ -309,8 +308,8 @@ export class Partition implements PartitionOwner {
   }
 
   /**
-   * Tries again after a `KafkaError`: a full disk may get room, and a log that is being closed needs nothing
-   * more. Any other error is unexpected and crashes the process.
+   * Schedules a retry after a `KafkaError`, such as a full disk or a closing log. Any other error crashes the
+   * process.
    */
   #onFailure(error: unknown): void {
     if (!(error instanceof KafkaError)) {
@@ -320,21 +319,20 @@ export class Partition implements PartitionOwner {
     this.#retryAtMs = this.#host.clock.monotonicMs() + delayMs;
     this.#host.logger.warn(
       { ...this.#ids(), reason: asError(error).message, delayMs },
-      'Could not open or cut the log, will try again',
+      'Could not open or truncate the log; retrying',
     );
   }
 
   /**
-   * Handles a damaged log: the replica neither leads nor follows, and the controller is told, so that it
-   * elects another leader.
+   * Takes a corrupt replica offline and reports it to the controller, which elects another leader.
    *
-   * The damaged log goes to the trash, and an empty one is filled from the leader, only once committed
-   * metadata says three things: the replica is damaged, it is in neither the ISR nor the ELR, and another
-   * replica leads. It can then neither be elected for records that it lost nor join the ISR for what it
-   * fetched before. From there on it is like any new replica and enters the ISR by catching up.
+   * The log is discarded and fetched again only when committed metadata shows that the replica is corrupt,
+   * that it is in neither the ISR nor the ELR, and that another replica is leader. By then it cannot be
+   * elected or join the ISR on the basis of records that it has lost. It rejoins the ISR by catching up, like
+   * a new replica.
    *
-   * When there is no other copy, the partition has no leader until somebody repairs this one or elects a
-   * lagging replica (unclean).
+   * If no other replica is eligible, the partition has no leader until an operator repairs this one or runs
+   * an unclean election.
    */
   #goOffline(): void {
     if (this.#state !== 'corrupt') {
@@ -344,7 +342,7 @@ export class Partition implements PartitionOwner {
       this.#state = 'corrupt';
       this.#host.logger.warn(
         { ...this.#ids(), leader, leaderEpoch, isr, elr },
-        'The replica stands down until it is rebuilt',
+        'The replica is offline until it is rebuilt',
       );
       this.#host.damageChanged(this, true);
     }

@@ -1,4 +1,4 @@
-/** Answers to the requests for partitions that this broker does not serve. */
+/** Error responses for partitions that this broker does not serve. */
 
 import { ERROR_CODE, type ErrorName } from '../protocol/errors.ts';
 import type { FetchedPartition } from './partition-follower-core.ts';
@@ -7,7 +7,7 @@ import type { FetchEntry } from './partition-reader.ts';
 
 type Leadership = Pick<PartitionOwner, 'currentLeader'>;
 
-/** The answer to a fetch that cannot be served here. The layer above knows whether the topic exists. */
+/** Builds a fetch error response. The broker layer determines whether the topic exists at all. */
 export function fetchRejection(
   partition: Leadership | undefined,
   entry: FetchEntry,
@@ -26,7 +26,7 @@ export function fetchRejection(
   };
 }
 
-/** The answer to a produce request that cannot be served here. */
+/** Builds a produce error response. */
 export function produceRejection(
   partition: Leadership | undefined,
   index: number,

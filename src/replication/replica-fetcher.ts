@@ -1,8 +1,8 @@
 /**
- * Follows one leader broker, with one Fetch request in flight for all partitions followed from it. The
- * records of an answer are appended and synced before the next request, so that the offset of that request
- * proves to the leader which records are durable here. Meanwhile more records gather at the leader, and the
- * next answer is larger. A request names only the partitions whose position has changed (`followed-partitions.ts`).
+ * Replicates all partitions led by one other broker, with one Fetch request in flight. Each response is
+ * appended and synced before the next request, so the fetch offsets show the leader which records are
+ * durable. Records accumulate at the leader in the meantime, which batches them. A request lists only the
+ * partitions whose position has changed (`followed-partitions.ts`).
  */
 
 import { asError } from '../platform/as-error.ts';
@@ -28,34 +28,43 @@ export interface ReplicaFetcherOptions {
   readonly onFailure: () => void;
 }
 
-/** The least number of bytes that a fetch asks for, however often it failed. */
+/** The lower bound of the fetch size, which is halved after each failure. */
 const BYTES_MIN = 64 * 1024;
-/** Longer than a fetch may wait at the leader. */
+/** The minimum request timeout. It must exceed the time that a fetch may wait at the leader. */
 const TIMEOUT_MS_MIN = 5_000;
 const TIMEOUT_MS_MAX = 60_000;
-/** With more partitions than this, quiet ones are named less often, in proportion, but every `RENEWAL_MS_MAX` at least. */
+/**
+ * Above this number of partitions, the refresh interval of idle partitions grows proportionally, up to
+ * `RENEWAL_MS_MAX`.
+ */
 const PARTITIONS_PER_WAIT = 500;
 const RENEWAL_MS_MAX = 4_000;
-/** A leader that did not answer is probably dead, and this broker busy taking over. The others follow once it has answered. */
+/**
+ * After a failure, fetch only this many partitions until the leader responds. It is probably down, and this
+ * broker is busy with the failover.
+ */
 const PARTITIONS_AFTER_FAILURE_MAX = 100;
 
 export class ReplicaFetcher {
   readonly #options: ReplicaFetcherOptions;
   readonly #followed: FollowedPartitions;
   #sessionId = NEW_SESSION;
-  /** `asking`: a request is at the leader. `applying`: its answer is being appended and synced. */
+  /** `fetching`: a request is in flight. `applying`: its response is being appended and synced. */
   #state: 'idle' | 'asking' | 'applying' | 'stopped' = 'idle';
-  /** Raised to give up the request in flight: its answer is then ignored. */
+  /** The number of the current fetch cycle. Incrementing it abandons the in-flight request. */
   #round = 0;
   #failures = 0;
-  /** Lower than the limit after failures, since a full answer may never arrive in time over a slow link. */
+  /**
+   * The current fetch size. It is reduced after failures, because a full response may always time out on a
+   * slow link.
+   */
   #bytesMax: number;
   /**
-   * Twice the time that the last answer took, or that it failed to arrive in. It must grow, because a batch
-   * always comes whole, however few bytes are asked for.
+   * The request timeout: twice the duration of the last request. It must be able to grow, because a response
+   * contains at least one whole batch however small the fetch size is.
    */
   #timeoutMs = TIMEOUT_MS_MIN;
-  /** True when the leader may have more than an answer holds. The next request then does not wait there. */
+  /** True if the leader may have more records than fit in one response. The next fetch then has no wait time. */
   #isBehind = true;
   #timer: Timer | undefined;
   #kicked = false;
@@ -71,9 +80,8 @@ export class ReplicaFetcher {
   }
 
   /**
-   * Follows one more partition at once: a request that merely waits at the leader is given up for a new one.
-   * A request that brings records is not given up, or a follower that is behind would stay behind for as long
-   * as partitions are created.
+   * Adds a partition. A fetch that is only waiting at the leader is replaced immediately. A catch-up fetch is
+   * not, or a lagging follower would make no progress while partitions are being created.
    */
   add(followed: PartitionFollower): void {
     this.#followed.add(followed);
@@ -90,13 +98,13 @@ export class ReplicaFetcher {
     this.#clearTimer();
   }
 
-  /** Names a partition anew at the end of this turn. */
+  /** Sends a partition's position again at the end of this event loop iteration. */
   askAgain(followed: PartitionFollower): void {
     this.#followed.askAgain(followed);
     this.#askSoon();
   }
 
-  /** Asks at the end of this turn, also if the last request still waits at the leader. */
+  /** Sends a fetch at the end of this event loop iteration, replacing one that is waiting at the leader. */
   #askSoon(): void {
     if (this.#kicked) return;
     this.#kicked = true;
@@ -116,13 +124,13 @@ export class ReplicaFetcher {
     const topics = this.#followed.ask(nowMs, this.#renewalMs, askedMax);
     if (!this.#followed.isAnyAsked) {
       this.#state = 'idle';
-      // Partitions that became due meanwhile count as well: nothing else would ask for them.
+      // Include partitions whose backoff has already ended, because nothing else would trigger their fetch.
       this.#askLater(this.#followed.earliestRetryMs(nowMs, Number.NEGATIVE_INFINITY) - nowMs);
       return;
     }
     this.#state = 'asking';
     const request = this.#request(topics, nowMs);
-    // Only the answer lets the session go on. If that is lost or given up, nobody knows what the leader still watches.
+    // The session continues only if the response arrives. Otherwise the leader's session state is unknown.
     this.#sessionId = NEW_SESSION;
     this.#exchange(round, request, nowMs).catch((error: unknown) => crash(asError(error)));
   }
@@ -152,8 +160,7 @@ export class ReplicaFetcher {
     if (round !== this.#round) return;
     this.#state = 'idle';
     this.#sessionId = Math.min(response.sessionId ?? 0, NEW_SESSION);
-    // An empty answer normally comes after a wait. When the leader did not wait, the next fetch is delayed,
-    // so that it does not keep both brokers busy.
+    // If the leader returned an empty response without waiting, delay the next fetch to avoid a busy loop.
     const isTooEarly = !progressed && clock.monotonicMs() - startMs < request.maxWaitMs / 2;
     if (isTooEarly) this.#askLater(limits.fetchBackoffMsMin);
     else this.#ask();
@@ -166,12 +173,13 @@ export class ReplicaFetcher {
     for (const { topicId, partitions } of responses) {
       for (const answer of partitions) {
         const isLast = endsWatch(answer);
-        // The leader had reason to answer at once, whatever becomes of it here.
+        // Records or an error justify an early response, even if they are discarded below.
         progressed ||= isLast;
         const asked = this.#followed.asked(topicId, answer.partitionIndex);
         if (!asked) continue;
         const { followed, position, atMs } = asked;
-        // Since an earlier request named it, the disk may have filled up, or copies have used up their rate.
+        // The disk may have filled up, or the throttle been exceeded, since an earlier request sent this
+        // position.
         const isHeldBack = atMs < startMs && followed.retryAtMs > nowMs;
         const applied = isHeldBack ? undefined : followed.apply(position, answer);
         if (isLast || applied?.progressed || applied?.done) this.#followed.settle(followed);
@@ -216,15 +224,15 @@ export class ReplicaFetcher {
   }
 
   /**
-   * The time after which a quiet partition is named again. That tells the leader that the follower is still in sync, and
-   * the follower the high watermark and the log start. One that is named within half of the lag time is not taken for one
-   * that lags once records come.
+   * The interval at which an idle partition's position is sent again. This keeps the follower in sync and
+   * updates its high watermark and log start offset. It is at most half the lag time, so the follower is not
+   * considered lagging when new records arrive.
    */
   get #renewalMs(): number {
     const { fetchWaitMsMax, replicaLagTimeMaxMs } = this.#options.limits;
     const inProportion = (fetchWaitMsMax * this.#followed.size) / PARTITIONS_PER_WAIT;
     const intervalMs = Math.min(inProportion, RENEWAL_MS_MAX, replicaLagTimeMaxMs / 2);
-    // The fetch that names it follows one that may wait.
+    // Subtract the time that the preceding fetch may wait at the leader.
     return Math.max(intervalMs - fetchWaitMsMax, Math.min(fetchWaitMsMax, replicaLagTimeMaxMs / 2) / 2);
   }
 
@@ -261,7 +269,7 @@ export class ReplicaFetcher {
   }
 }
 
-/** True when an answer came near a limit. Batches are never split, so half of a limit counts as full. */
+/** True if a response came close to a size limit. Batches are never split, so half the limit counts as full. */
 function isFull({ responses }: FetchResponse, bytesMax: number, partitionBytesMax: number): boolean {
   let totalBytes = 0;
   let largestBytes = 0;

@@ -1,17 +1,17 @@
 /**
- * Replication: the data plane of one broker. Begin reading here.
+ * Replication, the data plane of one broker. Start reading here.
  *
- * - `replica-manager.ts` owns the partitions: it takes assignments in and routes produce, fetch and offset
+ * - `replica-manager.ts` owns the partitions. It applies assignments and routes produce, fetch and offset
  *   requests.
- * - `partition.ts` is one replica: its log and its role. The role is `partition-leader.ts` or
- *   `partition-follower.ts`, each the shell around a pure core: `partition-leader-core.ts` (with
- *   `isr-state.ts`) and `partition-follower-core.ts`. `divergence.ts` finds the offset at which two logs
- *   diverge.
- * - `replica-fetcher.ts` follows one leader broker; `fetch-purgatory.ts` serves fetches, also those of
- *   followers (`follower-session.ts`); produce requests wait in `waiters.ts`; `isr-updater.ts` sends ISR changes to the controller.
+ * - `partition.ts` is one replica, with its log and its role: `partition-leader.ts` or
+ *   `partition-follower.ts`. Their logic is in `partition-leader-core.ts` (with `isr-state.ts`),
+ *   `partition-follower-core.ts` and `divergence.ts`, which do no I/O.
+ * - `replica-fetcher.ts` fetches from one leader broker, and `fetch-purgatory.ts` serves fetches (with
+ *   `follower-session.ts`). Produce requests wait in `waiters.ts`, and `isr-updater.ts` sends ISR changes to
+ *   the controller.
  *
- * May import `log/`, `protocol/` and `platform/` (types of the ports). It knows nothing of groups, nor of how
- * metadata is decided or stored: assignments come in as plain objects.
+ * This layer may import `log/`, `protocol/` and the types of `platform/`. It does not depend on consumer
+ * groups or on how metadata is stored: assignments arrive as plain objects.
  */
 
 import type { CheckOptions, ProducerEntry, SentMarker, Verification } from '../log/producer-states.ts';
@@ -43,7 +43,7 @@ import {
   type ReplicationPeers,
 } from './types.ts';
 
-/** With more partitions than this, a tick is for every second of them, or every third, and so on in turn. */
+/** The maximum number of partitions processed per tick. With more partitions, ticks rotate through them. */
 const TICKED_MAX = 500;
 /** A fetch waits at most this long for the log of a new partition, since its other partitions wait with it. */
 const OPENING_WAIT_MS_MAX = 1000;
@@ -58,15 +58,15 @@ export interface ReplicaManagerOptions extends ReplicationPeers {
   readonly crash: (error: Error) => never;
   /** Called when this broker cannot lead a partition, so that the controller elects another replica. */
   readonly onCannotLead?: (partition: PartitionId, leaderEpoch: number) => void;
-  /** True when all nodes understand reports about single damaged replicas; true by default. */
+  /** True if all nodes support reports of corrupt replicas. Defaults to true. */
   readonly canReportCorruption?: () => boolean;
-  /** True once committed metadata marks the local copy as damaged; always true by default. */
+  /** True once committed metadata marks the local replica as corrupt. Defaults to true. */
   readonly isCorruptionKnown?: (partition: PartitionId) => boolean;
-  /** Called when the result of `damaged()` has changed, so that the controller hears of it soon. */
+  /** Called when the set of corrupt replicas changes, so that it can be reported to the controller promptly. */
   readonly onCorruptionChanged?: () => void;
-  /** The racks of brokers to which consumers there may be sent (KIP-392); by default there are none. */
+  /** Returns a broker's rack for fetching from followers (KIP-392). By default brokers have no rack. */
   readonly rackOf?: (brokerId: number) => string | null;
-  /** The most that partitions which move to this broker may copy; by default there is no limit. */
+  /** The rate limit for partitions being reassigned to this broker. Unlimited by default. */
   readonly copyBytesPerSecMax?: () => number;
   readonly limits?: Partial<ReplicationLimits>;
 }
@@ -75,7 +75,7 @@ export class ReplicaManager {
   readonly #options: ReplicaManagerOptions;
   readonly #limits: ReplicationLimits;
   readonly #partitions = new Map<string, Map<number, Partition>>();
-  /** The same partitions as one list, cached until the next change. */
+  /** A flat list of all partitions, cached until the next change. */
   #all: readonly Partition[] | undefined;
   readonly #fetchers = new Map<number, ReplicaFetcher>();
   readonly #purgatory: FetchPurgatory;
@@ -140,16 +140,19 @@ export class ReplicaManager {
   }
 
   /**
-   * Sets the epoch under which the broker is registered, after `applyAssignments` has seen the metadata up to
-   * the registration. Until the first call no partition takes a role: metadata from before a restart may
-   * still name this broker as a leader, in an epoch whose unsynced tail it lost.
+   * Sets the broker epoch. Call it after `applyAssignments` has received the metadata up to the registration.
+   * No partition assumes a role before the first call, because older metadata may list this broker as leader
+   * of an epoch whose unsynced records it has lost.
    */
   setBrokerEpoch(brokerEpoch: number): void {
     this.#brokerEpoch = brokerEpoch;
     for (const partition of this.partitions()) partition.converge();
   }
 
-  /** Refuses clients while the session with the controller has lapsed, because another leader may exist. */
+  /**
+   * While fenced (its controller session has expired), the broker rejects clients, because another leader may
+   * exist.
+   */
   setFenced(fenced: boolean): void {
     if (this.#fenced === fenced) return;
     this.#fenced = fenced;
@@ -161,16 +164,16 @@ export class ReplicaManager {
   }
 
   /**
-   * Takes over committed metadata. Resolves when the logs of removed replicas are in the trash. Before this process is
-   * registered no log is removed: a restart goes through metadata of earlier times again, and a replica that was taken away
-   * then may have come back.
+   * Applies committed metadata. Resolves when the logs of removed replicas are in the trash. No log is
+   * deleted before this process has registered, because startup replays old metadata in which a replica may
+   * be removed and later added back.
    */
   async applyAssignments(delta: AssignmentDelta): Promise<void> {
     for (const assignment of delta.changed) this.#assign(assignment);
     await Promise.all(delta.removed.map((removed) => this.#remove(removed)));
   }
 
-  /** The replicas whose copy here is damaged, until they are rebuilt. */
+  /** Returns the local replicas that are corrupt and not yet rebuilt. */
   damaged(): PartitionId[] {
     return Array.from(this.#damaged, ({ topicId, partition }) => ({ topicId, partition }));
   }
@@ -186,8 +189,8 @@ export class ReplicaManager {
   }
 
   /**
-   * Appends to a partition led here, then waits as `acks` (0, 1 or -1) demands. Refusals are error codes in the
-   * answer.
+   * Appends to a partition that this broker leads and waits as `acks` (0, 1 or -1) requires. Errors are
+   * returned as error codes.
    */
   produce(
     topicId: string,
@@ -200,7 +203,7 @@ export class ReplicaManager {
     return this.#whenLed(topicId, partition, (led) => led.produce(records, acks, timeoutMs, options));
   }
 
-  /** Writes the end of a transaction to a partition led here; see `produce`. */
+  /** Writes a transaction marker to a partition that this broker leads. See `produce`. */
   writeMarker(
     topicId: string,
     partition: number,
@@ -211,8 +214,8 @@ export class ReplicaManager {
   }
 
   /**
-   * Returns what the transaction coordinator has to confirm before a partition takes a transactional batch;
-   * undefined if there is nothing to ask.
+   * Returns a `Verification` if the transaction coordinator must verify a batch before it is appended,
+   * otherwise undefined.
    */
   unverified(
     topicId: string,
@@ -226,7 +229,7 @@ export class ReplicaManager {
     return typeof led === 'object' ? led.unverified(producerId, producerEpoch) : undefined;
   }
 
-  /** The producers that a partition led here knows, or the error that says why there is no answer. */
+  /** Returns a partition's producer states, or an error code if this broker is not its leader. */
   describeProducers(topicId: string, partition: number): readonly ProducerEntry[] | ErrorName {
     const led = this.partition(topicId, partition)?.ledFor(-1, -1) ?? 'NOT_LEADER_OR_FOLLOWER';
     return typeof led === 'object' ? led.describeProducers() : led;
@@ -242,7 +245,7 @@ export class ReplicaManager {
       const led = found?.ledFor(-1, -1);
       if (typeof led !== 'object') {
         const isDamaged = led === 'KAFKA_STORAGE_ERROR';
-        const message = isDamaged ? `the copy on broker ${this.#options.nodeId} is damaged` : null;
+        const message = isDamaged ? `the replica on broker ${this.#options.nodeId} is corrupt` : null;
         return produceRejection(found, partition, led, message);
       }
       return act(led);
@@ -253,7 +256,7 @@ export class ReplicaManager {
 
   /** Serves a consumer or a follower; waits for `minBytes`, for `maxWaitMs` at most. */
   fetch(request: FetchRequest, reserve?: ReserveResponse): Promise<FetchResponse> {
-    // Followers retry, and their sessions depend on the order of their fetches.
+    // Only consumers wait for new logs. Followers retry, and their sessions require fetches to stay in order.
     const opening = request.replicaState.replicaId < 0 ? this.#untilOpen(request.topics) : undefined;
     if (!opening) return this.#purgatory.fetch(request, reserve);
     return opening.then(() => this.#purgatory.fetch(request, reserve));
@@ -329,7 +332,7 @@ export class ReplicaManager {
     }
   }
 
-  /** Ends every role and answers all waiting requests. The logs stay open, as they belong to the caller. */
+  /** Ends every role and completes all waiting requests. The logs stay open, because the caller owns them. */
   close(): void {
     this.#closed = true;
     if (this.#tickTimer) this.#options.timers.clear(this.#tickTimer);

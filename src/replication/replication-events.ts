@@ -2,7 +2,7 @@ import { silentMeter } from '../platform/metrics/silent-meter.ts';
 import type { Counter, Histogram, Meter } from '../platform/ports.ts';
 import { REPLICATION_METRICS as M } from './metrics.ts';
 
-/** Counters and timings of what happens to the replicas of one broker. */
+/** The replication counters and histograms of one broker. */
 export class ReplicationEvents {
   readonly meter: Meter;
   readonly produceWait: Histogram;

@@ -1,6 +1,6 @@
 /**
- * Asks the controller to relieve this broker of a partition that it cannot serve, so that another in-sync
- * replica takes the writes. When there is no other, it keeps the partition, since the records can still be read.
+ * Reports to the controller that this broker cannot write to a partition, so that another in-sync replica
+ * takes over. The last in-sync replica does not resign, because it can still serve reads.
  */
 
 import type { PartitionHost } from './host.ts';
@@ -15,15 +15,15 @@ interface ServingReplica extends PartitionId {
 }
 
 /**
- * 20 s at the default tick interval, far longer than a slow disk takes. Ticks are counted instead of time
- * because a paused process learns nothing about its disk.
+ * The number of ticks without progress after which a disk is considered hung (20 s by default). Ticks are
+ * counted instead of time, so that a process pause is not blamed on the disk.
  */
 const STUCK_TICKS = 200;
 
 export class Resignation {
   readonly #host: PartitionHost;
   readonly #replica: ServingReplica;
-  /** The leader epoch that this broker asked to be relieved of. */
+  /** The leader epoch in which this broker last requested to resign. */
   #askedEpoch = -1;
   /** The number of ticks in a row in which nothing was synced although records were waiting for it. */
   #stuckTicks = 0;
@@ -42,17 +42,17 @@ export class Resignation {
     const { leader, leaderEpoch, isr } = assignment;
     const isFirst = leaderEpoch !== this.#askedEpoch;
     const isCorrupt = state === 'corrupt';
-    // During an upgrade, the controller may not understand that a single replica is damaged. It can still fence
-    // the whole broker, and then elects another leader.
+    // During a rolling upgrade, the controller may not support reports of corrupt replicas. Resigning makes
+    // it fence the whole broker and elect another leader.
     const isDue = isCorrupt
       ? isFirst && leader === nodeId && !this.#host.canReportCorruption()
       : isr.includes(nodeId) && !this.#canWrite;
     if (!isDue || isr.length < 2) return;
-    // A full disk concerns all partitions, and has a line of its own.
+    // A full disk affects all partitions and is logged once elsewhere, so use debug level for it.
     if (isFirst && !isCorrupt)
       logger[log?.hasRoom ? 'warn' : 'debug'](
         { topicId, partition, leaderEpoch, isr },
-        'The disk takes no writes, others should',
+        'The disk is not accepting writes; handing the partition over to other replicas',
       );
     this.#askedEpoch = leaderEpoch;
     this.#host.cannotLead(this.#replica, leaderEpoch);

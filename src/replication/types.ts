@@ -24,7 +24,7 @@ export interface PartitionAssignment {
   readonly leader: number;
   readonly leaderEpoch: number;
   readonly partitionEpoch: number;
-  /** Without the replicas that a reassignment adds. */
+  /** The number of replicas, excluding those that a reassignment is adding. */
   readonly replicationFactor: number;
   /** True while a reassignment adds this broker's replica, until it is in sync. */
   readonly isCopying: boolean;
@@ -39,24 +39,27 @@ export interface PartitionId {
 
 export type PartitionState = 'opening' | 'leader' | 'follower' | 'idle' | 'corrupt' | 'closed';
 
-/** The changes of one metadata update. Only `removed` deletes logs: the metadata no longer have these replicas. */
+/** The changes in one metadata update. Only the replicas in `removed` have their logs deleted. */
 export interface AssignmentDelta {
   readonly changed: readonly PartitionAssignment[];
   readonly removed: readonly PartitionId[];
 }
 
-/** The offsets of a log that the cores decide by. A live view: it is read at the moment of the decision. */
+/** A live, read-only view of a log's offsets, used by the leader and follower cores. */
 export interface LogView {
   readonly logStartOffset: number;
   readonly logEndOffset: number;
-  /** Everything below is durable, in the sense of the topic's `flush`. */
+  /** Records below this offset are as durable as the topic's `flush` config requires. */
   readonly syncedOffset: number;
   readonly highWatermark: number;
   /** The leader epoch of the last record; -1 when the log is empty. */
   readonly latestEpoch: number;
-  /** The largest epoch up to `epoch` and where it ends (KIP-101, KIP-279); -1, -1 beyond `latestEpoch`. */
+  /**
+   * Returns the largest epoch <= `epoch` and its end offset (KIP-101, KIP-279). Both are -1 if `epoch` >
+   * `latestEpoch`.
+   */
   endOffsetForEpoch(epoch: number): EpochEnd;
-  /** The leader epoch of the record at `offset`, also of the last one before the log start; -1 if unknown. */
+  /** Returns the leader epoch of the record at `offset` (from `logStartOffset - 1` on), or -1 if unknown. */
   epochAt(offset: number): number;
 }
 
@@ -78,16 +81,16 @@ interface TimestampedOffset {
 
 /** The part of `log/`'s PartitionLog that replication uses. */
 export interface ReplicaLog extends LogView {
-  /** Everything below is decided: no open transaction has a record there. */
+  /** The offset below which all records are committed and belong to no open transaction. */
   readonly lastStableOffset: number;
   readonly topicId: string;
   readonly partition: number;
   readonly config: LogConfig;
   readonly sizeBytes: number;
   readonly failed: 'corrupt' | undefined;
-  /** True after a write met a full disk. Appends are refused until that write succeeds. */
+  /** True after a write hit a full disk. Appends are rejected until that write succeeds. */
   readonly isDiskFull: boolean;
-  /** False while the disk is full, or has so little room left that it takes no more records. */
+  /** False while the disk is full or below the free space threshold. */
   readonly hasRoom: boolean;
   /** True when so much data waits for the disk that even producers with `acks=0` should wait. */
   readonly isBehind: boolean;
@@ -99,9 +102,9 @@ export interface ReplicaLog extends LogView {
     options: CheckOptions,
     round: 'next' | 'deferred',
   ): { readonly baseOffset: number; readonly lastOffset: number; readonly duplicate: boolean };
-  /** Begins to write the batches that were appended as `deferred`. */
+  /** Schedules a flush of the batches appended as `deferred`. */
   writeDeferred(): void;
-  /** Appends the end of a transaction, unless it is there; returns the offset below which it is. */
+  /** Appends a transaction marker, unless it is a duplicate. Returns the log end offset. */
   appendMarker(marker: SentMarker, leaderEpoch: number, nowWallMs: number): number;
   producer(producerId: number): ProducerEntry | undefined;
   producers(): readonly ProducerEntry[];
@@ -113,7 +116,7 @@ export interface ReplicaLog extends LogView {
     toOffset: number,
   ): readonly AbortedTransaction[] | Promise<readonly AbortedTransaction[]>;
   truncateTo(offset: number): Promise<void>;
-  /** The producers of the records below the log start, for a replica that never had those records. */
+  /** Encodes the producer states at the log start offset, for a follower that restarts its log there. */
   producerSnapshot(): Uint8Array;
   /**
    * Empties the log and starts it at `offset`. `epochBefore` is the leader epoch of the record before it (-1:
@@ -125,14 +128,14 @@ export interface ReplicaLog extends LogView {
   setHighWatermark(offset: number): void;
   setConfig(config: LogConfig): void;
   /**
-   * Notes whether every replica is in sync: only then does compaction forget deletions. Also whether another one
-   * is, from which a damaged log can be rebuilt.
+   * Records whether all replicas are in sync, which compaction requires to remove tombstones, and whether
+   * another replica is in sync, from which a corrupt log can be rebuilt.
    */
   setOnAllReplicas(isOnAllReplicas: boolean, isOnAnotherReplica: boolean): void;
   advanceLogStartOffset(offset: number): Promise<void>;
 }
 
-/** One replica's log on this broker, for an operator. */
+/** The size and offsets of one local log, for admin requests. */
 export interface ReplicaLogDescription extends PartitionId {
   readonly topicName: string;
   readonly sizeBytes: number;
@@ -149,7 +152,7 @@ export interface ReplicaLogs {
   remove(topicId: string, partition: number): Promise<void>;
 }
 
-/** Sends requests to other nodes. Both promises must settle: a request without an answer times out. */
+/** Sends requests to other nodes. Both methods must time out if there is no response. */
 export interface ReplicationPeers {
   alterPartition(request: AlterPartitionRequest): Promise<AlterPartitionResponse>;
   fetchFrom(brokerId: number, request: FetchRequest, timeoutMs: number): Promise<FetchResponse>;
@@ -166,18 +169,24 @@ export interface ReplicationLimits {
   readonly alterBackoffMsMax: number;
   /** `replica.fetch.wait.max.ms`: a follower's fetch waits at the leader for at most this long. */
   readonly fetchWaitMsMax: number;
-  /** `replica.fetch.response.max.bytes` */
+  /** `replica.fetch.response.max.bytes`: the size limit of a follower's fetch response. */
   readonly fetchBytesMax: number;
-  /** `replica.fetch.max.bytes`. Twice Kafka's: a follower that gets half of it takes itself to be behind, and then nothing gathers. */
+  /**
+   * `replica.fetch.max.bytes`. The default is twice Kafka's, because a follower that receives half this
+   * amount considers itself behind, which disables the fetch linger.
+   */
   readonly fetchPartitionBytesMax: number;
   readonly fetchBackoffMsMin: number;
   readonly fetchBackoffMsMax: number;
-  /** Upper limits for the bytes and the wait that one fetch request may ask of this broker. */
+  /** Upper limits for the size and wait time of a fetch served by this broker. */
   readonly servedFetchBytesMax: number;
   readonly servedFetchWaitMsMax: number;
-  /** The most fetches that may wait for records. A further one is answered at once. */
+  /** The maximum number of waiting fetches. Further fetches return immediately. */
   readonly parkedFetchesMax: number;
-  /** The most waiting produce requests per partition. A further one is refused before it is appended. */
+  /**
+   * The maximum number of waiting produce requests per partition. Further requests are rejected before the
+   * append.
+   */
   readonly pendingProducesMax: number;
   readonly produceTimeoutMsMax: number;
 }

@@ -1,10 +1,16 @@
-/** Requests that wait on a partition: changes for an offset, fetches for records. */
+/**
+ * The requests waiting on a partition. Produce and DeleteRecords wait for an offset, and fetches wait for
+ * records.
+ */
 
 import type { Clock, Timer, Timers } from '../platform/ports.ts';
 
 /** A fetch that waits for more records, as seen by the partitions that it waits on. */
 export interface ParkedFetch {
-  /** Has it read again at the end of this turn, because an offset that it waits for has moved. */
+  /**
+   * Retries the fetch at the end of this event loop iteration, because an offset that it waits for has
+   * advanced.
+   */
   wake(producedBatches?: number): void;
 }
 
@@ -14,15 +20,15 @@ export interface FollowerFetch extends ParkedFetch {
 }
 
 /**
- * All requests that wait on one partition. This object outlives a role, so that a request that the next role
- * can still serve goes on waiting.
+ * All requests waiting on one partition. It outlives role changes, so requests that the next role can serve
+ * keep waiting.
  */
 export class PartitionWaiters {
   /** Produce requests that wait for the high watermark: acks=all. */
   readonly commits: AckQueue;
   /** Produce requests that wait for the leader's own disk: acks=1. */
   readonly writes: AckQueue;
-  /** Deletions of records that wait for the log start of every in-sync replica. */
+  /** DeleteRecords requests that wait for all in-sync replicas to advance their log start offset. */
   readonly deletions: AckQueue;
   /** Fetches of followers wait for the log end, those of consumers for the high watermark. */
   readonly followerFetches = new Set<FollowerFetch>();
@@ -38,7 +44,9 @@ export class PartitionWaiters {
     return this.commits.size + this.writes.size;
   }
 
-  /** With `producedBatches`, a fetch that gathers records may go on waiting. */
+  /**
+   * Wakes the followers' fetches. If `producedBatches` is given, a lingering fetch may keep waiting for more.
+   */
   wakeFollowers(producedBatches?: number): void {
     for (const fetch of this.followerFetches) fetch.wake(producedBatches);
   }
@@ -52,7 +60,9 @@ export class PartitionWaiters {
     for (const fetch of this.consumerFetches) fetch.wake();
   }
 
-  /** Gives up all changes that wait, since this broker will not acknowledge them any more. */
+  /**
+   * Fails all waiting Produce and DeleteRecords requests, because this broker can no longer acknowledge them.
+   */
   abandonChanges(): void {
     this.commits.abandon();
     this.writes.abandon();
@@ -70,10 +80,9 @@ interface Waiter {
 }
 
 /**
- * Changes that wait for an offset. A produce request waits until the high watermark (or the synced offset)
- * reaches the end of the records that it appended, or until its time is up. Appends come in offset order, so
- * the queue is sorted and reaching an offset only takes waiters from its front. One timer serves all waiters
- * of a queue.
+ * A queue of requests that wait, with a timeout, for an offset such as the high watermark to reach a target.
+ * The queue is sorted by target, so completed requests are removed from the front. One timer serves the whole
+ * queue.
  */
 export class AckQueue {
   readonly #clock: Clock;
@@ -131,7 +140,7 @@ export class AckQueue {
     for (const waiter of waiters) waiter.resolve('abandoned');
   }
 
-  /** A waiter nearly always belongs at the end; only the retry of an old batch belongs further forward. */
+  /** Inserts in offset order, searching from the end. Only a retry of an older batch belongs anywhere else. */
   #insert(waiter: Waiter): void {
     let index = this.#waiters.length;
     while (index > this.#head && (this.#waiters[index - 1]?.offset ?? 0) > waiter.offset) index--;

@@ -1,8 +1,8 @@
 /**
- * Packs the records that compaction keeps into new batches. Offsets never change, and the batches cover every
- * offset, also those whose records are gone: a batch begins where the one before it ended. So a log has no
- * gaps, and whoever reads it (recovery, followers, also those of older releases) finds each loss by its offset,
- * which no checksum covers.
+ * Packs the records that compaction retains into new batches. Records keep their offsets, and each batch
+ * starts where the previous one ended, so the batches also cover the offsets of removed records. Because a
+ * log has no gaps, recovery and followers (including older releases) can detect lost data from the base
+ * offsets, which no checksum covers.
  */
 
 import { writeInt16, writeInt32, writeInt64 } from '../../protocol/bytes.ts';
@@ -22,16 +22,16 @@ import { varintBytes, varlongBytes, writeVarint, writeVarlong } from '../../prot
 import type { IndexedBatch } from '../segment-index.ts';
 
 const OFFSET_DELTA_MAX = 0x7fff_ffff;
-/** A batch without records has this time, which no search for a time stops at. */
+/** The timestamp of an empty batch, chosen so that timestamp lookups skip the batch. */
 const NO_TIME = 0;
-/** Longer runs of bytes are copied faster by `set`. */
+/** Above this length, `Uint8Array.set` copies faster than a loop. */
 const SHORT_BYTES = 64;
 const NO_PRODUCER: ProducerStamp = { producerId: -1, producerEpoch: -1, baseSequence: -1 };
 
-/** The part that all records of a batch share. */
+/** Header fields that records must have in common to share a batch. */
 interface Shape {
   readonly attributes: number;
-  /** The time of each record if it is that of the append; otherwise -1. */
+  /** The append timestamp if the batch uses `LogAppendTime`, otherwise -1. */
   readonly appendMs: number;
   /** See `ATTRIBUTE.deleteHorizon`; -1 if the batch has none. */
   readonly horizonMs: number;
@@ -40,13 +40,13 @@ interface Shape {
 const EMPTY: Shape = { attributes: 0, appendMs: -1, horizonMs: -1 };
 
 export class BatchPacker {
-  /** The batches so far cover everything below. */
+  /** The first offset that the emitted batches do not cover yet. */
   #nextOffset: number;
   /** The leader epoch of the offsets from `#nextOffset` on. */
   #epoch = -1;
   readonly #sizeBytesMax: number;
   readonly #onBatch: (batch: Uint8Array, indexed: IndexedBatch) => void;
-  /** Of the open batch, which has no header yet. */
+  /** The buffer of the open batch. Its header is written when the batch is closed. */
   #bytes: Uint8Array;
   #position = RECORD_BATCH_HEADER_BYTES;
   #count = 0;
@@ -55,7 +55,7 @@ export class BatchPacker {
   #maxTimestamp = -1;
   #lastOffset = -1;
 
-  /** `sizeBytesMax` bounds a batch before its compression, unless it has a single record. */
+  /** `sizeBytesMax` limits the uncompressed size of a batch. A batch with a single record may exceed it. */
   constructor(
     startOffset: number,
     sizeBytesMax: number,
@@ -67,14 +67,14 @@ export class BatchPacker {
     this.#onBatch = onBatch;
   }
 
-  /** Goes on with the records of another batch. A batch never has records of two leader epochs. */
+  /** Call before adding the records of a source batch. Closes the open batch if the leader epoch changes. */
   enter({ baseOffset, partitionLeaderEpoch }: RecordBatchHeader): void {
     if (partitionLeaderEpoch === this.#epoch) return;
     this.coverTo(baseOffset);
     this.#epoch = partitionLeaderEpoch;
   }
 
-  /** Adds the present record of `cursor` to the open batch, or begins a new one with it. */
+  /** Adds the cursor's current record to the open batch, or to a new batch if it does not fit. */
   add(cursor: RecordCursor, horizonMs: number): void {
     const { header } = cursor;
     const isAppendTime = (header.attributes & ATTRIBUTE.logAppendTime) !== 0;
@@ -93,8 +93,8 @@ export class BatchPacker {
   }
 
   /**
-   * Makes a batch of its own, for the same offsets and with the same producer and sequence numbers, out of the
-   * records of `source` that `keeps` picks. It may have none.
+   * Rewrites the `source` batch with only the records that `keeps` accepts, possibly none. The new batch has
+   * the same offset range, producer and sequence numbers.
    */
   rebuild(source: RecordCursor, attributes: number, horizonMs: number, keeps: () => boolean): void {
     const { header } = source;
@@ -105,14 +105,14 @@ export class BatchPacker {
     this.#finish(header.baseOffset, lastOffsetOf(header), header);
   }
 
-  /** Takes over a batch as it is. */
+  /** Emits a batch unchanged. */
   copy(batch: Uint8Array, indexed: IndexedBatch): void {
     this.coverTo(indexed.baseOffset);
     this.#onBatch(batch, indexed);
     this.#nextOffset = indexed.lastOffset + 1;
   }
 
-  /** Closes the open batch, and covers what is left up to `endOffset` by batches without records. */
+  /** Closes the open batch and fills the remaining offsets up to `endOffset` with empty batches. */
   coverTo(endOffset: number): void {
     this.#close();
     while (this.#nextOffset < endOffset) {
@@ -123,8 +123,9 @@ export class BatchPacker {
   }
 
   /**
-   * The batch ends with its last record. A gap behind it goes to the next batch, so that a consumer that reads
-   * from within the gap finds a record in what it gets first: some clients stand still otherwise.
+   * Ends the open batch at its last record. Removed offsets after that record belong to the next batch, so a
+   * consumer that fetches from one of them finds a record in the first batch it receives. Some clients stall
+   * otherwise.
    */
   #close(): void {
     if (this.#count > 0) this.#finish(this.#nextOffset, this.#lastOffset, NO_PRODUCER);
@@ -141,7 +142,7 @@ export class BatchPacker {
     this.#reserve(this.#position + varintBytes(bodyBytes) + bodyBytes);
     const bytes = this.#bytes;
     let at = writeVarint(bytes, this.#position, bodyBytes);
-    bytes[at++] = 0; // A record's own attributes: none is defined.
+    bytes[at++] = 0; // Record attributes are unused.
     at = writeVarlong(bytes, at, timestampDelta);
     at = writeVarint(bytes, at, offsetDelta);
     if (end - start > SHORT_BYTES) bytes.set(from.subarray(start, end), at);
@@ -181,7 +182,7 @@ export class BatchPacker {
     this.#onBatch(batch, { baseOffset, lastOffset, sizeBytes: batch.length, maxTimestamp });
   }
 
-  /** The open batch with its records compressed, unless that would make it larger. */
+  /** Returns the open batch with its records compressed, unless compression would make it larger. */
   #compressed(compression: number): { readonly batch: Uint8Array; readonly compression: number } {
     const plain = this.#bytes.subarray(0, this.#position);
     const records = plain.subarray(RECORD_BATCH_HEADER_BYTES);

@@ -1,6 +1,6 @@
 /**
- * The cleaner of a node: every so often it looks for compacted logs with enough new records, and cleans one at a
- * time, the dirtiest first, at a limited pace.
+ * A node's log cleaner. It periodically looks for compacted logs with enough new records and cleans them one
+ * at a time, dirtiest first, with throttled I/O.
  */
 
 import { asError } from '../../platform/as-error.ts';
@@ -23,13 +23,13 @@ const SECRET_BYTES = 8;
 
 export interface CleanerOptions extends PaceOptions {
   readonly disk: Disk;
-  /** See `Platform`. */
+  /** Starts the worker thread for compaction. If omitted, compaction runs on the main thread. */
   readonly startCompactionThread?: (() => BackgroundThread) | undefined;
   readonly random: Random;
   readonly logger: Logger;
   readonly events: LogEvents;
   readonly isStopping: () => boolean;
-  /** Returns whether the disk has room for so many more bytes, and not only until the logs take no records. */
+  /** Returns whether `bytes` more can be written without falling below the free space threshold. */
   readonly hasRoom: (bytes: number) => boolean;
 }
 
@@ -38,7 +38,10 @@ interface DirtyLog {
   readonly part: DirtyPart;
 }
 
-/** A new segment lies beside those that it replaces for a while, and is no larger than they are together. */
+/**
+ * The extra disk space that compaction needs, at most, while a new segment coexists with the ones it
+ * replaces.
+ */
 function copyBytesOf({ log, part }: DirtyLog): number {
   return Math.min(bytesOf(part.segments), log.config.segmentBytes);
 }
@@ -48,11 +51,11 @@ export class Cleaner implements CleanerPace {
   readonly #pace: CleaningPace;
   readonly #bytesRead: Counter;
   readonly #bytesKept: Counter;
-  /** The logs that could not be cleaned, and when they are due again. */
+  /** The logs that failed to compact, each with the time of its next attempt. */
   readonly #failed = new Map<PartitionLog, number>();
   #dirtyRatioMax = 0;
   #isPaused = false;
-  /** Runs while there is something to clean. */
+  /** The worker thread. It exists only while there are logs to compact. */
   #thread: BackgroundThread | undefined;
   #hasThreadFailed = false;
 
@@ -70,7 +73,7 @@ export class Cleaner implements CleanerPace {
     sample(M.compactionPaused, this.#isPaused ? 1 : 0);
   }
 
-  /** Cleans what is due, until nothing is. */
+  /** Compacts every log that is due, dirtiest first. */
   async run(nowWallMs: number): Promise<void> {
     try {
       await this.#run(nowWallMs);
@@ -115,14 +118,14 @@ export class Cleaner implements CleanerPace {
     this.#thread = undefined;
   }
 
-  /** Notes which log waits for room on the disk, if any does. */
+  /** Pauses compaction because the log `name` needs more disk space, or resumes it if `name` is undefined. */
   #pause(name: string | undefined): void {
     const isPaused = name !== undefined;
     if (isPaused === this.#isPaused) return;
     this.#isPaused = isPaused;
     const { logger } = this.#options;
-    if (isPaused) logger.warn({ name }, 'Compaction waits: the disk has no room for a copy of a segment');
-    else logger.info({}, 'Compaction goes on');
+    if (isPaused) logger.warn({ name }, 'Compaction paused: not enough disk space to rewrite a segment');
+    else logger.info({}, 'Compaction resumed');
   }
 
   secret(): Uint8Array {
@@ -137,7 +140,7 @@ export class Cleaner implements CleanerPace {
     for (const log of logs) {
       if (cleaned.has(log) || nowWallMs < (this.#failed.get(log) ?? 0)) continue;
       const part = await log.cleaner.survey(nowWallMs).catch((error) => {
-        // The log was found damaged, and stands down.
+        // A KafkaError means that the log is corrupt and has gone offline, so it is skipped.
         if (!(error instanceof KafkaError)) throw error;
       });
       if (part === undefined) continue;
@@ -147,7 +150,10 @@ export class Cleaner implements CleanerPace {
     return found;
   }
 
-  /** Returns false if the log is to be cleaned again, without a thread. */
+  /**
+   * Compacts one log. Returns false if the worker thread failed and the log must be retried on the main
+   * thread.
+   */
   async #clean(log: PartitionLog, part: DirtyPart, nowWallMs: number): Promise<boolean> {
     const { logger } = this.#options;
     const { name } = log;
@@ -170,7 +176,7 @@ export class Cleaner implements CleanerPace {
       if (!isKnown) throw error;
       this.#failed.set(log, nowWallMs + RETRY_MS);
       const reason = asError(error).message;
-      logger.warn({ name, reason, retryMs: RETRY_MS }, 'Could not compact a log, it keeps all records');
+      logger.warn({ name, reason, retryMs: RETRY_MS }, 'Could not compact a log; all its records are retained');
     }
     return true;
   }

@@ -1,13 +1,13 @@
 /**
- * The pace at which logs are cleaned. Whatever takes a part of the machine delays every acknowledgement a little. So the
- * cleaner is slow as long as it keeps up with what is written.
+ * Throttles compaction I/O. Background work adds latency to produce requests, so the cleaner runs well below
+ * its rate limit as long as it keeps up with new writes.
  */
 
 import type { Timers } from '../../platform/ports.ts';
 import type { PartitionLog } from '../partition-log.ts';
 import { bytesOf, type DirtyPart } from './dirty-part.ts';
 
-/** A cleaner that keeps up takes so many times as long as it may at most. */
+/** While the cleaner keeps up with new writes, its rate limit is divided by this factor. */
 const CALM_FACTOR = 8;
 
 export interface PaceOptions {
@@ -18,11 +18,11 @@ export interface PaceOptions {
 
 export class CleaningPace {
   readonly #options: PaceOptions;
-  /** Of the log that is cleaned: its new records, and the bytes to read and to write for them, at most. */
+  /** The number of dirty records in the log being compacted, and an upper bound on the I/O to clean them. */
   #dirtyRecords = 0;
   #workBytes = 0;
   #doneBytes = 0;
-  /** Of all compacted logs, when this one's turn came. */
+  /** The sum of the end offsets of all compacted logs when compaction of this log started. */
   #recordsBefore = 0;
 
   constructor(options: PaceOptions) {
@@ -36,7 +36,7 @@ export class CleaningPace {
     this.#recordsBefore = this.#records();
   }
 
-  /** Waits until the cleaner may go on, after it has read or written so many bytes. */
+  /** Sleeps long enough to stay within the rate limit after `bytes` were read or written. */
   after(bytes: number): Promise<void> {
     const { timers, bytesPerSecondMax } = this.#options;
     this.#doneBytes += bytes;
@@ -44,7 +44,7 @@ export class CleaningPace {
     return new Promise((resolve) => timers.set(delayMs, resolve));
   }
 
-  /** Returns whether the compacted logs got more records meanwhile than were cleaned. */
+  /** Returns whether more records were appended to compacted logs than were cleaned since `begin`. */
   #isBehind(): boolean {
     const cleaned = (this.#dirtyRecords * this.#doneBytes) / this.#workBytes;
     return this.#records() - this.#recordsBefore > cleaned;

@@ -1,12 +1,13 @@
 /**
- * Decides which records of a compacted log stay: the newest of each key. Pure; the rules are those of Kafka's
- * `Cleaner`. Records of aborted transactions go. A deletion (a record without a value) stays for
- * `delete.retention.ms` after it was first found here, so that readers and replicas learn of it; a
- * transaction's marker likewise. The last batches of each producer stay, empty if need be, because the log
- * knows the producer's sequence numbers by them.
+ * Decides which records compaction retains, by the rules of Kafka's `Cleaner` and without I/O:
  *
- * Everything here is below the last stable offset, so each transaction is decided: what stays of it needs no
- * marker any more, and becomes plain.
+ * - The newest record of each key is retained. Records of aborted transactions are removed.
+ * - Tombstones and transaction markers are retained for `delete.retention.ms` after compaction first sees
+ *   them, so that consumers and replicas have time to read them.
+ * - Each producer's last batches are retained, even if empty, because they hold its sequence numbers.
+ *
+ * Compaction stays below the last stable offset, where every transaction is complete. Retained records
+ * therefore need no marker and are rewritten as non-transactional.
  */
 
 import { ATTRIBUTE, lastOffsetOf, type RecordBatchHeader } from '../../protocol/record-batch.ts';
@@ -20,15 +21,15 @@ import type { OffsetMap } from './offset-map.ts';
 export interface CompactionRules {
   readonly newest: OffsetMap;
   /**
-   * Where the map ends. The batch that ends here stays as it is, and what follows: so there is always a record
-   * behind a gap.
+   * The end of the range that the offset map covers. The batch that ends here and all later batches are
+   * copied unchanged, so a record always follows a run of removed offsets.
    */
   readonly endOffset: number;
   readonly nowWallMs: number;
   readonly deleteRetentionMs: number;
   /**
-   * Every replica has these records. One that lacks a deletion, but has the record that it deletes, would keep
-   * that record forever.
+   * True if every replica has these records. Only then may tombstones be removed: a replica that has a record
+   * but misses its tombstone would keep the record forever.
    */
   readonly isOnAllReplicas: boolean;
   readonly aborted: readonly AbortedTransaction[];
@@ -36,8 +37,8 @@ export interface CompactionRules {
 }
 
 /**
- * Notes the keys of a batch. Returns false if the map has no room for all of them. Those that it took do no harm: the
- * records are there, and stay.
+ * Adds the keys of a batch to the offset map. Returns false if the map fills up. A partly added batch is
+ * harmless, because its records exist and are retained.
  */
 export function noteKeys(
   map: OffsetMap,
@@ -57,12 +58,12 @@ export function noteKeys(
 export class Compactor {
   readonly #rules: CompactionRules;
   readonly #aborted: AbortedBatches;
-  /** The offsets of the markers that are gone. */
+  /** The offsets of the transaction markers that were removed. */
   readonly forgottenMarkers = new Set<number>();
   recordsRead = 0;
   recordsKept = 0;
   keylessRecords = 0;
-  /** Batches that say something else now, apart from how they are packed. */
+  /** Counts changes to batch contents. Repacking the same records is not a change. */
   changes = 0;
 
   constructor(rules: CompactionRules) {
@@ -70,7 +71,7 @@ export class Compactor {
     this.#aborted = new AbortedBatches(rules.aborted);
   }
 
-  /** Passes on to `packer` what stays of a batch. */
+  /** Adds the retained records of a batch to `packer`. */
   add(header: RecordBatchHeader, batch: Uint8Array, packer: BatchPacker): void {
     packer.enter(header);
     this.recordsRead += header.recordCount;
@@ -133,7 +134,10 @@ export class Compactor {
     packer.rebuild(new RecordCursor(batch, header), attributes, this.#horizonOf(header), () => true);
   }
 
-  /** The time from which the deletions of a batch may go. It is set when they are first found. */
+  /**
+   * Returns the time after which a batch's tombstones may be removed. It is set when compaction first sees
+   * them.
+   */
   #horizonOf(header: RecordBatchHeader): number {
     return hasHorizon(header) ? header.baseTimestamp : this.#rules.nowWallMs + this.#rules.deleteRetentionMs;
   }
@@ -144,9 +148,9 @@ export class Compactor {
   }
 }
 
-/** Tells the batches of aborted transactions, in the order of their offsets. */
+/** Identifies the batches of aborted transactions. Batches must be checked in offset order. */
 export class AbortedBatches {
-  /** Of each producer, in order. */
+  /** Aborted transactions by producer id, in offset order. */
   readonly #transactions = new Map<number, AbortedTransaction[]>();
 
   constructor(aborted: readonly AbortedTransaction[]) {

@@ -1,27 +1,28 @@
-/** Selects what a run of the cleaner may work on, and tells whether it is time for one. Pure. */
+/** Selects the segments that can be compacted and computes their dirty ratio, without I/O. */
 
 import type { LogConfig } from '../log-config.ts';
 import type { Segment } from '../segment.ts';
 
-/** Kafka's tools read offsets within a segment as 31 bits. */
+/** Kafka's tools require offsets relative to a segment's base offset to fit in 31 bits. */
 const RELATIVE_MAX = 0x7fff_ffff;
 
 export interface DirtyPart {
-  /** From the log's start on, all of them closed. */
+  /** The closed segments that can be compacted, from the start of the log. */
   readonly segments: readonly Segment[];
-  /** The end of the last one. */
+  /** The end offset of the last of `segments`. */
   readonly endOffset: number;
-  /** Of the segments with records that no run has looked at yet. */
+  /** Total size of the segments that contain uncompacted records. */
   readonly dirtyBytes: number;
-  /** The records that no run has looked at yet. */
+  /** The number of records that have not been compacted yet. */
   readonly dirtyRecords: number;
-  /** The part of the bytes that is dirty, from 0 to 1. */
+  /** The fraction of bytes that is dirty, from 0 to 1. */
   readonly dirtyRatio: number;
 }
 
 /**
- * Returns the segments that may be cleaned: closed, replicated and decided up to `settledOffset`, and older than
- * `min.compaction.lag.ms`. `cleanedOffset` is where the last run ended.
+ * Returns the segments that can be compacted: they are closed, end at or below `settledOffset` (replicated,
+ * with no open transaction), and are older than `min.compaction.lag.ms`. `cleanedOffset` is where the last
+ * compaction ended.
  */
 export function dirtyPartOf(
   closed: readonly Segment[],
@@ -45,7 +46,7 @@ export function dirtyPartOf(
   return { segments, endOffset, dirtyBytes, dirtyRecords, dirtyRatio };
 }
 
-/** Puts neighbours together that fit one segment: otherwise, a log would end up in ever more and ever smaller ones. */
+/** Groups adjacent segments that fit into one, so that compaction does not leave many small segments. */
 export function groupsOf(segments: readonly Segment[], segmentBytes: number): Segment[][] {
   const groups: Segment[][] = [];
   for (const segment of segments) {

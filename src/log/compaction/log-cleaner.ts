@@ -1,7 +1,7 @@
 /**
- * Cleans one log: has what is new read, to learn the newest offset of each key, then each closed segment written anew
- * with the records that stay, and puts the new ones in place (`segment-swap.ts`). The work (`work.ts`) is done in small
- * steps, and given up when the log is cut, closed or removed meanwhile.
+ * Compacts one log. It first builds a map of the newest offset of each key from the dirty records, then
+ * rewrites the closed segments with the retained records and swaps them in (`segment-swap.ts`). The work
+ * (`work.ts`) runs in small steps and is abandoned if the log is truncated, closed or removed.
  */
 
 import { KafkaError } from '../../protocol/errors.ts';
@@ -20,13 +20,13 @@ import type { WrittenSegment } from './segment-rewrite.ts';
 import { SegmentSwap } from './segment-swap.ts';
 import type { CompactionRun, CompactionWork } from './work.ts';
 
-/** The most memory that the keys of one run take. If there are more keys, the next run goes on with them. */
+/** The memory limit of the offset map. Keys that do not fit are left for the next compaction. */
 const MAP_BYTES_MAX = 16 * 2 ** 20;
-/** A key takes 16 bytes in the map, and well compressed hardly any in the log. */
+/** Map memory per dirty byte. A key needs 16 bytes in the map but almost none in a well-compressed log. */
 const MAP_BYTES_PER_BYTE = 16;
 const PACKED_BYTES_MAX = 64 * 2 ** 10;
 
-/** The part of the node that the cleaner needs. */
+/** The services that the node's cleaner provides while one log is compacted. */
 export interface CleanerPace extends Pace {
   isStopping(): boolean;
   hasRoom(): boolean;
@@ -41,7 +41,7 @@ export interface CleaningReport {
   readonly bytesKept: number;
   readonly recordsRead: number;
   readonly recordsKept: number;
-  /** Records from before the topic was compacted. They go, as in Kafka. */
+  /** Records without a key, written before compaction was enabled. They are removed, as in Kafka. */
   readonly keylessRecords: number;
 }
 
@@ -70,7 +70,10 @@ export class LogCleaner {
     this.#isClosed = isClosed;
   }
 
-  /** Returns what there is to clean; `undefined` if the log is not compacted, or not in order. */
+  /**
+   * Returns the range that can be compacted, or `undefined` if the log is not compacted or is closed, corrupt
+   * or being truncated.
+   */
   async survey(nowWallMs: number): Promise<(DirtyPart & { readonly isDue: boolean }) | undefined> {
     const state = this.#state;
     const { config } = state;
@@ -90,17 +93,17 @@ export class LogCleaner {
     return { ...part, isDue };
   }
 
-  /** Cleans `part` as far as the keys fit the memory. Returns `undefined` if it was interrupted. */
+  /** Compacts `part` until the offset map is full. Returns `undefined` if compaction was interrupted. */
   clean(part: DirtyPart, nowWallMs: number, pace: CleanerPace): Promise<CleaningReport | undefined> {
     const run = this.#clean(part, nowWallMs, pace).catch((error) => {
       if (error instanceof Interrupted) return undefined;
       throw error;
     });
-    this.#running = run.catch(() => {}); // the caller sees it
+    this.#running = run.catch(() => {}); // The caller receives the error.
     return run;
   }
 
-  /** Resolves once no run works on the files of a closed log. */
+  /** Resolves when the running compaction, if any, has stopped. Call it after closing the log. */
   async idle(): Promise<void> {
     await this.#running;
   }
@@ -112,7 +115,7 @@ export class LogCleaner {
     );
   }
 
-  /** Returns whether the oldest record that no run has looked at has waited for `max.compaction.lag.ms`. */
+  /** Returns whether the oldest uncompacted record is older than `max.compaction.lag.ms`. */
   async #isOverdue({ segments }: DirtyPart, nowWallMs: number): Promise<boolean> {
     const { cleanedOffset, config } = this.#state;
     const oldest = segments.find(({ endOffset }) => endOffset > cleanedOffset);
@@ -132,7 +135,7 @@ export class LogCleaner {
     try {
       return await this.#cleanBy(work, part, nowWallMs, pace);
     } finally {
-      // Nothing that counts depends on it.
+      // This only releases resources, so a failure can be ignored.
       await work.end().catch(() => {});
     }
   }
@@ -157,8 +160,8 @@ export class LogCleaner {
       isOnAllReplicas: state.isOnAllReplicas,
       producers: state.producers.entriesBefore(endOffset),
     });
-    // A replica whose log ends below what it knew to be committed starts over: its cleaned segments may lack
-    // records that only others still have. So the high watermark must be on disk first.
+    // Checkpoint the high watermark before removing records. A compacted replica that must truncate below its
+    // high watermark refetches the whole log, because it may have removed records that are needed again.
     await this.#context.persistOffsets();
     const sum = { bytesRead: 0, bytesKept: 0, recordsRead: 0, recordsKept: 0, keylessRecords: 0 };
     const cleaned = part.segments.filter(({ baseOffset }) => baseOffset < endOffset);
@@ -174,9 +177,12 @@ export class LogCleaner {
     return { fromOffset, endOffset, ...sum };
   }
 
-  /** Has the keys noted from the last run's end on, as far as there is room for them. Returns where that ends. */
+  /**
+   * Fills the offset map from the end of the last compaction until the map is full. Returns the offset
+   * reached.
+   */
   async #noteKeys({ segments, endOffset }: DirtyPart, work: CompactionWork, walk: Walk): Promise<number> {
-    // The last batch of the run before was left as it is.
+    // Start one batch early, because the previous compaction copied its last batch unchanged.
     const fromOffset = Math.max(this.#state.cleanedOffset - 1, segments[0]?.baseOffset ?? 0);
     for (const segment of segments) {
       if (segment.endOffset <= fromOffset) continue;
@@ -188,7 +194,7 @@ export class LogCleaner {
     return endOffset;
   }
 
-  /** Has one segment written, and puts it in place of several. */
+  /** Rewrites a group of segments as one and swaps it in. */
   async #cleanGroup(
     group: readonly Segment[],
     work: CompactionWork,
@@ -233,14 +239,14 @@ export class LogCleaner {
     walk.check(group);
     const cleaned = Segment.ofFile(first.baseOffset, last.endOffset, sizeBytes, last.appendedWallMs);
     cleaned.maxTimestamp = maxTimestamp;
-    // From here on the log has the new segment, and whoever reads from its files waits for it.
+    // The new segment is visible from here on. Reads from disk wait until its file is in place.
     let done = (): void => {};
     state.replace(group, cleaned, new Promise((resolve) => (done = resolve)));
     for (const segment of group) this.#context.indexCache.forget(segment);
     try {
       await this.#putInPlace(swap, pace);
       await this.#files.writeIndex(first.baseOffset, index).catch((error) => {
-        // A scan can make it anew.
+        // A full disk can be ignored here, because a scan can rebuild the index.
         if (!isDiskFull(error)) throw error;
       });
     } finally {
@@ -249,7 +255,7 @@ export class LogCleaner {
     }
   }
 
-  /** On a full disk, this goes on until there is room, or the process ends and the next start goes on. */
+  /** Completes the swap, retrying while the disk is full. If the process exits first, recovery completes it. */
   async #putInPlace(swap: SegmentSwap, pace: CleanerPace): Promise<void> {
     for (;;) {
       try {
@@ -264,8 +270,9 @@ export class LogCleaner {
   }
 
   /**
-   * Writes the snapshot at the end of a new segment: it has the aborted transactions of all that were replaced,
-   * but for those whose marker is gone. A reader would take later records of their producers for aborted.
+   * Writes the producer snapshot at the end of the new segment, with the aborted transactions of all replaced
+   * segments. Transactions whose marker was removed are omitted: without the marker, a consumer would treat
+   * the producer's later records as aborted.
    */
   async #keepTransactions(
     first: Segment,

@@ -1,17 +1,18 @@
 /**
- * The newest offset of each key in a part of a log, in 16 bytes a key: its hash of 96 bits and the offset. Two
- * keys of the same hash would be taken for one, so the hash has a secret: nobody can look for such keys.
+ * Maps each key to its newest offset, in 16 bytes per key: a 96-bit hash and the offset. Keys with the same
+ * hash would be treated as one key, so the hash is keyed with a random secret to prevent deliberate
+ * collisions.
  */
 
 const WORDS_PER_SLOT = 4;
-/** The part of the slots that may be used: beyond that, a search takes too long. */
+/** The maximum load factor. Above it, linear probing becomes too slow. */
 const LOAD_MAX = 0.75;
 const RELATIVE_MAX = 0xffff_fffe;
 /** The rounds of HalfSipHash-1-3 between two words of its output. */
 const FINAL_ROUNDS = 3;
 
 export class OffsetMap {
-  /** The first offset that was put; the others are relative to it. */
+  /** The first offset inserted. Stored offsets are relative to it. */
   #startOffset = 0;
   readonly #slots: Uint32Array;
   readonly #mask: number;
@@ -21,7 +22,7 @@ export class OffsetMap {
   #count = 0;
   readonly #hash = new Uint32Array(3);
 
-  /** `bytesMax` bounds the memory, as a power of two; `secret` has 8 random bytes. */
+  /** `bytesMax` limits memory use and is rounded down to a power of two. `secret` must be 8 random bytes. */
   constructor(bytesMax: number, secret: Uint8Array) {
     const slots = 2 ** Math.floor(Math.log2(Math.max(bytesMax, 1024) / (4 * WORDS_PER_SLOT)));
     const view = new DataView(secret.buffer, secret.byteOffset, 8);
@@ -32,7 +33,7 @@ export class OffsetMap {
     this.#k1 = view.getInt32(4);
   }
 
-  /** Notes the offset of the key `bytes[start, end)`. Offsets must ascend. Returns false if it has no room. */
+  /** Stores the offset of the key `bytes[start, end)`. Offsets must ascend. Returns false if the map is full. */
   put(bytes: Uint8Array, start: number, end: number, offset: number): boolean {
     const at = this.#find(bytes, start, end);
     const slots = this.#slots;
@@ -47,13 +48,13 @@ export class OffsetMap {
     return true;
   }
 
-  /** The newest offset of the key `bytes[start, end)`; -1 if it is not here. */
+  /** Returns the newest offset of the key `bytes[start, end)`, or -1 if the key is not in the map. */
   get(bytes: Uint8Array, start: number, end: number): number {
     const relative = this.#slots[this.#find(bytes, start, end) + 3] as number;
     return relative === 0 ? -1 : this.#startOffset + relative - 1;
   }
 
-  /** Returns the position of the key's slot, or of the free one that it would take. */
+  /** Returns the position of the key's slot, or of the free slot where the key would be inserted. */
   #find(bytes: Uint8Array, start: number, end: number): number {
     this.#digest(bytes, start, end);
     const [first, second, third] = this.#hash as unknown as [number, number, number];
@@ -66,7 +67,8 @@ export class OffsetMap {
   }
 
   /**
-   * HalfSipHash-1-3 (Aumasson and Bernstein, as in the Linux kernel), whose final rounds go on for a third word.
+   * HalfSipHash-1-3 (Aumasson and Bernstein, as in the Linux kernel), with finalization extended to three
+   * output words.
    */
   #digest(bytes: Uint8Array, start: number, end: number): void {
     let v0 = this.#k0;

@@ -5,8 +5,8 @@ import { BatchPacker } from './batch-packer.ts';
 const BATCH_BYTES_MAX = 64 * 2 ** 10;
 
 /**
- * Returns what a batch has from `fromOffset` on. Compaction makes one batch of several: a follower whose log ends
- * within it had fetched the first of them before.
+ * Returns the part of a batch from `fromOffset` on. Compaction merges batches, so a follower's log can end in
+ * the middle of a batch that the leader now has.
  */
 export function restOfBatch(batch: Uint8Array, fromOffset: number): Uint8Array[] {
   const header = readBatchHeader(batch);

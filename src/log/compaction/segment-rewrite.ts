@@ -1,4 +1,4 @@
-/** Writes one new segment with the records that stay of several old ones. */
+/** Writes the retained records of several segments into one new segment. */
 
 import type { Disk, DiskFile } from '../../platform/ports.ts';
 import { type EncodedIndex, SegmentIndex } from '../segment-index.ts';
@@ -6,7 +6,7 @@ import type { ReadBatch } from '../segment-scan.ts';
 import { BatchPacker } from './batch-packer.ts';
 import { type CompactionRules, Compactor } from './compactor.ts';
 
-/** The segment that takes the place of those between two offsets. */
+/** Describes the segment that will replace the segments between the offsets `from` and `to`. */
 export interface NewSegment {
   readonly path: string;
   readonly from: number;
@@ -19,7 +19,7 @@ export interface WrittenSegment {
   readonly sizeBytes: number;
   readonly maxTimestamp: number;
   readonly index: EncodedIndex;
-  /** See `Compactor`. */
+  /** The number of changes to batch contents, from `Compactor.changes`. */
   readonly changes: number;
   readonly forgottenMarkers: ReadonlySet<number>;
   readonly recordsRead: number;
@@ -63,7 +63,7 @@ export class SegmentRewrite {
     await this.#write();
   }
 
-  /** Completes the segment. */
+  /** Writes the remaining batches and returns the segment's index and statistics. */
   async finish(): Promise<WrittenSegment> {
     this.#packer.coverTo(this.#endOffset);
     await this.#write();
@@ -78,8 +78,8 @@ export class SegmentRewrite {
   }
 
   /**
-   * Each part is durable at once. A disk that has to sync many megabytes in one go keeps the small writes of clients
-   * waiting meanwhile.
+   * Writes and fsyncs the pending batches. A single fsync of many megabytes at the end would stall producers'
+   * writes.
    */
   async #write(): Promise<void> {
     const parts = this.#parts;

@@ -1,7 +1,8 @@
 /**
- * Puts one cleaned segment in the place of those that it was made of. The new file is written under a name that
- * a start removes. Renamed to `<from>-<to>.swap`, it counts: whatever ends the process from then on, the next
- * start goes on with `finish`. So the log has the old segments or the new one, whole.
+ * Atomically replaces a range of segments with one compacted segment. The new file is written as `.tmp`,
+ * which recovery deletes. Renaming it to `<from>-<to>.swap` commits the swap: after a crash from that point
+ * on, recovery calls `finish`. The log therefore always has either all the old segments or the complete new
+ * one.
  */
 
 import type { Disk } from '../../platform/ports.ts';
@@ -26,7 +27,7 @@ export class SegmentSwap {
     this.#to = to;
   }
 
-  /** Goes on with the swaps that a crash interrupted. */
+  /** Completes the swaps that a crash interrupted. */
   static async finishAll(disk: Disk, pool: FilePool, folder: string): Promise<void> {
     for (const name of await disk.readDir(folder)) {
       const [, from, to] = /^(\d+)-(\d+)\.swap$/.exec(name) ?? [];
@@ -39,25 +40,25 @@ export class SegmentSwap {
     return `${this.#folder}/${this.#from}-${this.#to}${SUFFIX}`;
   }
 
-  /** The name under which the new segment is written. */
+  /** The temporary path to which the new segment is written. */
   get written(): string {
     return `${this.#path}.tmp`;
   }
 
-  /** Removes the new segment, unless it counts. */
+  /** Deletes the new segment, unless the swap is already committed. */
   abandon(): Promise<void> {
     return this.#disk.remove(this.written);
   }
 
-  /** Makes the new segment count, durably. After a failure, it may be called again. */
+  /** Durably commits the swap. Safe to retry after a failure. */
   async commit(): Promise<void> {
     if (await this.#disk.exists(this.written)) await this.#disk.rename(this.written, this.#path);
     await this.#disk.syncDir(this.#folder);
   }
 
   /**
-   * Removes what was replaced, and gives the new segment its name. After a failure, it may be called again. No
-   * read may begin meanwhile.
+   * Deletes the replaced segments and renames the new one to `.log`. Safe to retry after a failure. No read
+   * may start while this runs.
    */
   async finish(): Promise<void> {
     const names = await this.#disk.readDir(this.#folder);
@@ -70,11 +71,11 @@ export class SegmentSwap {
       (offset) => isWithin(offset) || (offset === this.#from && !isNamed),
     );
     const replaced = [this.#from, ...moved];
-    // The indexes go first. They are hints, but one of the old segment could mislead a reader of the new one.
+    // Delete the indexes first, so that an old index is never used with the new segment.
     for (const offset of replaced)
       for (const suffix of ['.index', '.timeindex']) await this.#disk.remove(path(offset, suffix));
     for (const offset of moved) await this.#disk.remove(path(offset, '.log'));
-    // The old segments must be gone for good before the new one has its name, or two would have the same offsets.
+    // The deletions must be durable before the rename, or a crash could leave overlapping segments.
     await this.#disk.syncDir(this.#folder);
     if (!isNamed) await this.#disk.rename(this.#path, path(this.#from, '.log'));
     await this.#disk.syncDir(this.#folder);

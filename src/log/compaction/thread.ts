@@ -1,4 +1,4 @@
-/** The program of the thread that compacts the logs of a node. */
+/** Entry point of the compaction worker thread. */
 
 import { installNativeCrc32c } from '../../platform/crypto/crc32c.ts';
 import { sse42Crc32c } from '../../platform/crypto/sse42-crc32c.ts';

@@ -1,22 +1,22 @@
-/** Hands the work of compaction to another thread (`thread.ts`), step by step. */
+/** Runs the steps of a compaction on the worker thread (`thread.ts`). */
 
 import { asError } from '../../platform/as-error.ts';
 import type { BackgroundThread, Disk } from '../../platform/ports.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import { type CompactionRun, type CompactionWork, LocalWork } from './work.ts';
 
-/** Asks for the begin of a run, or for one of its steps. */
+/** A request to the worker thread: start a compaction, or run one of its steps. */
 type Question =
   | { readonly run: CompactionRun }
   | { readonly step: keyof CompactionWork; readonly args: unknown[] };
 
 /**
- * The thread ended, or met an error. Errors lose their type on the way, so the same work on this thread tells what is
- * wrong, if anything is.
+ * Thrown when the worker thread exits or reports an error. Errors lose their type between threads, so the
+ * cleaner repeats the work on the main thread to get the original error, if it recurs.
  */
 export class ThreadFailed extends KafkaError {
   constructor(cause: Error) {
-    super('KAFKA_STORAGE_ERROR', `the thread that compacts logs failed: ${cause.message}`, { cause });
+    super('KAFKA_STORAGE_ERROR', `the compaction thread failed: ${cause.message}`, { cause });
   }
 }
 
@@ -42,7 +42,7 @@ export async function beginOn(thread: BackgroundThread, run: CompactionRun): Pro
   };
 }
 
-/** Answers on the other thread. */
+/** Creates the request handler that runs on the worker thread. */
 export function answersWith(disk: Disk): (question: unknown) => Promise<unknown> {
   let work: CompactionWork | undefined;
   return async (asked) => {
@@ -51,7 +51,7 @@ export function answersWith(disk: Disk): (question: unknown) => Promise<unknown>
       work = new LocalWork(disk, question.run);
       return undefined;
     }
-    if (work === undefined) throw new Error('no run has begun');
+    if (work === undefined) throw new Error('no compaction has been started');
     const step = work[question.step] as (...args: unknown[]) => Promise<unknown>;
     const answer = await step.apply(work, question.args);
     if (question.step === 'end') work = undefined;

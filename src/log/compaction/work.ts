@@ -1,6 +1,6 @@
 /**
- * The part of compaction that costs time: it reads batches, notes their keys, packs the records that stay, and writes
- * them. It decides nothing about the log, and takes and returns plain data, so that it can run on another thread.
+ * The expensive part of compaction: reading batches, building the offset map and writing the retained
+ * records. It does not touch the log's state and exchanges only plain data, so it can run on a worker thread.
  */
 
 import type { Disk } from '../../platform/ports.ts';
@@ -15,11 +15,11 @@ import { AbortedBatches, type CompactionRules, noteKeys } from './compactor.ts';
 import { OffsetMap } from './offset-map.ts';
 import { type NewSegment, SegmentRewrite, type WrittenSegment } from './segment-rewrite.ts';
 
-/** One run over a log. */
+/** The parameters for one compaction of one log. */
 export interface CompactionRun {
   readonly folder: string;
   readonly aborted: readonly AbortedTransaction[];
-  /** See `OffsetMap`. */
+  /** The memory limit of the `OffsetMap`. */
   readonly mapBytesMax: number;
   readonly secret: Uint8Array;
 }
@@ -28,21 +28,24 @@ export interface RunRules extends Omit<CompactionRules, 'newest' | 'aborted' | '
   readonly producers: readonly ProducerEntry[];
 }
 
-/** The steps of a run. Each takes a few milliseconds. */
+/** The steps of a compaction. Each lasts a few milliseconds. */
 export interface CompactionWork {
   /** Reads the next batches of a segment, for `noteKeys` or `rewrite`. */
   read(baseOffset: number, from: ScanStart): Promise<SegmentScan>;
-  /** Notes the keys from `fromOffset` on. Returns the offset of the first batch that found no room, if any. */
+  /**
+   * Adds the keys from `fromOffset` on to the offset map. Returns the offset of the first batch that did not
+   * fit, if any.
+   */
   noteKeys(fromOffset: number): Promise<number | undefined>;
-  /** Sets the rules by which records stay. All keys are noted by now. */
+  /** Sets the rules for retaining records. Call it once the offset map is complete. */
   decide(rules: RunRules): Promise<void>;
   /** Begins a new segment. */
   open(segment: NewSegment): Promise<void>;
-  /** Adds to the new segment what stays of the batches. */
+  /** Appends the retained records of the batches just read to the new segment. */
   rewrite(): Promise<void>;
-  /** Completes the new segment, durably. It does not count yet: see `SegmentSwap`. */
+  /** Completes and fsyncs the new segment. `SegmentSwap` then makes it part of the log. */
   close(): Promise<WrittenSegment>;
-  /** Lets go of files and memory, at whatever step the run is. */
+  /** Releases files and memory. It may be called after any step. */
   end(): Promise<void>;
 }
 
@@ -60,7 +63,7 @@ export class LocalWork implements CompactionWork {
   constructor(disk: Disk, run: CompactionRun) {
     this.#disk = disk;
     this.#run = run;
-    // Nothing depends on whether a file that was only read can be closed.
+    // The pool's files are only read, so errors on close are ignored.
     this.#pool = new FilePool(disk, 1, () => {});
     this.#files = new LogFiles(disk, this.#pool, run.folder);
     this.#newest = new OffsetMap(run.mapBytesMax, run.secret);
@@ -94,7 +97,7 @@ export class LocalWork implements CompactionWork {
   }
 
   async open(segment: NewSegment): Promise<void> {
-    if (this.#rules === undefined) throw new Error('a segment is rewritten without rules');
+    if (this.#rules === undefined) throw new Error('the compaction rules must be set before a segment is rewritten');
     this.#rewrite = await SegmentRewrite.begin(this.#disk, segment, this.#rules);
   }
 
