@@ -61,7 +61,8 @@ function checkBatch(
   if (bytes.length - position < RECORD_BATCH_HEADER_BYTES) return more(RECORD_BATCH_HEADER_BYTES);
   try {
     const { baseOffset, sizeBytes, magic } = readBatchHeader(bytes, position);
-    if (baseOffset !== offset) return broken(`found a batch at offset ${baseOffset}, expected offset ${offset}`);
+    if (baseOffset !== offset)
+      return broken(`found a batch at offset ${baseOffset}, expected offset ${offset}`);
     if (magic !== RECORD_BATCH_MAGIC) return broken(`record format ${magic} is not supported`);
     if (sizeBytes > bytes.length - position) return more(sizeBytes);
     return { header: verifyBatch(bytes, position) };
@@ -135,30 +136,30 @@ export interface Verdict {
  * Classifies invalid bytes as padding, a torn tail or corruption. The first matching rule applies. See
  * "Protocol-Aware Recovery" (FAST'18) for why assuming a torn tail loses data.
  */
-export function classifyCorruption(damage: Corruption): Verdict {
-  if (damage.offset < damage.recoveryPoint) {
+export function classifyCorruption(corruption: Corruption): Verdict {
+  if (corruption.offset < corruption.recoveryPoint) {
     return { verdict: 'corrupt', reason: 'below the synced checkpoint' };
   }
-  if (!damage.validBehind && damage.isPadding)
+  if (!corruption.validBehind && corruption.isPadding)
     return { verdict: 'padding', reason: 'it fills the last block' };
-  if (!damage.validBehind && damage.pageCacheLost) {
+  if (!corruption.validBehind && corruption.pageCacheLost) {
     // Truncating is safe: a replica that lost its page cache must catch up before it rejoins the ISR
     // (KIP-966).
     return { verdict: 'torn', reason: 'nothing valid follows' };
   }
-  if (!damage.validBehind && damage.isCutShort)
+  if (!corruption.validBehind && corruption.isCutShort)
     return { verdict: 'torn', reason: 'the last write is incomplete' };
-  if (damage.pageCacheLost && damage.flush === 'os') {
+  if (corruption.pageCacheLost && corruption.flush === 'os') {
     // With `flush=os`, unsynced writes can reach the disk in any order. Such a replica is not eligible for
     // leadership (KIP-966).
     return { verdict: 'torn', reason: 'flush=os, and the page cache was lost' };
   }
-  if (damage.pageCacheLost && damage.unwrittenSector) {
+  if (corruption.pageCacheLost && corruption.unwrittenSector) {
     // A multi-batch write was interrupted. Its fsync never returned, so none of its batches was acknowledged.
     return { verdict: 'torn', reason: 'a sector of the last write is missing' };
   }
   // A killed process leaves a prefix of its last write, never different bytes, so this is corruption.
-  const reason = damage.validBehind
+  const reason = corruption.validBehind
     ? 'a valid batch follows the invalid one'
     : 'the last batch is complete but invalid';
   return { verdict: 'corrupt', reason };

@@ -105,7 +105,7 @@ export async function syncFile(file: DiskFile): Promise<void> {
  * Runs `act` on all items, at most `countMax` at a time. With thousands of logs, running them serially is too
  * slow and running them all at once opens too many files. Waits for every running action, even if one fails.
  */
-export async function severalAtOnce<T>(
+export async function forEachConcurrently<T>(
   items: readonly T[],
   countMax: number,
   act: (item: T) => Promise<void>,

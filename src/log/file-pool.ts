@@ -51,7 +51,7 @@ export class FilePool {
   }
 
   /** Removes all files of a directory from the pool. */
-  forgetFolder(folder: string): void {
+  forgetDirectory(folder: string): void {
     for (const [path, pooled] of this.#files) {
       if (path.startsWith(`${folder}/`)) this.#forget(path, pooled);
     }

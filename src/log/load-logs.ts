@@ -2,13 +2,13 @@
 
 import { SharedLines } from '../platform/logging/shared-lines.ts';
 import type { OffsetsCheckpoint } from './checkpoint-format.ts';
-import { severalAtOnce } from './file-helpers.ts';
+import { forEachConcurrently } from './file-helpers.ts';
 import type { LogConfig } from './log-config.ts';
 import type { LogContext } from './log-context.ts';
 import { LogFiles } from './log-files.ts';
 import { recoverLog } from './log-recovery.ts';
 import type { LogState } from './log-state.ts';
-import type { StopMarks } from './stop-marks.ts';
+import type { ShutdownMarkers } from './stop-marks.ts';
 
 /** Matches the name of a partition directory, `<topicId>-<partition>`. */
 export const LOG_NAME = /^([A-Za-z0-9_-]{22})-(\d{1,9})$/;
@@ -26,7 +26,7 @@ export async function loadLogs(
     /** The entries of the log directory. */
     readonly names: readonly string[];
     readonly checkpoints: ReadonlyMap<string, OffsetsCheckpoint>;
-    readonly marks: StopMarks;
+    readonly marks: ShutdownMarkers;
   },
   config: LogConfig,
   add: (name: string, state: LogState) => void,
@@ -43,7 +43,7 @@ export async function loadLogs(
   await disk.syncDir(dir);
   const { isClean, pageCacheLost, isUnknown: mustRewrite } = marks;
   const lines = new SharedLines(logger);
-  await severalAtOnce([...names], limits.recoveriesMax, async (name) => {
+  await forEachConcurrently([...names], limits.recoveriesMax, async (name) => {
     const files = new LogFiles(disk, pool, `${dir}/${name}`);
     const checkpoint = checkpoints.get(name);
     const last = { checkpoint, isClean, pageCacheLost, mustRewrite };

@@ -108,7 +108,10 @@ function checkClientBatch(batch: Uint8Array, config: LogConfig, nowWallMs: numbe
   const header = asKafkaErrors(() => verifyBatch(first));
   if (first.length < batch.length) {
     const others = batch.length - first.length;
-    throw new KafkaError('INVALID_RECORD', `${others} bytes follow the first batch; a request may contain only one batch per partition`);
+    throw new KafkaError(
+      'INVALID_RECORD',
+      `${others} bytes follow the first batch; a request may contain only one batch per partition`,
+    );
   }
   checkHeader(header, config);
   return header;
@@ -123,7 +126,10 @@ function checkHeader(header: RecordBatchHeader, config: LogConfig): void {
   }
   if (header.recordCount === 0 || header.recordCount !== header.lastOffsetDelta + 1) {
     const { recordCount, lastOffsetDelta } = header;
-    throw new KafkaError('INVALID_RECORD', `the record count ${recordCount} is invalid for the last offset delta ${lastOffsetDelta}`);
+    throw new KafkaError(
+      'INVALID_RECORD',
+      `the record count ${recordCount} is invalid for the last offset delta ${lastOffsetDelta}`,
+    );
   }
   if ((header.attributes & ATTRIBUTE.control) !== 0) {
     throw new KafkaError('INVALID_RECORD', 'a client cannot write control batches');
@@ -136,7 +142,10 @@ function checkHeader(header: RecordBatchHeader, config: LogConfig): void {
     throw new KafkaError('INVALID_RECORD', 'a transactional batch requires a producer id');
   }
   if (header.producerId >= 0 && (header.baseSequence < 0 || header.producerEpoch < 0)) {
-    throw new KafkaError('INVALID_RECORD', 'a batch with a producer id requires a producer epoch and a sequence number');
+    throw new KafkaError(
+      'INVALID_RECORD',
+      'a batch with a producer id requires a producer epoch and a sequence number',
+    );
   }
   if (!Number.isSafeInteger(lastOffsetOf(header))) throw new KafkaError('INVALID_RECORD', 'offset overflow');
 }

@@ -7,14 +7,14 @@ import type { LogState } from './log-state.ts';
 /** Returns a log's checkpoint entry, or `undefined` while the log is being reset. */
 export function checkpointOf(name: string, state: LogState): OffsetsCheckpoint | undefined {
   const { durableOffset, syncedOffset, highWatermark, logStartOffset, flush, cleanedOffset } = state;
-  const { cut, failed, soundOffset } = state;
-  if (cut?.kind === 'reset') return undefined;
+  const { truncation, failed, validOffset } = state;
+  if (truncation?.kind === 'reset') return undefined;
   // Keep the recovery point of a corrupt log above the corruption, so that recovery cannot mistake it for a
   // torn tail.
-  const isDamaged = failed !== undefined && cut === undefined;
+  const isCorrupt = failed !== undefined && truncation === undefined;
   return {
     name,
-    recoveryPoint: isDamaged ? Math.max(durableOffset, soundOffset + 1) : durableOffset,
+    recoveryPoint: isCorrupt ? Math.max(durableOffset, validOffset + 1) : durableOffset,
     highWatermark,
     logStartOffset,
     // Records that were written under `os` and not synced may still be lost.
@@ -29,12 +29,12 @@ export function checkpointOf(name: string, state: LogState): OffsetsCheckpoint |
  * a single segment therefore needs no epoch file, unless its first records were deleted.
  */
 export function epochsDue(state: LogState): readonly EpochStart[] | undefined {
-  const { cut, failed, segments, durableOffset, logStartOffset, epochsOnDisk } = state;
-  if (cut?.kind === 'reset') return undefined;
+  const { truncation, failed, segments, durableOffset, logStartOffset, epochsOnDisk } = state;
+  if (truncation?.kind === 'reset') return undefined;
   const scanned = segments.findLast(({ baseOffset }) => baseOffset < durableOffset) ?? segments[0];
-  const entries = cut?.epochs ?? state.epochs.entries;
-  const isSound = failed === undefined;
-  const counts = isSound ? Math.max(scanned?.baseOffset ?? 0, logStartOffset) : Number.POSITIVE_INFINITY;
+  const entries = truncation?.epochs ?? state.epochs.entries;
+  const isValid = failed === undefined;
+  const counts = isValid ? Math.max(scanned?.baseOffset ?? 0, logStartOffset) : Number.POSITIVE_INFINITY;
   const isOnDisk = agreeBelow(counts, entries, epochsOnDisk);
   return isOnDisk ? undefined : [...entries];
 }

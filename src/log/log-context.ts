@@ -28,7 +28,7 @@ export interface LogContext {
    * Records a failed fsync on disk, so that recovery does not trust the page cache unless a clean shutdown
    * follows.
    */
-  doubtPageCache(): Promise<void>;
+  recordFailedSync(): Promise<void>;
   /** Durably moves a partition directory to `.trash` for later deletion. */
   moveToTrash(folder: string): Promise<void>;
 }

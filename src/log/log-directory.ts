@@ -22,9 +22,10 @@ import type {
 import { Slabs } from '../platform/slabs.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import { Cleaner } from './compaction/cleaner.ts';
-import { Coalesced, isDiskFull, makeDirectory, severalAtOnce } from './file-helpers.ts';
+import { Coalesced, forEachConcurrently, isDiskFull, makeDirectory } from './file-helpers.ts';
 import { FilePool } from './file-pool.ts';
 import { FreeSpace } from './free-space.ts';
+import { GroupCommit } from './group-commit.ts';
 import { Housekeeping } from './housekeeping.ts';
 import { IndexCache } from './index-cache.ts';
 import { idsOf, LOG_NAME, loadLogs } from './load-logs.ts';
@@ -37,9 +38,8 @@ import type { LogState } from './log-state.ts';
 import { LOG_METRICS } from './metrics.ts';
 import { OFFSETS_FILE, OffsetsFile } from './offsets-file.ts';
 import { PartitionLog } from './partition-log.ts';
-import { Rounds } from './rounds.ts';
 import { Scrubber } from './scrubber.ts';
-import { StopMarks } from './stop-marks.ts';
+import { ShutdownMarkers } from './stop-marks.ts';
 import { TailBudget } from './tail-cache.ts';
 import { Trash } from './trash.ts';
 
@@ -96,11 +96,11 @@ export class LogDirectory {
   /** Returns whether direct writes may leave padding at the end of a segment. Set by the layer above. */
   mayPad: () => boolean = () => true;
   readonly #options: LogDirectoryOptions;
-  readonly #marks: StopMarks;
+  readonly #marks: ShutdownMarkers;
   readonly #limits: LogLimits;
   readonly #logs = new Map<string, PartitionLog>();
   readonly #context: LogContext;
-  readonly #rounds: Rounds;
+  readonly #groupCommit: GroupCommit;
   readonly #trash: Trash;
   readonly #offsetsFile: OffsetsFile;
   readonly #offsetsCheckpoint: Coalesced;
@@ -121,7 +121,7 @@ export class LogDirectory {
     const { disk, dir, logger } = o;
     await makeDirectory(disk, `${dir}/.trash`);
     const names = await disk.readDir(dir);
-    const marks = await StopMarks.take(disk, dir, names);
+    const marks = await ShutdownMarkers.take(disk, dir, names);
     const directory = new LogDirectory(o, marks);
     const unlessFull = (error: unknown) => {
       if (!isDiskFull(error)) throw error;
@@ -142,7 +142,7 @@ export class LogDirectory {
     return directory;
   }
 
-  private constructor(o: LogDirectoryOptions, marks: StopMarks) {
+  private constructor(o: LogDirectoryOptions, marks: ShutdownMarkers) {
     this.#options = o;
     this.#marks = marks;
     this.cleanShutdown = marks.nothingLost;
@@ -151,7 +151,12 @@ export class LogDirectory {
     const limits = { ...DEFAULT_LOG_LIMITS, ...o.limits };
     this.#limits = limits;
     const events = new LogEvents(logger, o.meter);
-    this.#rounds = new Rounds(timers, limits.diskFullRetryMs, events, (error) => void this.#fail(error));
+    this.#groupCommit = new GroupCommit(
+      timers,
+      limits.diskFullRetryMs,
+      events,
+      (error) => void this.#fail(error),
+    );
     this.#housekeeping = new Housekeeping(timers, events, (error) => void this.#fail(error));
     this.#trash = new Trash(disk, timers, dir, limits.trashDelayMs, (error) => void this.#fail(error));
     this.#offsetsFile = new OffsetsFile(disk, dir, logger, limits.recoveriesMax);
@@ -170,7 +175,7 @@ export class LogDirectory {
       freeSpace: new FreeSpace(disk, dir, limits.diskFreeBytesMin, (isLow) => this.#trash.hurry(isLow)),
       mayPad: () => this.mayPad(),
       persistOffsets: () => this.#offsetsCheckpoint.run(),
-      doubtPageCache: () => this.#marks.failed(),
+      recordFailedSync: () => this.#marks.failed(),
       moveToTrash: (folder) => this.#moveToTrash(folder),
     };
     this.#cleaner = new Cleaner({
@@ -249,7 +254,7 @@ export class LogDirectory {
       if (log === undefined) return;
       log.markClosed();
       this.#logs.delete(name);
-      await this.#rounds.drop(log.flusher);
+      await this.#groupCommit.drop(log.flusher);
       await log.idle();
       while (!(await this.#tryRemove(name, log))) {
         // The remaining files are removed after the next startup.
@@ -285,7 +290,7 @@ export class LogDirectory {
     await this.#trash.take(folder);
     // Drop the pooled files only after the move. Before it, an in-flight read could reopen a file, and a new
     // log with the same name would then write to that stale descriptor.
-    this.#context.pool.forgetFolder(folder);
+    this.#context.pool.forgetDirectory(folder);
   }
 
   /** Call this once the controller has durably recorded the value of `cleanShutdown`. */
@@ -303,7 +308,7 @@ export class LogDirectory {
   /** Applies retention to all logs. It also runs automatically every `retentionIntervalMs`. */
   applyRetention(nowWallMs: number): Promise<void> {
     return this.#change('retention', async () => {
-      let refusal: KafkaError | undefined;
+      let rejection: KafkaError | undefined;
       for (const log of [...this.#logs.values()]) {
         if (this.#isClosing) return;
         try {
@@ -311,10 +316,10 @@ export class LogDirectory {
         } catch (error) {
           if (!(error instanceof KafkaError)) throw error;
           // Continue with the next log, whose retention may free space on a full disk.
-          refusal ??= error;
+          rejection ??= error;
         }
       }
-      if (refusal !== undefined) throw refusal;
+      if (rejection !== undefined) throw rejection;
     });
   }
 
@@ -342,12 +347,12 @@ export class LogDirectory {
     this.#scrubber.stop();
     // The callers of these operations receive their errors.
     await Promise.allSettled(this.#changes.values());
-    await this.#rounds.idle();
+    await this.#groupCommit.idle();
     const logs = [...this.#logs.values()];
-    const isWritten = !this.#rounds.isBroken && logs.every((log) => !log.flusher.isDirty);
+    const isWritten = !this.#groupCommit.isBroken && logs.every((log) => !log.flusher.isDirty);
     const isWhole = isWritten && (await this.#leaveForCleanStart(logs));
     for (const log of logs) log.markClosed();
-    this.#rounds.stop();
+    this.#groupCommit.stop();
     await this.#context.pool.close();
     const { dir, logger } = this.#options;
     if (!isWhole) {
@@ -360,7 +365,7 @@ export class LogDirectory {
   /** Writes the files that let the next startup skip the recovery scan. Returns false if the disk is full. */
   async #leaveForCleanStart(logs: readonly PartitionLog[]): Promise<boolean> {
     try {
-      await severalAtOnce(logs, this.#limits.recoveriesMax, (log) => log.writer.close());
+      await forEachConcurrently(logs, this.#limits.recoveriesMax, (log) => log.writer.close());
       await this.#offsetsCheckpoint.run();
       return true;
     } catch (error) {
@@ -388,7 +393,7 @@ export class LogDirectory {
       state,
       files: this.#filesOf(name),
       context: this.#context,
-      rounds: this.#rounds,
+      groupCommit: this.#groupCommit,
     });
     this.#logs.set(name, log);
     return log;
@@ -437,8 +442,8 @@ export class LogDirectory {
    * failure is first recorded for the next startup.
    */
   async #fail(cause: unknown): Promise<void> {
-    if (this.#rounds.isBroken) return;
-    this.#rounds.stop();
+    if (this.#groupCommit.isBroken) return;
+    this.#groupCommit.stop();
     this.#housekeeping.stop();
     this.#isClosing = true;
     const { dir, logger, crash, timers } = this.#options;

@@ -19,7 +19,7 @@ import type { WriteMode } from './write-mode.ts';
 const EPOCHS_FILE = 'leader-epoch-checkpoint';
 const OFFSET_DIGITS = 20;
 
-export interface FolderListing {
+export interface DirectoryListing {
   /** Base offsets of the segments, ascending. */
   readonly segments: number[];
   /** Offsets of the producer snapshots, ascending. */
@@ -42,7 +42,7 @@ export class LogFiles {
     this.folder = folder;
   }
 
-  async list(): Promise<FolderListing> {
+  async list(): Promise<DirectoryListing> {
     const names = await this.#disk.readDir(this.folder);
     return {
       segments: offsetsIn(names, '.log'),
@@ -53,12 +53,12 @@ export class LogFiles {
   }
 
   /** Deletes the temporary files left by a crash. Never call it on an open log, which may be writing one. */
-  async removeHalfMade(): Promise<void> {
+  async removeTemporaryFiles(): Promise<void> {
     const names = await this.#disk.readDir(this.folder);
     for (const name of names) if (name.endsWith('.tmp')) await this.#disk.remove(`${this.folder}/${name}`);
   }
 
-  syncFolder(): Promise<void> {
+  syncDirectory(): Promise<void> {
     return this.#disk.syncDir(this.folder);
   }
 
@@ -75,12 +75,12 @@ export class LogFiles {
     return this.#pool.use(this.#segmentPath(baseOffset), {}, (file) => file.read(position, length, into));
   }
 
-  write(baseOffset: number, position: number, parts: readonly Uint8Array[], way: WriteMode): Promise<void> {
-    const durable = way !== 'unsynced';
+  write(baseOffset: number, position: number, parts: readonly Uint8Array[], mode: WriteMode): Promise<void> {
+    const durable = mode !== 'unsynced';
     return this.#pool.use(this.#segmentPath(baseOffset), { create: true, durable }, async (file) => {
       if (!durable) return file.write(position, parts);
       try {
-        await file.writeDurably(position, parts, way === 'direct' ? way : undefined);
+        await file.writeDurably(position, parts, mode === 'direct' ? mode : undefined);
       } catch (error) {
         // If the file is shorter than expected, the write ran out of space. Otherwise the fsync failed.
         const endPosition = parts.reduce((end, part) => end + part.length, position);

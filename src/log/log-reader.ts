@@ -19,13 +19,13 @@ export class LogReader {
   readonly #state: LogState;
   readonly #files: LogFiles;
   readonly #context: LogContext;
-  readonly #onCorrupt: (cause: unknown, soundOffset: number) => void;
+  readonly #onCorrupt: (cause: unknown, validOffset: number) => void;
 
   constructor(
     state: LogState,
     files: LogFiles,
     context: LogContext,
-    onCorrupt: (cause: unknown, soundOffset: number) => void,
+    onCorrupt: (cause: unknown, validOffset: number) => void,
   ) {
     this.#state = state;
     this.#files = files;
@@ -38,7 +38,10 @@ export class LogReader {
     for (;;) {
       const end = Math.min(endOffset, this.#state.logEndOffset);
       if (offset < this.#state.logStartOffset || offset > this.#state.logEndOffset) {
-        throw new KafkaError('OFFSET_OUT_OF_RANGE', `offset ${offset} was removed from the log during the read`);
+        throw new KafkaError(
+          'OFFSET_OUT_OF_RANGE',
+          `offset ${offset} was removed from the log during the read`,
+        );
       }
       if (offset >= end) return { records: [], nextOffset: offset };
       const { generation } = this.#state;
@@ -66,23 +69,23 @@ export class LogReader {
     const segment = this.#segmentOf(offset);
     const start = { offset: segment.baseOffset, position: 0 };
     const hint = segment.index?.floor(offset) ?? start;
-    let sound = { segment, position: 0, baseOffset: segment.baseOffset };
+    let valid = { segment, position: 0, baseOffset: segment.baseOffset };
     for (const from of [hint, start]) {
-      let found: typeof sound | undefined;
+      let found: typeof valid | undefined;
       const range = { ...from, endPosition: segment.sizeBytes };
       const scan = await scanSegment(this.#files, segment.baseOffset, range, (header, position) => {
         if (lastOffsetOf(header) < offset) return undefined;
         found ??= { segment, position, baseOffset: header.baseOffset };
         return 'stop';
       });
-      sound = found ?? { segment, position: scan.position, baseOffset: scan.nextOffset };
-      if (scan.nextOffset >= offset) return sound;
+      valid = found ?? { segment, position: scan.position, baseOffset: scan.nextOffset };
+      if (scan.nextOffset >= offset) return valid;
     }
     // Truncating at the corruption would also remove records below `offset`, which may have been
     // acknowledged. Report the corruption instead.
-    const { failed, soundOffset } = this.#state;
-    if (failed === undefined || soundOffset < offset) throw new DamagedSegment(segment, sound.baseOffset);
-    return sound;
+    const { failed, validOffset } = this.#state;
+    if (failed === undefined || validOffset < offset) throw new CorruptSegment(segment, valid.baseOffset);
+    return valid;
   }
 
   /** Returns the index of a segment from memory or from its files, or rebuilds it by a scan. */
@@ -196,7 +199,7 @@ export class LogReader {
       });
       // Ignoring the corruption would lose the state of later producers, and their retries would become
       // duplicates.
-      if (nextOffset < endOffset) throw new DamagedSegment(each, nextOffset);
+      if (nextOffset < endOffset) throw new CorruptSegment(each, nextOffset);
     }
     transactions.openOffset = openOffsetOf(producers.entries());
     return { producers, transactions };
@@ -227,7 +230,7 @@ export class LogReader {
       if (replacements !== this.#state.replacements) return undefined;
       if (cause instanceof KafkaError) throw cause;
       const { baseOffset } = segment;
-      this.#onCorrupt(cause, cause instanceof DamagedSegment ? cause.offset : baseOffset);
+      this.#onCorrupt(cause, cause instanceof CorruptSegment ? cause.offset : baseOffset);
       const reason = asError(cause).message;
       throw new KafkaError('KAFKA_STORAGE_ERROR', `segment ${baseOffset} cannot be read: ${reason}`, {
         cause,
@@ -264,7 +267,7 @@ export class LogReader {
       if (found !== undefined) return found;
       const isShort = bytes.length < chunkBytes; // The read reached the end of the segment.
       if (scan.stop === 'broken' || isShort) {
-        if (index.isTrusted) throw new DamagedSegment(segment, scan.nextOffset);
+        if (index.isTrusted) throw new CorruptSegment(segment, scan.nextOffset);
         return this.#readFrom(segment, await this.#replaceIndex(segment), offset, bytesMax, stopOffset);
       }
       from = { offset: scan.nextOffset, position: from.position + scan.consumedBytes };
@@ -278,7 +281,7 @@ export class LogReader {
    */
   #checkEpoch(segment: Segment, { baseOffset, partitionLeaderEpoch }: RecordBatchHeader): void {
     if (this.#state.epochs.epochAt(baseOffset) !== partitionLeaderEpoch)
-      throw new DamagedSegment(segment, baseOffset);
+      throw new CorruptSegment(segment, baseOffset);
   }
 
   /** Replaces an index that was loaded from disk and pointed to no valid batch, because it may be wrong. */
@@ -305,7 +308,7 @@ export class LogReader {
     const scan = await scanSegment(this.#files, baseOffset, from, (header, _, batch) =>
       index.add(indexedBatch(header, batch, nowWallMs)),
     );
-    if (scan.nextOffset !== endOffset) throw new DamagedSegment(segment, scan.nextOffset);
+    if (scan.nextOffset !== endOffset) throw new CorruptSegment(segment, scan.nextOffset);
     return index;
   }
 }
@@ -357,7 +360,7 @@ class Collector {
 }
 
 /** Thrown when a segment contains an invalid batch or ends too early. */
-export class DamagedSegment extends Error {
+export class CorruptSegment extends Error {
   /** The offset of the first unreadable batch. */
   readonly offset: number;
 

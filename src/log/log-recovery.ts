@@ -99,7 +99,7 @@ class Recovery {
     if (listing.isUnfinished) {
       const { disk, pool } = this.#options.context;
       await SegmentSwap.finishAll(disk, pool, this.#files.folder);
-      await this.#files.removeHalfMade();
+      await this.#files.removeTemporaryFiles();
       listing = await this.#files.list();
     }
     this.#bases = listing.segments;
@@ -134,7 +134,7 @@ class Recovery {
    * The offset below which all records must be present. It is 0 if the recovery point is not above the log
    * start, because a power loss may then have restored any subset of the deleted segments.
    */
-  get #promisedOffset(): number {
+  get #requiredOffset(): number {
     return this.#recoveryPoint > this.#state.logStartOffset ? this.#recoveryPoint : 0;
   }
 
@@ -219,11 +219,11 @@ class Recovery {
         state.closed(segment);
         continue;
       }
-      if (isWhole && endOffset >= this.#promisedOffset) continue;
-      const verdict = await this.#judge(segment, sizeBytes, nextBase !== undefined);
+      if (isWhole && endOffset >= this.#requiredOffset) continue;
+      const verdict = await this.#classifyTail(segment, sizeBytes, nextBase !== undefined);
       state.restore(segments, endOffset);
       if (verdict.verdict === 'padding') await this.#files.truncate(base, segment.sizeBytes);
-      else if (verdict.verdict === 'torn') await this.#cutTail(segment, i, verdict);
+      else if (verdict.verdict === 'torn') await this.#truncateTail(segment, i, verdict);
       else this.#fail(verdict, i + 1);
       break;
     }
@@ -236,9 +236,9 @@ class Recovery {
     );
     for (const { baseOffset } of unsynced) await this.#files.sync(baseOffset);
     const lastKept = Math.max(endOffset, state.logStartOffset);
-    const untrue = this.#snapshots.filter((offset) => offset > lastKept);
-    for (const offset of untrue) await this.#files.removeSnapshot(offset);
-    if (unsynced.length > 0 || untrue.length > 0) await this.#files.syncFolder();
+    const stale = this.#snapshots.filter((offset) => offset > lastKept);
+    for (const offset of stale) await this.#files.removeSnapshot(offset);
+    if (unsynced.length > 0 || stale.length > 0) await this.#files.syncDirectory();
     if (this.#options.isClean) return;
     const scanned = { ...this.#ids, from: this.#bases[from], endOffset };
     this.#options.lines.add('info', scanned, 'Recovered a log by scanning its tail');
@@ -286,18 +286,18 @@ class Recovery {
     return { segment, sizeBytes };
   }
 
-  async #judge(segment: Segment, sizeBytes: number, hasNext: boolean): Promise<Verdict> {
+  async #classifyTail(segment: Segment, sizeBytes: number, hasNext: boolean): Promise<Verdict> {
     const { baseOffset, endOffset, sizeBytes: position } = segment;
     const at = { position, offset: endOffset, endPosition: sizeBytes };
-    const damage = await inspectCorruption(this.#files, baseOffset, at).catch((error) => {
+    const corruption = await inspectCorruption(this.#files, baseOffset, at).catch((error) => {
       if (!isUnreadable(error)) throw error;
     });
     // An interrupted write leaves readable sectors, so a read error cannot be a torn tail.
-    if (damage === undefined) return { verdict: 'corrupt', reason: 'the disk cannot read it' };
-    const { validBehind, unwrittenSector, isCutShort, isPadding } = damage;
+    if (corruption === undefined) return { verdict: 'corrupt', reason: 'the disk cannot read it' };
+    const { validBehind, unwrittenSector, isCutShort, isPadding } = corruption;
     return classifyCorruption({
       offset: endOffset,
-      recoveryPoint: this.#promisedOffset,
+      recoveryPoint: this.#requiredOffset,
       // A segment is created only after the previous one is durable, so a later segment counts as valid data.
       validBehind: validBehind || hasNext,
       unwrittenSector: unwrittenSector && !hasNext,
@@ -308,14 +308,14 @@ class Recovery {
     });
   }
 
-  async #cutTail(segment: Segment, i: number, { reason }: Verdict): Promise<void> {
+  async #truncateTail(segment: Segment, i: number, { reason }: Verdict): Promise<void> {
     const { baseOffset, endOffset, sizeBytes } = segment;
     const { logger, events } = this.#options.context;
     logger.info({ ...this.#ids, endOffset, reason }, 'Truncating the torn tail of a log');
     events.truncations.add();
     for (const later of this.#bases.slice(i + 1).reverse()) {
       await this.#files.removeSegment(later);
-      await this.#files.syncFolder();
+      await this.#files.syncDirectory();
     }
     await this.#files.truncate(baseOffset, sizeBytes);
   }
@@ -345,7 +345,7 @@ class Recovery {
   /** Deletes all segments, which contain only records below the log start. */
   async #emptyAtStart(): Promise<void> {
     for (const base of this.#bases.toReversed()) await this.#files.removeSegment(base);
-    await this.#files.syncFolder();
+    await this.#files.syncDirectory();
     this.#state.startAt(this.#state.logStartOffset, this.#nowWallMs);
     // Reload producer states and epochs from their files, because those from the scan may be incomplete.
     await this.#openEmpty();

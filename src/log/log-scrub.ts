@@ -29,26 +29,26 @@ export class LogScrub {
   readonly #reader: LogReader;
   readonly #isClosed: () => boolean;
 
-  /** `onDamage` is called when the log has to be rebuilt from another replica. */
+  /** `onCorruption` is called when the log has to be rebuilt from another replica. */
   constructor(
     id: { readonly topicId: string; readonly partition: number },
     state: LogState,
     files: LogFiles,
     context: LogContext,
     isClosed: () => boolean,
-    onDamage: (cause: unknown, soundOffset: number) => void,
+    onCorruption: (cause: unknown, validOffset: number) => void,
   ) {
     this.#state = state;
     this.#files = files;
     this.#isClosed = isClosed;
-    this.#reader = new LogReader(state, files, context, (cause, soundOffset) => {
+    this.#reader = new LogReader(state, files, context, (cause, validOffset) => {
       if (state.isOnAnotherReplica) {
-        onDamage(cause, soundOffset);
+        onCorruption(cause, validOffset);
         return;
       }
       // The last in-sync replica stays online, because consumers may never need the corrupt part.
       context.logger.error(
-        { ...id, reason: asError(cause).message, soundOffset },
+        { ...id, reason: asError(cause).message, soundOffset: validOffset },
         'Part of the log is corrupt, and no other replica is in sync',
       );
       context.events.corruptions.add();
@@ -61,11 +61,11 @@ export class LogScrub {
    */
   async run(pace: Pace, nowWallMs: number, beforeWallMs: number): Promise<number> {
     const { generation } = this.#state;
-    const isVoid = () =>
+    const isCancelled = () =>
       this.#isClosed() || this.#state.failed !== undefined || generation !== this.#state.generation;
-    const walk = new Walk(this.#reader, pace, isVoid);
+    const walk = new Walk(this.#reader, pace, isCancelled);
     let bytes = 0;
-    if (isVoid()) return bytes;
+    if (isCancelled()) return bytes;
     for (const segment of dueSegments(this.#state, beforeWallMs)) {
       try {
         await this.#check(segment, walk);

@@ -31,14 +31,14 @@ export interface PendingWrite {
 }
 
 /** A truncation that is applied in memory but not yet on disk. No append is allowed until it is durable. */
-export interface PendingCut {
+export interface PendingTruncation {
   /** A `reset` discards all records and restarts the log at `offset`. */
   readonly kind: 'truncate' | 'reset';
   readonly offset: number;
   /** The location of the batch that starts at `offset`, or `undefined` if it must be looked up on disk. */
   readonly at: { readonly segment: Segment; readonly position: number } | undefined;
   /** Segments to remove, ascending. */
-  readonly doomed: readonly Segment[];
+  readonly toRemove: readonly Segment[];
   /** The epochs before the truncation. They are still checkpointed, because a crash may undo the truncation. */
   readonly epochs: readonly EpochStart[];
 }
@@ -68,7 +68,7 @@ export class LogState {
   highWatermark = 0;
   failed: 'corrupt' | undefined;
   /** If the log has `failed`, the records below this offset are still valid. */
-  soundOffset = 0;
+  validOffset = 0;
   /** Segments that follow corruption found at startup. They are never read. */
   unreachable: Segment[] = [];
   /**
@@ -76,7 +76,7 @@ export class LogState {
    * other records.
    */
   generation = 0;
-  cut: PendingCut | undefined;
+  truncation: PendingTruncation | undefined;
   /** Closed segments that the writer has not finished yet, with the producer states at their end. */
   rolled: RolledSegment[] = [];
   /** Segments below the log start whose files have not been deleted yet. */
@@ -94,6 +94,8 @@ export class LogState {
    * layer.
    */
   isOnAnotherReplica = false;
+  /** True if the latest batches were fetched from a leader. */
+  isFollowing = false;
   /** Set while compaction swaps segment files. Reads from disk wait for it. */
   replacing: Promise<void> | undefined;
   /** Incremented each time compaction replaces segments. */
@@ -243,31 +245,39 @@ export class LogState {
     this.generation += 1;
     const found = this.tail.find(offset);
     const end = found?.baseOffset ?? offset;
-    const before = this.cut;
+    const before = this.truncation;
     const epochs = before?.epochs ?? this.epochs.entries;
     this.#shrinkTo(end);
-    this.cut = {
+    this.truncation = {
       kind: before?.kind ?? 'truncate',
       offset: end,
       at: found && { segment: found.segment, position: found.position },
-      doomed: before?.doomed ?? this.unreachable,
+      toRemove: before?.toRemove ?? this.unreachable,
       epochs,
     };
-    if (found !== undefined) this.cutSegments(found.segment, found.baseOffset, found.position);
+    if (found !== undefined) this.truncateSegments(found.segment, found.baseOffset, found.position);
   }
 
   /** Removes the batch at `position` and all later batches. Its segment becomes the active segment. */
-  cutSegments(segment: Segment, offset: number, position: number): void {
+  truncateSegments(segment: Segment, offset: number, position: number): void {
     const keep = this.segments.indexOf(segment) + 1;
-    const doomed = this.segments.splice(keep);
-    for (const gone of doomed) gone.removed = true;
+    const toRemove = this.segments.splice(keep);
+    for (const gone of toRemove) gone.removed = true;
     segment.truncate(offset, position);
     // Keep the pending snapshots of segments below the log start, which will be the only record of their
     // producers.
-    this.rolled = this.rolled.filter((entry) => entry.segment !== segment && !doomed.includes(entry.segment));
+    this.rolled = this.rolled.filter(
+      (entry) => entry.segment !== segment && !toRemove.includes(entry.segment),
+    );
     this.#shrinkTo(offset);
-    if (this.cut === undefined) throw new Error('cannot truncate segments without a pending truncation');
-    this.cut = { ...this.cut, offset, at: { segment, position }, doomed: [...doomed, ...this.cut.doomed] };
+    if (this.truncation === undefined)
+      throw new Error('cannot truncate segments without a pending truncation');
+    this.truncation = {
+      ...this.truncation,
+      offset,
+      at: { segment, position },
+      toRemove: [...toRemove, ...this.truncation.toRemove],
+    };
   }
 
   /**
@@ -277,15 +287,15 @@ export class LogState {
    */
   reset(offset: number, epochBefore: number, producers: readonly ProducerEntry[], nowWallMs: number): void {
     this.generation += 1;
-    const doomed = [...this.segments, ...(this.cut?.doomed ?? this.unreachable)];
-    for (const segment of doomed) segment.removed = true;
+    const toRemove = [...this.segments, ...(this.truncation?.toRemove ?? this.unreachable)];
+    for (const segment of toRemove) segment.removed = true;
     this.startAt(offset, nowWallMs);
     this.epochs = new LeaderEpochs();
     this.epochs.assign(epochBefore, offset - 1);
     this.producers = this.producers.replacedBy(producers);
     this.rolled = [];
     this.dropped = [];
-    this.cut = { kind: 'reset', offset, at: undefined, doomed, epochs: [] };
+    this.truncation = { kind: 'reset', offset, at: undefined, toRemove, epochs: [] };
   }
 
   /** Queues the segments below the log start for deletion, except for the active segment. */
@@ -342,10 +352,10 @@ export class LogState {
     return expired.length;
   }
 
-  /** Marks the log as corrupt. Only the records below `soundOffset` are known to be valid. */
-  fail(soundOffset: number, unreachable: Segment[]): void {
+  /** Marks the log as corrupt. Only the records below `validOffset` are known to be valid. */
+  fail(validOffset: number, unreachable: Segment[]): void {
     this.failed = 'corrupt';
-    this.soundOffset = soundOffset;
+    this.validOffset = validOffset;
     this.unreachable = unreachable;
   }
 
@@ -353,9 +363,9 @@ export class LogState {
    * Call once the pending truncation is durable. Clears `failed` if the truncation removed the corrupt
    * records, but not if a read has since found corruption at a lower offset.
    */
-  cutDone(): void {
-    if (this.cut?.kind === 'reset' || this.soundOffset >= this.logEndOffset) this.failed = undefined;
-    this.cut = undefined;
+  truncationDone(): void {
+    if (this.truncation?.kind === 'reset' || this.validOffset >= this.logEndOffset) this.failed = undefined;
+    this.truncation = undefined;
     this.unreachable = [];
   }
 

@@ -22,7 +22,7 @@ import { WriteModeSelector } from './write-mode.ts';
 const SCANNED_BYTES_MAX = 64 * 2 ** 10;
 
 export class LogWriter {
-  readonly ways: WriteModeSelector;
+  readonly #writeMode: WriteModeSelector;
   readonly #state: LogState;
   readonly #files: LogFiles;
   readonly #reader: LogReader;
@@ -34,7 +34,7 @@ export class LogWriter {
    */
   #padding: { readonly segment: Segment; readonly position: number } | undefined;
   /** Set after a reset, because the checkpoint is the only record of an empty log's start offset. */
-  #mustTellStart = false;
+  #mustCheckpointStart = false;
   /**
    * The tail of the queue of truncations and housekeeping jobs. They run serially, because they create and
    * delete files with the same names.
@@ -48,7 +48,7 @@ export class LogWriter {
     context: LogContext,
     onError: (error: unknown) => void,
   ) {
-    this.ways = new WriteModeSelector(context);
+    this.#writeMode = new WriteModeSelector(context);
     this.#state = state;
     this.#files = files;
     this.#reader = reader;
@@ -59,7 +59,7 @@ export class LogWriter {
   get isDirty(): boolean {
     const state = this.#state;
     return (
-      state.cut !== undefined ||
+      state.truncation !== undefined ||
       state.writtenOffset < state.logEndOffset ||
       (state.config.flush === 'sync' && state.durableOffset < state.logEndOffset)
     );
@@ -72,20 +72,21 @@ export class LogWriter {
   async flush(): Promise<boolean> {
     const state = this.#state;
     if (state.flush !== state.config.flush) await this.#changeFlush();
-    const { generation, cut } = state;
-    if (cut !== undefined) await this.exclusively(() => this.#carryOutCut(generation));
+    const { generation, truncation } = state;
+    if (truncation !== undefined) await this.exclusively(() => this.#applyTruncation(generation));
     if (generation !== state.generation) return false;
     const endOffset = state.logEndOffset;
     const durableOffset = await this.#writePending();
-    if (cut !== undefined && generation === state.generation) await this.exclusively(() => this.#reload());
+    if (truncation !== undefined && generation === state.generation)
+      await this.exclusively(() => this.#reload());
     // The log was truncated during the write, so these offsets may now hold other records. Do not publish
     // them.
     if (generation !== state.generation) return false;
-    if (cut !== undefined) state.cutDone();
+    if (truncation !== undefined) state.truncationDone();
     const moved = state.published(generation, endOffset, Math.min(durableOffset, endOffset));
-    this.#mustTellStart ||= cut?.kind === 'reset';
-    if (this.#mustTellStart) await this.#context.persistOffsets();
-    this.#mustTellStart = false;
+    this.#mustCheckpointStart ||= truncation?.kind === 'reset';
+    if (this.#mustCheckpointStart) await this.#context.persistOffsets();
+    this.#mustCheckpointStart = false;
     // Write the indexes and snapshots of closed segments in the background, since no acknowledgement depends
     // on them.
     if (state.rolled.length > 0)
@@ -99,7 +100,7 @@ export class LogWriter {
   async close(): Promise<void> {
     const state = this.#state;
     await this.exclusively(() => this.#finishRolled());
-    await this.exclusively(() => this.#cutPadding());
+    await this.exclusively(() => this.#removePadding());
     const { active } = state;
     if (state.logEndOffset === state.cleanEndOffset && state.generation === 0) return;
     if (state.failed !== undefined || (!active.created && state.segments.length === 1)) return;
@@ -223,7 +224,7 @@ export class LogWriter {
     try {
       if (segment.removed) return;
       if (segment.mustRewrite) await this.#rewrite(segment);
-      await this.#orDoubt(segment, this.#files.sync(segment.baseOffset));
+      await this.#awaitSync(segment, this.#files.sync(segment.baseOffset));
       segment.mustRewrite = false;
     } catch (error) {
       // Ignore the error if retention has deleted the segment in the meantime.
@@ -232,9 +233,9 @@ export class LogWriter {
   }
 
   /** Waits for an operation that ends in an fsync, and handles a failure of that fsync. */
-  #orDoubt(segment: Segment, synced: Promise<void>): Promise<void> {
+  #awaitSync(segment: Segment, synced: Promise<void>): Promise<void> {
     return synced.catch(async (error) => {
-      throw await this.#noted(segment, error);
+      throw await this.#classifySyncError(segment, error);
     });
   }
 
@@ -242,10 +243,10 @@ export class LogWriter {
    * If an fsync failed on a full disk, marks the segment for rewriting and returns the disk-full error. Other
    * errors are returned unchanged.
    */
-  async #noted(segment: Segment, error: unknown): Promise<unknown> {
+  async #classifySyncError(segment: Segment, error: unknown): Promise<unknown> {
     const cause = error instanceof FailedSync ? error.cause : undefined;
     if (!isDiskFull(cause)) return error;
-    await this.#doubt(segment);
+    await this.#markSyncFailed(segment);
     return cause;
   }
 
@@ -253,9 +254,9 @@ export class LogWriter {
    * Records a failed fsync. All unsynced data in the segment must be written again before another fsync can
    * be trusted. The failure is also recorded on disk, in case the process exits first.
    */
-  async #doubt(segment: Segment): Promise<void> {
+  async #markSyncFailed(segment: Segment): Promise<void> {
     segment.mustRewrite = true;
-    await this.#context.doubtPageCache();
+    await this.#context.recordFailedSync();
   }
 
   /**
@@ -270,44 +271,46 @@ export class LogWriter {
     const from = { position: 0, offset: baseOffset, endPosition, rewriteFrom };
     const { nextOffset } = await scanSegment(this.#files, baseOffset, from, () => {});
     if (nextOffset < endOffset)
-      throw new Error(`segment ${baseOffset} lost its records from offset ${nextOffset} on because the disk was full`);
+      throw new Error(
+        `segment ${baseOffset} lost its records from offset ${nextOffset} on because the disk was full`,
+      );
   }
 
-  async #cutPadding(): Promise<void> {
+  async #removePadding(): Promise<void> {
     if (this.#padding === undefined) return;
     const { segment, position } = this.#padding;
-    await this.#orDoubt(segment, this.#files.truncate(segment.baseOffset, position));
+    await this.#awaitSync(segment, this.#files.truncate(segment.baseOffset, position));
     this.#padding = undefined;
   }
 
   /** Writes batches to their segment. Returns whether they are durable, too. */
   async #write({ segment, position, parts }: PendingWrite): Promise<boolean> {
     const bytes = parts.reduce((sum, part) => sum + part.length, 0);
-    const way = this.ways.next(this.#state.flush, bytes, this.#padding?.segment === segment);
-    const sync = way !== 'unsynced';
+    const mode = this.#writeMode.next(this.#state, bytes, this.#padding?.segment === segment);
+    const sync = mode !== 'unsynced';
     // Remove the padding before any other kind of write. If the process were killed during such a write, the
     // padding would make the partial batch look complete but corrupt.
-    if (this.#padding && (way !== 'direct' || this.#padding.segment !== segment))
-      await this.exclusively(() => this.#cutPadding());
+    if (this.#padding && (mode !== 'direct' || this.#padding.segment !== segment))
+      await this.exclusively(() => this.#removePadding());
     segment.mayExist = true;
-    if (way === 'direct') this.#padding = { segment, position };
+    if (mode === 'direct') this.#padding = { segment, position };
     try {
-      await this.#files.write(segment.baseOffset, position, parts, way);
-      if (way === 'direct') this.#padding = { segment, position: position + bytes };
+      await this.#files.write(segment.baseOffset, position, parts, mode);
+      if (mode === 'direct') this.#padding = { segment, position: position + bytes };
       if (!sync && segment !== this.#state.active) await this.#sync(segment);
     } catch (thrown) {
-      const error = await this.#noted(segment, thrown);
+      const error = await this.#classifySyncError(segment, thrown);
       if (isDiskFull(error)) {
         // NFS reports a write error on a later write, so records that were already acknowledged may be
         // affected.
-        if (!sync) await this.#doubt(segment);
+        if (!sync) await this.#markSyncFailed(segment);
         // Roll back the partial write to free its space, above all for the metadata log.
-        await this.#orDoubt(segment, this.#files.truncate(segment.baseOffset, position));
+        await this.#awaitSync(segment, this.#files.truncate(segment.baseOffset, position));
       }
       throw error;
     }
     if (!segment.created) {
-      await this.#files.syncFolder();
+      await this.#files.syncDirectory();
       segment.created = true;
     }
     return sync;
@@ -331,7 +334,7 @@ export class LogWriter {
 
   async #finish({ segment, index, producers }: RolledSegment): Promise<void> {
     const { baseOffset, endOffset } = segment;
-    if (this.#padding?.segment === segment) await this.#cutPadding();
+    if (this.#padding?.segment === segment) await this.#removePadding();
     if (endOffset > this.#state.durableOffset) await this.#sync(segment);
     try {
       if (index !== undefined && !segment.removed) await this.#files.writeIndex(baseOffset, index.encode());
@@ -346,44 +349,45 @@ export class LogWriter {
   }
 
   /** Applies the pending truncation to the files. Safe to repeat after a failure or a further truncation. */
-  async #carryOutCut(generation: number): Promise<void> {
+  async #applyTruncation(generation: number): Promise<void> {
     const state = this.#state;
-    await this.#cutPadding();
-    if (state.cut?.kind === 'truncate' && state.cut.at === undefined) await this.#locateCut(generation);
+    await this.#removePadding();
+    if (state.truncation?.kind === 'truncate' && state.truncation.at === undefined)
+      await this.#locateTruncation(generation);
     // Write pending snapshots first, because the producer states are rebuilt from them after the truncation.
     await this.#finishRolled();
     // Lower the checkpointed recovery point first, or recovery would treat the truncated records as lost.
     if (generation === state.generation) await this.#context.persistOffsets();
-    const { cut } = state;
-    if (generation !== state.generation || cut === undefined) return;
-    for (const segment of [...cut.doomed, state.active]) this.#context.indexCache.forget(segment);
-    if (cut.kind === 'reset') await this.#replaceFolder();
-    else await this.#truncateFiles(cut);
+    const { truncation } = state;
+    if (generation !== state.generation || truncation === undefined) return;
+    for (const segment of [...truncation.toRemove, state.active]) this.#context.indexCache.forget(segment);
+    if (truncation.kind === 'reset') await this.#replaceDirectory();
+    else await this.#truncateFiles(truncation);
   }
 
-  async #locateCut(generation: number): Promise<void> {
+  async #locateTruncation(generation: number): Promise<void> {
     const { segment, baseOffset, position } = await this.#reader.find(this.#state.logEndOffset);
-    if (generation === this.#state.generation) this.#state.cutSegments(segment, baseOffset, position);
+    if (generation === this.#state.generation) this.#state.truncateSegments(segment, baseOffset, position);
   }
 
-  async #truncateFiles(cut: NonNullable<LogState['cut']>): Promise<void> {
+  async #truncateFiles(truncation: NonNullable<LogState['truncation']>): Promise<void> {
     // Capture the active segment now, because a further truncation may change it during the awaits below.
     const { active } = this.#state;
     // Remove the newest first, each durably before the next, so that a crash leaves a prefix, never a gap.
-    for (const segment of cut.doomed.toReversed()) {
+    for (const segment of truncation.toRemove.toReversed()) {
       if (!segment.mayExist) continue;
       await this.#files.removeSegment(segment.baseOffset);
-      await this.#files.syncFolder();
+      await this.#files.syncDirectory();
     }
     const { snapshots } = await this.#files.list();
-    for (const offset of snapshots) if (offset > cut.offset) await this.#files.removeSnapshot(offset);
+    for (const offset of snapshots) if (offset > truncation.offset) await this.#files.removeSnapshot(offset);
     await this.#files.removeIndex(active.baseOffset);
-    await this.#files.syncFolder();
+    await this.#files.syncDirectory();
     if (active.mayExist)
-      await this.#orDoubt(active, this.#files.truncate(active.baseOffset, cut.at?.position ?? 0));
+      await this.#awaitSync(active, this.#files.truncate(active.baseOffset, truncation.at?.position ?? 0));
   }
 
-  async #replaceFolder(): Promise<void> {
+  async #replaceDirectory(): Promise<void> {
     const { disk } = this.#context;
     await this.#context.moveToTrash(this.#files.folder);
     await disk.mkdir(this.#files.folder);

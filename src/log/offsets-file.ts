@@ -1,6 +1,6 @@
 import type { Disk, Logger } from '../platform/ports.ts';
 import { decodeOffsets, encodeOffsets, type OffsetsCheckpoint } from './checkpoint-format.ts';
-import { readChecked, severalAtOnce, writeAtomically } from './file-helpers.ts';
+import { forEachConcurrently, readChecked, writeAtomically } from './file-helpers.ts';
 import type { PartitionLog } from './partition-log.ts';
 
 export const OFFSETS_FILE = 'offsets-checkpoint';
@@ -44,7 +44,7 @@ export class OffsetsFile {
       return due ? [{ log, due }] : [];
     });
     // Waits for all writes even if one fails, because the next checkpoint writes the same files.
-    await severalAtOnce(epochs, this.#filesAtOnceMax, ({ log, due }) => log.writer.writeEpochs(due));
+    await forEachConcurrently(epochs, this.#filesAtOnceMax, ({ log, due }) => log.writer.writeEpochs(due));
     const bytes = encodeOffsets(entries);
     if (this.#onDisk !== undefined && equalBytes(bytes, this.#onDisk)) return;
     // If the write fails, the file may have the old contents or the new ones.

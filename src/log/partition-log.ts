@@ -8,19 +8,19 @@ import { KafkaError } from '../protocol/errors.ts';
 import { decodeProducers, encodeProducers, type OffsetsCheckpoint } from './checkpoint-format.ts';
 import { LogCleaner } from './compaction/log-cleaner.ts';
 import { isDiskFull } from './file-helpers.ts';
+import type { GroupCommit } from './group-commit.ts';
+import { LogFlusher } from './group-commit.ts';
 import type { EpochEnd, EpochStart } from './leader-epochs.ts';
 import { appendFollowerRecords, appendLeaderBatch, appendMarker, type LeaderAppend } from './log-append.ts';
 import { checkpointOf, epochsDue } from './log-checkpoint.ts';
 import type { LogConfig } from './log-config.ts';
 import type { LogContext } from './log-context.ts';
 import type { LogFiles } from './log-files.ts';
-import { LogFlusher } from './log-flusher.ts';
 import { LogReader } from './log-reader.ts';
 import { LogScrub } from './log-scrub.ts';
 import type { FetchedRecords, LogState } from './log-state.ts';
 import { LogWriter } from './log-writer.ts';
 import type { CheckOptions, ProducerEntry, SentMarker } from './producer-states.ts';
-import type { Rounds } from './rounds.ts';
 import { type TimestampedOffset, TimestampSearch } from './timestamp-search.ts';
 import type { AbortedTransaction } from './transactions.ts';
 
@@ -53,23 +53,25 @@ export class PartitionLog {
     state: LogState;
     files: LogFiles;
     context: LogContext;
-    rounds: Rounds;
+    groupCommit: GroupCommit;
   }) {
     this.topicId = o.topicId;
     this.partition = o.partition;
     this.name = `${o.topicId}-${o.partition}`;
     this.#state = o.state;
     this.#context = o.context;
-    const onDamage = (cause: unknown, soundOffset: number) => this.#fail(cause, soundOffset);
-    this.#reader = new LogReader(o.state, o.files, o.context, onDamage);
+    const onCorruption = (cause: unknown, validOffset: number) => this.#fail(cause, validOffset);
+    this.#reader = new LogReader(o.state, o.files, o.context, onCorruption);
     this.#search = new TimestampSearch(o.state, this.#reader, o.context.limits.coldReadBytes);
-    this.writer = new LogWriter(o.state, o.files, this.#reader, o.context, (error) => o.rounds.fail(error));
+    this.writer = new LogWriter(o.state, o.files, this.#reader, o.context, (error) =>
+      o.groupCommit.fail(error),
+    );
     const onSynced = () => this.onSynced(this);
-    const flushed = { name: this.name, onSynced, onDamage };
-    this.flusher = new LogFlusher(flushed, o.state, this.writer, o.context, o.rounds);
+    const flushed = { name: this.name, onSynced, onCorruption };
+    this.flusher = new LogFlusher(flushed, o.state, this.writer, o.context, o.groupCommit);
     const isClosed = () => this.#isClosed;
     this.cleaner = new LogCleaner(o.state, o.files, this.#reader, this.writer, o.context, isClosed);
-    this.scrub = new LogScrub(this.#ids, o.state, o.files, o.context, isClosed, onDamage);
+    this.scrub = new LogScrub(this.#ids, o.state, o.files, o.context, isClosed, onCorruption);
   }
 
   get config(): LogConfig {
@@ -122,16 +124,16 @@ export class PartitionLog {
 
   /**
    * Set to `corrupt` if records that were written cannot be read. The log then rejects appends. The replica
-   * must go offline, reset the log or truncate it to `soundOffset` or lower, and fetch the records again.
+   * must go offline, reset the log or truncate it to `validOffset` or lower, and fetch the records again.
    */
   get failed(): 'corrupt' | undefined {
     return this.#state.failed;
   }
 
   /** Records below this offset are readable. It equals `logEndOffset` unless the log `failed` while open. */
-  get soundOffset(): number {
-    const { failed, soundOffset, logEndOffset } = this.#state;
-    return failed === undefined ? logEndOffset : Math.min(soundOffset, logEndOffset);
+  get validOffset(): number {
+    const { failed, validOffset, logEndOffset } = this.#state;
+    return failed === undefined ? logEndOffset : Math.min(validOffset, logEndOffset);
   }
 
   /**
@@ -139,7 +141,7 @@ export class PartitionLog {
    * succeeds.
    */
   get isDiskFull(): boolean {
-    return this.flusher.noRoom !== undefined;
+    return this.flusher.diskFullCode !== undefined;
   }
 
   /** False while the disk is full or below the free space threshold. Callers should not append then. */
@@ -164,7 +166,7 @@ export class PartitionLog {
     leaderEpoch: number,
     nowWallMs: number,
     options: CheckOptions = {},
-    round: 'next' | 'deferred' = 'next',
+    flush: 'next' | 'deferred' = 'next',
   ): LeaderAppend {
     this.#checkLeader(leaderEpoch);
     const { budget, freeSpace, limits } = this.#context;
@@ -178,7 +180,7 @@ export class PartitionLog {
     const result = appendLeaderBatch(this.#state, batch, leaderEpoch, nowWallMs, options);
     if (!result.duplicate) this.flusher.defer();
     // Also flush for a duplicate, because the original batch may still be deferred.
-    if (round === 'next') this.writeDeferred();
+    if (flush === 'next') this.writeDeferred();
     return result;
   }
 
@@ -218,7 +220,7 @@ export class PartitionLog {
    */
   appendAsFollower(records: Uint8Array): { lastOffset: number } {
     this.#checkWritable();
-    this.writer.ways.isFollowing = true;
+    this.#state.isFollowing = true;
     try {
       return { lastOffset: appendFollowerRecords(this.#state, records, this.#context.clock.wallMs()) };
     } finally {
@@ -299,13 +301,13 @@ export class PartitionLog {
     if (offset >= state.logEndOffset && state.failed === undefined) {
       // Also remove any epoch in which this replica was leader but wrote no record (KIP-279).
       state.epochs.truncateFromEnd(state.logEndOffset);
-      return state.cut === undefined ? Promise.resolve() : this.flusher.cut();
+      return state.truncation === undefined ? Promise.resolve() : this.flusher.truncation();
     }
     const from = { name: this.name, offset, logEndOffset: state.logEndOffset };
     this.#context.logger.debug(from, 'Truncating the log');
     this.#context.events.truncations.add();
-    state.truncate(Math.min(offset, this.soundOffset));
-    return this.flusher.cut();
+    state.truncate(Math.min(offset, this.validOffset));
+    return this.flusher.truncation();
   }
 
   /** Encodes the producer states at the log start offset, for a follower that restarts its log there. */
@@ -329,7 +331,7 @@ export class PartitionLog {
     this.#context.events.truncations.add();
     const { producers = [] } = (producerSnapshot && decodeProducers(producerSnapshot)) ?? {};
     this.#state.reset(offset, epochBefore, producers, this.#context.clock.wallMs());
-    return this.flusher.cut();
+    return this.flusher.truncation();
   }
 
   /** Moves the high watermark forward, at most to the log's end; a lower one is ignored. */
@@ -370,9 +372,9 @@ export class PartitionLog {
   async applyRetention(nowWallMs: number): Promise<void> {
     const state = this.#state;
     state.producers.expire(nowWallMs - this.#context.limits.producerExpirationMs);
-    if (state.failed !== undefined || this.isCut || this.#isClosed) return;
+    if (state.failed !== undefined || this.isTruncating || this.#isClosed) return;
     if (state.config.retentionMs >= 0) await this.#reader.loadTimestamps(nowWallMs);
-    if (this.isCut || this.#isClosed) return;
+    if (this.isTruncating || this.#isClosed) return;
     if (state.rollsIdle(nowWallMs)) this.flusher.request();
     const segments = state.expire(nowWallMs);
     if (segments > 0) {
@@ -396,8 +398,8 @@ export class PartitionLog {
   }
 
   /** @internal A truncation or reset is not on disk yet. */
-  get isCut(): boolean {
-    return this.#state.cut !== undefined;
+  get isTruncating(): boolean {
+    return this.#state.truncation !== undefined;
   }
 
   /** @internal Waits for all file operations of a closed log, then frees its memory. */
@@ -418,11 +420,14 @@ export class PartitionLog {
     return { topicId: this.topicId, partition: this.partition };
   }
 
-  #fail(cause: unknown, soundOffset: number): void {
+  #fail(cause: unknown, validOffset: number): void {
     if (this.#state.failed !== undefined || this.#isClosed || isDiskFull(cause)) return;
-    this.#state.fail(soundOffset, []);
+    this.#state.fail(validOffset, []);
     const reason = asError(cause).message;
-    this.#context.logger.error({ ...this.#ids, reason, soundOffset }, 'The log is corrupt; taking it offline');
+    this.#context.logger.error(
+      { ...this.#ids, reason, soundOffset: validOffset },
+      'The log is corrupt; taking it offline',
+    );
     this.#context.events.corruptions.add();
     this.onFailed(this);
   }
@@ -436,18 +441,27 @@ export class PartitionLog {
     // The log cannot contain an epoch newer than the current leader's. The epoch field, which no checksum
     // covers, must be corrupt.
     if (last !== undefined && last.epoch > leaderEpoch)
-      this.#fail(new Error(`the log contains epoch ${last.epoch}, which is newer than the leader epoch ${leaderEpoch}`), last.startOffset);
+      this.#fail(
+        new Error(
+          `the log contains epoch ${last.epoch}, which is newer than the leader epoch ${leaderEpoch}`,
+        ),
+        last.startOffset,
+      );
     this.#checkWritable();
-    this.writer.ways.isFollowing = false;
+    this.#state.isFollowing = false;
   }
 
   #checkWritable(): void {
     this.#checkOpen();
     if (this.#state.failed !== undefined) {
-      throw new KafkaError('KAFKA_STORAGE_ERROR', `cannot append to the log ${this.name} because it is corrupt`);
+      throw new KafkaError(
+        'KAFKA_STORAGE_ERROR',
+        `cannot append to the log ${this.name} because it is corrupt`,
+      );
     }
-    const { noRoom } = this.flusher;
-    if (noRoom !== undefined) throw new KafkaError('KAFKA_STORAGE_ERROR', `the disk is full (${noRoom})`);
-    if (this.isCut) throw new Error(`append to ${this.name} before its truncation was durable`);
+    const { diskFullCode } = this.flusher;
+    if (diskFullCode !== undefined)
+      throw new KafkaError('KAFKA_STORAGE_ERROR', `the disk is full (${diskFullCode})`);
+    if (this.isTruncating) throw new Error(`append to ${this.name} before its truncation was durable`);
   }
 }

@@ -309,7 +309,10 @@ function checkTransaction(
   const isTransactional = (attributes & ATTRIBUTE.transactional) !== 0;
   const isOpen = entry !== undefined && entry.txnStartOffset >= 0;
   if (isOpen && !isTransactional)
-    throw new KafkaError('INVALID_TXN_STATE', `producer ${producerId} sent a non-transactional batch during an open transaction`);
+    throw new KafkaError(
+      'INVALID_TXN_STATE',
+      `producer ${producerId} sent a non-transactional batch during an open transaction`,
+    );
   if (isOpen && producerEpoch > entry.epoch)
     throw new KafkaError(
       'CONCURRENT_TRANSACTIONS',

@@ -93,7 +93,9 @@ export function tooFarAhead(
     { name: 'microseconds', perMs: 1e3 },
     { name: 'nanoseconds', perMs: 1e6 },
   ].find(({ perMs }) => Math.abs(timestampMs / perMs - nowWallMs) < YEAR_MS);
-  const cause = unit ? `it looks like ${unit.name}; timestamps are milliseconds` : "check the producer's and the broker's clocks";
+  const cause = unit
+    ? `it looks like ${unit.name}; timestamps are milliseconds`
+    : "check the producer's and the broker's clocks";
   return (
     `the timestamp ${timestampMs} is ${timestampMs - nowWallMs} ms ahead of the broker's clock, and message.timestamp.after.max.ms is ` +
     `${timestampAfterMaxMs}: ${cause}`

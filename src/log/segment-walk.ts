@@ -1,6 +1,6 @@
 /** Reads whole segments for compaction and scrubbing, in small, throttled steps. */
 
-import { DamagedSegment, type LogReader } from './log-reader.ts';
+import { CorruptSegment, type LogReader } from './log-reader.ts';
 import type { Segment } from './segment.ts';
 import type { ScanStart, SegmentScan } from './segment-scan.ts';
 
@@ -18,17 +18,17 @@ export class Interrupted extends Error {}
 export class Walk {
   readonly #reader: LogReader;
   readonly #pace: Pace;
-  readonly isVoid: () => boolean;
+  readonly isCancelled: () => boolean;
 
-  constructor(reader: LogReader, pace: Pace, isVoid: () => boolean) {
+  constructor(reader: LogReader, pace: Pace, isCancelled: () => boolean) {
     this.#reader = reader;
     this.#pace = pace;
-    this.isVoid = isVoid;
+    this.isCancelled = isCancelled;
   }
 
   /** Throws `Interrupted` if the walk was cancelled or one of `segments` was removed. */
   check(segments: readonly Segment[]): void {
-    if (this.isVoid() || segments.some(({ removed }) => removed)) throw new Interrupted();
+    if (this.isCancelled() || segments.some(({ removed }) => removed)) throw new Interrupted();
   }
 
   /**
@@ -41,7 +41,7 @@ export class Walk {
     while (at.position < endPosition) {
       const scan = await this.#reader.within(segment, async () => {
         const scanned = await read({ ...at, endPosition, chunkBytes: STEP_BYTES });
-        if (scanned.position === at.position) throw new DamagedSegment(segment, scanned.nextOffset);
+        if (scanned.position === at.position) throw new CorruptSegment(segment, scanned.nextOffset);
         return scanned;
       });
       this.check([segment]);

@@ -14,7 +14,7 @@ const BOOT_FILE = '.boot';
 const LOSS_FILE = '.loss';
 const NOTHING = new Uint8Array(0);
 
-export class StopMarks {
+export class ShutdownMarkers {
   readonly #disk: Disk;
   readonly #dir: string;
   readonly #bootId: string;
@@ -22,7 +22,7 @@ export class StopMarks {
   /** True if the last shutdown was clean. */
   readonly isClean: boolean;
   /** True if an earlier process detected a possible loss of unsynced data but exited before reporting it. */
-  readonly #isUntold: boolean;
+  readonly #isLossUnreported: boolean;
 
   private constructor(
     disk: Disk,
@@ -36,16 +36,22 @@ export class StopMarks {
     this.#bootId = bootId;
     this.#lastBootId = lastBootId;
     this.isClean = names.includes(CLEAN_FILE);
-    this.#isUntold = names.includes(LOSS_FILE);
+    this.#isLossUnreported = names.includes(LOSS_FILE);
   }
 
   /** Reads the markers and updates them for an open directory. Call it before modifying any log. */
-  static async take(disk: Disk, dir: string, names: readonly string[]): Promise<StopMarks> {
+  static async take(disk: Disk, dir: string, names: readonly string[]): Promise<ShutdownMarkers> {
     const bootId = await disk.bootId();
     const lastBoot = await readChecked(disk, `${dir}/${BOOT_FILE}`);
-    const marks = new StopMarks(disk, dir, names, bootId, lastBoot && new TextDecoder().decode(lastBoot));
+    const marks = new ShutdownMarkers(
+      disk,
+      dir,
+      names,
+      bootId,
+      lastBoot && new TextDecoder().decode(lastBoot),
+    );
     // Write `.loss` first. Once the other markers change, a later startup could no longer detect the loss.
-    if (!marks.nothingLost && !marks.#isUntold) await writeAtomically(disk, dir, LOSS_FILE, NOTHING);
+    if (!marks.nothingLost && !marks.#isLossUnreported) await writeAtomically(disk, dir, LOSS_FILE, NOTHING);
     if (marks.isClean) {
       // Durably remove `.clean` before any write, or a later crash would look like a clean shutdown.
       await disk.remove(`${dir}/${CLEAN_FILE}`);
@@ -56,7 +62,7 @@ export class StopMarks {
 
   /** True unless acknowledged but unsynced writes may have been lost without the controller knowing. */
   get nothingLost(): boolean {
-    return !this.#isUntold && (this.isClean || !this.pageCacheLost);
+    return !this.#isLossUnreported && (this.isClean || !this.pageCacheLost);
   }
 
   get pageCacheLost(): boolean {

@@ -4,8 +4,8 @@
  * write costs an fsync, which would slow down a failover of thousands of partitions.
  */
 
-import type { LogConfig } from './log-config.ts';
 import type { LogContext } from './log-context.ts';
+import type { LogState } from './log-state.ts';
 
 /** A `direct` write bypasses the page cache, is also fsynced, and leaves padding after the last batch. */
 export type WriteMode = 'unsynced' | 'synced' | 'direct';
@@ -13,8 +13,6 @@ export type WriteMode = 'unsynced' | 'synced' | 'direct';
 const SECOND_MS = 1000;
 
 export class WriteModeSelector {
-  /** The last batches came from another replica. */
-  isFollowing = false;
   readonly #context: Pick<LogContext, 'clock' | 'limits' | 'mayPad'>;
   /** The bytes that were written in the second that began at `#sinceMs`. */
   #bytes = 0;
@@ -28,10 +26,14 @@ export class WriteModeSelector {
    * Returns the mode for the next write. A padded segment keeps using direct I/O while the replica is a
    * follower.
    */
-  next(flush: LogConfig['flush'], bytes: number, isPadded: boolean): WriteMode {
+  next(
+    { flush, isFollowing }: Pick<LogState, 'flush' | 'isFollowing'>,
+    bytes: number,
+    isPadded: boolean,
+  ): WriteMode {
     if (flush !== 'sync') return 'unsynced';
     const { clock, limits, mayPad } = this.#context;
-    if (!this.isFollowing || limits.directBytesPerSecondMin === 0) return 'synced';
+    if (!isFollowing || limits.directBytesPerSecondMin === 0) return 'synced';
     if (isPadded) return 'direct';
     const nowMs = clock.monotonicMs();
     if (nowMs - this.#sinceMs >= SECOND_MS) [this.#bytes, this.#sinceMs] = [0, nowMs];

@@ -49,9 +49,9 @@ export type BootstrapDecision =
 export function decideBootstrap(
   self: ReplicaKey,
   voterIds: readonly number[],
-  answers: ReadonlyMap<number, PeerResponse>,
+  responses: ReadonlyMap<number, PeerResponse>,
 ): BootstrapDecision {
-  const clusters = [...answers.values()].flatMap((answer) => answer.cluster ?? []);
+  const clusters = [...responses.values()].flatMap((answer) => answer.cluster ?? []);
   const [membership] = clusters;
   if (membership) {
     const other = clusters.find((cluster) => cluster.clusterId !== membership.clusterId);
@@ -61,7 +61,7 @@ export function decideBootstrap(
       `the configured voters belong to different clusters, ${membership.clusterId} and ${other.clusterId}`,
     );
   }
-  const silent = voterIds.filter((id) => id !== self.id && !answers.has(id));
+  const silent = voterIds.filter((id) => id !== self.id && !responses.has(id));
   if (silent.length > 0) {
     return {
       kind: 'wait',
@@ -73,7 +73,7 @@ export function decideBootstrap(
     return { kind: 'wait', reason: `waiting for voter ${lowest} to create the cluster` };
   const voters = voterIds.map((id) => ({
     id,
-    directoryId: answers.get(id)?.directoryId ?? self.directoryId,
+    directoryId: responses.get(id)?.directoryId ?? self.directoryId,
   }));
   return { kind: 'create', voters };
 }
@@ -94,7 +94,7 @@ export interface BootstrapOptions {
 const PROBE_DELAY_MS_MIN = 50;
 const PROBE_DELAY_MS_MAX = 1000;
 /** At most this many different reasons for waiting are logged. */
-const TOLD_MAX = 100;
+const LOGGED_MAX = 100;
 
 /**
  * Bootstraps a node with an empty data directory: probes the configured voters until it can join or create a
@@ -102,10 +102,10 @@ const TOLD_MAX = 100;
  */
 export class Bootstrap {
   readonly #options: BootstrapOptions;
-  readonly #answers = new Map<number, PeerResponse>();
+  readonly #responses = new Map<number, PeerResponse>();
   /** The reason why the last probe failed, by voter id. */
   readonly #failures = new Map<number, string>();
-  readonly #told = new Set<string>();
+  readonly #logged = new Set<string>();
   #blockedOn: string | undefined;
   #stopped = false;
   #isTooOld = false;
@@ -131,7 +131,7 @@ export class Bootstrap {
       await Promise.all(voterIds.filter((id) => id !== self.id).map((id) => this.#probe(id)));
       if (this.#stopped) throw new RaftError('STOPPED', 'stopped before the node joined a cluster');
       if (this.#isTooOld) throw tooOld(catalogueVersion);
-      const decision = decideBootstrap(self, voterIds, this.#answers);
+      const decision = decideBootstrap(self, voterIds, this.#responses);
       if (decision.kind === 'create') return this.#create(decision.voters);
       if (decision.kind === 'join') {
         const { clusterId, voters } = decision.membership;
@@ -153,8 +153,8 @@ export class Bootstrap {
     this.#blockedOn = reason;
     // Log each reason only once, because reasons can alternate: a machine whose node is stopped refuses the
     // connection, and a machine that is down times out.
-    if (this.#told.has(reason) || this.#told.size >= TOLD_MAX) return;
-    this.#told.add(reason);
+    if (this.#logged.has(reason) || this.#logged.size >= LOGGED_MAX) return;
+    this.#logged.add(reason);
     this.#options.logger.info({ reason }, 'Not part of a cluster yet');
   }
 
@@ -167,7 +167,7 @@ export class Bootstrap {
    * Called when a peer probes this node. If that peer has not responded yet, it is now up, so probe it again.
    */
   greetedBy(id: number): void {
-    if (!this.#answers.has(id)) this.nudge();
+    if (!this.#responses.has(id)) this.nudge();
   }
 
   stop(): void {
@@ -195,7 +195,7 @@ export class Bootstrap {
   /** Probes one voter. Its previous response is discarded, because its disk may have been replaced since. */
   async #probe(id: number): Promise<void> {
     const { self } = this.#options;
-    this.#answers.delete(id);
+    this.#responses.delete(id);
     this.#failures.delete(id);
     try {
       const wire = await this.#options.send(id, QuorumHello, {
@@ -214,7 +214,7 @@ export class Bootstrap {
         return;
       }
       const cluster = clusterId === null ? undefined : { clusterId, voters: voters.map(voterFromWire) };
-      this.#answers.set(id, { directoryId, cluster });
+      this.#responses.set(id, { directoryId, cluster });
     } catch (error) {
       this.#failures.set(id, asError(error).message);
     }

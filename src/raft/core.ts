@@ -5,7 +5,7 @@
  *
  * - Pure core: `types.ts` (inputs and effects), `state.ts` (state shared by all roles), `log-view.ts` (the
  *   in-memory log), `voter-set.ts` and `voter-changes.ts` (membership), `roles.ts` (role transitions),
- *   `election.ts`, `leader.ts`, `sending.ts`, `progress.ts`, `read-index.ts` (linearizable reads),
+ *   `election.ts`, `leader.ts`, `sending.ts`, `commit.ts`, `progress.ts`, `read-index.ts` (linearizable reads),
  *   `follower.ts`, `snapshots.ts`.
  * - Shell: `raft-node.ts` (`RaftNode`, the public class), `driver.ts` (executes effects), `wire.ts` (converts
  *   core messages to protocol messages), `bootstrap.ts` (first startup), `voter-admin.ts` (operators' voter
@@ -35,7 +35,7 @@ import {
 } from './leader.ts';
 import { adapt } from './progress.ts';
 import { requestRead, settleReads } from './read-index.ts';
-import { adoptEpoch, armRetryTimer, followByHearsay } from './roles.ts';
+import { adoptEpoch, armRetryTimer, followReportedLeader } from './roles.ts';
 import { broadcast } from './sending.ts';
 import { onChunkFailed, onSnapshotRequest, onSnapshotResponse, onSnapshotSaved } from './snapshots.ts';
 import type { RaftStart } from './state.ts';
@@ -48,10 +48,10 @@ import type {
   Request,
   Response,
   VoterChange,
-  VoterRefusal,
+  VoterRejection,
 } from './types.ts';
 import { keyOf } from './types.ts';
-import { changeVoters, isRemovedForGood, maybeReplaceWiped, nextVoterSet } from './voter-changes.ts';
+import { changeVoters, isRemovalCommitted, maybeReplaceWiped, nextVoterSet } from './voter-changes.ts';
 
 export type { RaftStart } from './state.ts';
 
@@ -124,7 +124,7 @@ export class RaftCore {
         startResigning(s, nowMs);
         break;
     }
-    if (isRemovedForGood(s)) startResigning(s, nowMs);
+    if (isRemovalCommitted(s)) startResigning(s, nowMs);
     maybeReplaceWiped(s, nowMs);
     return s.takeEffects();
   }
@@ -136,7 +136,7 @@ export class RaftCore {
       return;
     }
     if (nowMs < s.electionDeadlineMs) return;
-    if (s.mayStand) {
+    if (s.mayCampaign) {
       startPreVote(s, nowMs);
       // This node may have been removed from the voter set without knowing. A hello registers it as an
       // observer, so that it receives the entry that removed it.
@@ -177,7 +177,7 @@ export class RaftCore {
   }
 
   /** Returns the reason why this voter change would be rejected now, or undefined if it is allowed. */
-  refuseVoterChange(change: VoterChange, nowMs: number): VoterRefusal | undefined {
+  checkVoterChange(change: VoterChange, nowMs: number): VoterRejection | undefined {
     const next = nextVoterSet(this.#s, change, nowMs);
     return typeof next === 'string' ? next : undefined;
   }
@@ -244,7 +244,7 @@ export class RaftCore {
     progress.lastContactMs = nowMs;
     const sent = progress.inFlight.get(request);
     if (progress.inFlight.delete(request)) adapt(progress, request, true);
-    if (sent) progress.answeredRound = Math.max(progress.answeredRound, sent.round);
+    if (sent) progress.respondedRound = Math.max(progress.respondedRound, sent.round);
     if (request.type === 'append' && response.type === 'append') {
       onAppendResponse(s, progress, request, response, sent?.matchIndex, nowMs);
     } else if (request.type === 'snapshot' && response.type === 'snapshot') {
@@ -271,7 +271,7 @@ export class RaftCore {
     const leader = known ?? { id: response.leaderId, directoryId: '' };
     if (!s.isVoter) {
       adoptEpoch(s, response.epoch, nowMs);
-      followByHearsay(s, leader.id, nowMs);
+      followReportedLeader(s, leader.id, nowMs);
     }
     if (leader.id !== from.id)
       s.send(leader, { type: 'hello', lastIndex: s.log.lastIndex }, { afterSync: false });

@@ -5,7 +5,6 @@ import type { LogBase } from './log-view.ts';
 import { RAFT_METRICS } from './metrics.ts';
 import type { RaftStorage } from './storage.ts';
 import type { Effect, Entry, Input, ReplicaKey, Request, Response, Role } from './types.ts';
-import { isSeenBy, type View, viewOf } from './view.ts';
 
 /**
  * The state machine that Raft replicates. Calls are synchronous and in log order. An exception crashes the
@@ -271,10 +270,7 @@ export class RaftDriver {
     try {
       response = await this.#options.request(to, await this.#withChunk(request));
     } catch (error) {
-      this.#options.platform.logger.debug(
-        { to: to.id, type: request.type, error },
-        'A Raft request failed',
-      );
+      this.#options.platform.logger.debug({ to: to.id, type: request.type, error }, 'A Raft request failed');
     }
     if (response) this.input({ kind: 'response', from: to, request, response });
     else this.input({ kind: 'failed', to, request });
@@ -306,7 +302,7 @@ export class RaftDriver {
     }
     this.#maybeSnapshot();
     this.#armTimer();
-    if (this.#announced && isSeenBy(this.#announced, core)) return;
+    if (this.#announced && isViewCurrent(this.#announced, core)) return;
     this.#announced = viewOf(core);
     this.#countElections(state.role, state.epoch);
     this.#options.onChange();
@@ -394,4 +390,45 @@ export class RaftDriver {
 
 function bytesOf(entries: readonly Entry[]): number {
   return entries.reduce((bytes, { payload }) => bytes + payload.length, 0);
+}
+
+/** The state whose changes trigger `onChange`. */
+interface View {
+  readonly role: Role;
+  readonly leaderId: number | undefined;
+  readonly epoch: number;
+  readonly canPropose: boolean;
+  /** True once an entry of this epoch is committed, which means that its leader is active. */
+  readonly isDecided: boolean;
+  readonly voterSetIndex: number;
+  readonly areVotersCommitted: boolean;
+}
+
+function viewOf({ state, canPropose }: RaftCore): View {
+  const { role, leaderId, epoch, log, commitIndex } = state;
+  const { voterSetIndex } = log;
+  return {
+    role,
+    leaderId,
+    epoch,
+    canPropose,
+    isDecided: log.epochAt(commitIndex) === epoch,
+    voterSetIndex,
+    areVotersCommitted: voterSetIndex <= commitIndex,
+  };
+}
+
+/** Returns whether `view` still matches the core. It avoids allocation because it runs after every step. */
+function isViewCurrent(view: View, { state, canPropose }: RaftCore): boolean {
+  const { log, epoch, commitIndex } = state;
+  const { voterSetIndex } = log;
+  return (
+    view.role === state.role &&
+    view.leaderId === state.leaderId &&
+    view.epoch === epoch &&
+    view.canPropose === canPropose &&
+    view.isDecided === (log.epochAt(commitIndex) === epoch) &&
+    view.voterSetIndex === voterSetIndex &&
+    view.areVotersCommitted === voterSetIndex <= commitIndex
+  );
 }

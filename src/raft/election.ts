@@ -27,7 +27,7 @@ export function startPreVote(s: RaftState, nowMs: number): void {
   s.leaderContactMs = Number.NEGATIVE_INFINITY;
   armRetryTimer(s, nowMs);
   s.votes = new Map([[keyOf(s.self), true]]);
-  askVoters(s, { preVote: true, transfer: false });
+  requestVotes(s, { preVote: true, transfer: false });
   countVotes(s, nowMs);
 }
 
@@ -42,10 +42,10 @@ function campaign(s: RaftState, nowMs: number, transfer: boolean): void {
   armRetryTimer(s, nowMs);
   // This node's vote for itself counts once it is on disk, see `onHardStateSynced`.
   s.votes = new Map();
-  askVoters(s, { preVote: false, transfer });
+  requestVotes(s, { preVote: false, transfer });
 }
 
-function askVoters(s: RaftState, how: { preVote: boolean; transfer: boolean }): void {
+function requestVotes(s: RaftState, how: { preVote: boolean; transfer: boolean }): void {
   for (const voter of s.voters) {
     if (s.isSelf(voter)) continue;
     const request: VoteRequest = {

@@ -24,6 +24,7 @@ export class RaftError extends Error {
 export function tooOld(catalogueVersion: number): RaftError {
   return new RaftError(
     'CATALOGUE_TOO_OLD',
-    `the cluster's feature level is higher than ${catalogueVersion}, the highest that this node supports; `,
+    `the cluster's feature level is higher than ${catalogueVersion}, the highest that this node supports; ` +
+      'upgrade it, or raise catalogueVersion in its config',
   );
 }

@@ -11,7 +11,7 @@ export function onAppendRequest(
   nowMs: number,
 ): void {
   if (request.epoch < s.epoch) {
-    refuse(s, token, 0, 0);
+    reject(s, token, 0, 0);
     return;
   }
   adoptEpoch(s, request.epoch, nowMs);
@@ -22,7 +22,7 @@ export function onAppendRequest(
   const news = request.entries.filter((entry) => entry.index > s.commitIndex);
   if (request.prevIndex > s.commitIndex && s.log.epochAt(request.prevIndex) !== request.prevEpoch) {
     const hint = s.log.lastAtOrBefore(request.prevIndex, request.prevEpoch);
-    refuse(s, token, hint.index, hint.epoch);
+    reject(s, token, hint.index, hint.epoch);
     return;
   }
   checkCommitted(s, request.entries);
@@ -55,7 +55,10 @@ function appendMissing(s: RaftState, entries: readonly Entry[]): void {
   const missing = entries.slice(firstNew);
   const first = missing[0]?.index ?? 0;
   if (first <= s.log.lastIndex) {
-    s.note('Truncating uncommitted entries that conflict with the leader', { fromIndex: first, lastIndex: s.log.lastIndex });
+    s.note('Truncating uncommitted entries that conflict with the leader', {
+      fromIndex: first,
+      lastIndex: s.log.lastIndex,
+    });
     s.log.truncateAfter(first - 1);
   }
   s.log.append(missing);
@@ -81,7 +84,7 @@ function acknowledge(s: RaftState, token: number, agreed: number, hasEntries: bo
   s.reply(token, response, { afterSync });
 }
 
-function refuse(s: RaftState, token: number, conflictIndex: number, conflictEpoch: number): void {
+function reject(s: RaftState, token: number, conflictIndex: number, conflictEpoch: number): void {
   const response: AppendResponse = {
     type: 'append',
     epoch: s.epoch,

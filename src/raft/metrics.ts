@@ -25,7 +25,11 @@ export const RAFT_METRICS = {
     help: '1 on a former voter that restarted with an empty disk, until it is a voter again',
     worry: 'it stays 1: the quorum tolerates one failure fewer',
   },
-  lastIndex: { name: 'odradek_raft_last_index', type: 'gauge', help: 'Index of the last metadata log entry on this node' },
+  lastIndex: {
+    name: 'odradek_raft_last_index',
+    type: 'gauge',
+    help: 'Index of the last metadata log entry on this node',
+  },
   commitIndex: {
     name: 'odradek_raft_commit_index',
     type: 'gauge',
@@ -62,7 +66,11 @@ export const RAFT_METRICS = {
     type: 'counter',
     help: 'Elections that this node won',
   },
-  snapshots: { name: 'odradek_raft_snapshots_total', type: 'counter', help: 'Metadata snapshots written by this node' },
+  snapshots: {
+    name: 'odradek_raft_snapshots_total',
+    type: 'counter',
+    help: 'Metadata snapshots written by this node',
+  },
 } satisfies Record<string, Metric>;
 
 /** The part of `RaftNode` that the metrics read. */

@@ -25,7 +25,7 @@ export interface Progress {
     { readonly sentMs: number; readonly matchIndex: number; readonly round: number }
   >;
   /** The latest ReadIndex round in which the replica has responded. */
-  answeredRound: number;
+  respondedRound: number;
   /** The time of the last response. Any response shows that the replica is alive and in this epoch. */
   lastContactMs: number;
   lastSentMs: number;
@@ -48,7 +48,7 @@ export function newProgress(key: ReplicaKey, isVoter: boolean, nextIndex: number
     matchIndex: 0,
     nextIndex,
     inFlight: new Map(),
-    answeredRound: 0,
+    respondedRound: 0,
     lastContactMs: nowMs,
     lastSentMs: Number.NEGATIVE_INFINITY,
     sentCommitIndex: 0,

@@ -31,12 +31,12 @@ import type {
 import { DEFAULT_RAFT_LIMITS } from './types.ts';
 import { VoterAdmin } from './voter-admin.ts';
 import {
+  reportedVoters,
   requestFromWire,
   responseFromWire,
   responseToWire,
   type TargetedBody,
   toWire,
-  votersTold,
   voterToWire,
 } from './wire.ts';
 
@@ -337,7 +337,10 @@ export class RaftNode {
       );
     }
     if (core.state.log.lastIndex - core.state.commitIndex >= this.#limits.proposalsPendingMax) {
-      throw new KafkaError('THROTTLING_QUOTA_EXCEEDED', 'too many metadata changes are waiting to be committed; retry later');
+      throw new KafkaError(
+        'THROTTLING_QUOTA_EXCEEDED',
+        'too many metadata changes are waiting to be committed; retry later',
+      );
     }
     const index = core.state.log.lastIndex + 1;
     this.#driver?.input({ kind: 'propose', payload });
@@ -384,7 +387,7 @@ export class RaftNode {
       if (!this.#joining.over) this.#joining.extend(JOIN_MS_MAX);
       await this.#joining.over;
     }
-    const refusal = this.#refuse(body as TargetedBody);
+    const refusal = this.#reject(body as TargetedBody);
     if (refusal) throw new KafkaError(refusal);
     const response = await this.#ask(api, body);
     if (!response) throw new KafkaError('BROKER_NOT_AVAILABLE');
@@ -401,7 +404,7 @@ export class RaftNode {
    * Returns an error code if this node is not ready, or if the request is for another cluster id, node id or
    * directory id.
    */
-  #refuse(target: TargetedBody): ErrorName | undefined {
+  #reject(target: TargetedBody): ErrorName | undefined {
     if (!this.#driver || this.#isStopping) return 'BROKER_NOT_AVAILABLE';
     if (target.clusterId !== this.clusterId) {
       this.#refused.foreign(this.clusterId, target.clusterId);
@@ -452,7 +455,7 @@ export class RaftNode {
     if (errorCode === ERROR_CODE.INCONSISTENT_CLUSTER_ID)
       this.#refused.foreign(this.clusterId, `that of node ${to.id}`);
     if (errorCode !== ERROR_CODE.NONE) return undefined;
-    if (request.type === 'hello') this.#options.onVotersTold?.(votersTold(wire));
+    if (request.type === 'hello') this.#options.onVotersTold?.(reportedVoters(wire));
     return responseFromWire(request, wire);
   }
 

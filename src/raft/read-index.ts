@@ -26,7 +26,7 @@ export function requestRead(s: RaftState, token: number, nowMs: number): void {
 export function settleReads(s: RaftState, nowMs: number): void {
   if (s.pendingReads.length === 0) return;
   const rounds = s.voters.map((voter) =>
-    s.isSelf(voter) ? Number.POSITIVE_INFINITY : (s.replicas.get(keyOf(voter))?.answeredRound ?? 0),
+    s.isSelf(voter) ? Number.POSITIVE_INFINITY : (s.replicas.get(keyOf(voter))?.respondedRound ?? 0),
   );
   const confirmed = reachedByMajority(rounds);
   const isOpen = ({ round }: { readonly round: number }) => round > confirmed;
@@ -38,7 +38,7 @@ export function settleReads(s: RaftState, nowMs: number): void {
   for (const progress of s.replicas.values()) {
     // Skip replicas with a request in flight, because their next request will confirm the round too. In
     // `probe` mode, extra heartbeats would also starve appends, which wait until nothing is in flight.
-    if (progress.isVoter && progress.answeredRound < s.round && progress.inFlight.size === 0)
+    if (progress.isVoter && progress.respondedRound < s.round && progress.inFlight.size === 0)
       sendHeartbeat(s, progress, nowMs);
   }
 }

@@ -1,12 +1,12 @@
 import type { Logger } from '../platform/ports.ts';
 
 /** The maximum number of distinct rejections that are logged. */
-const TOLD_MAX = 100;
+const LOGGED_MAX = 100;
 
 /** Logs each rejected peer only once, because a misconfigured peer retries many times per second. */
 export class RefusedPeers {
   readonly #logger: Logger;
-  readonly #told = new Set<string>();
+  readonly #logged = new Set<string>();
 
   constructor(logger: Logger) {
     this.#logger = logger;
@@ -23,8 +23,8 @@ export class RefusedPeers {
   }
 
   #tell(key: string, fields: object, message: string): void {
-    if (this.#told.has(key) || this.#told.size >= TOLD_MAX) return;
-    this.#told.add(key);
+    if (this.#logged.has(key) || this.#logged.size >= LOGGED_MAX) return;
+    this.#logged.add(key);
     this.#logger.warn(fields, message);
   }
 }

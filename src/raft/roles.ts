@@ -15,7 +15,7 @@ const HINT_JITTER_MS_MAX = 100;
 export function armElectionTimer(s: RaftState, nowMs: number): void {
   const { electionTimeoutMs, electionTimeoutMsMax } = s.limits;
   s.electionDeadlineMs =
-    nowMs + s.between(electionTimeoutMs, s.mayStand ? electionTimeoutMsMax : electionTimeoutMs);
+    nowMs + s.between(electionTimeoutMs, s.mayCampaign ? electionTimeoutMsMax : electionTimeoutMs);
 }
 
 /**
@@ -39,7 +39,7 @@ export function armRetryTimer(s: RaftState, nowMs: number): void {
   }
   const baseMs = Math.min(
     s.limits.electionTimeoutMs,
-    s.limits.electionRetryMs * 2 ** (s.mayStand ? Math.min(s.electionAttempts, 20) : 0),
+    s.limits.electionRetryMs * 2 ** (s.mayCampaign ? Math.min(s.electionAttempts, 20) : 0),
   );
   s.electionAttempts++;
   s.electionDeadlineMs = nowMs + s.between(baseMs, 2 * baseMs);
@@ -73,7 +73,7 @@ export function followLeader(s: RaftState, leaderId: number, nowMs: number): voi
  * Follows a leader that another node reported. That leader may already be down, so this node keeps sending
  * hellos until the leader contacts it.
  */
-export function followByHearsay(s: RaftState, leaderId: number, nowMs: number): void {
+export function followReportedLeader(s: RaftState, leaderId: number, nowMs: number): void {
   acceptLeader(s, leaderId);
   armRetryTimer(s, nowMs);
 }
@@ -114,7 +114,7 @@ export function becomeLeader(s: RaftState, nowMs: number): void {
 
 /** Clears the leader-only state. */
 function stopLeading(s: RaftState): void {
-  refuseReads(s);
+  rejectReads(s);
   s.noOpCommitted = false;
   s.needsFlush = false;
   s.replicas = new Map();
@@ -132,7 +132,7 @@ export function resign(s: RaftState, nowMs: number, message: string): void {
 }
 
 /** Fails all pending reads because this node is no longer the leader. */
-function refuseReads(s: RaftState): void {
+function rejectReads(s: RaftState): void {
   for (const { token } of s.pendingReads) s.emit({ kind: 'confirmed', token, isLeader: false });
   s.pendingReads = [];
 }

@@ -95,7 +95,7 @@ export class RaftState {
   helloTurn = 0;
 
   /** The epoch for which the state machine was last notified of leadership. */
-  #toldLeading: number | undefined;
+  #reportedLeading: number | undefined;
   #hardStateChanged = false;
   #outbox: Effect[] = [];
   #random: number;
@@ -152,7 +152,7 @@ export class RaftState {
    * committed, because it may have the only log that can win an election (thesis 4.2.2). Such a node does not
    * count its own vote.
    */
-  get mayStand(): boolean {
+  get mayCampaign(): boolean {
     return this.isVoter || this.log.voterSetsSince(this.commitIndex).some((set) => isIn(set, this.self));
   }
 
@@ -235,9 +235,9 @@ export class RaftState {
   takeEffects(): Effect[] {
     const effects: Effect[] = [];
     const leading = this.noOpCommitted ? this.epoch : undefined;
-    const isNews = leading !== this.#toldLeading;
-    if (isNews && this.#toldLeading !== undefined) effects.push({ kind: 'notLeading' });
-    this.#toldLeading = leading;
+    const isNews = leading !== this.#reportedLeading;
+    if (isNews && this.#reportedLeading !== undefined) effects.push({ kind: 'notLeading' });
+    this.#reportedLeading = leading;
     const entries = this.log.takeUnpersisted();
     if (this.#hardStateChanged || entries.length > 0 || this.received) {
       effects.push({

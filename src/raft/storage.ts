@@ -100,13 +100,10 @@ export class RaftStorage {
     const newest = (await listSnapshots(disk, dir)).at(-1);
     if (newest === undefined) {
       if (sequences.length === 0) return undefined;
-      throw new RaftError(
-        'RAFT_LOG_CORRUPT',
-        `${dir} contains a metadata log, but its snapshot is missing`,
-      );
+      throw new RaftError('RAFT_LOG_CORRUPT', `${dir} contains a metadata log, but its snapshot is missing`);
     }
     // The directory entries created by a killed process may exist only in the page cache.
-    await this.#syncFolders();
+    await this.#syncDirectories();
     const { header, data } = await readSnapshot(disk, dir, newest);
     const wal = await recoverWal(disk, dir, sequences, header, logger);
     this.#clusterId = header.clusterId;
@@ -132,7 +129,7 @@ export class RaftStorage {
       voterSet: { voters, vacant: [] },
     };
     await writeSnapshot(disk, dir, header, []);
-    await this.#syncFolders();
+    await this.#syncDirectories();
     this.#clusterId = clusterId;
     return { header, data: new Uint8Array(0), hardState: this.#hardState, entries: [] };
   }
@@ -191,8 +188,8 @@ export class RaftStorage {
       // Wait for one microtask, so that all writes queued synchronously share the flush.
       await Promise.resolve();
       while (this.#queue.length > 0) {
-        const round = this.#takeRound();
-        await this.#writeRound(round.flatMap((item) => item.effect ?? []));
+        const round = this.#takeBatch();
+        await this.#writeBatch(round.flatMap((item) => item.effect ?? []));
         for (const item of round) item.done();
         await this.#deleteOldFiles();
       }
@@ -203,7 +200,7 @@ export class RaftStorage {
     }
   }
 
-  #takeRound(): QueueItem[] {
+  #takeBatch(): QueueItem[] {
     let count = 0;
     let bytes = 0;
     for (const { effect } of this.#queue) {
@@ -214,7 +211,7 @@ export class RaftStorage {
     return this.#queue.splice(0, count);
   }
 
-  async #writeRound(effects: readonly PersistEffect[]): Promise<void> {
+  async #writeBatch(effects: readonly PersistEffect[]): Promise<void> {
     const records: WalRecord[] = [];
     let hardStateChanged = false;
     for (const { hardState, snapshot, entries } of effects) {
@@ -279,7 +276,7 @@ export class RaftStorage {
   }
 
   /** Fsyncs the directory and its parent. */
-  async #syncFolders(): Promise<void> {
+  async #syncDirectories(): Promise<void> {
     const { disk, dir } = this.#options;
     await disk.syncDir(dir);
     const parent = dir.slice(0, Math.max(dir.lastIndexOf('/'), 0));

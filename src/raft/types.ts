@@ -40,7 +40,7 @@ export type VoterChange =
   | { readonly kind: 'update'; readonly voter: Voter };
 
 /** The reasons for rejecting a voter change. Some are transient. */
-export type VoterRefusal =
+export type VoterRejection =
   | 'notLeader'
   | 'levelTooLow'
   | 'epochOpen'
@@ -199,7 +199,7 @@ export type Input =
     }
   /** The state machine proposes an entry; allowed while `canPropose`. */
   | { readonly kind: 'propose'; readonly payload: Uint8Array }
-  /** An operator changes the voters. `refuseVoterChange` must have allowed the change as of `askedMs`. */
+  /** An operator changes the voters. `checkVoterChange` must have allowed the change as of `askedMs`. */
   | { readonly kind: 'changeVoters'; readonly change: VoterChange; readonly askedMs: number }
   /** The applied entries have changed the cluster's feature level. */
   | { readonly kind: 'catalogueLevel'; readonly level: number }

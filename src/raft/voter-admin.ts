@@ -1,7 +1,7 @@
 import type { Platform } from '../platform/ports.ts';
 import { type ErrorName, KafkaError } from '../protocol/errors.ts';
 import type { RaftCore } from './core.ts';
-import type { Input, VoterChange, VoterRefusal } from './types.ts';
+import type { Input, VoterChange, VoterRejection } from './types.ts';
 
 export interface VoterAdminOptions {
   readonly core: RaftCore;
@@ -14,7 +14,7 @@ const POLL_MS = 20;
 const REPLICAS_KNOWN_MS = 5000;
 
 /** Transient rejections. The change is retried until they clear or it times out. */
-const PASSING = new Set<VoterRefusal>([
+const TRANSIENT = new Set<VoterRejection>([
   'epochOpen',
   'changePending',
   'notObserving',
@@ -22,7 +22,7 @@ const PASSING = new Set<VoterRefusal>([
   'majoritySilent',
 ]);
 /** Rejections that a new leader may report wrongly. They are retried for at most `REPLICAS_KNOWN_MS`. */
-const SOON = new Set<VoterRefusal>(['notObserving', 'majoritySilent']);
+const SOON = new Set<VoterRejection>(['notObserving', 'majoritySilent']);
 
 /** Changes the voters for operators: waits until the change is possible, and then until it is committed. */
 export class VoterAdmin {
@@ -44,10 +44,10 @@ export class VoterAdmin {
     // two checks.
     let askedMs = startMs;
     for (;;) {
-      const refusal = core.refuseVoterChange(change, askedMs);
+      const refusal = core.checkVoterChange(change, askedMs);
       if (refusal === undefined) break;
       const waitMs = SOON.has(refusal) ? Math.min(timeoutMs, REPLICAS_KNOWN_MS) : timeoutMs;
-      if (!PASSING.has(refusal) || askedMs - startMs >= waitMs) {
+      if (!TRANSIENT.has(refusal) || askedMs - startMs >= waitMs) {
         logger.info({ change: change.kind, voter: change.voter, refusal }, 'Rejected a voter change');
         throw refused(refusal, change);
       }
@@ -82,9 +82,9 @@ export class VoterAdmin {
   }
 }
 
-function refused(refusal: VoterRefusal, { voter }: VoterChange): KafkaError {
+function refused(refusal: VoterRejection, { voter }: VoterChange): KafkaError {
   const { id, directoryId } = voter;
-  const answers: Record<VoterRefusal, readonly [ErrorName, string]> = {
+  const responses: Record<VoterRejection, readonly [ErrorName, string]> = {
     notLeader: ['NOT_CONTROLLER', 'this node is not the leader of the metadata quorum'],
     levelTooLow: [
       'UNSUPPORTED_VERSION',
@@ -103,7 +103,10 @@ function refused(refusal: VoterRefusal, { voter }: VoterChange): KafkaError {
       'DUPLICATE_VOTER',
       `node ${id} is already a voter; if its disk was replaced, first remove the voter with the old directory id`,
     ],
-    unknownVoter: ['VOTER_NOT_FOUND', `node ${id} is not a voter; run "odradek quorum describe" to list the voters`],
+    unknownVoter: [
+      'VOTER_NOT_FOUND',
+      `node ${id} is not a voter; run "odradek quorum describe" to list the voters`,
+    ],
     otherDirectory: [
       'VOTER_NOT_FOUND',
       `voter ${id} does not have the directory id ${directoryId}; run "odradek quorum describe" to find its directory id`,
@@ -123,6 +126,6 @@ function refused(refusal: VoterRefusal, { voter }: VoterChange): KafkaError {
     ],
     tooManyVoters: ['INVALID_REQUEST', 'the maximum number of voters is reached; remove one first'],
   };
-  const [code, message] = answers[refusal];
+  const [code, message] = responses[refusal];
   return new KafkaError(code, message);
 }

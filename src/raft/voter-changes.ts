@@ -3,7 +3,7 @@ import { newProgress } from './progress.ts';
 import { NO_OP } from './roles.ts';
 import { broadcast } from './sending.ts';
 import type { RaftState } from './state.ts';
-import type { ReplicaKey, VoterChange, VoterRefusal, VoterSet } from './types.ts';
+import type { ReplicaKey, VoterChange, VoterRejection, VoterSet } from './types.ts';
 import { isSame, keyOf } from './types.ts';
 
 /**
@@ -13,7 +13,7 @@ import { isSame, keyOf } from './types.ts';
  * of this epoch are committed. Without the second rule, two leaders could each append a change that the other
  * never saw, and be elected by disjoint majorities (Ongaro, raft-dev, July 2015).
  */
-export function nextVoterSet(s: RaftState, change: VoterChange, nowMs: number): VoterSet | VoterRefusal {
+export function nextVoterSet(s: RaftState, change: VoterChange, nowMs: number): VoterSet | VoterRejection {
   if (s.role !== 'leader') return 'notLeader';
   if (!s.noOpCommitted) return 'epochOpen';
   if (!s.mayNameVoters) return 'levelTooLow';
@@ -23,15 +23,15 @@ export function nextVoterSet(s: RaftState, change: VoterChange, nowMs: number): 
   if (typeof next === 'string' || change.kind === 'update') return next;
   // Without a responsive majority in the new set, nothing could be committed, not even a reversal of this
   // change.
-  const live = next.voters.filter((voter) => hasAnswered(s, voter, nowMs)).length;
+  const live = next.voters.filter((voter) => hasResponded(s, voter, nowMs)).length;
   return live > next.voters.length / 2 ? next : 'majoritySilent';
 }
 
-function apply(s: RaftState, change: VoterChange, nowMs: number): VoterSet | VoterRefusal {
+function apply(s: RaftState, change: VoterChange, nowMs: number): VoterSet | VoterRejection {
   const { voters, vacant } = s.log.voterSet;
   const { id } = change.voter;
   const sitting = voters.find((voter) => voter.id === id);
-  const stillVacant = vacant.filter((seat) => seat.id !== id);
+  const stillVacant = vacant.filter((slot) => slot.id !== id);
   if (change.kind === 'add') {
     // A node id may appear only once in the voter set, because requests are routed by node id.
     if (sitting) return 'duplicateVoter';
@@ -42,8 +42,8 @@ function apply(s: RaftState, change: VoterChange, nowMs: number): VoterSet | Vot
     return { voters: [...voters, change.voter], vacant: stillVacant };
   }
   if (!sitting) {
-    const isSeat = vacant.some((seat) => isSame(seat, change.voter));
-    return change.kind === 'remove' && isSeat ? { voters, vacant: stillVacant } : 'unknownVoter';
+    const isSlot = vacant.some((slot) => isSame(slot, change.voter));
+    return change.kind === 'remove' && isSlot ? { voters, vacant: stillVacant } : 'unknownVoter';
   }
   if (!isSame(sitting, change.voter)) return 'otherDirectory';
   if (change.kind === 'update') {
@@ -97,7 +97,7 @@ function appendVoterSet(s: RaftState, voterSet: VoterSet, nowMs: number): void {
 }
 
 /** True once this leader's removal from the voter set is committed. It must then step down (thesis 4.2.2). */
-export function isRemovedForGood(s: RaftState): boolean {
+export function isRemovalCommitted(s: RaftState): boolean {
   return s.role === 'leader' && s.noOpCommitted && s.log.voterSetIndex <= s.commitIndex && !s.isVoter;
 }
 
@@ -132,8 +132,8 @@ export function maybeReplaceWiped(s: RaftState, nowMs: number): void {
 
 function stepOfReplacing(s: RaftState, wiped: ReplicaKey, nowMs: number): VoterChange | undefined {
   const { voters, vacant } = s.log.voterSet;
-  const seat = vacant.find(({ id }) => id === wiped.id);
-  if (seat) return { kind: 'add', voter: { ...wiped, endpoint: seat.endpoint } };
+  const slot = vacant.find(({ id }) => id === wiped.id);
+  if (slot) return { kind: 'add', voter: { ...wiped, endpoint: slot.endpoint } };
   const old = voters.find(({ id }) => id === wiped.id);
   if (!old || s.isSelf(old)) return undefined;
   // The old replica must also be unresponsive, because two nodes may have been given the same id by mistake.
@@ -153,7 +153,7 @@ function isCaughtUp(s: RaftState, progress: Progress, nowMs: number): boolean {
  * True if the voter is live and has acknowledged entries to this leader. Liveness alone is not enough,
  * because a new leader initially assumes that all voters are live.
  */
-function hasAnswered(s: RaftState, voter: ReplicaKey, nowMs: number): boolean {
+function hasResponded(s: RaftState, voter: ReplicaKey, nowMs: number): boolean {
   const matchIndex = s.isSelf(voter) ? s.log.syncedIndex : (s.replicas.get(keyOf(voter))?.matchIndex ?? 0);
   return matchIndex > 0 && isLive(s, voter, nowMs);
 }

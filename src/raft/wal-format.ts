@@ -93,7 +93,7 @@ export function decodeFrame(
   if (file.length - position < FRAME_HEADER_BYTES) return undefined;
   const view = new DataView(file.buffer, file.byteOffset, file.byteLength);
   const end = position + FRAME_HEADER_BYTES + view.getUint32(position + 4);
-  // The cheap checks come first, because `hasFrameBehind` calls this for every byte.
+  // The cheap checks come first, because `hasFrameAfter` calls this for every byte.
   if (view.getUint32(position + 8) !== sequence || view.getUint32(position + 12) !== position)
     return undefined;
   if (end > file.length || crc32c(file, position + 4, end) !== view.getUint32(position)) return undefined;
@@ -118,7 +118,10 @@ function readRecord(
   if (frameEnd - start < 17) return undefined;
   // The frame's checksum is valid, so an unknown record type comes from a newer release, not from corruption.
   if (type > VOTER_SET)
-    throw new RaftError('CATALOGUE_TOO_OLD', 'the metadata log was written by a newer release; upgrade this node to that release');
+    throw new RaftError(
+      'CATALOGUE_TOO_OLD',
+      'the metadata log was written by a newer release; upgrade this node to that release',
+    );
   const first = view.getFloat64(start + 1);
   const second = view.getFloat64(start + 9);
   if (type === RESET) return { record: { kind: 'reset', index: first, epoch: second }, end: start + 17 };
@@ -160,7 +163,7 @@ export function isTornFrame(file: Uint8Array, position: number): boolean {
 }
 
 /** True if a valid frame follows `position`, which rules out a torn tail at `position`. */
-export function hasFrameBehind(file: Uint8Array, sequence: number, position: number): boolean {
+export function hasFrameAfter(file: Uint8Array, sequence: number, position: number): boolean {
   for (let at = position + 1; at <= file.length - FRAME_HEADER_BYTES; at++) {
     if (decodeFrame(file, sequence, at)) return true;
   }

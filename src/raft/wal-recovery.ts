@@ -3,7 +3,7 @@ import { RaftError } from './errors.ts';
 import type { LogPosition } from './log-view.ts';
 import type { Entry, HardState } from './types.ts';
 import type { WalRecord } from './wal-format.ts';
-import { decodeFrame, hasFrameBehind, isTornFrame } from './wal-format.ts';
+import { decodeFrame, hasFrameAfter, isTornFrame } from './wal-format.ts';
 
 /** One file of the log. It may be deleted once a snapshot covers `maxIndex`, the highest index in it. */
 export interface WalFile {
@@ -80,7 +80,7 @@ async function replayFile(
     if (position < bytes.length) {
       // Each frame is fsynced before the next is written, so only the last frame of the last file can be
       // torn. Anything else is corruption, and truncating it could lose acknowledged votes or entries.
-      const isTorn = isLast && !hasFrameBehind(bytes, sequence, position) && isTornFrame(bytes, position);
+      const isTorn = isLast && !hasFrameAfter(bytes, sequence, position) && isTornFrame(bytes, position);
       if (!isTorn) {
         throw new RaftError(
           'RAFT_LOG_CORRUPT',
@@ -151,7 +151,9 @@ class Replay {
     const base = this.#base;
     if (!base) return [];
     if (base.index > snapshot.index) {
-      this.#fail(`the log starts after entry ${base.index}, but the newest snapshot ends at ${snapshot.index}`);
+      this.#fail(
+        `the log starts after entry ${base.index}, but the newest snapshot ends at ${snapshot.index}`,
+      );
     }
     const at = snapshot.index - base.index;
     const epoch = at === 0 ? (base.epoch ?? snapshot.epoch) : this.#entries[at - 1]?.epoch;

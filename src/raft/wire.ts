@@ -263,5 +263,5 @@ export const voterFromWire = ({ id, directoryId, host, port }: WireVoter): Voter
   host === '' ? { id, directoryId } : { id, directoryId, endpoint: { host, port } };
 
 /** Returns the voters listed in a hello response. */
-export const votersTold = (wire: unknown): Voter[] =>
+export const reportedVoters = (wire: unknown): Voter[] =>
   (wire as ResponseOf<typeof QuorumHello>).voters.map(voterFromWire);

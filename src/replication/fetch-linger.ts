@@ -59,7 +59,7 @@ export class FetchLinger {
     this.#onOver = onOver;
   }
 
-  get isUnderWay(): boolean {
+  get isActive(): boolean {
     return this.#timer !== undefined;
   }
 
@@ -90,12 +90,12 @@ export class FetchLinger {
   committed(): void {
     if (this.#isCommitted) return;
     this.#isCommitted = true;
-    if (this.isUnderWay) this.#waitFromNow();
+    if (this.isActive) this.#waitFromNow();
   }
 
   appended(batches: number): void {
     this.#batches += batches;
-    if (!this.isUnderWay) return;
+    if (!this.isActive) return;
     if (this.#batches >= this.#enoughBatches) this.#end();
     else if (this.#expectsBurst && this.#isCommitted) this.#setTimer();
   }

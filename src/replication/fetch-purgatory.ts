@@ -33,20 +33,20 @@ export interface FetchPurgatoryOptions {
 export type ReserveResponse = (bytesMax: number) => number;
 
 /**
- * One partition of a fetch. `response` is set if the result is already known, such as an error or a diverging
+ * One partition of a fetch. `result` is set if the result is already known, such as an error or a diverging
  * epoch.
  */
 interface Wanted {
   readonly topicId: string;
   readonly entry: FetchEntry;
   readonly partition: Partition | undefined;
-  readonly answer?: ReturnType<PartitionLeader['admitFetch']>;
+  readonly result?: ReturnType<PartitionLeader['admitFetch']>;
 }
 
 /** The result of one pass over the partitions of a fetch. */
 interface Pass {
   readonly wanted: readonly Wanted[];
-  readonly answers: FetchedPartition[];
+  readonly responses: FetchedPartition[];
   /** The response size granted by `ReserveResponse`. */
   readonly bytesMax: number;
   bytes: number;
@@ -134,8 +134,8 @@ export class FetchPurgatory {
       this.#admit(fetch, request);
       if (this.#isClosed || this.#parked.size >= limits.parkedFetchesMax) fetch.isExpired = true;
       const waitMs = Math.min(request.maxWaitMs, limits.servedFetchWaitMsMax);
-      const mayGather = !fetch.isExpired && fetch.named.length === 0;
-      if (mayGather && session?.gathering.begin()) this.#park(fetch, false, waitMs);
+      const mayLinger = !fetch.isExpired && fetch.named.length === 0;
+      if (mayLinger && session?.linger.begin()) this.#park(fetch, false, waitMs);
       else this.#read(fetch, waitMs);
     });
   }
@@ -159,13 +159,13 @@ export class FetchPurgatory {
       for (const entry of partitions) {
         const partition = this.#options.find(topicId, entry.partition);
         const served = partition?.servedTo(entry.currentLeaderEpoch, fetcher);
-        const answer =
+        const result =
           typeof served === 'object'
             ? served.admitFetch(entry, fetcher)
             : fetchRejection(partition, entry, served);
-        if (partition && answer) session?.forget(partition);
-        if (partition && !answer && session) session.watch(partition, entry);
-        else named.push({ topicId, entry, partition, answer });
+        if (partition && result) session?.forget(partition);
+        if (partition && !result && session) session.watch(partition, entry);
+        else named.push({ topicId, entry, partition, result });
       }
     }
   }
@@ -194,7 +194,7 @@ export class FetchPurgatory {
   #supersede(session: FollowerSession): void {
     const older = session.fetch;
     session.fetch = undefined;
-    session.gathering.cancel();
+    session.linger.cancel();
     if (!(older instanceof Fetch)) return;
     if (older.state === 'parked') this.#respond(older, [], []);
     else older.isExpired = true;
@@ -224,39 +224,43 @@ export class FetchPurgatory {
     // records.
     const isFinal = bytesMax <= 0 && fetch.bytesMax > 0;
     const wanted = fetch.session ? [...fetch.named, ...fetch.session.due] : fetch.named;
-    this.#continue(fetch, { wanted, answers: [], bytesMax, bytes: 0, isFinal, waited: false }, waitMs);
+    this.#continue(fetch, { wanted, responses: [], bytesMax, bytes: 0, isFinal, waited: false }, waitMs);
   }
 
   /** Reads the remaining partitions of the pass, synchronously unless records come from the disk. */
   #continue(fetch: Fetch, pass: Pass, waitMs: number): void {
     const wasParked = fetch.state === 'parked';
-    for (let wanted = pass.wanted[pass.answers.length]; wanted; wanted = pass.wanted[pass.answers.length]) {
-      const answer = this.#readOne(fetch, wanted, pass);
-      if (answer instanceof Promise) {
+    for (
+      let wanted = pass.wanted[pass.responses.length];
+      wanted;
+      wanted = pass.wanted[pass.responses.length]
+    ) {
+      const result = this.#readOne(fetch, wanted, pass);
+      if (result instanceof Promise) {
         pass.waited = true;
         if (!wasParked) fetch.state = 'reading';
-        void answer.then((late) => {
+        void result.then((late) => {
           if (fetch.state === 'done') return;
-          addAnswer(pass, wanted, late);
+          addResponse(pass, wanted, late);
           this.#continue(fetch, pass, waitMs);
         });
         return;
       }
-      addAnswer(pass, wanted, answer);
+      addResponse(pass, wanted, result);
     }
     const isDone = fetch.isExpired || pass.isFinal || pass.bytes >= fetch.minBytes;
     fetch.reserve(isDone ? pass.bytes : 0);
-    if (isDone) this.#respond(fetch, pass.wanted, pass.answers);
+    if (isDone) this.#respond(fetch, pass.wanted, pass.responses);
     else this.#park(fetch, pass.waited, waitMs);
   }
 
   #readOne(
     { reader, fetcher, bytesMax: bytesWanted }: Fetch,
-    { entry, partition, answer }: Wanted,
+    { entry, partition, result }: Wanted,
     pass: Pass,
   ): FetchedPartition | Promise<FetchedPartition> {
-    if (answer) pass.isFinal = true;
-    if (typeof answer === 'object') return answer;
+    if (result) pass.isFinal = true;
+    if (typeof result === 'object') return result;
     // The role may have ended since the fetch arrived.
     const served = partition?.servedTo(entry.currentLeaderEpoch, fetcher);
     if (typeof served !== 'object') {
@@ -265,12 +269,12 @@ export class FetchPurgatory {
     }
     // A broker with a new disk needs producer snapshots for all partitions. Those that do not fit are sent in
     // a later fetch.
-    if (answer && pass.bytes >= pass.bytesMax) return served.reader.refuse('THROTTLING_QUOTA_EXCEEDED');
+    if (result && pass.bytes >= pass.bytesMax) return served.reader.reject('THROTTLING_QUOTA_EXCEEDED');
     // The first batch is sent even beyond the limits, or a fetcher with low limits would never make progress.
     const isRefused = pass.bytesMax <= 0 && bytesWanted > 0;
     const bytesMin = pass.bytes === 0 && !isRefused ? 1 : 0;
     const bytesLeft = Math.min(entry.partitionMaxBytes, pass.bytesMax - pass.bytes);
-    const read = answer?.() ?? served.reader.read(entry, reader, Math.max(bytesMin, bytesLeft));
+    const read = result?.() ?? served.reader.read(entry, reader, Math.max(bytesMin, bytesLeft));
     if (!(read instanceof Promise)) return read;
     return read.then((late) => {
       const now = partition?.servedTo(entry.currentLeaderEpoch, fetcher);
@@ -292,7 +296,7 @@ export class FetchPurgatory {
     if (waited) fetch.wake();
   }
 
-  #respond(fetch: Fetch, wanted: readonly Wanted[], answers: readonly FetchedPartition[]): void {
+  #respond(fetch: Fetch, wanted: readonly Wanted[], responses: readonly FetchedPartition[]): void {
     const { session } = fetch;
     if (fetch.state === 'parked') {
       this.#parked.delete(fetch);
@@ -302,8 +306,8 @@ export class FetchPurgatory {
       (session ? replicaFetchWait : fetchWait).observe(meter.now() - fetch.parkedAt);
     }
     fetch.state = 'done';
-    const sessionId = session?.fetch === fetch ? this.#settle(fetch, session, wanted, answers) : 0;
-    fetch.respond({ throttleTimeMs: 0, errorCode: 0, sessionId, responses: groupByTopic(wanted, answers) });
+    const sessionId = session?.fetch === fetch ? this.#settle(fetch, session, wanted, responses) : 0;
+    fetch.respond({ throttleTimeMs: 0, errorCode: 0, sessionId, responses: groupByTopic(wanted, responses) });
   }
 
   /**
@@ -314,10 +318,10 @@ export class FetchPurgatory {
     { fetcher, knowsSessions }: Fetch,
     session: FollowerSession,
     wanted: readonly Wanted[],
-    answers: readonly FetchedPartition[],
+    responses: readonly FetchedPartition[],
   ): number {
     session.fetch = undefined;
-    session.answered(wanted, answers);
+    session.answered(wanted, responses);
     if (knowsSessions && !session.isEmpty) return session.id;
     session.close();
     this.#sessions.delete(fetcher.replicaId);
@@ -325,24 +329,24 @@ export class FetchPurgatory {
   }
 }
 
-function addAnswer(pass: Pass, { entry }: Wanted, answer: FetchedPartition): void {
-  pass.answers.push(answer);
-  if (answer.errorCode !== 0 || answer.highWatermark > knownHighWatermark(entry)) pass.isFinal = true;
-  pass.bytes += answer.producerSnapshot?.byteLength ?? 0;
-  for (const run of answer.records) pass.bytes += run.byteLength;
+function addResponse(pass: Pass, { entry }: Wanted, result: FetchedPartition): void {
+  pass.responses.push(result);
+  if (result.errorCode !== 0 || result.highWatermark > knownHighWatermark(entry)) pass.isFinal = true;
+  pass.bytes += result.producerSnapshot?.byteLength ?? 0;
+  for (const run of result.records) pass.bytes += run.byteLength;
 }
 
 /** Groups partition responses by topic, preserving the order of a consumer's request. */
 function groupByTopic(
   wanted: readonly Wanted[],
-  answers: readonly FetchedPartition[],
+  responses: readonly FetchedPartition[],
 ): FetchResponse['responses'] {
   const topics: FetchResponse['responses'] = [];
-  answers.forEach((answer, index) => {
+  responses.forEach((result, index) => {
     const topicId = wanted[index]?.topicId ?? '';
     const last = topics.at(-1);
-    if (last?.topicId === topicId) last.partitions.push(answer);
-    else topics.push({ topicId, partitions: [answer] });
+    if (last?.topicId === topicId) last.partitions.push(result);
+    else topics.push({ topicId, partitions: [result] });
   });
   return topics;
 }

@@ -81,7 +81,7 @@ export class FollowedPartitions {
   /**
    * Includes a partition in the next request. Until then, a response for its last position is still accepted.
    */
-  askAgain(followed: PartitionFollower): void {
+  fetchAgain(followed: PartitionFollower): void {
     if (this.#asked.has(followed)) this.#due.add(followed);
   }
 

@@ -51,7 +51,7 @@ export class FollowerReader extends PartitionReader implements FollowerReaders {
       fetchOffset >= logStartOffset &&
       fetchOffset <= logEndOffset &&
       !findDivergence(this.#log, fetchOffset, lastFetchedEpoch);
-    return isHeld && !isCutOff ? undefined : this.refuse('OFFSET_NOT_AVAILABLE');
+    return isHeld && !isCutOff ? undefined : this.reject('OFFSET_NOT_AVAILABLE');
   }
 
   override read(
@@ -63,8 +63,8 @@ export class FollowerReader extends PartitionReader implements FollowerReaders {
   }
 
   /** Only the leader may return `OFFSET_OUT_OF_RANGE`, because it makes consumers reset their position. */
-  override refuse(code: ErrorName): FetchedPartition {
-    return super.refuse(code === 'OFFSET_OUT_OF_RANGE' ? 'OFFSET_NOT_AVAILABLE' : code);
+  override reject(code: ErrorName): FetchedPartition {
+    return super.reject(code === 'OFFSET_OUT_OF_RANGE' ? 'OFFSET_NOT_AVAILABLE' : code);
   }
 
   onResponse(hasNewHighWatermark: boolean): boolean {

@@ -83,7 +83,7 @@ export class Watch implements FollowerFetch {
   }
 
   committed(): void {
-    this.#session.gathering.committed();
+    this.#session.linger.committed();
   }
 
   end(): void {
@@ -95,7 +95,7 @@ export class Watch implements FollowerFetch {
 
 export class FollowerSession {
   readonly id: number;
-  readonly gathering: FetchLinger;
+  readonly linger: FetchLinger;
   /** The session's in-flight fetch. */
   fetch: ParkedFetch | undefined;
   readonly #watches = new Map<Partition, Watch>();
@@ -103,7 +103,7 @@ export class FollowerSession {
 
   constructor(id: number, clock: Clock, timers: Timers) {
     this.id = id;
-    this.gathering = new FetchLinger(clock, timers, () => this.fetch?.wake());
+    this.linger = new FetchLinger(clock, timers, () => this.fetch?.wake());
   }
 
   get isEmpty(): boolean {
@@ -131,26 +131,26 @@ export class FollowerSession {
   }
 
   wake(watch: Watch, producedBatches: number): void {
-    this.gathering.appended(producedBatches);
+    this.linger.appended(producedBatches);
     if (watch.state !== 'spent') {
       this.#makeDue(watch);
-      if (!this.gathering.isUnderWay) this.fetch?.wake();
+      if (!this.linger.isActive) this.fetch?.wake();
     } else if (watch.isEpochOver) this.forget(watch.partition);
   }
 
   /** Updates the watches after a response was sent to the follower. */
-  answered(read: readonly object[], answers: readonly FetchedPartition[]): void {
+  answered(read: readonly object[], responses: readonly FetchedPartition[]): void {
     let batches = 0;
     let bytes = 0;
-    for (const { records } of answers) {
+    for (const { records } of responses) {
       batches += records.length;
       for (const run of records) bytes += run.length;
     }
-    this.gathering.sent(batches, bytes);
-    answers.forEach((answer, index) => {
+    this.linger.sent(batches, bytes);
+    responses.forEach((response, index) => {
       const watch = read[index];
       if (!(watch instanceof Watch)) return;
-      if (!endsWatch(answer)) watch.state = watch.hasNews ? 'due' : 'quiet';
+      if (!endsWatch(response)) watch.state = watch.hasNews ? 'due' : 'quiet';
       else if (watch.isEpochOver) this.forget(watch.partition);
       else watch.state = 'spent';
     });

@@ -32,8 +32,8 @@ export interface PartitionHost extends FollowerHost {
   /** Reports that this broker cannot lead the partition, so that the controller elects another replica. */
   cannotLead(partition: PartitionId, leaderEpoch: number): void;
   /** Reports to the controller that the local replica is corrupt, or no longer is. */
-  damageChanged(partition: PartitionId, isDamaged: boolean): void;
-  /** True when the controller understands the reports of `damageChanged`. */
+  corruptionChanged(partition: PartitionId, isCorrupt: boolean): void;
+  /** True when the controller understands the reports of `corruptionChanged`. */
   canReportCorruption(): boolean;
   /** True if committed metadata marks the local replica as corrupt. */
   isCorruptionKnown(partition: PartitionId): boolean;

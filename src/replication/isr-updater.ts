@@ -62,8 +62,8 @@ export class IsrUpdater {
     const topics = [{ topicId, partitions: [change] }];
     try {
       const response = await alterPartition({ brokerId: nodeId, brokerEpoch: brokerEpoch(), topics });
-      const answer = response.topics[0]?.partitions[0];
-      return answer?.errorCode === ERROR_CODE.INVALID_UPDATE_VERSION;
+      const result = response.topics[0]?.partitions[0];
+      return result?.errorCode === ERROR_CODE.INVALID_UPDATE_VERSION;
     } catch {
       return false;
     }

@@ -66,23 +66,26 @@ export class PartitionFollowerCore {
     };
   }
 
-  onResponse(asked: FetchPosition, answer: FetchedPartition): FollowerAction {
+  onResponse(asked: FetchPosition, response: FetchedPartition): FollowerAction {
     if (!this.#stillAsks(asked)) return { kind: 'drop' };
-    if (answer.errorCode === ERROR_CODE.OFFSET_OUT_OF_RANGE) return this.#onOutOfRange(answer);
-    if (answer.errorCode !== ERROR_CODE.NONE) return { kind: 'backOff', errorCode: answer.errorCode };
-    if (answer.divergingEpoch.epoch >= 0) {
-      const offset = truncationOffset(this.#log, answer.divergingEpoch);
-      return offset < this.#log.logStartOffset ? startOver(answer) : { kind: 'truncate', offset };
+    if (response.errorCode === ERROR_CODE.OFFSET_OUT_OF_RANGE) return this.#onOutOfRange(response);
+    if (response.errorCode !== ERROR_CODE.NONE) return { kind: 'backOff', errorCode: response.errorCode };
+    if (response.divergingEpoch.epoch >= 0) {
+      const offset = truncationOffset(this.#log, response.divergingEpoch);
+      return offset < this.#log.logStartOffset ? startOver(response) : { kind: 'truncate', offset };
     }
-    return { kind: 'append', records: answer.records };
+    return { kind: 'append', records: response.records };
   }
 
   /** The high watermark and the log start after the records were appended. Neither ever moves back. */
-  progressAfterAppend(answer: FetchedPartition): { highWatermark: number; logStartOffset: number } {
-    const reached = Math.min(answer.highWatermark, this.#log.logEndOffset);
+  progressAfterAppend(response: FetchedPartition): { highWatermark: number; logStartOffset: number } {
+    const reached = Math.min(response.highWatermark, this.#log.logEndOffset);
     const highWatermark = Math.max(this.#log.highWatermark, reached);
     // The log start follows the leader's, but never passes the high watermark (KAFKA-5634).
-    const logStartOffset = Math.max(this.#log.logStartOffset, Math.min(answer.logStartOffset, highWatermark));
+    const logStartOffset = Math.max(
+      this.#log.logStartOffset,
+      Math.min(response.logStartOffset, highWatermark),
+    );
     return { highWatermark, logStartOffset };
   }
 
@@ -99,11 +102,11 @@ export class PartitionFollowerCore {
    * leader's log start. A log that extends past the leader's end is handled through the diverging epoch
    * instead.
    */
-  #onOutOfRange(answer: FetchedPartition): FollowerAction {
+  #onOutOfRange(response: FetchedPartition): FollowerAction {
     const { logStartOffset, logEndOffset } = this.#log;
-    const hasNothingOfIt = logEndOffset <= answer.logStartOffset || logEndOffset === logStartOffset;
-    if (answer.logStartOffset >= 0 && hasNothingOfIt) return startOver(answer);
-    return { kind: 'backOff', errorCode: answer.errorCode };
+    const hasNothingOfIt = logEndOffset <= response.logStartOffset || logEndOffset === logStartOffset;
+    if (response.logStartOffset >= 0 && hasNothingOfIt) return startOver(response);
+    return { kind: 'backOff', errorCode: response.errorCode };
   }
 }
 

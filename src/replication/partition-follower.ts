@@ -120,11 +120,11 @@ export class PartitionFollower {
   }
 
   /** Applies the response to a fetch that was sent with the position `asked`. */
-  apply(asked: FetchPosition, answer: FetchedPartition): Applied {
+  apply(asked: FetchPosition, response: FetchedPartition): Applied {
     // Never truncate a corrupt log here. It would then look valid although it lacks records that this replica
     // acknowledged.
     if (this.#isOver || this.#log.failed) return NOTHING;
-    const action = this.core.onResponse(asked, answer);
+    const action = this.core.onResponse(asked, response);
     switch (action.kind) {
       case 'drop':
         return NOTHING;
@@ -132,10 +132,10 @@ export class PartitionFollower {
         this.#backOff(action.errorCode);
         return { progressed: true };
       case 'append':
-        return this.#append(action.records, answer);
+        return this.#append(action.records, response);
       case 'truncate':
       case 'reset':
-        return { progressed: true, done: this.#cut(action, answer) };
+        return { progressed: true, done: this.#truncate(action, response) };
     }
   }
 
@@ -167,7 +167,7 @@ export class PartitionFollower {
     return this.#log.syncedOffset >= this.#log.logEndOffset;
   }
 
-  #append(records: readonly Uint8Array[], answer: FetchedPartition): Applied {
+  #append(records: readonly Uint8Array[], response: FetchedPartition): Applied {
     try {
       for (const run of records) this.#log.appendAsFollower(run);
     } catch (error) {
@@ -180,11 +180,11 @@ export class PartitionFollower {
       const bytes = records.reduce((sum, run) => sum + run.byteLength, 0);
       this.#host.copies.copied(bytes, this.#host.clock.monotonicMs());
     }
-    if (!this.#hasCaughtUp && this.#log.logEndOffset >= answer.highWatermark) {
+    if (!this.#hasCaughtUp && this.#log.logEndOffset >= response.highWatermark) {
       this.#hasCaughtUp = true;
       this.#host.copies.end(this);
     }
-    const { highWatermark, logStartOffset } = this.core.progressAfterAppend(answer);
+    const { highWatermark, logStartOffset } = this.core.progressAfterAppend(response);
     const isCommitted = highWatermark > this.#log.highWatermark;
     if (isCommitted) this.#log.setHighWatermark(highWatermark);
     const hasNews = this.readers.onResponse(isCommitted);
@@ -204,9 +204,9 @@ export class PartitionFollower {
     }
   }
 
-  async #cut(
+  async #truncate(
     action: FollowerAction & { kind: 'truncate' | 'reset' },
-    answer: FetchedPartition,
+    response: FetchedPartition,
   ): Promise<void> {
     const { topicId, partition } = this;
     const { leaderId, leaderEpoch } = this.core;
@@ -220,7 +220,7 @@ export class PartitionFollower {
         leaderId,
         leaderEpoch,
         offset: action.offset,
-        diverging: answer.divergingEpoch,
+        diverging: response.divergingEpoch,
         logStartOffset,
         logEndOffset,
         highWatermark,

@@ -164,7 +164,8 @@ export class PartitionLeaderCore {
     const inSync = this.#isr.committed;
     const others = this.#followers.map(({ brokerId }) => brokerId).filter((id) => !inSync.has(id));
     return (
-      `${inSync.size} of ${this.#requiredReplicas} in-sync replicas required by min.insync.replicas; `
+      `${inSync.size} of ${this.#requiredReplicas} in-sync replicas required by min.insync.replicas; ` +
+      `in sync: broker ${[...inSync].sort((a, b) => a - b).join(', ')}; down or behind: broker ${others.join(', ')}`
     );
   }
 

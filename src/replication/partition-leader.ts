@@ -135,9 +135,9 @@ export class PartitionLeader implements ChangingPartition {
       let endOffset = -1;
       // With `acks=all`, defer the write until a follower fetches the batch. The request waits for that
       // anyway, and more batches share one fsync.
-      const round = acks === -1 && this.core.isr.size > 1 ? 'deferred' : 'next';
+      const flush = acks === -1 && this.core.isr.size > 1 ? 'deferred' : 'next';
       for (const run of records) {
-        const appended = this.#log.appendAsLeader(run, this.core.leaderEpoch, nowWallMs, options, round);
+        const appended = this.#log.appendAsLeader(run, this.core.leaderEpoch, nowWallMs, options, flush);
         if (baseOffset < 0) baseOffset = appended.baseOffset;
         endOffset = appended.lastOffset + 1;
       }
@@ -177,24 +177,24 @@ export class PartitionLeader implements ChangingPartition {
     const { core } = this;
     const { limits, clock } = this.#host;
     if (acks === -1 && !core.hasEnoughReplicas)
-      return this.#refuse('NOT_ENOUGH_REPLICAS', core.describeShortage());
+      return this.#reject('NOT_ENOUGH_REPLICAS', core.describeShortage());
     if (this.#waiters.produceCount >= limits.pendingProducesMax) {
       const message = `${limits.pendingProducesMax} produce requests are already waiting for this partition; retry later`;
-      return this.#refuse('REQUEST_TIMED_OUT', message);
+      return this.#reject('REQUEST_TIMED_OUT', message);
     }
     const nowWallMs = clock.wallMs();
     let written: Written;
     try {
       written = write(nowWallMs);
     } catch (error) {
-      if (error instanceof InvalidRecords) return this.#refuseRecords(error);
-      if (error instanceof KafkaError) return this.#refuse(error.code, this.#explain(error));
+      if (error instanceof InvalidRecords) return this.#rejectRecords(error);
+      if (error instanceof KafkaError) return this.#reject(error.code, this.#explain(error));
       return this.#host.crash(asError(error));
     }
     const { baseOffset, endOffset, batches } = written;
     this.#waiters.wakeFollowers(batches);
     const isAppendTime = this.#log.config.timestampType === 'LogAppendTime';
-    const produced = this.#answer('NONE', null, baseOffset, isAppendTime ? nowWallMs : -1);
+    const produced = this.#response('NONE', null, baseOffset, isAppendTime ? nowWallMs : -1);
     // A producer with `acks=0` does not wait for responses. To apply backpressure when the disk falls behind,
     // hold the request, which pauses reading from the connection.
     if (acks === 0) return this.#log.isBehind ? this.#untilWritten(produced, endOffset, timeoutMs) : produced;
@@ -218,16 +218,16 @@ export class PartitionLeader implements ChangingPartition {
     const isFollower = fetcher.replicaId >= 0;
     // A follower's position is meaningful only if it was sent for the current leader epoch.
     if (isFollower && entry.currentLeaderEpoch !== core.leaderEpoch)
-      return reader.refuse('UNKNOWN_LEADER_EPOCH');
+      return reader.reject('UNKNOWN_LEADER_EPOCH');
     const diverging = findDivergence(this.#log, entry.fetchOffset, entry.lastFetchedEpoch);
     const { logStartOffset, logEndOffset } = this.#log;
     if (diverging || entry.fetchOffset > logEndOffset) {
-      const lacking = diverging ? reader.diverging(diverging) : reader.refuse('OFFSET_OUT_OF_RANGE');
-      return isFollower ? lacking : reader.unlessReplaced(lacking, reader.refuse('NOT_LEADER_OR_FOLLOWER'));
+      const lacking = diverging ? reader.diverging(diverging) : reader.reject('OFFSET_OUT_OF_RANGE');
+      return isFollower ? lacking : reader.unlessReplaced(lacking, reader.reject('NOT_LEADER_OR_FOLLOWER'));
     }
     if (isFollower && mustStartOver(this.#log, entry.fetchOffset, entry.lastFetchedEpoch))
       return () => reader.startOver(entry);
-    if (entry.fetchOffset < logStartOffset) return reader.refuse('OFFSET_OUT_OF_RANGE');
+    if (entry.fetchOffset < logStartOffset) return reader.reject('OFFSET_OUT_OF_RANGE');
     if (!isFollower) return this.#nearer(entry.fetchOffset, fetcher.rackId);
     const follower = {
       brokerId: fetcher.replicaId,
@@ -236,8 +236,8 @@ export class PartitionLeader implements ChangingPartition {
       logStartOffset: entry.logStartOffset,
     };
     const result = core.onFollowerFetch(follower, this.#host.clock.monotonicMs());
-    if (result === 'notAReplica') return reader.refuse('NOT_LEADER_OR_FOLLOWER');
-    if (result === 'staleBrokerEpoch') return reader.refuse('STALE_BROKER_EPOCH');
+    if (result === 'notAReplica') return reader.reject('NOT_LEADER_OR_FOLLOWER');
+    if (result === 'staleBrokerEpoch') return reader.reject('STALE_BROKER_EPOCH');
     this.afterStep();
     return undefined;
   }
@@ -256,27 +256,27 @@ export class PartitionLeader implements ChangingPartition {
    */
   async deleteRecords(offset: number, timeoutMs: number): Promise<DeletedRecords> {
     const { core, partition: partitionIndex } = this;
-    const answer = (code: ErrorName, lowWatermark = -1): DeletedRecords => {
+    const response = (code: ErrorName, lowWatermark = -1): DeletedRecords => {
       return { partitionIndex, lowWatermark, errorCode: ERROR_CODE[code] };
     };
     const startOffset = offset === UP_TO_HIGH_WATERMARK ? this.#log.highWatermark : offset;
-    if (startOffset < 0) return answer('OFFSET_OUT_OF_RANGE');
+    if (startOffset < 0) return response('OFFSET_OUT_OF_RANGE');
     try {
       await this.#log.advanceLogStartOffset(startOffset);
     } catch (error) {
-      if (error instanceof KafkaError) return answer(error.code);
+      if (error instanceof KafkaError) return response(error.code);
       return this.#host.crash(asError(error));
     }
-    if (this.#isOver) return answer('NOT_LEADER_OR_FOLLOWER');
+    if (this.#isOver) return response('NOT_LEADER_OR_FOLLOWER');
     const { topicId } = this;
     this.#host.logger.info({ topicId, partition: partitionIndex, startOffset }, 'Deleted records on request');
     if (core.lowWatermark < startOffset) {
       const waitMs = Math.min(timeoutMs, this.#host.limits.produceTimeoutMsMax);
       const outcome = await this.#waiters.deletions.wait(startOffset, waitMs);
-      if (outcome === 'abandoned') return answer('NOT_LEADER_OR_FOLLOWER');
-      if (outcome === 'timedOut') return answer('REQUEST_TIMED_OUT', core.lowWatermark);
+      if (outcome === 'abandoned') return response('NOT_LEADER_OR_FOLLOWER');
+      if (outcome === 'timedOut') return response('REQUEST_TIMED_OUT', core.lowWatermark);
     }
-    return answer('NONE', core.lowWatermark);
+    return response('NONE', core.lowWatermark);
   }
 
   #acknowledge(
@@ -296,11 +296,11 @@ export class PartitionLeader implements ChangingPartition {
       .then((outcome) => {
         events.produceWait.observe(events.meter.now() - startedAt);
         if (outcome === 'reached') return produced;
-        if (outcome === 'abandoned') return this.#refuse('NOT_LEADER_OR_FOLLOWER');
+        if (outcome === 'abandoned') return this.#reject('NOT_LEADER_OR_FOLLOWER');
         if (isAll && !this.core.hasEnoughReplicas)
-          return this.#refuse('NOT_ENOUGH_REPLICAS_AFTER_APPEND', this.core.describeShortage());
+          return this.#reject('NOT_ENOUGH_REPLICAS_AFTER_APPEND', this.core.describeShortage());
         const where = isAll ? 'every in-sync replica' : `the disk of broker ${this.#host.nodeId}`;
-        return this.#refuse('REQUEST_TIMED_OUT', `the records did not reach ${where} within ${timeoutMs} ms`);
+        return this.#reject('REQUEST_TIMED_OUT', `the records did not reach ${where} within ${timeoutMs} ms`);
       });
   }
 
@@ -318,19 +318,19 @@ export class PartitionLeader implements ChangingPartition {
     return code === 'KAFKA_STORAGE_ERROR' ? `broker ${this.#host.nodeId}: ${message}` : message;
   }
 
-  #refuse(code: ErrorName, message: string | null = null): ProducedPartition {
-    return this.#answer(code, message, -1, -1);
+  #reject(code: ErrorName, message: string | null = null): ProducedPartition {
+    return this.#response(code, message, -1, -1);
   }
 
-  #refuseRecords({ code, message, indexes, faults }: InvalidRecords): ProducedPartition {
+  #rejectRecords({ code, message, indexes, faults }: InvalidRecords): ProducedPartition {
     const recordErrors = indexes.map((batchIndex, at) => ({
       batchIndex,
       batchIndexErrorMessage: faults[at] ?? null,
     }));
-    return { ...this.#refuse(code, message), recordErrors };
+    return { ...this.#reject(code, message), recordErrors };
   }
 
-  #answer(
+  #response(
     code: ErrorName,
     errorMessage: string | null,
     baseOffset: number,

@@ -74,18 +74,19 @@ export class PartitionReader {
   read(entry: FetchEntry, reader: Reader, bytesMax: number): FetchedPartition | Promise<FetchedPartition> {
     const { fetchOffset } = entry;
     const endOffset = this.#endFor(reader);
-    const answer = (found: FetchedRecords): FetchedPartition | Promise<FetchedPartition> => {
-      if (reader === 'follower') return this.#answerTo(reader, fetchOffset, beginningAt(fetchOffset, found));
+    const response = (found: FetchedRecords): FetchedPartition | Promise<FetchedPartition> => {
+      if (reader === 'follower')
+        return this.#responseFor(reader, fetchOffset, beginningAt(fetchOffset, found));
       return found.nextOffset < endOffset && hasNoRecords(found)
         ? this.read({ ...entry, fetchOffset: found.nextOffset }, reader, bytesMax)
-        : this.#answerTo(reader, fetchOffset, found);
+        : this.#responseFor(reader, fetchOffset, found);
     };
     if (fetchOffset >= endOffset || bytesMax <= 0)
-      return answer({ records: NO_RECORDS, nextOffset: fetchOffset });
+      return response({ records: NO_RECORDS, nextOffset: fetchOffset });
     if (reader === 'follower') this.#log.writeDeferred();
     // The records may have been deleted since the follower sent this position.
     if (reader === 'follower' && fetchOffset < this.#log.logStartOffset) return this.startOver(entry);
-    return this.#read(fetchOffset, bytesMax, endOffset, answer);
+    return this.#read(fetchOffset, bytesMax, endOffset, response);
   }
 
   /**
@@ -101,11 +102,11 @@ export class PartitionReader {
     offset: number,
     bytesMax: number,
     endOffset: number,
-    answer: (found: FetchedRecords) => FetchedPartition | Promise<FetchedPartition>,
+    response: (found: FetchedRecords) => FetchedPartition | Promise<FetchedPartition>,
   ): FetchedPartition | Promise<FetchedPartition> {
     try {
       const read = this.#log.read(offset, bytesMax, endOffset);
-      const answered = read instanceof Promise ? read.then(answer) : answer(read);
+      const answered = read instanceof Promise ? read.then(response) : response(read);
       if (!(answered instanceof Promise)) return answered;
       return answered.catch((error: unknown) => this.#readFailed(error));
     } catch (error) {
@@ -114,19 +115,19 @@ export class PartitionReader {
   }
 
   /** Builds the fetch response, including the aborted transactions for a `read_committed` consumer. */
-  #answerTo(
+  #responseFor(
     reader: Reader,
     fetchOffset: number,
     { records, nextOffset }: FetchedRecords,
   ): FetchedPartition | Promise<FetchedPartition> {
     const fetched = this.#fetched(ERROR_CODE.NONE, records);
     if (reader !== 'read_committed') return fetched;
-    const answer = (aborted: readonly AbortedTransaction[]): FetchedPartition => {
+    const response = (aborted: readonly AbortedTransaction[]): FetchedPartition => {
       const abortedTransactions = aborted.map(({ producerId, firstOffset }) => ({ producerId, firstOffset }));
       return { ...fetched, abortedTransactions };
     };
     const aborted = records.length > 0 ? this.#log.abortedBetween(fetchOffset, nextOffset) : [];
-    return aborted instanceof Promise ? aborted.then(answer) : answer(aborted);
+    return aborted instanceof Promise ? aborted.then(response) : response(aborted);
   }
 
   /**
@@ -143,7 +144,7 @@ export class PartitionReader {
       if (offset < logStartOffset && fetchOffset === offset && lastFetchedEpoch === epoch)
         return this.#fetched(ERROR_CODE.NONE, records);
       return {
-        ...this.refuse('OFFSET_OUT_OF_RANGE'),
+        ...this.reject('OFFSET_OUT_OF_RANGE'),
         logStartOffset: offset,
         snapshotId: { endOffset: offset, epoch },
         producerSnapshot: this.#log.producerSnapshot(),
@@ -161,7 +162,7 @@ export class PartitionReader {
     return { ...this.#fetched(ERROR_CODE.NONE, NO_RECORDS), preferredReadReplica };
   }
 
-  refuse(code: ErrorName): FetchedPartition {
+  reject(code: ErrorName): FetchedPartition {
     return this.#fetched(ERROR_CODE[code], NO_RECORDS);
   }
 
@@ -201,12 +202,13 @@ export class PartitionReader {
    */
   epochEnd(leaderEpoch: number): EpochEndOffset | Promise<EpochEndOffset> {
     const { partition } = this.#ids;
-    const answer = (code: ErrorName, { epoch, endOffset }: EpochEnd): EpochEndOffset => {
+    const response = (code: ErrorName, { epoch, endOffset }: EpochEnd): EpochEndOffset => {
       return { errorCode: ERROR_CODE[code], partition, leaderEpoch: epoch, endOffset };
     };
-    if (leaderEpoch <= this.#log.latestEpoch) return answer('NONE', this.#log.endOffsetForEpoch(leaderEpoch));
-    const lacking = answer('NONE', endOfEpoch(this.#log, leaderEpoch));
-    return this.unlessReplaced(lacking, answer('NOT_LEADER_OR_FOLLOWER', NO_DIVERGENCE));
+    if (leaderEpoch <= this.#log.latestEpoch)
+      return response('NONE', this.#log.endOffsetForEpoch(leaderEpoch));
+    const lacking = response('NONE', endOfEpoch(this.#log, leaderEpoch));
+    return this.unlessReplaced(lacking, response('NOT_LEADER_OR_FOLLOWER', NO_DIVERGENCE));
   }
 
   /**
@@ -214,8 +216,8 @@ export class PartitionReader {
    * broker is still the leader. Otherwise the client's records may come from a newer leader, and `rejection`
    * is returned.
    */
-  async unlessReplaced<Answer>(lacking: Answer, refusal: Answer): Promise<Answer> {
-    return (await this.#host.isLeader(this.#ids, this.#core.leaderEpoch)) ? lacking : refusal;
+  async unlessReplaced<Answer>(lacking: Answer, rejection: Answer): Promise<Answer> {
+    return (await this.#host.isLeader(this.#ids, this.#core.leaderEpoch)) ? lacking : rejection;
   }
 
   #fetched(
@@ -237,7 +239,7 @@ export class PartitionReader {
   }
 
   #readFailed(error: unknown): FetchedPartition {
-    if (error instanceof KafkaError) return this.refuse(error.code);
+    if (error instanceof KafkaError) return this.reject(error.code);
     return this.#host.crash(asError(error));
   }
 

@@ -29,7 +29,7 @@ export class Partition implements PartitionOwner {
   readonly partition: number;
   readonly waiters: PartitionWaiters;
   readonly #host: PartitionHost;
-  readonly #relief: Resignation;
+  readonly #resignation: Resignation;
   #assignment: PartitionAssignment;
   #state: PartitionState = 'opening';
   #log: ReplicaLog | undefined;
@@ -47,7 +47,7 @@ export class Partition implements PartitionOwner {
     this.#host = host;
     this.#assignment = assignment;
     this.waiters = new PartitionWaiters(host.clock, host.timers);
-    this.#relief = new Resignation(host, this);
+    this.#resignation = new Resignation(host, this);
   }
 
   get state(): PartitionState {
@@ -127,7 +127,7 @@ export class Partition implements PartitionOwner {
     if (this.#state === 'closed' || isOlder(assignment, before)) return;
     this.#assignment = assignment;
     if (assignment.logConfig !== before.logConfig) this.#log?.setConfig(assignment.logConfig);
-    if (this.#log) this.#tellCopies(this.#log);
+    if (this.#log) this.#reportIsrToLog(this.#log);
     const keepsRole =
       assignment.leaderEpoch === before.leaderEpoch &&
       assignment.leader === before.leader &&
@@ -145,7 +145,7 @@ export class Partition implements PartitionOwner {
     if (!this.#host.isRegistered() || !this.#isReplica(this.#assignment)) return;
     // Attach an existing log synchronously, because the heartbeat that unfences this broker must report
     // whether it is corrupt.
-    this.#log ??= this.#takeOver(this.#host.logs.get(this.topicId, this.partition));
+    this.#log ??= this.#attach(this.#host.logs.get(this.topicId, this.partition));
     if (!this.#log) {
       void this.#exclusively(() => this.#createLog());
       return;
@@ -162,7 +162,7 @@ export class Partition implements PartitionOwner {
     if (this.#log?.failed && !this.#busy) this.#goOffline();
     this.#led?.tick(nowMs);
     this.#followed?.tick();
-    this.#relief.tick(interval);
+    this.#resignation.tick(interval);
     if (this.isRetrying && nowMs >= this.#retryAtMs) {
       this.#retryAtMs = 0;
       this.converge();
@@ -181,7 +181,7 @@ export class Partition implements PartitionOwner {
     this.#endRole();
     this.waiters.abandonChanges();
     this.#state = 'closed';
-    this.#host.damageChanged(this, false);
+    this.#host.corruptionChanged(this, false);
   }
 
   /**
@@ -269,13 +269,13 @@ export class Partition implements PartitionOwner {
 
   async #createLog(): Promise<void> {
     const { topicId, partition, logConfig } = this.#assignment;
-    this.#log = this.#takeOver(await this.#host.logs.create(topicId, partition, logConfig));
+    this.#log = this.#attach(await this.#host.logs.create(topicId, partition, logConfig));
   }
 
-  #takeOver(log: ReplicaLog | undefined): ReplicaLog | undefined {
+  #attach(log: ReplicaLog | undefined): ReplicaLog | undefined {
     if (!log) return undefined;
     log.setConfig(this.#assignment.logConfig);
-    this.#tellCopies(log);
+    this.#reportIsrToLog(log);
     log.onSynced = () => this.#onSynced();
     const { logStartOffset, logEndOffset, highWatermark, failed } = log;
     const offsets = { logStartOffset, logEndOffset, highWatermark, failed };
@@ -283,7 +283,7 @@ export class Partition implements PartitionOwner {
     return log;
   }
 
-  #tellCopies(log: ReplicaLog): void {
+  #reportIsrToLog(log: ReplicaLog): void {
     const { isr, replicas } = this.#assignment;
     const isOnAnother = isr.some((id) => id !== this.#host.nodeId);
     log.setOnAllReplicas(isr.length === replicas.length, isOnAnother);
@@ -344,7 +344,7 @@ export class Partition implements PartitionOwner {
         { ...this.#ids(), leader, leaderEpoch, isr, elr },
         'The replica is offline until it is rebuilt',
       );
-      this.#host.damageChanged(this, true);
+      this.#host.corruptionChanged(this, true);
     }
     const { leader, isr, elr } = this.#assignment;
     const { nodeId } = this.#host;
@@ -361,7 +361,7 @@ export class Partition implements PartitionOwner {
     // The topic may have been removed meanwhile.
     if (this.#state === 'closed') return;
     this.#state = 'opening';
-    this.#host.damageChanged(this, false);
+    this.#host.corruptionChanged(this, false);
   }
 }
 

@@ -50,9 +50,9 @@ export class ReplicaFetcher {
   readonly #followed: FollowedPartitions;
   #sessionId = NEW_SESSION;
   /** `fetching`: a request is in flight. `applying`: its response is being appended and synced. */
-  #state: 'idle' | 'asking' | 'applying' | 'stopped' = 'idle';
+  #state: 'idle' | 'fetching' | 'applying' | 'stopped' = 'idle';
   /** The number of the current fetch cycle. Incrementing it abandons the in-flight request. */
-  #round = 0;
+  #cycle = 0;
   #failures = 0;
   /**
    * The current fetch size. It is reduced after failures, because a full response may always time out on a
@@ -85,7 +85,7 @@ export class ReplicaFetcher {
    */
   add(followed: PartitionFollower): void {
     this.#followed.add(followed);
-    this.#askSoon();
+    this.#fetchSoon();
   }
 
   remove(followed: PartitionFollower): void {
@@ -94,30 +94,30 @@ export class ReplicaFetcher {
 
   stop(): void {
     this.#state = 'stopped';
-    this.#round++;
+    this.#cycle++;
     this.#clearTimer();
   }
 
   /** Sends a partition's position again at the end of this event loop iteration. */
-  askAgain(followed: PartitionFollower): void {
-    this.#followed.askAgain(followed);
-    this.#askSoon();
+  fetchAgain(followed: PartitionFollower): void {
+    this.#followed.fetchAgain(followed);
+    this.#fetchSoon();
   }
 
   /** Sends a fetch at the end of this event loop iteration, replacing one that is waiting at the leader. */
-  #askSoon(): void {
+  #fetchSoon(): void {
     if (this.#kicked) return;
     this.#kicked = true;
     this.#options.timers.soon(() => {
       this.#kicked = false;
-      if (this.#state === 'idle' || (this.#state === 'asking' && !this.#isBehind)) this.#ask();
+      if (this.#state === 'idle' || (this.#state === 'fetching' && !this.#isBehind)) this.#ask();
     });
   }
 
   #ask(): void {
     this.#clearTimer();
     const { clock, crash } = this.#options;
-    const round = ++this.#round;
+    const cycle = ++this.#cycle;
     const nowMs = clock.monotonicMs();
     if (this.#sessionId === NEW_SESSION) this.#followed.settleAll();
     const askedMax = this.#failures > 0 ? PARTITIONS_AFTER_FAILURE_MAX : Number.POSITIVE_INFINITY;
@@ -125,29 +125,29 @@ export class ReplicaFetcher {
     if (!this.#followed.isAnyAsked) {
       this.#state = 'idle';
       // Include partitions whose backoff has already ended, because nothing else would trigger their fetch.
-      this.#askLater(this.#followed.earliestRetryMs(nowMs, Number.NEGATIVE_INFINITY) - nowMs);
+      this.#fetchLater(this.#followed.earliestRetryMs(nowMs, Number.NEGATIVE_INFINITY) - nowMs);
       return;
     }
-    this.#state = 'asking';
+    this.#state = 'fetching';
     const request = this.#request(topics, nowMs);
     // The session continues only if the response arrives. Otherwise the leader's session state is unknown.
     this.#sessionId = NEW_SESSION;
-    this.#exchange(round, request, nowMs).catch((error: unknown) => crash(asError(error)));
+    this.#exchange(cycle, request, nowMs).catch((error: unknown) => crash(asError(error)));
   }
 
-  async #exchange(round: number, request: FetchRequest, startMs: number): Promise<void> {
+  async #exchange(cycle: number, request: FetchRequest, startMs: number): Promise<void> {
     const { leaderId, fetchFrom, clock, limits } = this.#options;
     let response: FetchResponse;
     try {
       response = await fetchFrom(leaderId, request, this.#timeoutMs);
     } catch (error) {
-      if (round === this.#round) this.#backOff(error);
+      if (cycle === this.#cycle) this.#backOff(error);
       return;
     } finally {
       const tookMs = clock.monotonicMs() - startMs;
       this.#timeoutMs = Math.min(Math.max(TIMEOUT_MS_MIN, 2 * tookMs), TIMEOUT_MS_MAX);
     }
-    if (round !== this.#round) return;
+    if (cycle !== this.#cycle) return;
     if (response.errorCode !== 0) {
       this.#backOff(errorDefinition(response.errorCode).name);
       return;
@@ -157,12 +157,12 @@ export class ReplicaFetcher {
     this.#state = 'applying';
     this.#isBehind = isFull(response, request.maxBytes, limits.fetchPartitionBytesMax);
     const progressed = await this.#apply(response, startMs);
-    if (round !== this.#round) return;
+    if (cycle !== this.#cycle) return;
     this.#state = 'idle';
     this.#sessionId = Math.min(response.sessionId ?? 0, NEW_SESSION);
     // If the leader returned an empty response without waiting, delay the next fetch to avoid a busy loop.
     const isTooEarly = !progressed && clock.monotonicMs() - startMs < request.maxWaitMs / 2;
-    if (isTooEarly) this.#askLater(limits.fetchBackoffMsMin);
+    if (isTooEarly) this.#fetchLater(limits.fetchBackoffMsMin);
     else this.#ask();
   }
 
@@ -171,17 +171,17 @@ export class ReplicaFetcher {
     let progressed = false;
     const touched: PartitionFollower[] = [];
     for (const { topicId, partitions } of responses) {
-      for (const answer of partitions) {
-        const isLast = endsWatch(answer);
+      for (const result of partitions) {
+        const isLast = endsWatch(result);
         // Records or an error justify an early response, even if they are discarded below.
         progressed ||= isLast;
-        const asked = this.#followed.asked(topicId, answer.partitionIndex);
+        const asked = this.#followed.asked(topicId, result.partitionIndex);
         if (!asked) continue;
         const { followed, position, atMs } = asked;
         // The disk may have filled up, or the throttle been exceeded, since an earlier request sent this
         // position.
         const isHeldBack = atMs < startMs && followed.retryAtMs > nowMs;
-        const applied = isHeldBack ? undefined : followed.apply(position, answer);
+        const applied = isHeldBack ? undefined : followed.apply(position, result);
         if (isLast || applied?.progressed || applied?.done) this.#followed.settle(followed);
         progressed ||= applied?.progressed === true;
         if (applied?.done) void this.#leaveOut(followed, applied.done);
@@ -201,7 +201,7 @@ export class ReplicaFetcher {
       this.#options.crash(asError(error));
     }
     this.#followed.busy.delete(followed);
-    this.#askSoon();
+    this.#fetchSoon();
   }
 
   #request(topics: FetchRequest['topics'], nowMs: number): FetchRequest {
@@ -251,10 +251,10 @@ export class ReplicaFetcher {
       { leaderId, error, delayMs, partitions: this.#followed.size },
       'Could not fetch from a leader',
     );
-    this.#askLater(delayMs);
+    this.#fetchLater(delayMs);
   }
 
-  #askLater(delayMs: number): void {
+  #fetchLater(delayMs: number): void {
     this.#clearTimer();
     if (!Number.isFinite(delayMs)) return;
     this.#timer = this.#options.timers.set(Math.max(0, delayMs), () => {

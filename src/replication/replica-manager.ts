@@ -15,7 +15,7 @@
  */
 
 import type { CheckOptions, ProducerEntry, SentMarker, Verification } from '../log/producer-states.ts';
-import type { Clock, Logger, Meter, Timer, Timers } from '../platform/ports.ts';
+import type { Clock, Logger, Meter, Sample, Timer, Timers } from '../platform/ports.ts';
 import { Pause } from '../platform/time/pause.ts';
 import { ERROR_CODE, type ErrorName } from '../protocol/errors.ts';
 import type { FetchRequest, FetchResponse } from '../protocol/messages/fetch.ts';
@@ -30,7 +30,6 @@ import type { DeletedRecords, PartitionLeader, ProducedPartition } from './parti
 import { consumerWith, type EpochEndOffset, type ListedOffset } from './partition-reader.ts';
 import { produceRejection } from './refusals.ts';
 import { ReplicaFetcher } from './replica-fetcher.ts';
-import { sampleReplicas } from './replica-samples.ts';
 import { ReplicationEvents } from './replication-events.ts';
 import {
   type AssignmentDelta,
@@ -125,7 +124,7 @@ export class ReplicaManager {
       cannotLead: (partition, leaderEpoch) => options.onCannotLead?.(partition, leaderEpoch),
       canReportCorruption: () => options.canReportCorruption?.() ?? true,
       isCorruptionKnown: (partition) => options.isCorruptionKnown?.(partition) ?? true,
-      damageChanged: (partition, isDamaged) => this.#onCorruptionChanged(partition, isDamaged),
+      corruptionChanged: (partition, isCorrupt) => this.#onCorruptionChanged(partition, isCorrupt),
     };
     events.meter.onScrape((sample) => {
       sample(M.copying, this.#host.copies.count);
@@ -244,8 +243,8 @@ export class ReplicaManager {
     const produce = (): ProducedPartition | Promise<ProducedPartition> => {
       const led = found?.ledFor(-1, -1);
       if (typeof led !== 'object') {
-        const isDamaged = led === 'KAFKA_STORAGE_ERROR';
-        const message = isDamaged ? `the replica on broker ${this.#options.nodeId} is corrupt` : null;
+        const isCorrupt = led === 'KAFKA_STORAGE_ERROR';
+        const message = isCorrupt ? `the replica on broker ${this.#options.nodeId} is corrupt` : null;
         return produceRejection(found, partition, led, message);
       }
       return act(led);
@@ -358,9 +357,9 @@ export class ReplicaManager {
     created.converge();
   }
 
-  #onCorruptionChanged(partition: PartitionId, isDamaged: boolean): void {
-    if (isDamaged === this.#damaged.has(partition)) return;
-    if (isDamaged) this.#damaged.add(partition);
+  #onCorruptionChanged(partition: PartitionId, isCorrupt: boolean): void {
+    if (isCorrupt === this.#damaged.has(partition)) return;
+    if (isCorrupt) this.#damaged.add(partition);
     else this.#damaged.delete(partition);
     this.#options.onCorruptionChanged?.();
   }
@@ -399,7 +398,7 @@ export class ReplicaManager {
 
   #askLeader({ topicId, partition }: PartitionId): void {
     const followed = this.partition(topicId, partition)?.followed;
-    if (followed) this.#fetchers.get(followed.core.leaderId)?.askAgain(followed);
+    if (followed) this.#fetchers.get(followed.core.leaderId)?.fetchAgain(followed);
   }
 
   #stopFollowing(followed: PartitionFollower): void {
@@ -421,4 +420,38 @@ export class ReplicaManager {
       this.#scheduleTick();
     });
   }
+}
+
+/** Samples the metrics of all replicas in one pass over them. */
+function sampleReplicas(partitions: readonly Partition[], sample: Sample): void {
+  const states = { leader: 0, follower: 0, opening: 0, idle: 0, corrupt: 0, closed: 0 };
+  const lags = new Map<number, number>();
+  let underReplicated = 0;
+  let underMinIsr = 0;
+  let produces = 0;
+  for (const partition of partitions) {
+    const { led, log, state, assignment } = partition;
+    states[state]++;
+    const { topicName, replicationFactor } = assignment;
+    const index = String(partition.partition);
+    if (log) sample(M.sizeBytes, log.sizeBytes, topicName, index);
+    if (!led || !log) continue;
+    produces += partition.waiters.produceCount;
+    if (led.core.isr.size < replicationFactor) underReplicated++;
+    if (!led.core.hasEnoughReplicas) underMinIsr++;
+    sample(M.startOffset, log.logStartOffset, topicName, index);
+    sample(M.endOffset, log.logEndOffset, topicName, index);
+    sample(M.highWatermark, log.highWatermark, topicName, index);
+    sample(M.lastStableOffset, log.lastStableOffset, topicName, index);
+    for (const { brokerId, fetchOffset } of led.core.describeFollowers()) {
+      const lag = log.logEndOffset - Math.max(fetchOffset, log.logStartOffset);
+      lags.set(brokerId, Math.max(lag, lags.get(brokerId) ?? 0));
+    }
+  }
+  const { closed: _, ...shown } = states;
+  for (const [state, count] of Object.entries(shown)) sample(M.replicas, count, state);
+  for (const [follower, lag] of lags) sample(M.followerLag, lag, String(follower));
+  sample(M.underReplicated, underReplicated);
+  sample(M.underMinIsr, underMinIsr);
+  sample(M.purgatory, produces, 'produce');
 }

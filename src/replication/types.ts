@@ -100,7 +100,7 @@ export interface ReplicaLog extends LogView {
     leaderEpoch: number,
     nowWallMs: number,
     options: CheckOptions,
-    round: 'next' | 'deferred',
+    flush: 'next' | 'deferred',
   ): { readonly baseOffset: number; readonly lastOffset: number; readonly duplicate: boolean };
   /** Schedules a flush of the batches appended as `deferred`. */
   writeDeferred(): void;

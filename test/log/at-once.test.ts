@@ -21,7 +21,7 @@ test.each([false, true])(
       for (const log of logs) log.truncateTo(1).catch(() => {});
       await node.world.run(node.world.nowMs + 5000);
       expect(node.node.crashes).toEqual([]);
-      expect(logs.map((log) => [log.logEndOffset, log.isCut])).toEqual(logs.map(() => [1, false]));
+      expect(logs.map((log) => [log.logEndOffset, log.isTruncating])).toEqual(logs.map(() => [1, false]));
     }
   },
 );

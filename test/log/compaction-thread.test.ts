@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { build } from 'esbuild';
 import { expect, test } from 'vitest';
-import { answersWith } from '../../src/log/compaction/work-thread.ts';
+import { createWorkHandler } from '../../src/log/compaction/work-thread.ts';
 import { DEFAULT_LOG_CONFIG } from '../../src/log/log-config.ts';
 import { LogDirectory } from '../../src/log/log-directory.ts';
 import type { PartitionLog } from '../../src/log/partition-log.ts';
@@ -103,7 +103,7 @@ test('a thread compacts the logs of a real disk', async () => {
 
 /** Takes the steps on the same disk, and fails at one of them. */
 function threadThatFails(on: Disk, atStep: number): BackgroundThread {
-  const answer = answersWith(on);
+  const answer = createWorkHandler(on);
   let steps = 0;
   return {
     ask: async (question) => {

@@ -33,8 +33,8 @@ test('with little room left, records are refused and can be read; a removed log 
   await node.sync(log);
   const lines = node.world.log.filter(({ fields }) => 'name' in fields && fields.name === 'free space');
   expect(lines.map(({ message }) => message)).toEqual([
-    'The disk is full, appends are refused',
-    'The disk has room again, appends are taken',
+    'The disk is full; rejecting appends',
+    'The disk has free space again; accepting appends',
   ]);
 });
 
@@ -58,8 +58,8 @@ test('compaction waits while the disk has no room for its copy, and then goes on
   expect(await node.world.runUntil(() => told().length >= 3, 10_000)).toBe(true);
   expect(log.sizeBytes).toBeLessThan(before / 2);
   expect(told()).toEqual([
-    'Compaction waits: the disk has no room for a copy of a segment',
-    'Compaction goes on',
+    'Compaction paused: not enough disk space to rewrite a segment',
+    'Compaction resumed',
     'Compacted a log',
   ]);
 });

@@ -39,7 +39,7 @@ class Run {
   #ends = new Set<Entry | undefined>();
   /** Nothing before this may be lost. */
   #synced: Entry | undefined;
-  #isCut = false;
+  #isTruncating = false;
 
   constructor(seed: number) {
     this.#random = new Prng(`${seed}`);
@@ -73,7 +73,7 @@ class Run {
     this.#directory = await this.#node.open();
     this.#log = await this.#node.settle(this.#directory.create(TOPIC, 0, this.#node.config));
     this.#log.onSynced = ({ syncedOffset }) => {
-      if (!this.#isCut) this.#synced = this.#entryBefore(syncedOffset);
+      if (!this.#isTruncating) this.#synced = this.#entryBefore(syncedOffset);
     };
   }
 
@@ -97,7 +97,7 @@ class Run {
       random.pick(['append', 'append', 'append', 'wait', 'run', 'start', 'retention', 'truncate', 'others'])
     ) {
       case 'append':
-        for (let count = this.#isCut ? 0 : random.between(1, 5); count > 0; count--) {
+        for (let count = this.#isTruncating ? 0 : random.between(1, 5); count > 0; count--) {
           this.#last = { offset: log.logEndOffset, epoch: this.#epoch, before: this.#last };
           this.#ends.add(this.#last);
           log.appendAsLeader(record(this.#last), this.#epoch, 0);
@@ -117,12 +117,12 @@ class Run {
         this.#directory.applyRetention(1_000_000).catch(() => {});
         break;
       case 'truncate':
-        if (!this.#isCut) this.#truncate(random.between(logStartOffset, logEndOffset));
+        if (!this.#isTruncating) this.#truncate(random.between(logStartOffset, logEndOffset));
         break;
       case 'others':
         for (let partition = 1; partition < 4; partition++) {
           const other = await this.#node.settle(this.#directory.create(TOPIC, partition, this.#node.config));
-          if (other.isCut) continue;
+          if (other.isTruncating) continue;
           other.appendAsLeader(batch(['other']), this.#epoch, 0);
           other.truncateTo(random.between(0, other.logEndOffset)).catch(() => {});
         }
@@ -133,9 +133,9 @@ class Run {
     this.#last = this.#entryBefore(offset);
     this.#ends.add(this.#last);
     if (this.#synced !== undefined && this.#synced.offset >= offset) this.#synced = this.#last;
-    this.#isCut = true;
+    this.#isTruncating = true;
     const done = () => {
-      this.#isCut = false;
+      this.#isTruncating = false;
       this.#epoch += 1;
     };
     this.#log.truncateTo(offset).then(done, () => {});
@@ -165,7 +165,7 @@ class Run {
     this.#last = last;
     this.#synced = last;
     this.#ends = new Set([last]);
-    this.#isCut = false;
+    this.#isTruncating = false;
     this.#epoch += 2;
   }
 }

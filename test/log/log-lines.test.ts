@@ -5,11 +5,11 @@ import { batch, FOLDER, TestNode, TOPIC } from './support.ts';
 const SEGMENT = `${FOLDER}/00000000000000000000.log`;
 const IDS = { topicId: TOPIC, partition: 0 };
 
-const TORN = 'Cutting off the torn tail of a log';
+const TORN = 'Truncating the torn tail of a log';
 const RECOVERED = 'Recovered a log by scanning its tail';
-const CORRUPT = 'The log is corrupt and stands down';
-const FULL = 'The disk is full, appends are refused';
-const ROOM = 'The disk has room again, appends are taken';
+const CORRUPT = 'The log is corrupt; taking it offline';
+const FULL = 'The disk is full; rejecting appends';
+const ROOM = 'The disk has free space again; accepting appends';
 
 /** What the machine logged of these happenings, in all of its lives: level, sentence and ids. */
 function lines(node: TestNode, ...messages: string[]): [string, string, object][] {
@@ -73,7 +73,7 @@ describe('one line, with its ids, for', () => {
       await expect(node.read(log, 0)).rejects.toMatchObject({ code: 'KAFKA_STORAGE_ERROR' });
     }
     expect(lines(node, TORN, RECOVERED, CORRUPT)).toEqual([
-      ['error', CORRUPT, { ...IDS, soundOffset: 0, reason: expect.any(String) }],
+      ['error', CORRUPT, { ...IDS, validOffset: 0, reason: expect.any(String) }],
     ]);
   });
 

@@ -169,7 +169,7 @@ describe('recovery after an unclean stop', () => {
       expect(again.get(TOPIC, 1)?.logEndOffset).toBe(1);
       const log = again.get(TOPIC, 0) ?? expect.fail('gone');
       expect([unreadable, log.failed]).toEqual([unreadable, unreadable === '.log' ? 'corrupt' : undefined]);
-      expect(log.logEndOffset).toBe(unreadable === '.log' ? log.soundOffset : 8);
+      expect(log.logEndOffset).toBe(unreadable === '.log' ? log.validOffset : 8);
     }
   });
 
@@ -185,11 +185,11 @@ describe('recovery after an unclean stop', () => {
       node.node.disk.rot(paths[1] ?? '', 100);
       const { log } = await reopen(node);
       expect(log.failed).toBe('corrupt');
-      const { soundOffset } = log;
-      expect(soundOffset).toBeGreaterThan(0);
+      const { validOffset } = log;
+      expect(validOffset).toBeGreaterThan(0);
       await node.settle(repair === 'reset' ? log.resetTo(4) : log.truncateTo(log.logEndOffset));
       expect(log.failed).toBeUndefined();
-      expect(log.logEndOffset).toBe(repair === 'reset' ? 4 : soundOffset);
+      expect(log.logEndOffset).toBe(repair === 'reset' ? 4 : validOffset);
       log.appendAsLeader(batch(['again']), 2, 0);
       await node.sync(log);
       const expected = await node.readAll(log);

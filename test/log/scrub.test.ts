@@ -31,14 +31,14 @@ describe('the scrub finds rot in a closed segment', () => {
     await node.world.run(node.world.nowMs + HOUR_MS / 2);
     expect(log.failed).toBeUndefined();
     await node.world.run(node.world.nowMs + HOUR_MS);
-    expect([log.failed, log.soundOffset]).toEqual(['corrupt', 1]);
-    expect(errors(node)).toEqual(['The log is corrupt and stands down']);
+    expect([log.failed, log.validOffset]).toEqual(['corrupt', 1]);
+    expect(errors(node)).toEqual(['The log is corrupt; taking it offline']);
   });
 
   test('of the last copy, which says so and goes on with the rest', async () => {
     const { node, log } = await withRot(false);
     await node.world.run(node.world.nowMs + 1.5 * HOUR_MS);
-    expect(errors(node)).toEqual(['A part of the log is damaged, and no other replica is in sync']);
+    expect(errors(node)).toEqual(['Part of the log is corrupt, and no other replica is in sync']);
     await append(node, log, 1);
     expect((await node.read(log, 5)).nextOffset).toBe(6);
   });

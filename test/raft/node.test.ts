@@ -85,7 +85,7 @@ describe('first start', () => {
     ).toBe(true);
     expect(back.raft).toMatchObject({ role: 'observer', isVoter: false });
     expect(cluster.world.log.map(({ message }) => message)).toContain(
-      'This node voted with another disk, so it only observes now: the quorum lacks a voter',
+      'This node is a voter under a different directory id, so it runs as an observer and the quorum is one voter short',
     );
     // Two of three voters are left; without one more of them nobody can be elected, whatever the observer says.
     const other = cluster.voters.find((id) => id !== wiped && cluster.get(id).raft.role === 'leader') ?? 1;

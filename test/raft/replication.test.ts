@@ -101,7 +101,7 @@ describe('a disk that loses what it had synced', () => {
     sim.start(victim);
     const caughtUp = () => sim.replica(victim).applied.index >= sim.checks.committed.length;
     expect(sim.run(5000, caughtUp), sim.notes.slice(-20).join('\n')).toBe(true);
-    expect(sim.notes.some((note) => note.includes('lost entries of the quorum log'))).toBe(true);
+    expect(sim.notes.some((note) => note.includes('lost metadata log entries'))).toBe(true);
   });
 });
 

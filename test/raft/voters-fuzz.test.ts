@@ -203,7 +203,7 @@ describe('the core under generated faults, while its voters change', () => {
         const noted = (text: string) => sim.notes.filter((note) => note.includes(text)).length;
         seen.added += noted('"change":"add"');
         seen.removed += noted('"change":"remove"');
-        seen.leaderRemoved += noted('is no voter any more');
+        seen.leaderRemoved += noted('is no longer a voter');
         seen.replaced += noted('in place of one whose disk was wiped');
         seen.takenBack += sim.checks.voterSetsTakenBack;
       }),

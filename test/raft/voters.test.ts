@@ -25,7 +25,7 @@ const followersOf = (sim: QuorumSim) => idsOf(sim, leaderOf(sim)).filter((id) =>
 const add = (sim: QuorumSim, id: number): VoterChange => ({ kind: 'add', voter: sim.replica(id).key });
 const remove = (sim: QuorumSim, id: number): VoterChange => ({ kind: 'remove', voter: sim.replica(id).key });
 const refusal = (sim: QuorumSim, change: VoterChange, id = leaderOf(sim)) =>
-  sim.replica(id).core?.refuseVoterChange(change, sim.nowMs);
+  sim.replica(id).core?.checkVoterChange(change, sim.nowMs);
 
 describe('adding a voter (thesis 4.1, KIP-853)', () => {
   it('waits for the catalogue level from which on all replicas can read of it', () => {

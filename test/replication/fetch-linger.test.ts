@@ -54,18 +54,18 @@ async function waitAfter(round: Round) {
   const world = new SimWorld({ seed: 1 });
   const { clock, timers } = world.node('n1').platform;
   const waitsMs: number[] = [];
-  const gathering = new FetchLinger(clock, timers, () => waitsMs.push(world.nowMs - roundMs));
-  gathering.sent(batches, bytes);
-  gathering.appended(lateBatches);
-  world.schedule(roundMs + (commitMs ?? 0), 'commit', () => gathering.committed());
-  world.schedule(roundMs, 'fetch', () => gathering.begin() || waitsMs.push(0));
-  for (const atMs of arrivalsMs) world.schedule(roundMs + atMs, 'batch', () => gathering.appended(1));
+  const linger = new FetchLinger(clock, timers, () => waitsMs.push(world.nowMs - roundMs));
+  linger.sent(batches, bytes);
+  linger.appended(lateBatches);
+  world.schedule(roundMs + (commitMs ?? 0), 'commit', () => linger.committed());
+  world.schedule(roundMs, 'fetch', () => linger.begin() || waitsMs.push(0));
+  for (const atMs of arrivalsMs) world.schedule(roundMs + atMs, 'batch', () => linger.appended(1));
   await world.settle(new Promise<void>((resolve) => world.schedule(2_000, 'end', resolve)));
   expect(waitsMs).toHaveLength(1);
   return waitsMs[0];
 }
 
-describe('gathering', () => {
+describe('linger', () => {
   test('takes the requests that a producer has in flight in one round, not in two', async () => {
     const cluster = await withSlowSyncs();
     await pipeline(cluster, 5, 200);

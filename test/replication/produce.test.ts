@@ -92,7 +92,7 @@ describe('produce', () => {
     expect(errorOf(slow)).toBe('REQUEST_TIMED_OUT');
     expect(cluster.world.nowMs - before).toBe(3_000);
     const failing = cluster.produce(1, { timeoutMs: 20_000 });
-    const tooFew = /^1 of 2 in-sync replicas that min.insync.replicas asks for; .* behind: broker 2, 3$/;
+    const tooFew = /^1 of 2 in-sync replicas required by min.insync.replicas; .* behind: broker 2, 3$/;
     const failed = await cluster.world.settle(failing);
     expect([errorOf(failed), failed.errorMessage]).toEqual([
       'NOT_ENOUGH_REPLICAS_AFTER_APPEND',

@@ -176,7 +176,10 @@ export class Cleaner implements CleanerPace {
       if (!isKnown) throw error;
       this.#failed.set(log, nowWallMs + RETRY_MS);
       const reason = asError(error).message;
-      logger.warn({ name, reason, retryMs: RETRY_MS }, 'Could not compact a log; all its records are retained');
+      logger.warn(
+        { name, reason, retryMs: RETRY_MS },
+        'Could not compact a log; all its records are retained',
+      );
     }
     return true;
   }

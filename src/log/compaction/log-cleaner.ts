@@ -77,7 +77,7 @@ export class LogCleaner {
   async survey(nowWallMs: number): Promise<(DirtyPart & { readonly isDue: boolean }) | undefined> {
     const state = this.#state;
     const { config } = state;
-    if (!config.isCompacted || this.#isVoid(state.generation)) return undefined;
+    if (!config.isCompacted || this.#isCancelled(state.generation)) return undefined;
     const closed = state.segments.slice(0, -1);
     for (const segment of closed) {
       if (config.minCompactionLagMs === 0) break;
@@ -108,10 +108,13 @@ export class LogCleaner {
     await this.#running;
   }
 
-  #isVoid(generation: number): boolean {
-    const { failed, cut } = this.#state;
+  #isCancelled(generation: number): boolean {
+    const { failed, truncation } = this.#state;
     return (
-      this.#isClosed() || failed !== undefined || cut !== undefined || generation !== this.#state.generation
+      this.#isClosed() ||
+      failed !== undefined ||
+      truncation !== undefined ||
+      generation !== this.#state.generation
     );
   }
 
@@ -148,8 +151,8 @@ export class LogCleaner {
   ): Promise<CleaningReport> {
     const state = this.#state;
     const { generation, config, cleanedOffset: fromOffset } = state;
-    const isVoid = () => pace.isStopping() || !pace.hasRoom() || this.#isVoid(generation);
-    const walk = new Walk(this.#reader, pace, isVoid);
+    const isCancelled = () => pace.isStopping() || !pace.hasRoom() || this.#isCancelled(generation);
+    const walk = new Walk(this.#reader, pace, isCancelled);
     const endOffset = await this.#noteKeys(part, work, walk);
     if (endOffset <= fromOffset)
       throw new KafkaError('RECORD_LIST_TOO_LARGE', `the batch at ${fromOffset} has too many keys`);

@@ -8,8 +8,8 @@ import { answerQuestions } from '../../platform/process/background-thread.ts';
 import { nodeCodecs } from '../../protocol/codecs/native.ts';
 import { setCodecLoader } from '../../protocol/compression.ts';
 import { crc32cJs, setCrc32c } from '../../protocol/crc32c.ts';
-import { answersWith } from './work-thread.ts';
+import { createWorkHandler } from './work-thread.ts';
 
 await installNativeCrc32c({ js: crc32cJs, install: setCrc32c }, logger, sse42Crc32c());
 setCodecLoader(nodeCodecs(logger));
-answerQuestions(answersWith(blockingDisk));
+answerQuestions(createWorkHandler(blockingDisk));

@@ -6,7 +6,7 @@ import { KafkaError } from '../../protocol/errors.ts';
 import { type CompactionRun, type CompactionWork, LocalWork } from './work.ts';
 
 /** A request to the worker thread: start a compaction, or run one of its steps. */
-type Question =
+type WorkRequest =
   | { readonly run: CompactionRun }
   | { readonly step: keyof CompactionWork; readonly args: unknown[] };
 
@@ -21,9 +21,9 @@ export class ThreadFailed extends KafkaError {
 }
 
 export async function beginOn(thread: BackgroundThread, run: CompactionRun): Promise<CompactionWork> {
-  const ask = async (question: Question) => {
+  const ask = async (request: WorkRequest) => {
     try {
-      return await thread.ask(question);
+      return await thread.ask(request);
     } catch (error) {
       throw new ThreadFailed(asError(error));
     }
@@ -43,18 +43,18 @@ export async function beginOn(thread: BackgroundThread, run: CompactionRun): Pro
 }
 
 /** Creates the request handler that runs on the worker thread. */
-export function answersWith(disk: Disk): (question: unknown) => Promise<unknown> {
+export function createWorkHandler(disk: Disk): (request: unknown) => Promise<unknown> {
   let work: CompactionWork | undefined;
   return async (asked) => {
-    const question = asked as Question;
-    if ('run' in question) {
-      work = new LocalWork(disk, question.run);
+    const request = asked as WorkRequest;
+    if ('run' in request) {
+      work = new LocalWork(disk, request.run);
       return undefined;
     }
     if (work === undefined) throw new Error('no compaction has been started');
-    const step = work[question.step] as (...args: unknown[]) => Promise<unknown>;
-    const answer = await step.apply(work, question.args);
-    if (question.step === 'end') work = undefined;
-    return answer;
+    const step = work[request.step] as (...args: unknown[]) => Promise<unknown>;
+    const result = await step.apply(work, request.args);
+    if (request.step === 'end') work = undefined;
+    return result;
   };
 }

@@ -97,7 +97,8 @@ export class LocalWork implements CompactionWork {
   }
 
   async open(segment: NewSegment): Promise<void> {
-    if (this.#rules === undefined) throw new Error('the compaction rules must be set before a segment is rewritten');
+    if (this.#rules === undefined)
+      throw new Error('the compaction rules must be set before a segment is rewritten');
     this.#rewrite = await SegmentRewrite.begin(this.#disk, segment, this.#rules);
   }
 

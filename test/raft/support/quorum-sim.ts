@@ -228,7 +228,7 @@ export class QuorumSim {
   /** An operator asks the leader; says whether it had nothing against it. */
   changeVoters(id: number, change: VoterChange): boolean {
     const replica = this.replica(id);
-    if (!replica.core || replica.core.refuseVoterChange(change, this.nowMs) !== undefined) return false;
+    if (!replica.core || replica.core.checkVoterChange(change, this.nowMs) !== undefined) return false;
     this.input(replica, { kind: 'changeVoters', change, askedMs: this.nowMs });
     return true;
   }

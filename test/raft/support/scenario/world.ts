@@ -255,7 +255,7 @@ export class ScenarioWorld {
 
   changeVoters(id: number, change: VoterChange): void {
     const node = this.#up(id);
-    const refusal = node.core.refuseVoterChange(change, node.nowMs);
+    const refusal = node.core.checkVoterChange(change, node.nowMs);
     if (refusal) this.#tell(id, `refuses: ${refusal}`);
     else this.#input(node, { kind: 'changeVoters', change, askedMs: node.nowMs });
   }

@@ -28,7 +28,7 @@ describe('damage on the disk', () => {
       await expect(node.read(log, 2)).rejects.toMatchObject({ code: 'KAFKA_STORAGE_ERROR' });
       expect(log.failed).toBe('corrupt');
       expect(failures).toBe(1);
-      expect(log.soundOffset).toBeLessThanOrEqual(2);
+      expect(log.validOffset).toBeLessThanOrEqual(2);
       await node.settle(log.truncateTo(log.logEndOffset));
       expect(log.failed).toBeUndefined();
       expect(log.logEndOffset).toBeLessThanOrEqual(2);
@@ -41,7 +41,7 @@ describe('damage on the disk', () => {
     const third = 2 * batch(['value 0']).length;
     node.node.disk.rot(SEGMENT, third + 12, 0x40);
     await expect(node.read(log, 2)).rejects.toMatchObject({ code: 'KAFKA_STORAGE_ERROR' });
-    expect([log.failed, log.soundOffset]).toEqual(['corrupt', 2]);
+    expect([log.failed, log.validOffset]).toEqual(['corrupt', 2]);
   });
 
   test('nor does a leader go on behind an epoch that no leader can have had', async () => {
@@ -53,14 +53,14 @@ describe('damage on the disk', () => {
     const again = await node.reopenLog('process');
     const refused = expect.objectContaining({ code: 'KAFKA_STORAGE_ERROR' });
     expect(() => again.appendAsLeader(batch(['next']), 2, 0)).toThrow(refused);
-    expect([again.failed, again.soundOffset]).toEqual(['corrupt', 1]);
+    expect([again.failed, again.validOffset]).toEqual(['corrupt', 1]);
   });
 
   test('a truncation that meets damage before its end does not pass for a shorter log', async () => {
     const { node, log } = await coldLog(9);
     node.node.disk.rot(SEGMENT, 180);
     await expect(node.settle(log.truncateTo(7))).rejects.toMatchObject({ code: 'KAFKA_STORAGE_ERROR' });
-    expect([log.failed, log.soundOffset]).toEqual(['corrupt', 2]);
+    expect([log.failed, log.validOffset]).toEqual(['corrupt', 2]);
     const again = await node.reopenLog('process');
     expect(again.failed).toBe('corrupt');
     await node.settle(again.truncateTo(7));
@@ -81,7 +81,7 @@ describe('damage on the disk', () => {
     const read = expect(Promise.resolve(log.read(2, 1, 3))).rejects.toMatchObject(refused);
     const cut = expect(node.settle(log.truncateTo(7))).rejects.toMatchObject(refused);
     await Promise.all([read, cut]);
-    expect([log.failed, log.soundOffset, log.logEndOffset]).toEqual(['corrupt', 2, 7]);
+    expect([log.failed, log.validOffset, log.logEndOffset]).toEqual(['corrupt', 2, 7]);
   });
 
   test('nor does one whose end is in memory, while producers below it can no longer be read', async () => {
@@ -92,7 +92,7 @@ describe('damage on the disk', () => {
     await node.sync(log);
     node.node.disk.rot(SEGMENT, 180);
     await expect(node.settle(log.truncateTo(7))).rejects.toMatchObject({ code: 'KAFKA_STORAGE_ERROR' });
-    expect([log.failed, log.soundOffset]).toEqual(['corrupt', 2]);
+    expect([log.failed, log.validOffset]).toEqual(['corrupt', 2]);
     expect(() => log.appendAsLeader(sent, 2, 0)).toThrow(/damaged/);
   });
 
