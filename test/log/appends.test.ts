@@ -6,7 +6,7 @@ import { batch, TestNode } from './support.ts';
 const code = (name: string) => expect.objectContaining({ code: name });
 
 describe('appends', () => {
-  test('refuse what a client must not send, and change nothing', async () => {
+  test('reject invalid client batches without changing the log', async () => {
     const node = new TestNode(1, { maxMessageBytes: 200 });
     const log = await node.openLog();
     const damaged = batch(['a']);
@@ -37,7 +37,8 @@ describe('appends', () => {
       { epoch: 1, startOffset: 0 },
       { epoch: 2, startOffset: 1 },
     ]);
-    // It led in epoch 5 without a record; the next leader goes on in epoch 2 (KIP-279).
+    // This replica led epoch 5 without writing a record. The next leader's log continues in epoch 2
+    // (KIP-279).
     log.beginEpoch(5);
     expect(log.latestEpoch).toBe(5);
     await node.settle(log.truncateTo(2));

@@ -1,4 +1,4 @@
-/** What one log does to its files while something else of it, or of its neighbours, is under way. */
+/** Concurrent file operations within one log and across logs. */
 import { expect, test } from 'vitest';
 import type { PartitionLog } from '../../src/log/partition-log.ts';
 import { batch, FOLDER, TestNode, TOPIC } from './support.ts';
@@ -26,7 +26,7 @@ test.each([false, true])(
   },
 );
 
-test('a truncation that comes during another cuts off no more than it is to', async () => {
+test('a truncation during another truncation removes only the requested records', async () => {
   for (let steps = 0; steps < 40; steps++) {
     const node = new TestNode(steps, { segmentBytes: 400 });
     const log = await node.openLog();
@@ -43,7 +43,7 @@ test('a truncation that comes during another cuts off no more than it is to', as
   }
 });
 
-test('a stop in good order is one, though a checkpoint is just being written', async () => {
+test('a shutdown during a checkpoint is clean', async () => {
   for (let seed = 0; seed < 5; seed++) {
     const node = new TestNode(seed);
     const directory = await node.open();
@@ -57,7 +57,7 @@ test('a stop in good order is one, though a checkpoint is just being written', a
   }
 });
 
-test('a stop ends, though a log with nothing to write asked for a round just before', async () => {
+test('shutdown completes after an idle log requested a flush', async () => {
   const node = new TestNode(1, { segmentBytes: 100 });
   const directory = await node.open();
   const cut = await node.settle(directory.create(TOPIC, 0, node.config));
@@ -73,7 +73,7 @@ test('a stop ends, though a log with nothing to write asked for a round just bef
   await node.settle(stopped);
 });
 
-test('a stop in good order is one, though retention is just passing', async () => {
+test('a shutdown during retention is clean', async () => {
   for (let steps = 0; steps < 300; steps += 20) {
     const node = new TestNode(steps, { segmentBytes: 100, retentionBytes: 100 });
     const directory = await node.open();
@@ -96,7 +96,7 @@ test('a stop in good order is one, though retention is just passing', async () =
   }
 });
 
-test('a stop on a full disk forgets no log, though its start is just moving', async () => {
+test('a shutdown on a full disk keeps a log whose start offset is advancing', async () => {
   for (let steps = 0; steps < 30; steps++) {
     const node = new TestNode(steps, { segmentBytes: 100 });
     const directory = await node.open();

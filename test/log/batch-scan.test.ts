@@ -19,7 +19,7 @@ function batches(count: number): Uint8Array[] {
 }
 
 describe('a scan', () => {
-  test('stops at the first batch that is partial, damaged or out of sequence', () => {
+  test('stops at the first batch that is partial, corrupt or out of sequence', () => {
     const [a, b, c] = batches(3) as [Uint8Array, Uint8Array, Uint8Array];
     const seen: number[] = [];
     const scan = (bytes: Uint8Array, offset = 10) => {
@@ -70,14 +70,14 @@ describe('a write that was cut short', () => {
     expect(isCutShort(wrong, 10)).toBe(false);
   });
 
-  test('is not what other bytes lie over, though the end of the next is missing, too', () => {
+  test('is not confused with an overwritten batch followed by an incomplete one', () => {
     const bytes = Buffer.concat([a, b.subarray(0, -11), new Uint8Array(11)]);
     bytes.fill('x', 0, 11);
     expect(isCutShort(bytes, 10)).toBe(false);
   });
 });
 
-describe('damage', () => {
+describe('corruption', () => {
   const none: Corruption = {
     offset: 50,
     recoveryPoint: 50,

@@ -1,4 +1,4 @@
-/** Compaction leaves most of the machine to others, unless it falls behind. */
+/** Compaction is throttled unless it falls behind. */
 
 import { expect, test } from 'vitest';
 import { batch, TestNode, TOPIC } from './support.ts';
@@ -8,7 +8,7 @@ const LIMITS = { tailCacheBytesMax: 0, compactionBytesPerSecondMax: 2e6, compact
 const VALUE = 'x'.repeat(2 ** 16);
 const RECORDS = 50;
 
-/** Returns how long a log takes to compact that gets so many more records as soon as that begins. */
+/** Returns the duration of a compaction during which the given number of records is appended. */
 async function compactionMs(recordsMeanwhile: number): Promise<number> {
   const node = new TestNode(1, CONFIG, LIMITS);
   const directory = await node.open();

@@ -1,4 +1,4 @@
-/** Compaction on a thread of its own, and what becomes of it when that thread fails. */
+/** Compaction on a worker thread, and the fallback when that thread fails. */
 
 import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -101,7 +101,7 @@ test('a thread compacts the logs of a real disk', async () => {
   await rm(dir, { recursive: true });
 });
 
-/** Takes the steps on the same disk, and fails at one of them. */
+/** A fake worker that runs the steps on the same disk and fails at one of them. */
 function threadThatFails(on: Disk, atStep: number): BackgroundThread {
   const answer = createWorkHandler(on);
   let steps = 0;

@@ -1,4 +1,4 @@
-/** Compaction of one log: which records stay, and that everything else about the log stays as it was. */
+/** Compaction of one log: which records are retained, and that the rest of the log's state is unchanged. */
 
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
@@ -31,7 +31,7 @@ function put(log: PartitionLog, entries: Record<string, string | null>, timestam
   log.appendAsLeader(builder.build(), 1, timestamp);
 }
 
-/** What a reader from the start gets: offset, key and value. */
+/** Returns the offset, key and value of every record in the log. */
 async function recordsIn(node: TestNode, log: PartitionLog): Promise<[number, string, string | null][]> {
   const found: [number, string, string | null][] = [];
   for (let offset = log.logStartOffset; offset < log.logEndOffset; ) {
@@ -85,7 +85,7 @@ test('records without a key, from before the topic was compacted, go, and the lo
   expect(line?.fields).toMatchObject({ keylessRecords: 10 });
 });
 
-test('a run goes on behind the one before, whose last batch it looks at again', async () => {
+test('compaction resumes at the last batch of the previous run', async () => {
   const { node, directory, log } = await start();
   const expected: string[] = [];
   for (let round = 0; round < 8; round++) {
@@ -101,7 +101,7 @@ test('a run goes on behind the one before, whose last batch it looks at again', 
   expect(found.length - expected.length).toBeLessThan(12);
 });
 
-test('a deletion stays for its time, and for as long as a replica may lack it; then it goes', async () => {
+test('a tombstone is removed only after its retention time and when all replicas have it', async () => {
   const { node, directory, log } = await start();
   put(log, { gone: 'x' });
   put(log, { gone: null });
@@ -122,7 +122,7 @@ test('a deletion stays for its time, and for as long as a replica may lack it; t
   expect(await deletions()).toEqual([]);
 });
 
-test('what stays of a transaction needs no marker, and a later one of its producer is not taken for aborted', async () => {
+test('retained transactional records need no marker, and later transactions are not treated as aborted', async () => {
   const { node, directory, log } = await start();
   const write = (baseSequence: number, key: string) => {
     const builder = new RecordBatchBuilder({ sizeBytesMax: 1000, transactional: true });
@@ -154,9 +154,9 @@ test('what stays of a transaction needs no marker, and a later one of its produc
 });
 
 interface Model {
-  /** Every record that was written and decided to stay, by offset. */
+  /** All committed records, by offset. */
   readonly records: Map<number, [key: string, value: string | null]>;
-  /** Those of open transactions, by producer. */
+  /** The records of open transactions, by producer. */
   readonly open: Map<number, [offset: number, key: string, value: string | null][]>;
 }
 
@@ -321,7 +321,7 @@ test('a reader from the start always ends up with the newest values, whatever ha
   );
 });
 
-/** Removes what only helps: the log itself tells all that a lost snapshot said. */
+/** Deletes files that recovery can rebuild from the segments. */
 async function removeSnapshots(node: TestNode): Promise<void> {
   await node.world.run(node.world.nowMs + 50);
   const { disk } = node.node.platform;

@@ -15,8 +15,8 @@ async function coldLog(count: number, epochOf = (_: number) => 1) {
   return { node, log };
 }
 
-describe('damage on the disk', () => {
-  test('a cold read that meets damage makes the log stand down', async () => {
+describe('corruption on the disk', () => {
+  test('a cold read that meets corruption makes the log go offline', async () => {
     for (const fault of ['bit', 'EIO'] as const) {
       const { node, log } = await coldLog(5);
       let failures = 0;
@@ -44,7 +44,7 @@ describe('damage on the disk', () => {
     expect([log.failed, log.validOffset]).toEqual(['corrupt', 2]);
   });
 
-  test('nor does a leader go on behind an epoch that no leader can have had', async () => {
+  test('nor does a leader continue behind an epoch that no leader can have had', async () => {
     const node = new TestNode(4);
     const log = await node.openLog();
     for (let i = 0; i < 3; i++) log.appendAsLeader(batch([`value ${i}`]), 1, 0);
@@ -56,7 +56,7 @@ describe('damage on the disk', () => {
     expect([again.failed, again.validOffset]).toEqual(['corrupt', 1]);
   });
 
-  test('a truncation that meets damage before its end does not pass for a shorter log', async () => {
+  test('a truncation that meets corruption before its end does not pass for a shorter log', async () => {
     const { node, log } = await coldLog(9);
     node.node.disk.rot(SEGMENT, 180);
     await expect(node.settle(log.truncateTo(7))).rejects.toMatchObject({ code: 'KAFKA_STORAGE_ERROR' });
@@ -74,7 +74,7 @@ describe('damage on the disk', () => {
     expect([log.failed, node.node.crashes]).toEqual(['corrupt', []]);
   });
 
-  test('nor does a truncation during which a read finds the damage', async () => {
+  test('nor does a truncation during which a read finds the corruption', async () => {
     const { node, log } = await coldLog(9);
     node.node.disk.rot(SEGMENT, 180);
     const refused = { code: 'KAFKA_STORAGE_ERROR' };
@@ -93,7 +93,7 @@ describe('damage on the disk', () => {
     node.node.disk.rot(SEGMENT, 180);
     await expect(node.settle(log.truncateTo(7))).rejects.toMatchObject({ code: 'KAFKA_STORAGE_ERROR' });
     expect([log.failed, log.validOffset]).toEqual(['corrupt', 2]);
-    expect(() => log.appendAsLeader(sent, 2, 0)).toThrow(/damaged/);
+    expect(() => log.appendAsLeader(sent, 2, 0)).toThrow(/is corrupt/);
   });
 
   test('an index that lies costs time, never a wrong answer', async () => {

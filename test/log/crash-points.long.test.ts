@@ -1,4 +1,4 @@
-/** The process or the power ends at every single step of what the log does to its files; then it ends once more in recovery. */
+/** Injects a process crash or power loss at every step of a file operation, and again during recovery. */
 import { describe, expect, test } from 'vitest';
 import type { LogDirectory } from '../../src/log/log-directory.ts';
 import type { PartitionLog } from '../../src/log/partition-log.ts';
@@ -8,7 +8,7 @@ interface Scene {
   readonly node: TestNode;
   readonly directory: LogDirectory;
   readonly log: PartitionLog;
-  /** What the log held, synced, before the scene. */
+  /** The synced contents of the log before the scenario. */
   readonly before: [number, string][];
 }
 
@@ -24,7 +24,7 @@ interface Outcome {
 const RECORDS = 24;
 const SECOND_EPOCH_AT = 10;
 const KEYS = 5;
-/** By then a checkpoint tells of all that was written: a recovery scans the newest segment alone. */
+/** By this time a checkpoint covers all writes, so recovery scans only the newest segment. */
 const CHECKPOINT_MS = 6_000;
 const CRASHES = [
   ['process', false],
@@ -46,7 +46,7 @@ function append(log: PartitionLog, count: number, epoch: number): void {
   for (let i = 0; i < count; i++) log.appendAsLeader(record(log.logEndOffset, epoch), epoch, 0);
 }
 
-/** What a log says of its records beside their contents: who led then, and that a retry of them is one. */
+/** Checks the metadata of the records: their leader epochs, and that retries are detected as duplicates. */
 function expectKnown(log: PartitionLog, values: readonly [number, string][]): void {
   const known = values
     .filter(([offset]) => offset % 3 === 0)
@@ -90,7 +90,7 @@ async function crashAt(
   for (let steps = 0; steps < stepsMax && !finished; steps++) await node.world.step();
   const finishedBefore = finished;
   node.crash(kind);
-  // And again while it recovers.
+  // Crash again during recovery.
   node.openDirectory().catch(() => {});
   for (let steps = 0; steps < stepsMax % 23; steps++) await node.world.step();
   node.crash(kind === 'power' ? 'process' : 'power');
@@ -196,7 +196,7 @@ describe('a crash at every step', () => {
     );
   });
 
-  test('of retention that removes all, while appends go on', async () => {
+  test('of retention that removes all, while appends continue', async () => {
     await atEveryStep(
       async ({ node, directory, log }) => {
         log.setConfig({ ...node.config, retentionMs: 0 });
@@ -251,7 +251,7 @@ describe('a crash at every step', () => {
     );
   });
 
-  test('of a clean stop', async () => {
+  test('of a clean shutdown', async () => {
     await atEveryStep(
       ({ directory, log }) => {
         append(log, 2, 4);

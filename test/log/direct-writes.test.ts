@@ -7,7 +7,7 @@ import { batch, FOLDER, TestNode, TOPIC } from './support.ts';
 const LIMITS = { directBytesPerSecondMin: 1000 };
 const FIRST = `${FOLDER}/${'0'.repeat(20)}.log`;
 
-/** Appends a batch of one value of so many bytes, as a follower does. */
+/** Appends, as a follower, a batch with one value of the given size. */
 function follow(log: PartitionLog, valueBytes: number): void {
   const bytes = batch(['x'.repeat(valueBytes)]);
   stampBatch(bytes, 0, log.logEndOffset, 1);
@@ -60,7 +60,7 @@ describe('a follower writes directly', () => {
   });
 });
 
-describe('the padding goes', () => {
+describe('padding is removed', () => {
   test('when the replica leads', async () => {
     const { node, log } = await padded();
     log.appendAsLeader(batch(['x'.repeat(1500)]), 2, 0);
@@ -76,13 +76,13 @@ describe('the padding goes', () => {
     expect([log.segmentCount, paddingBytes(node, log)]).toEqual([2, 0]);
   });
 
-  test('at a clean stop', async () => {
+  test('at a clean shutdown', async () => {
     const { node, directory, log } = await padded();
     await node.settle(directory.close());
     expect(paddingBytes(node, log)).toBe(0);
   });
 
-  test('at the start after a kill, which takes it for no damage', async () => {
+  test('at startup after a kill, without being reported as corruption', async () => {
     const { node } = await padded();
     const log = await node.reopenLog('process');
     expect([log.failed, log.logEndOffset, paddingBytes(node, log)]).toEqual([undefined, 1, 0]);
@@ -99,7 +99,7 @@ test('a last batch that reads as zeros is lost, not padding', async () => {
   expect((await node.reopenLog('process')).failed).toBe('corrupt');
 });
 
-test('a write that the power ended before its first sector is torn, though later batches are there', async () => {
+test('a write whose first sector was lost in a power failure is torn, even if later batches exist', async () => {
   const { node, log } = await padded();
   const position = log.sizeBytes;
   for (let i = 0; i < 10; i++) follow(log, 100);
@@ -122,7 +122,7 @@ describe.each(['process', 'power'] as const)('after the %s has ended at any step
     (log) => log.appendAsLeader(batch(['x'.repeat(300)]), 2, 0),
   ];
 
-  test('the log is sound, and has all that was synced', async () => {
+  test('the log is valid, and has all that was synced', async () => {
     for (let seed = 0, stepsMax = 0; seed < 6; ) {
       const { node, log } = await padded(1000 * seed + stepsMax, { segmentBytes: 6000 });
       const synced = () => new Promise((resolve) => (log.onSynced = resolve));
@@ -146,7 +146,7 @@ describe.each(['process', 'power'] as const)('after the %s has ended at any step
   });
 });
 
-test('a full disk loses nothing that was synced, and the follower goes on once there is room', async () => {
+test('a full disk loses nothing that was synced, and the follower continues once there is free space', async () => {
   for (let room = 0; room < 3 * BLOCK_BYTES; room += 1500) {
     const { node, log } = await padded(room);
     node.node.disk.capacityBytes = node.node.disk.usedBytes + room;

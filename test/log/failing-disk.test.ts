@@ -19,7 +19,7 @@ describe('a failing disk', () => {
     },
   );
 
-  test('the process ends, though the disk does not even answer any more', async () => {
+  test('the process exits even if the disk no longer responds', async () => {
     const node = new TestNode(9);
     const log = await node.openLog();
     node.node.disk.inject({ operation: 'sync', code: 'EIO', path: '.log' });
@@ -83,7 +83,7 @@ describe('a failing disk', () => {
     }
   });
 
-  test('a quota that stops a sync is a full disk: what was written goes again before it is acknowledged', async () => {
+  test('an fsync that exceeds a quota counts as a full disk, and the data is rewritten before it is acknowledged', async () => {
     const node = new TestNode(7);
     node.node.disk.survival = { kept: 0, torn: 0 };
     const log = await node.openLog();
@@ -97,7 +97,7 @@ describe('a failing disk', () => {
     expect([node.node.crashes, await node.readAll(again)]).toEqual([[], expected]);
   });
 
-  test('so is what a start read there whose own sync failed', async () => {
+  test('data is also rewritten after an fsync fails during recovery', async () => {
     for (let seed = 0; seed < 20; seed++) {
       const node = new TestNode(seed);
       node.node.disk.survival = { kept: 0, torn: 0.5 };
@@ -127,7 +127,7 @@ describe('a failing disk', () => {
     }
   });
 
-  test('an error while it is closed ends the process, and the next start does not believe the page cache', async () => {
+  test('an error while it is closed exits the process, and the next start does not believe the page cache', async () => {
     const node = new TestNode(3);
     const directory = await node.open();
     const log = await node.settle(directory.create(TOPIC, 0, node.config));
@@ -140,7 +140,7 @@ describe('a failing disk', () => {
     expect(node.node.disk.files().has('/data/log/.boot')).toBe(false);
   });
 
-  test('a file that cannot be opened for want of handles is no damage, and the process lives', async () => {
+  test('running out of file descriptors is not corruption and does not crash the process', async () => {
     const node = new TestNode(4, { retentionMs: 1000 }, { tailCacheBytesMax: 0, openFilesMax: 0 });
     const directory = await node.open();
     const log = await node.settle(directory.create(TOPIC, 0, node.config));

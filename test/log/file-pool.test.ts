@@ -6,7 +6,7 @@ import { batch, FOLDER, TestNode, TOPIC } from './support.ts';
 
 const SEGMENT = `${FOLDER}/00000000000000000000.log`;
 
-describe('what is written goes to the file of that name, not to one that a read found there before', () => {
+describe('writes never use a stale descriptor opened by an earlier read', () => {
   test('after a segment was removed, or where there was none yet', async () => {
     for (let seed = 0; seed < 30; seed++) {
       const world = new SimWorld({ seed });
@@ -51,7 +51,7 @@ describe('what is written goes to the file of that name, not to one that a read 
   });
 });
 
-test('a stop is a clean one, though a read under way can no longer open its file', async () => {
+test('a stop is a clean one, though a read in flight can no longer open its file', async () => {
   const node = new TestNode(3, {}, { tailCacheBytesMax: 0, openFilesMax: 0 });
   const directory = await node.open();
   const log = await node.settle(directory.create(TOPIC, 0, node.config));
@@ -63,7 +63,7 @@ test('a stop is a clean one, though a read under way can no longer open its file
   const reopened = again.get(TOPIC, 0) ?? expect.fail('gone');
   const { disk } = node.node;
   const closed = again.close();
-  // Opening takes longer than all that the stop does.
+  // Make the open outlast the whole shutdown.
   disk.latency.writeMs = 1000;
   disk.inject({ operation: 'open', code: 'EMFILE', path: '.log' });
   const read = Promise.resolve(reopened.read(0, 1, 3)).catch(() => {});

@@ -5,7 +5,7 @@ const segmentsOf = ({ node }: TestNode) =>
   [...node.disk.files().keys()].filter((path) => path.endsWith('.log')).length;
 
 describe('a full disk', () => {
-  test('mid-batch: appends are refused, nothing acknowledged is lost, and it goes on once there is room', async () => {
+  test('mid-batch: appends are rejected, nothing acknowledged is lost, and it continues once there is free space', async () => {
     for (let room = 0; room < 700; room += 90) {
       const node = new TestNode(room);
       const log = await node.openLog();
@@ -39,7 +39,7 @@ describe('a full disk', () => {
     }
   });
 
-  test('what did not fit whole leaves the room to others: without any, the metadata log ends the process', async () => {
+  test('a partial write is rolled back to leave space for the metadata log', async () => {
     const node = new TestNode(3);
     const log = await node.openLog();
     log.appendAsLeader(batch(['first']), 1, 0);
@@ -52,7 +52,7 @@ describe('a full disk', () => {
     expect([log.isDiskFull, disk.usedBytes]).toEqual([true, usedBytes]);
   });
 
-  test('comes between two segments, and what is tried again has no room at all: nothing looks damaged', async () => {
+  test('does not look like corruption when it occurs between two segments and the retry fails too', async () => {
     const node = new TestNode(4, { segmentBytes: 200 });
     const log = await node.openLog();
     for (let i = 0; i < 4; i++) log.appendAsLeader(batch([`value ${i}`]), 1, 0);
@@ -68,7 +68,7 @@ describe('a full disk', () => {
     expect(await node.readAll(again)).toEqual(before.slice(0, again.logEndOffset));
   });
 
-  test('a stop in good order goes through; without the mark of a clean stop, the next start scans', async () => {
+  test('a graceful shutdown goes through; without the mark of a clean shutdown, the next start scans', async () => {
     const node = new TestNode(6, { segmentBytes: 200 });
     const directory = await node.open();
     const log = await node.settle(directory.create(TOPIC, 0, node.config));
@@ -85,7 +85,7 @@ describe('a full disk', () => {
     expect(await node.readAll(again)).toEqual(expected);
   });
 
-  test('a stop in good order is one, though a log cannot be created meanwhile', async () => {
+  test('shutdown is clean even if a concurrent log creation fails', async () => {
     const node = new TestNode(6);
     const directory = await node.open();
     const log = await node.settle(directory.create(TOPIC, 0, node.config));
@@ -100,13 +100,13 @@ describe('a full disk', () => {
     expect(node.node.disk.files().has('/data/log/.clean')).toBe(true);
   });
 
-  test('a log is removed once there is room to forget it', async () => {
+  test('a log is removed once there is free space to forget it', async () => {
     const node = new TestNode(8);
     const directory = await node.open();
     const log = await node.settle(directory.create(TOPIC, 0, node.config));
     log.appendAsLeader(batch(['first']), 1, 0);
     await node.sync(log);
-    // The checkpoint names it by then.
+    // Wait until the checkpoint includes the log.
     await node.world.run(node.world.nowMs + 30_000);
     node.node.disk.capacityBytes = node.node.disk.usedBytes - 1;
     let isRemoved = false;
@@ -135,7 +135,7 @@ describe('a full disk', () => {
     await node.settle(directory.remove(TOPIC, 0));
     const isInTrash = () => [...node.node.disk.files().keys()].some((path) => path.includes('.trash/'));
     expect(isInTrash()).toBe(true);
-    // After this the start has to note another boot, too.
+    // After a power loss, startup must also write the new boot id.
     node.crash('power');
     node.node.disk.capacityBytes = node.node.disk.usedBytes;
     await node.open();
@@ -143,7 +143,7 @@ describe('a full disk', () => {
     expect(isInTrash()).toBe(false);
   });
 
-  test('a log that is removed makes the room that forgetting it takes', async () => {
+  test('removing a log frees the space needed to update the checkpoint', async () => {
     const node = new TestNode(8, { segmentBytes: 10_000, indexIntervalBytes: 100 });
     const directory = await node.open();
     const log = await node.settle(directory.create(TOPIC, 0, node.config));
@@ -170,7 +170,7 @@ describe('a full disk', () => {
     expect(segmentsOf(node)).toBe(log.segmentCount);
   });
 
-  test('segments that could not be deleted are with the next pass, and hold up those of no other log', async () => {
+  test('failed segment deletions are retried in the next pass and do not block other logs', async () => {
     const node = new TestNode(7, { segmentBytes: 300, retentionBytes: 500 });
     const directory = await node.open();
     const logs = [0, 1].map((partition) => directory.create(TOPIC, partition, node.config));

@@ -11,7 +11,7 @@ async function manyLogs(node: TestNode, count: number): Promise<PartitionLog[]> 
 }
 
 describe('group commit', () => {
-  test('a deferred append begins no round, also after one that is under way, until somebody asks', async () => {
+  test('a deferred append starts no flush until one is requested, even after an in-flight flush', async () => {
     const node = new TestNode(1);
     const [log] = (await manyLogs(node, 1)) as [PartitionLog];
     log.appendAsLeader(batch(['a']), 1, 0);
@@ -26,7 +26,7 @@ describe('group commit', () => {
     expect(log.syncedOffset).toBe(3);
   });
 
-  test('a repeated batch begins a round only for one that is still deferred', async () => {
+  test('a duplicate batch starts a flush only if the original is still deferred', async () => {
     const node = new TestNode(1);
     const [log] = (await manyLogs(node, 1)) as [PartitionLog];
     const flush = vi.spyOn(log.flusher, 'flush');
@@ -54,7 +54,7 @@ describe('group commit', () => {
     expect(again.get(TOPIC, 0)?.logEndOffset).toBe(1);
   });
 
-  test('one round at a time: what arrives meanwhile joins the next, and everything is published after its sync', async () => {
+  test('appends during a flush share the next one and are published after its fsync', async () => {
     const node = new TestNode(1);
     node.node.disk.latency.syncMs = 10;
     const logs = await manyLogs(node, 5);
@@ -91,7 +91,7 @@ describe('group commit', () => {
     for (const log of kept) await node.sync(log);
     await node.settle(removed);
     expect(kept.map(({ syncedOffset }) => syncedOffset)).toEqual(kept.map(() => 2));
-    // Those that waited write both records in their first round.
+    // The queued logs write both records in their first flush.
     expect(published.filter(([, offset]) => offset === 1)).toHaveLength(RUNNING_MAX);
     expect(published.filter(([partition]) => partition === RUNNING_MAX)).toEqual([]);
   });
@@ -135,7 +135,7 @@ describe('group commit', () => {
         refusal = error;
       }
     }
-    // Which every client tries again.
+    // All clients retry this error.
     expect(refusal).toMatchObject({ code: 'REQUEST_TIMED_OUT' });
     expect(log.isBehind).toBe(true);
     expect(log.logEndOffset).toBeGreaterThan(20);

@@ -1,7 +1,7 @@
 /**
- * Everything at once: appends, truncations, retention, moves of the log start and stops overlap, on several logs, and
- * the process or the power ends in between. What comes back must be one history that the log had, whole: its records, who led
- * when, and the producers, also of records that are deleted.
+ * Runs appends, truncations, retention, log start changes and shutdowns concurrently on several logs, with
+ * crashes and power losses. Each recovered log must match one of its earlier states in records, leader epochs
+ * and producer states.
  */
 import { expect, test } from 'vitest';
 import { Prng } from '../../chaos/sim/prng.ts';
@@ -35,7 +35,7 @@ class Run {
   #log!: PartitionLog;
   #epoch = 1;
   #last: Entry | undefined;
-  /** All that was the last entry of the log since it was opened. */
+  /** Every entry that has been the log's last entry since it was opened. */
   #ends = new Set<Entry | undefined>();
   /** Nothing before this may be lost. */
   #synced: Entry | undefined;
@@ -148,7 +148,7 @@ class Run {
     const values = await this.#node.readAll(log);
     const epochOf = (value: string | undefined) => Number(value?.split(' ')[0]);
     const lastEpoch = values.length > 0 ? epochOf(values.at(-1)?.[1]) : log.epochAt(logEndOffset - 1);
-    // A truncation that was under way may have come halfway.
+    // An in-flight truncation may have been partly applied.
     const all = [...this.#ends].flatMap(entries);
     const last = all.find(({ offset, epoch }) => offset === logEndOffset - 1 && epoch === lastEpoch);
     const history = entries(last);

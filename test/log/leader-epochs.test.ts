@@ -50,7 +50,7 @@ describe('the leader-epoch cache', () => {
     expect(epochs.epochAt(9)).toBe(2);
     expect(epochs.truncateFromStart(12)).toBe(true);
     expect(epochs.epochAt(11)).toBe(4);
-    // It was written in another epoch here than there: they parted before.
+    // The two logs have this record in different epochs, so they diverged earlier.
     expect(epochs.endOffsetFor(3, 20).endOffset).toBeLessThan(12);
   });
 

@@ -11,7 +11,7 @@ const CORRUPT = 'The log is corrupt; taking it offline';
 const FULL = 'The disk is full; rejecting appends';
 const ROOM = 'The disk has free space again; accepting appends';
 
-/** What the machine logged of these happenings, in all of its lives: level, sentence and ids. */
+/** Returns the level, message and ids of the relevant log lines, across all restarts. */
 function lines(node: TestNode, ...messages: string[]): [string, string, object][] {
   return node.world.log
     .filter(({ message }) => messages.includes(message))

@@ -246,7 +246,7 @@ class Run {
     expect(log.logEndOffset).toBeLessThanOrEqual(Math.max(this.end, this.start));
     expect(log.syncedOffset).toBe(log.logEndOffset);
     expect(log.logStartOffset).toBeLessThanOrEqual(this.start);
-    // A start that moved without being made durable may be back; what it hid was still there then.
+    // A log start change that was not durable may be undone. The records below it still exist in that case.
     if (log.logEndOffset < this.start) this.batches = [];
     this.cut(log.logEndOffset);
     this.end = log.logEndOffset;

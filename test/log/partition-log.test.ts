@@ -29,7 +29,7 @@ describe('a partition log', () => {
     expect(log.syncedOffset).toBe(3);
   });
 
-  test('keeps what was synced across a clean stop and across crashes', async () => {
+  test('keeps what was synced across a clean shutdown and across crashes', async () => {
     for (const stop of ['clean', 'process', 'power'] as const) {
       const node = new TestNode(2);
       let directory = await node.open();

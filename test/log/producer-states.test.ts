@@ -61,7 +61,7 @@ describe('the producer state', () => {
     expect(states.entries().map(({ producerId }) => producerId)).toEqual([3]);
   });
 
-  test('one that is forgotten goes on where it may, on a follower as well, and is known from there', () => {
+  test('an evicted producer may continue if allowed, and is then tracked on followers too', () => {
     for (const states of [new ProducerStates(10), new ProducerStates(10)]) {
       states.update(header(0, 41), NO_MARKER, 0);
       states.expire(1);
@@ -73,7 +73,7 @@ describe('the producer state', () => {
     }
   });
 
-  test('snapshots keep everything, and a damaged one is refused', () => {
+  test('snapshots keep everything, and a corrupt one is rejected', () => {
     const states = new ProducerStates(10);
     for (let i = 0; i < 8; i++) states.update(header(i * 2, 2, 1, 5 + (i % 2), i * 2), NO_MARKER, i);
     const snapshot = { producers: states.entries(), aborted: [] };
@@ -103,7 +103,7 @@ describe('retries of an idempotent producer', () => {
         let directory = await node.open();
         let log: PartitionLog = await node.settle(directory.create(TOPIC, 0, node.config));
         let epoch = 1;
-        /** What the producer sent and the log still has, in order. */
+        /** The producer's batches that are still in the log, in order. */
         const sent: { baseSequence: number; count: number; baseOffset: number }[] = [];
         let nextSequence = 0;
         const bytesOf = (baseSequence: number, count: number) =>
@@ -154,7 +154,7 @@ describe('retries of an idempotent producer', () => {
               await node.settle(directory.applyRetention(1_000_000));
               log.setConfig(node.config);
               expect(log.logStartOffset).toBe(log.logEndOffset);
-              // As a replica that comes late does.
+              // Reset the log as a new follower would.
               if (n > 2) await node.settle(log.resetTo(log.logStartOffset, -1, log.producerSnapshot()));
               break;
             case 'process':
@@ -192,7 +192,7 @@ describe('the producers of deleted segments', () => {
       expect(log.appendAsLeader(sent(producerId), 5, 0)).toMatchObject({ duplicate: true });
   }
 
-  /** Two segments below the log start, each with a producer that wrote nothing else, and two behind it. */
+  /** Creates two segments below the log start, each with its own producer, and two above it. */
   async function withDeleted(seed: number, isFull: boolean) {
     const node = new TestNode(seed, { segmentBytes: 100 });
     const log = await node.openLog();
@@ -244,7 +244,7 @@ describe('the producers of deleted segments', () => {
     for (const producerId of [3, 4]) log.appendAsLeader(sent(producerId), 4, 0);
     await node.sync(log);
     await node.world.run(node.world.nowMs + 100);
-    // As a follower does whose leader deleted all: here, the last segment is still open.
+    // Act like a follower whose leader deleted all records, while the last local segment is still active.
     log.setHighWatermark(2);
     await node.settle(log.advanceLogStartOffset(2));
     log.appendAsLeader(sent(5), 4, 0);
@@ -253,7 +253,7 @@ describe('the producers of deleted segments', () => {
     expectKnown((await node.open()).get(TOPIC, 0) ?? expect.fail('gone'));
   });
 
-  test('and when only a clean stop had written them down, and the power fails later', async () => {
+  test('and when only a clean shutdown had written them down, and the power fails later', async () => {
     for (let seed = 0; seed < 20; seed++) {
       const node = new TestNode(seed);
       const directory = await node.open();

@@ -42,7 +42,7 @@ describe('reads', () => {
       for (const bytesMax of [1, 500, 5000]) {
         const fromMemory = await node.read(warmLog, offset, bytesMax);
         const fromDisk = await cold.read(coldLog, offset, bytesMax);
-        // A cold read may end at the end of a segment, where a read from memory goes on.
+        // A cold read may end at the end of a segment, where a read from memory continues.
         expect(valuesIn(fromDisk.records)).toEqual(
           valuesIn(fromMemory.records).slice(0, fromDisk.nextOffset - (offset & ~1)),
         );

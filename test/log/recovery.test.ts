@@ -31,12 +31,12 @@ async function reopen(node: TestNode): Promise<{ directory: LogDirectory; log: P
 }
 
 describe('recovery after an unclean stop', () => {
-  test('a log cut at any byte comes back as its longest valid prefix', async () => {
+  test('a log truncated at any byte comes back as its longest valid prefix', async () => {
     const { node, bytes } = await killedNode(6);
     const ends = splitBatches(bytes).map((part) => part.byteOffset + part.length - bytes.byteOffset);
     for (let length = 0; length <= bytes.length; length++) {
       await node.settle(writeFile(node.node.platform.disk, SEGMENT, bytes.slice(0, length)));
-      // As if it had never been recovered: the checkpoint is that of the first life.
+      // Delete the checkpoint written by the previous recovery.
       await node.settle(node.node.platform.disk.remove('/data/log/offsets-checkpoint'));
       const { log } = await reopen(node);
       const whole = ends.filter((end) => end <= length).length;
@@ -49,7 +49,7 @@ describe('recovery after an unclean stop', () => {
     }
   });
 
-  test('a damaged byte is corruption, in the last batch too: what is whole was perhaps acknowledged', async () => {
+  test('a changed byte is corruption even in the last batch, which may have been acknowledged', async () => {
     const { node, bytes } = await killedNode(4);
     const parts = splitBatches(bytes);
     for (let position = 0; position < bytes.length; position += 5) {
@@ -69,7 +69,7 @@ describe('recovery after an unclean stop', () => {
     }
   });
 
-  test('damage below the synced checkpoint is corruption, even in the last batch, and stays so', async () => {
+  test('corruption below the synced checkpoint is corruption, even in the last batch, and stays so', async () => {
     const { node, bytes } = await killedNode(4);
     await reopen(node); // recovers, and checkpoints the end
     node.crash('process');
@@ -78,7 +78,7 @@ describe('recovery after an unclean stop', () => {
       const { log } = await reopen(node);
       expect(log.failed).toBe('corrupt');
       expect(log.logEndOffset).toBe(6);
-      expect(() => log.appendAsLeader(batch(['no']), 9, 0)).toThrow(/damaged/);
+      expect(() => log.appendAsLeader(batch(['no']), 9, 0)).toThrow(/is corrupt/);
       expect((await node.readAll(log)).length).toBe(6);
       node.crash('power');
     }
@@ -94,7 +94,7 @@ describe('recovery after an unclean stop', () => {
         const isLater = since === 'since a moment ago';
         const log = await node.settle(directory.create(TOPIC, 0, isLater ? node.config : os));
         if (isLater) {
-          // The checkpoint names the log by then.
+          // Wait until the checkpoint includes the log.
           await node.world.run(node.world.nowMs + 6000);
           log.setConfig(os);
         }
@@ -124,7 +124,7 @@ describe('recovery after an unclean stop', () => {
     first.setHighWatermark(1);
     await node.world.run(node.world.nowMs + 6000);
     node.crash('process');
-    // As a node does that waits for its quorum.
+    // Open the directory without topic configs, like a node that is waiting for its quorum.
     const directory = await node.settle(LogDirectory.open({ ...node.node.platform, dir: '/data/log' }));
     await node.world.run(node.world.nowMs + 300_000);
     const log = directory.get(TOPIC, 0) ?? expect.fail('gone');
@@ -145,7 +145,7 @@ describe('recovery after an unclean stop', () => {
     }
   });
 
-  test('a file that cannot be read is damage of its log, and keeps no other from opening', async () => {
+  test('a file that cannot be read is corruption of its log, and keeps no other from opening', async () => {
     for (const unreadable of ['.log', '.snapshot', 'leader-epoch-checkpoint', 'offsets-checkpoint']) {
       const { node } = await killedNode(4, { segmentBytes: 200 });
       const { directory } = await reopen(node);
@@ -221,7 +221,7 @@ describe('recovery after an unclean stop', () => {
     expect(fourth.cleanShutdown).toBe(false);
   });
 
-  test('a loss that the controller does not know of is told by the next process', async () => {
+  test('an unreported loss is reported by the next process', async () => {
     for (const stop of ['killed', 'clean', 'power'] as const) {
       const node = new TestNode(5);
       const log = await node.openLog();
@@ -240,7 +240,7 @@ describe('recovery after an unclean stop', () => {
     }
   });
 
-  test('damaged hints change nothing but the work', async () => {
+  test('corrupt hints change nothing but the work', async () => {
     const names = ['.index', '.timeindex', '.snapshot', 'leader-epoch-checkpoint', 'offsets-checkpoint'];
     for (const name of names) {
       const node = new TestNode(11, { segmentBytes: 600, indexIntervalBytes: 100 });
@@ -282,7 +282,7 @@ describe('recovery after an unclean stop', () => {
   });
 });
 
-test('a segment that was made just before a crash has its name on the disk once records in it count', async () => {
+test('a segment created just before a crash has a durable directory entry before its records are acknowledged', async () => {
   const node = new TestNode(1);
   await node.openLog();
   node.crash('process');

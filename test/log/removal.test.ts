@@ -40,7 +40,7 @@ describe('a removed log', () => {
     expect(directory.tailCacheBytes).toBeLessThan(12_000);
   });
 
-  test('a removed log goes to the trash, and from there for good', async () => {
+  test('a removed log goes to the trash, and is then deleted', async () => {
     const node = new TestNode(4);
     const directory = await node.open();
     const log = await node.settle(directory.create(TOPIC, 0, node.config));

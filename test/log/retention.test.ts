@@ -55,7 +55,7 @@ describe('the log start', () => {
     expect(again.appendAsLeader(batch(['a', 'b'], producer), 5, 0)).toMatchObject({ duplicate: true });
   });
 
-  test('nor does it begin at 0 again when the checkpoint is damaged', async () => {
+  test('nor does it begin at 0 again when the checkpoint is corrupt', async () => {
     for (const stop of ['clean', 'killed']) {
       const node = new TestNode(5, { retentionMs: 1000 });
       const directory = await node.open();

@@ -26,7 +26,7 @@ const errors = ({ world }: TestNode) =>
   world.log.filter(({ level }) => level === 'error').map(({ message }) => message);
 
 describe('the scrub finds rot in a closed segment', () => {
-  test('once it is due, and the log stands down to be rebuilt', async () => {
+  test('once it is due, and the log goes offline to be rebuilt', async () => {
     const { node, log } = await withRot(true);
     await node.world.run(node.world.nowMs + HOUR_MS / 2);
     expect(log.failed).toBeUndefined();
@@ -35,7 +35,7 @@ describe('the scrub finds rot in a closed segment', () => {
     expect(errors(node)).toEqual(['The log is corrupt; taking it offline']);
   });
 
-  test('of the last copy, which says so and goes on with the rest', async () => {
+  test('of the last copy, which says so and continues with the rest', async () => {
     const { node, log } = await withRot(false);
     await node.world.run(node.world.nowMs + 1.5 * HOUR_MS);
     expect(errors(node)).toEqual(['Part of the log is corrupt, and no other replica is in sync']);
@@ -66,7 +66,7 @@ test('records below the log start may be of epochs that the log has forgotten', 
   expect(log.failed).toBeUndefined();
 });
 
-test('a sound log is read whole, no faster than allowed, and a stop does not wait for it', async () => {
+test('a valid log is read whole, no faster than allowed, and a stop does not wait for it', async () => {
   const limits = { scrubIntervalMs: HOUR_MS, scrubBytesPerSecondMax: 10 };
   const node = new TestNode(2, { segmentBytes: 100 }, limits);
   const directory = await node.open();

@@ -1,4 +1,4 @@
-/** What the log's tests share: batches with recognisable contents, and a directory on a simulated machine. */
+/** Helpers for the log tests: batches with recognizable contents, and a log directory on a simulated machine. */
 
 import type { SimNode } from '../../chaos/sim/node.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
@@ -18,7 +18,7 @@ export interface BatchOptions {
   readonly producerEpoch?: number;
   readonly baseSequence?: number;
   readonly timestamp?: number;
-  /** Of every record. */
+  /** The timestamp of every record. */
   readonly key?: string;
   readonly compression?: CompressionId;
   readonly transactional?: boolean;

@@ -24,7 +24,7 @@ async function openLog() {
     expect((await node.settle(Promise.resolve(read))).nextOffset).toBe(log.logEndOffset);
     return read instanceof Promise ? 'disk' : 'memory';
   };
-  /** A reader comes back so many times, each time after so many batches. */
+  /** Simulates a reader that repeatedly falls behind by a fixed number of batches. */
   const follow = async (times: number, batches: number) => {
     const sources = [];
     for (let n = 0; n < times; n++) {

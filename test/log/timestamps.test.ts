@@ -1,4 +1,4 @@
-/** Timestamps that producers get wrong: retention and look-up by time go on all the same. */
+/** Retention and timestamp lookups must work even if producers send wrong timestamps. */
 
 import { beforeAll, describe, expect, test } from 'vitest';
 import type { LogConfig } from '../../src/log/log-config.ts';
@@ -19,7 +19,7 @@ import { batch, TestNode, TOPIC } from './support.ts';
 const HOUR_MS = 3_600_000;
 const NOW_MS = Date.UTC(2026, 0, 1);
 
-/** As Sarama sent it before 1.45.1. */
+/** Sarama before 1.45.1 sent batches without a max timestamp. */
 function withoutMaxTimestamp(
   timestamps: readonly number[],
   compression: CompressionId = COMPRESSION.none,
@@ -32,7 +32,7 @@ function withoutMaxTimestamp(
 
 function withMaxTimestamp(bytes: Uint8Array, timestamp: number): Uint8Array {
   writeInt64(bytes, FIELD.maxTimestamp, timestamp);
-  // For its checksum.
+  // This call recomputes the checksum.
   stampProducer(bytes, 0, { producerId: -1, producerEpoch: -1, baseSequence: -1 });
   return bytes;
 }
@@ -54,9 +54,9 @@ beforeAll(async () => {
   await loadCodec(COMPRESSION.gzip);
 });
 
-describe('a batch whose header tells no time', () => {
+describe('a batch without a max timestamp', () => {
   test.each([COMPRESSION.none, COMPRESSION.gzip])(
-    'is found by those of its records (compression %s)',
+    'is found by its record timestamps (compression %s)',
     async (id) => {
       const times = [10, 20, 30, 40, 50, 60].map((ms) => NOW_MS - 1000 + ms);
       const batches = [0, 2, 4].map((i) => withoutMaxTimestamp(times.slice(i, i + 2), id));
@@ -80,7 +80,7 @@ describe('a batch whose header tells no time', () => {
     },
   );
 
-  test('expires by those of its records', async () => {
+  test('expires by its record timestamps', async () => {
     const batches = [1, 2, 3].map((hours) => withoutMaxTimestamp([NOW_MS + hours * 1000, 0]));
     const { node, log } = await logWith(batches, { retentionMs: HOUR_MS });
     await node.settle(log.applyRetention(NOW_MS + HOUR_MS + 1500));
@@ -98,7 +98,7 @@ describe('a batch whose header tells no time', () => {
 });
 
 describe('a time far ahead', () => {
-  test('is refused with the time, the limit and the likely cause', async () => {
+  test('is rejected with the time, the limit and the likely cause', async () => {
     const { log } = await logWith([]);
     const append = (timestamp: number) => () => log.appendAsLeader(batch(['a'], { timestamp }), 1, NOW_MS);
     append(NOW_MS + HOUR_MS)();
@@ -110,7 +110,7 @@ describe('a time far ahead', () => {
     expect(() => log.appendAsLeader(withoutMaxTimestamp([NOW_MS, NOW_MS * 1000]), 1, NOW_MS)).toThrow(
       /microseconds/,
     );
-    // Beyond what a header can say here: final all the same, not "corrupt", which is tried again.
+    // A timestamp too large to decode must also fail permanently, not with the retriable CORRUPT_MESSAGE.
     expect(() => log.appendAsLeader(withMaxTimestamp(batch(['a']), NOW_MS * 1e6), 1, NOW_MS)).toThrow(
       expect.objectContaining({ code: 'INVALID_TIMESTAMP', message: expect.stringContaining('nanoseconds') }),
     );
@@ -140,7 +140,7 @@ describe('a time far behind', () => {
   const old = (...agoMs: number[]) =>
     withMaxTimestamp(withoutMaxTimestamp(agoMs.map((ms) => (ms < 0 ? ms : NOW_MS - ms))), NOW_MS);
 
-  test('is refused where the topic says so, and each record at fault is named', async () => {
+  test('is rejected where the topic says so, and each record at fault is named', async () => {
     const { log } = await logWith([old(HOUR_MS, 0, -1)], { timestampBeforeMaxMs: HOUR_MS });
     expect(log.logEndOffset).toBe(3);
     const refused = { code: 'INVALID_TIMESTAMP', indexes: [0, 2] };

@@ -72,7 +72,7 @@ describe('the last stable offset', () => {
   });
 });
 
-describe('a transactional batch is refused', () => {
+describe('a transactional batch is rejected', () => {
   test('unless its transaction is open here, or the coordinator knows of it', async () => {
     const log = await new TestNode(1).openLog();
     const send = (baseSequence: number, producerEpoch = 0, transactional = true) =>
@@ -153,7 +153,7 @@ describe('a marker', () => {
     expect(() => write(replica, 1, 1)).toThrow(refused('INVALID_PRODUCER_EPOCH'));
   });
 
-  test('of a replaced coordinator or producer is refused', async () => {
+  test('of a replaced coordinator or producer is rejected', async () => {
     const log = await new TestNode(1).openLog();
     write(log, 1, 0, 4);
     end(log, 1, true, { producerEpoch: 5, coordinatorEpoch: 2, transactionVersion: 2 });
@@ -172,7 +172,7 @@ interface Written {
   readonly kind: 'write' | 'commit' | 'abort';
 }
 
-/** The first undecided offset and the aborted transactions, told from all that was ever written. */
+/** Computes the last stable offset and the aborted transactions from the full history of writes. */
 function reckon(written: readonly Written[]) {
   const open = new Map<number, number>();
   const aborted: { producerId: number; firstOffset: number; lastOffset: number }[] = [];
@@ -251,7 +251,7 @@ test('what a log knows of transactions is what its records say: after restarts, 
             break;
           case 'truncate':
             await node.sync(log);
-            // A batch that holds the log start is committed, so nobody cuts it.
+            // The batch that contains the log start is committed, so it is never truncated.
             await node.settle(
               log.truncateTo(
                 written.findLast((each, i) => i < written.length - n && each.offset >= logStartOffset)
@@ -287,7 +287,7 @@ test('what a log knows of transactions is what its records say: after restarts, 
   );
 });
 
-/** Removes what only helps: the log itself tells all that a lost snapshot said. */
+/** Deletes files that recovery can rebuild from the segments. */
 async function removeSnapshots(node: TestNode): Promise<void> {
   await node.world.run(node.world.nowMs + 50);
   const { disk } = node.node.platform;

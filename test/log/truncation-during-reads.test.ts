@@ -6,7 +6,7 @@ import { batch, TestNode, TOPIC, valuesIn } from './support.ts';
 const AT = 25;
 const END = 60;
 
-/** What loads the index of a segment that no longer has one in memory, nor on disk. */
+/** Operations that load the index of a segment that no longer has one in memory, nor on disk. */
 const readers: Record<string, (log: PartitionLog, directory: LogDirectory) => unknown> = {
   'a read': (log) => log.read(AT - 5, 1, AT),
   'a search': (log) => log.offsetForTimestamp(AT + 5),
@@ -53,7 +53,7 @@ test.each(Object.keys(readers))(
   },
 );
 
-test('a search goes on behind segments that retention removes meanwhile', async () => {
+test('a search continues behind segments that retention removes meanwhile', async () => {
   for (let seed = 0; seed < 60; seed++) {
     const changes = { segmentBytes: 300, retentionBytes: 1000 };
     const node = new TestNode(seed, changes, { tailCacheBytesMax: 0, openFilesMax: 0 });

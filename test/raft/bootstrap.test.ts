@@ -27,7 +27,7 @@ describe('what a blank node does', () => {
       kind: 'wait',
       reason: expect.stringContaining('voter 1'),
     });
-    // A node that is no configured voter never begins.
+    // A node that is not a configured voter never creates the cluster.
     const outsider = { id: 0, directoryId: 'd0' };
     expect(decideBootstrap(outsider, [1, 2], new Map([blank(1), blank(2)]))).toMatchObject({ kind: 'wait' });
   });
@@ -37,7 +37,7 @@ describe('what a blank node does', () => {
     expect(decision).toMatchObject({ kind: 'join', membership: { clusterId: 'A' } });
   });
 
-  it('refuses peers of different clusters', () => {
+  it('rejects peers of different clusters', () => {
     const answers = new Map([member(2, 'A'), member(3, 'B')]);
     expect(() => decideBootstrap(self, [1, 2, 3], answers)).toThrow(/different clusters, A and B/);
   });

@@ -26,11 +26,11 @@ test('many callers share the proof that this node still leads', async () => {
   for (const { mock } of asked) expect(mock.calls.length).toBeLessThan(15);
 });
 
-test('a proof that was under way before the call does not count', async () => {
+test('a proof that was in flight before the call does not count', async () => {
   const { cluster, leader, others, leaderId } = await led();
   await cluster.world.run(cluster.world.nowMs + 100);
   const before = leader.raft.confirmLeadership();
-  // The voters are asked, and their answers are on the way.
+  // The confirmation requests were sent, and the responses are in flight.
   await cluster.world.run(cluster.world.nowMs + 0.1);
   for (const [id] of others) cluster.cuts.add(`${leaderId}>${id}`);
   const after = leader.raft.confirmLeadership();

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { QuorumSim } from './support/quorum-sim.ts';
 
-/** One thing that goes wrong, some time after the one before. */
+/** One fault, with its delay after the previous fault. */
 const fault = fc.record({
   afterMs: fc.integer({ min: 0, max: 1200 }),
   kind: fc.constantFrom(
@@ -67,7 +67,7 @@ function strike(sim: QuorumSim, { kind, node, other }: Fault): void {
   strikes[kind]();
 }
 
-/** Somebody proposes all the time, at every replica that believes it leads, and asks whether it does. */
+/** Continuously sends proposals and leadership confirmations to every replica that considers itself leader. */
 function keepProposing(sim: QuorumSim, everyMs: number): void {
   for (const { key } of sim.leaders()) {
     sim.propose(key.id);
@@ -101,7 +101,7 @@ describe('the core under generated faults', () => {
       }),
       { numRuns: 500 },
     );
-    // The generator reaches what it is for: audit its coverage.
+    // Check that the generated cases cover elections, commits and confirmations.
     expect(elections).toBeGreaterThan(500);
     expect(committed).toBeGreaterThan(5000);
     expect(confirmed).toBeGreaterThan(5000);

@@ -29,12 +29,12 @@ describe('first start', () => {
         [...cluster.running.values()].every(({ raft, log }) => raft.isVoter && log.lines[0] === 'hello'),
       ).toBe(true);
     }
-    // The founders join when they are first asked for their votes, and answer that very question.
+    // The other voters join on the first vote request and respond to that same request.
     times.sort((a, b) => a - b);
     expect(times[10]).toBeLessThan(45);
   });
 
-  it('waits, and says for whom, until every configured voter has answered', async () => {
+  it('waits, and says for whom, until every configured voter has responded', async () => {
     const cluster = new NodeCluster({ seed: 1, voters: 3 });
     cluster.start(1);
     cluster.start(3);
@@ -42,7 +42,7 @@ describe('first start', () => {
     expect(cluster.get(1).raft.bootstrapBlocked()).toContain('voter 2');
     expect(cluster.get(3).raft.clusterId).toBeUndefined();
     cluster.start(2);
-    // Node 1 hears of it from node 2 itself, and does not sleep on.
+    // The probe from node 2 wakes node 1 from its backoff.
     await cluster.untilLeader(300);
     expect(cluster.get(1).raft.bootstrapBlocked()).toBeUndefined();
   });
@@ -94,7 +94,7 @@ describe('first start', () => {
     expect(cluster.leader()).toBeUndefined();
   });
 
-  it('refuses to start blank when it is known to belong to a cluster, and in another cluster than that', async () => {
+  it('fails to start blank when it is known to belong to a cluster, and in another cluster than that', async () => {
     const cluster = await startedCluster(3);
     const clusterId = cluster.get(1).raft.clusterId ?? '';
     cluster.wipe(1);
@@ -123,7 +123,8 @@ describe('leaving', () => {
     const times: number[] = [];
     for (let seed = 0; seed < 20; seed++) {
       const cluster = await startedCluster(seed);
-      // Between two heartbeats: one that arrives behind the refusal says that the leader lives.
+      // Kill the leader between heartbeats. A heartbeat arriving after the refused connection would cancel
+      // the hint.
       await cluster.world.run(cluster.world.nowMs + 1100);
       const { raft } = await cluster.untilLeader();
       const killedAtMs = cluster.world.nowMs;
@@ -153,7 +154,7 @@ describe('leaving', () => {
     }
   });
 
-  it('ends the process when a sync fails, and the others go on', async () => {
+  it('exits the process when a sync fails, and the others continue', async () => {
     const cluster = await startedCluster(5);
     const { raft } = await cluster.untilLeader();
     const id = raft.leaderId ?? 0;
@@ -167,8 +168,8 @@ describe('leaving', () => {
 });
 
 describe('the driver', () => {
-  it('takes another snapshot where the one that a replica waits for is damaged', async () => {
-    // Also where nothing has changed since.
+  it('takes another snapshot where the one that a replica waits for is corrupt', async () => {
+    // This must also work if nothing was applied since the snapshot.
     for (const lastIndex of [20, 50]) {
       const limits = { snapshotEntries: 20, trailingEntries: 5, snapshotChunkBytes: 64 };
       const cluster = await startedCluster(1, 3, limits);
@@ -214,7 +215,8 @@ describe('the driver', () => {
         const cluster = await startedCluster(seed);
         const { raft } = await cluster.untilLeader();
         const lines = entries.map((large, n) => `${n}`.padEnd(large ? 40_000 : 1));
-        // A client that was told of a change may ask a follower next, in the same turn as the commit arrives there.
+        // A client that has seen a change may query a follower in the same event loop iteration in which the
+        // commit arrives.
         cluster.world.onAfterEvent.push(() => {
           for (const { raft } of cluster.running.values())
             if (raft.role === 'follower') expect(raft.appliedIndex).toBe(raft.commitIndex);
@@ -232,7 +234,7 @@ describe('the driver', () => {
     );
   });
 
-  it('answers what it promises only once the disk has it', async () => {
+  it('acknowledges only what is on disk', async () => {
     const cluster = await startedCluster(6);
     const { raft: leader } = await cluster.untilLeader();
     const [id, candidate] = cluster.voters.filter((voter) => voter !== leader.leaderId);
@@ -256,7 +258,7 @@ describe('the driver', () => {
     expect(answers).toMatchObject([{ errorCode: 0, voteGranted: true }]);
   });
 
-  it('refuses requests meant for another cluster, or for the disk that it had before', async () => {
+  it('rejects requests meant for another cluster, or for the disk that it had before', async () => {
     const cluster = await startedCluster(7);
     const { raft } = cluster.get(1);
     const self = raft.describe()?.voters.find((voter) => voter.id === 1);
@@ -269,7 +271,7 @@ describe('the driver', () => {
     await expect(ask({ voterDirectoryId: 'another' })).rejects.toMatchObject({ code: 'INVALID_VOTER_KEY' });
   });
 
-  it('refuses proposals that are too large, too many, or made elsewhere', async () => {
+  it('rejects proposals that are too large, too many, or made elsewhere', async () => {
     const cluster = await startedCluster(8, 3, { proposalBytesMax: 10, proposalsPendingMax: 3 });
     const { raft } = await cluster.untilLeader();
     const follower = cluster.voters.find((id) => id !== raft.leaderId) ?? 0;

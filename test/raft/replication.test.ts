@@ -19,7 +19,7 @@ describe('replication (Raft 5.3, 5.4.2)', () => {
     const old = sim.replica(leaderOf(sim));
     sim.propose(old.key.id, 'never sent');
     const { core } = old;
-    // It stands still, so that it learns of its successor by the entries that the others committed meanwhile.
+    // Pause the old leader, so that it learns of its successor through entries committed in the meantime.
     old.core = undefined;
     expect(sim.run(5000, () => sim.leaders()[0]?.core?.canPropose ?? false)).toBe(true);
     sim.propose(leaderOf(sim));

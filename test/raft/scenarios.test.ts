@@ -4,7 +4,7 @@ import { retrace, runScenario } from './support/scenario/language.ts';
 
 const folder = new URL('scenarios/', import.meta.url);
 
-/** `UPDATE=1` writes the traces anew, to be reviewed as a diff. */
+/** Run with `UPDATE=1` to regenerate the traces, then review the diff. */
 for (const file of readdirSync(folder)) {
   const path = new URL(file, folder);
   const text = readFileSync(path, 'utf8');
@@ -20,7 +20,7 @@ for (const file of readdirSync(folder)) {
   });
 }
 
-it('refuses a step that does not exist or finds nothing to do, and a trace that belongs to none', () => {
+it('rejects a step that does not exist or finds nothing to do, and a trace that belongs to none', () => {
   const run = (text: string) => () => [...runScenario(text)];
   expect(run('nodes 3\nshake 2')).toThrow(/line 2, 'shake 2': no such step/);
   expect(run('nodes 3\ndeliver 1->2')).toThrow(/line 2, 'deliver 1->2': no such message/);

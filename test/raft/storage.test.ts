@@ -44,7 +44,7 @@ function persist(storage: RaftStorage, entries: readonly Entry[], hardState?: Ha
   return new Promise((resolve) => storage.persist(effect, resolve));
 }
 
-/** A log of a few rounds; `states` is what each number of whole rounds recovers to. */
+/** Builds a log of a few frames. `states` holds the expected recovered state after each complete frame. */
 async function someRounds() {
   const disk = new MemoryDisk();
   const { storage } = await open(disk);
@@ -77,7 +77,7 @@ async function someRounds() {
 }
 
 describe('the write-ahead log', () => {
-  it('recovers the longest prefix of whole rounds after a cut at every byte', async () => {
+  it('recovers the longest prefix of complete frames after a cut at every byte', async () => {
     const { disk, states } = await someRounds();
     const bytes = disk.files.get(WAL) ?? new Uint8Array(0);
     for (let length = 0; length <= bytes.length; length++) {
@@ -87,7 +87,7 @@ describe('the write-ahead log', () => {
       const expected = states.findLast((state) => state.sizeBytes <= length);
       expect(recovered?.entries, `cut at ${length}`).toEqual(expected?.entries);
       expect(recovered?.hardState, `cut at ${length}`).toEqual(expected?.hardState);
-      // It goes on from there, and what it writes is found again.
+      // Writes after the recovery must be recoverable too.
       const next = entry((recovered?.entries.at(-1)?.index ?? 0) + 1, 9);
       await persist(storage, [next], { epoch: 9, votedFor: undefined });
       const again = await open(torn);
@@ -95,7 +95,7 @@ describe('the write-ahead log', () => {
     }
   });
 
-  it('tells damage from a torn tail: a broken round stops the start, the last one too if it is whole', async () => {
+  it('distinguishes corruption from a torn tail: a complete but invalid frame fails startup', async () => {
     const { disk } = await someRounds();
     const bytes = disk.files.get(WAL) ?? new Uint8Array(0);
     for (let position = 0; position < bytes.length; position++) {
@@ -107,7 +107,7 @@ describe('the write-ahead log', () => {
     }
   });
 
-  it('refuses a log whose entries are of an epoch above the one that is noted for votes', async () => {
+  it('rejects a log whose entries are of an epoch above the one that is noted for votes', async () => {
     const disk = new MemoryDisk();
     const { storage } = await open(disk);
     await storage.initialize('cluster', VOTERS);
@@ -116,7 +116,7 @@ describe('the write-ahead log', () => {
     await expect(open(disk)).rejects.toMatchObject({ code: 'RAFT_LOG_CORRUPT' });
   });
 
-  it('refuses a log without its snapshot, and a damaged snapshot', async () => {
+  it('rejects a log without its snapshot, and a corrupt snapshot', async () => {
     const { disk } = await someRounds();
     const snapshot = [...disk.files.keys()].find((path) => path.endsWith('.snapshot')) ?? '';
     const bytes = disk.files.get(snapshot) ?? new Uint8Array(0);
@@ -192,7 +192,7 @@ describe('the write-ahead log', () => {
     }
   });
 
-  it('joins everything that arrives during a sync into the next round', async () => {
+  it('joins everything that arrives during a sync into the next flush', async () => {
     const disk = new MemoryDisk();
     const { storage } = await open(disk);
     await storage.initialize('cluster', VOTERS);
@@ -202,7 +202,7 @@ describe('the write-ahead log', () => {
     expect(disk.syncs - before).toBe(1);
   });
 
-  it('ends the process on a failed sync, and promises nothing', async () => {
+  it('exits the process on a failed sync, and promises nothing', async () => {
     const disk = new MemoryDisk();
     const crashes: Error[] = [];
     const { storage } = await open(disk, {}, crashes);
@@ -244,7 +244,7 @@ describe('recovery against a dumb model', () => {
     await fc.assert(
       fc.asyncProperty(fc.array(operation, { maxLength: 40 }), async (operations) => {
         const disk = new MemoryDisk();
-        // Files of a few rounds, so that they rotate and go.
+        // Use small files, so that they are rolled and deleted.
         const limits = { walFileBytes: 200 };
         let { storage } = await open(disk, limits);
         await storage.initialize('cluster', VOTERS);

@@ -4,7 +4,7 @@ import type { ReplicaKey, VoterSet } from '../../src/raft/types.ts';
 import { isSame, keyOf } from '../../src/raft/types.ts';
 import { QuorumSim, type SimReplica } from './support/quorum-sim.ts';
 
-/** One thing that happens, some time after the one before. */
+/** One event, with its delay after the previous event. */
 const happening = fc.record({
   afterMs: fc.integer({ min: 0, max: 900 }),
   kind: fc.constantFrom(
@@ -59,9 +59,9 @@ const survives = (voters: readonly ReplicaKey[], isLost: (disk: ReplicaKey) => b
   voters.filter((voter) => !isLost(voter)).length > voters.length / 2;
 
 /**
- * True when a leader that goes by these voters would lose their majority, and cannot know it. It takes a lost disk for
- * alive until it has not heard it for a while, or hears its node with another disk. Until then it may even give it a
- * vacant seat. A leader that can know must refuse by itself.
+ * True if this voter set would lose its majority without the leader being able to know. A leader considers a
+ * lost disk alive until it times out or its node reappears with another directory id, and may even add it as
+ * a voter until then.
  */
 function isMisled(
   sim: QuorumSim,
@@ -96,7 +96,8 @@ function strike(sim: QuorumSim, { kind, node, side }: Happening): void {
     if (!isMisled(sim, sim.replica(from), left, isLost)) sim.changeVoters(from, { kind: 'remove', voter });
   };
   const strikes: Record<Happening['kind'], () => void> = {
-    // Everybody who believes that it leads is asked: two at once are the hard case.
+    // Send the change to every node that considers itself leader, because concurrent leaders are the hard
+    // case.
     add: () => {
       for (const { key } of leaders) {
         const others = ids.filter((other) => sim.state(key.id).voters.every((voter) => voter.id !== other));
@@ -216,7 +217,7 @@ describe('the core under generated faults, while its voters change', () => {
       },
     );
     if (VOTER_PATH) return;
-    // The generator reaches what it is for.
+    // Check that the generated cases cover every situation.
     for (const count of Object.values(seen)) expect(count, JSON.stringify(seen)).toBeGreaterThan(runs / 100);
   });
 });

@@ -28,7 +28,7 @@ const happening = fc.record({
   other: fc.integer({ min: 1, max: NODES }),
 });
 
-/** What the changes asked for came to, by error code. */
+/** The outcomes of the requested changes, by error code. */
 type Outcomes = Map<string, number>;
 
 function change(cluster: NodeCluster, kind: 'add' | 'remove', id: number, outcomes: Outcomes): void {
@@ -98,7 +98,7 @@ describe('real nodes on simulated machines, while their voters change', () => {
             return (
               nodes.every(({ log }) => log.lines.length >= goal) &&
               [2, 3, 4, 5].every((id) => votersOf(id) === votersOf(1)) &&
-              // Whoever votes is there with the disk that it votes with, and no seat is vacant.
+              // Every voter runs with its registered directory id, and no voter slot is vacant.
               members === cluster.get(1).raft.voters.length &&
               members >= VOTERS_MIN
             );

@@ -28,7 +28,7 @@ const refusal = (sim: QuorumSim, change: VoterChange, id = leaderOf(sim)) =>
   sim.replica(id).core?.checkVoterChange(change, sim.nowMs);
 
 describe('adding a voter (thesis 4.1, KIP-853)', () => {
-  it('waits for the catalogue level from which on all replicas can read of it', () => {
+  it('waits for the feature level from which on all replicas can read of it', () => {
     const sim = settled(3, 1);
     const leader = leaderOf(sim);
     const before = sim.state(leader).log.lastIndex;
@@ -69,7 +69,7 @@ describe('an uncommitted change', () => {
 });
 
 describe('a wiped voter', () => {
-  it('gets its seat from the next leader when the first one dies between the two steps', () => {
+  it('gets its voter slot from the next leader when the first one dies between the two steps', () => {
     const sim = settled(5, 0, { wipedVoterTimeoutMs: 2000 });
     const wiped = followersOf(sim)[0] ?? 0;
     sim.wipe(wiped);
@@ -81,13 +81,13 @@ describe('a wiped voter', () => {
     expect(sim.run(20_000, () => sim.state(wiped).isVoter)).toBe(true);
   });
 
-  it('that is wiped again takes its seat with the disk that it has now, and not with the one in between', () => {
+  it('that is wiped again takes its voter slot with the disk that it has now, and not with the one in between', () => {
     const sim = settled(3, 0, { wipedVoterTimeoutMs: 2000 });
     const wiped = followersOf(sim)[0] ?? 0;
     const oldKey = sim.replica(wiped).key;
     sim.wipe(wiped);
     sim.start(wiped);
-    // The disk in between holds the log, and was heard a moment ago when the seat becomes vacant.
+    // The intermediate disk has the log and still appears live when the slot becomes vacant.
     sim.run(1500);
     sim.wipe(wiped);
     sim.start(wiped);
@@ -98,7 +98,7 @@ describe('a wiped voter', () => {
     expect(seat()).toMatchObject(sim.replica(wiped).key);
   });
 
-  it('takes its seat again with its old disk if that returns, and disturbs nobody on the way', () => {
+  it('takes its voter slot again with its old disk if that returns, and disturbs nobody on the way', () => {
     const sim = settled(3, 0, { wipedVoterTimeoutMs: 2000 });
     const wiped = followersOf(sim)[0] ?? 0;
     const oldKey = sim.replica(wiped).key;
@@ -159,7 +159,7 @@ it('makes a change that was possible as it was asked for, though time has gone o
   if (!core || !heard) throw new Error('unreachable');
   const world = new SimWorld({ seed: 1 });
   const { platform } = world.node('n');
-  // The voter that is left beside the leader counts as silent from one look at the clock to the next.
+  // The remaining follower times out between two consecutive clock readings.
   let nowMs = heard.lastContactMs + DEFAULT_RAFT_LIMITS.checkQuorumMs - 0.5;
   const clock = { ...platform.clock, monotonicMs: () => nowMs++ };
   const input = (each: Input) => void core.step(each, clock.monotonicMs());

@@ -64,7 +64,7 @@ class FaultyRun {
         if (cluster.brokers.has(id)) cluster.powerLoss(id);
         return;
       case 8:
-        // The power of the whole room: what was acknowledged was on disks, so even that loses nothing.
+        // All brokers lose power. Acknowledged records were on disk, so none may be lost.
         for (const broker of [...cluster.brokers.keys()]) cluster.powerLoss(broker);
         await cluster.run(this.#pick(100));
         for (const down of [1, 2, 3]) await cluster.restart(down);

@@ -1,4 +1,4 @@
-/** Replicas that compact their logs each for themselves still agree on the newest value of each key. */
+/** Replicas compact independently but must agree on the newest value of each key. */
 
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
@@ -72,7 +72,7 @@ const steps = fc.array(
   { minLength: 10, maxLength: 60 },
 );
 
-test('each replica has the newest values in the end, deletions included', async () => {
+test('each replica has the newest values in the end, tombstones included', async () => {
   await fc.assert(
     fc.asyncProperty(fc.integer({ min: 1 }), steps, async (seed, list) => {
       const cluster = await SimCluster.start({
@@ -112,7 +112,7 @@ test('each replica has the newest values in the end, deletions included', async 
   );
 });
 
-test('a deletion stays until the replica that missed it is back', async () => {
+test('a tombstone stays until the replica that missed it is back', async () => {
   const cluster = await SimCluster.start({ logConfig: CONFIG, logLimits: LIMITS });
   await write(cluster, 'gone', 'x');
   await cluster.run(500);

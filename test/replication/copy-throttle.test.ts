@@ -10,14 +10,14 @@ test('copies wait until the rate makes up for what was copied', () => {
   expect(throttle.waitMs(1000)).toBe(0);
 });
 
-test('the time that a copy is under way counts, but a longer break is not made up for', () => {
+test('the time that a copy is in flight counts, but a longer break is not made up for', () => {
   const throttle = new CopyThrottle(() => 1000);
   let nowMs = 0;
   for (let copy = 0; copy < 10; copy++) {
     nowMs += throttle.waitMs(nowMs) + 100;
     throttle.copied(500, nowMs);
   }
-  // Ten copies of half a second each; only the way of the first one comes on top.
+  // Ten copies of half a second each, plus the latency of the first one.
   expect(nowMs + throttle.waitMs(nowMs)).toBeCloseTo(5000, -2);
   throttle.copied(1000, 60_000);
   expect(throttle.waitMs(60_000)).toBe(500);

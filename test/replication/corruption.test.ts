@@ -17,7 +17,7 @@ async function withRecords(options: ConstructorParameters<typeof SimCluster>[0])
   return cluster;
 }
 
-describe('a replica whose log is damaged', () => {
+describe('a replica whose log is corrupt', () => {
   test('is rebuilt from its leader once it is out of the ISR, and joins again', async () => {
     const cluster = await withRecords({ minInSyncReplicas: 2 });
     cluster.powerLoss(2);
@@ -68,7 +68,7 @@ describe('a replica whose log is damaged', () => {
     expect(cluster.broker(2).logs.get(TOPIC, 0)?.failed).toBe('corrupt');
   });
 
-  test('is not cut to what is sound: it would go on in the ISR, shorter than it promised', async () => {
+  test('is not truncated to its valid prefix, which would leave it in the ISR without acknowledged records', async () => {
     const cluster = await withRecords({ minInSyncReplicas: 2 });
     cluster.powerLoss(2);
     await cluster.restart(2);
@@ -81,7 +81,7 @@ describe('a replica whose log is damaged', () => {
     await cluster.run(500);
     cluster.cut.clear();
     damage(cluster, 2);
-    // A consumer's read finds the damage when the broker follows already, a moment before it is told to truncate.
+    // A consumer's read finds the corruption when the broker follows already, a moment before it is told to truncate.
     const read = Promise.resolve(cluster.partition(2).log?.read(0, 1, 1));
     cluster.elect(1);
     await expect(cluster.world.settle(read)).rejects.toMatchObject({ code: 'KAFKA_STORAGE_ERROR' });
@@ -107,7 +107,7 @@ describe('a replica whose log is damaged', () => {
     expect(partition.followed).toBeUndefined();
   });
 
-  test('is found by a search for a time, which is refused for that partition alone', async () => {
+  test('is found by a search for a time, which is rejected for that partition alone', async () => {
     const cluster = await withRecords({ minInSyncReplicas: 2 });
     cluster.powerLoss(1);
     await cluster.restart(1);
@@ -136,7 +136,7 @@ describe('a replica whose log is damaged', () => {
 });
 
 describe('a leader whose disk is full', () => {
-  test('asks for another leader; nothing acknowledged is lost, and it catches up once there is room', async () => {
+  test('asks for another leader; nothing acknowledged is lost, and it catches up once there is free space', async () => {
     const cluster = await withRecords({ minInSyncReplicas: 2 });
     const { disk } = cluster.world.node('n1');
     disk.capacityBytes = disk.usedBytes;
@@ -156,7 +156,7 @@ describe('a leader whose disk is full', () => {
     expect(await cluster.contents(1)).toEqual(await cluster.contents(2));
   });
 
-  test('does so as well when its disk does not answer', async () => {
+  test('does so as well when its disk does not respond', async () => {
     const cluster = await withRecords({ minInSyncReplicas: 2 });
     cluster.world.node('n1').disk.latency.syncMs = 1e9;
     void cluster.produce(1);
@@ -181,7 +181,7 @@ describe('a leader whose disk is full', () => {
     expect(cluster.cannotLead).toContain(1);
   });
 
-  test('asks for another leader also where it had yet to cut its log when it was elected', async () => {
+  test('asks for another leader also where it had yet to truncate its log when it was elected', async () => {
     const cluster = await withRecords({});
     cluster.elect(2);
     await cluster.run(500);
@@ -215,7 +215,7 @@ describe('a leader whose disk is full', () => {
 });
 
 describe('a follower whose disk is full', () => {
-  test('goes on with the partitions that fit, and with the others once there is room', async () => {
+  test('continues with the partitions that fit, and with the others once there is free space', async () => {
     const cluster = await withRecords({ partitions: 2, minInSyncReplicas: 3 });
     const code = 'ENOSPC';
     const { disk } = cluster.world.node('n2');
@@ -228,7 +228,7 @@ describe('a follower whose disk is full', () => {
     expect((await cluster.world.settle(large, 5_000)).errorCode).toBe(ERROR_CODE.NONE);
   });
 
-  test('gives up the log of a topic that is deleted to make room, though it has yet to cut it', async () => {
+  test('gives up the log of a topic that is deleted to make room, though it has yet to truncate it', async () => {
     const cluster = await withRecords({});
     cluster.elect(2);
     await cluster.run(500);

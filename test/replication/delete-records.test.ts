@@ -31,7 +31,7 @@ describe('deleting records', () => {
     expect(await deleteRecords(cluster, 3)).toEqual(['NONE', 12]);
   });
 
-  test('takes as long as a follower does that does not answer, until it is out of the ISR', async () => {
+  test('takes as long as a follower does that does not respond, until it is out of the ISR', async () => {
     const cluster = await withRecords();
     cluster.cut.add('3>1');
     expect(await deleteRecords(cluster, 11, 100)).toEqual(['REQUEST_TIMED_OUT', 0]);
@@ -40,7 +40,7 @@ describe('deleting records', () => {
     expect(starts(cluster)).toEqual([11, 11, 0]);
   });
 
-  test('is refused beyond the high watermark, and by a broker that does not lead', async () => {
+  test('is rejected beyond the high watermark, and by a broker that does not lead', async () => {
     const cluster = await withRecords();
     expect(await deleteRecords(cluster, 13)).toEqual(['OFFSET_OUT_OF_RANGE', -1]);
     expect(await deleteRecords(cluster, -2)).toEqual(['OFFSET_OUT_OF_RANGE', -1]);

@@ -98,13 +98,13 @@ describe('truncation by leader epoch', () => {
     );
   });
 
-  test('who knows nothing of the record before its end starts over, to be told', () => {
+  test('a follower that does not know its last epoch restarts its log', () => {
     const leader = new ModelLog().write(0, 1).write(1, 2, 3);
     expect(mustStartOver(leader, 0, -1)).toBe(false);
     leader.deleteBefore(2);
     expect(mustStartOver(leader, 2, -1)).toBe(true);
     expect(mustStartOver(leader, 2, 1)).toBe(false);
-    // It began where another leader did, which is gone.
+    // The follower restarted its log at the log start of an earlier leader.
     expect(mustStartOver(leader, 3, -1)).toBe(true);
     expect(mustStartOver(leader, 3, 1)).toBe(false);
   });
@@ -151,7 +151,7 @@ describe('follower', () => {
     expect(log.highWatermark).toBe(0);
   });
 
-  test('drops the answer to a question of another epoch, end or tail', () => {
+  test('drops the response to a question of another epoch, end or tail', () => {
     const { log, follower, asked } = setUp();
     expect(follower.onResponse({ ...asked, currentLeaderEpoch: 1 }, answer({})).kind).toBe('drop');
     expect(follower.onResponse({ ...asked, fetchOffset: 2 }, answer({})).kind).toBe('drop');

@@ -1,4 +1,4 @@
-/** A leader and its followers share rounds of syncs, and wait only a little for that. */
+/** The fetch linger lets pipelined batches share fsyncs at the cost of a short delay. */
 
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { SimWorld } from '../../chaos/sim/world.ts';
@@ -6,7 +6,7 @@ import { FetchLinger } from '../../src/replication/fetch-linger.ts';
 import { batch, errorOf, SimCluster, type SimClusterOptions } from './support/sim-cluster.ts';
 
 const SYNC_MS = 8;
-/** There and back. */
+/** The round-trip time. */
 const NETWORK_MS = 2;
 
 async function withSlowSyncs(options: SimClusterOptions = {}) {
@@ -18,7 +18,7 @@ async function withSlowSyncs(options: SimClusterOptions = {}) {
   return cluster;
 }
 
-/** Sends so many batches, each as soon as one of those in flight is acknowledged. */
+/** Sends the given number of batches, each as soon as an in-flight batch is acknowledged. */
 async function pipeline(cluster: SimCluster, inFlight: number, batches: number) {
   const { world } = cluster;
   const after = (ms: number) => new Promise<void>((resolve) => world.schedule(ms, 'producer', resolve));
@@ -41,14 +41,14 @@ interface Round {
   readonly batches?: number;
   readonly bytes?: number;
   readonly roundMs?: number;
-  /** They come while the follower has the round. */
+  /** Batches that arrive while the follower is processing the response. */
   readonly lateBatches?: number;
-  /** Times count from the follower's next fetch. Without this one, that fetch commits the round. */
+  /** The commit time, relative to the follower's next fetch. By default, that fetch commits the batches. */
   readonly commitMs?: number;
   readonly arrivalsMs?: readonly number[];
 }
 
-/** Returns the milliseconds for which the fetch after a round waits. */
+/** Returns how long the next fetch lingers, in milliseconds. */
 async function waitAfter(round: Round) {
   const { batches = 10, bytes = 1_000, roundMs = 10, lateBatches = 0, commitMs, arrivalsMs = [] } = round;
   const world = new SimWorld({ seed: 1 });
@@ -66,7 +66,7 @@ async function waitAfter(round: Round) {
 }
 
 describe('linger', () => {
-  test('takes the requests that a producer has in flight in one round, not in two', async () => {
+  test('replicates the in-flight requests of a producer in one fetch cycle instead of two', async () => {
     const cluster = await withSlowSyncs();
     await pipeline(cluster, 5, 200);
     expect(roundsOf(cluster, 2)).toBeLessThan(55);

@@ -15,7 +15,7 @@ describe('fetch', () => {
     expect(cluster.partition(1).waiters.consumerFetches.size).toBe(0);
   });
 
-  test('is answered empty, on time, when nothing comes, and at once when it need not wait', async () => {
+  test('returns empty, on time, when nothing comes, and at once when it need not wait', async () => {
     const cluster = await SimCluster.start();
     const start = cluster.world.nowMs;
     expect(
@@ -85,7 +85,7 @@ describe('fetch', () => {
       parked.push(bytesMax);
       return bytesMax;
     });
-    // What waits for records keeps nothing from others.
+    // A parked fetch holds no memory reservation.
     expect(parked.at(-1)).toBe(0);
   });
 
@@ -182,7 +182,7 @@ describe('fetch', () => {
     expect(answer).toMatchObject({ errorCode: 0, leaderEpoch: 1, endOffset: 1 });
   });
 
-  test('beyond parkedFetchesMax a fetch is answered at once', async () => {
+  test('beyond parkedFetchesMax a fetch completes immediately', async () => {
     const cluster = await SimCluster.start({ limits: { parkedFetchesMax: 3 } });
     const parked = Array.from({ length: 4 }, () => cluster.fetch(1, { offset: 0, maxWaitMs: 30_000 }));
     const start = cluster.world.nowMs;

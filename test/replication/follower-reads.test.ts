@@ -11,7 +11,7 @@ const start = (options: SimClusterOptions = {}) =>
 
 type Asked = Partial<FetchRequest> & { offset: number; epoch?: number };
 
-/** The answer of a broker to a consumer in rack 2. */
+/** The response of a broker to a consumer in rack 2. */
 async function fetched(cluster: SimCluster, id: number, asked: Asked) {
   const request = { rackId: 'r2', maxWaitMs: 100, ...asked };
   const { responses } = await cluster.world.settle(cluster.fetch(id, request));
@@ -76,7 +76,7 @@ describe('a consumer with a rack (KIP-392)', () => {
     }
   });
 
-  test('is refused by a follower that cannot tell, and goes back to the leader', async () => {
+  test('is rejected by a follower that cannot tell, and goes back to the leader', async () => {
     const cluster = await start();
     await cluster.world.settle(cluster.produce(1));
     await cluster.run(2_000);

@@ -1,4 +1,4 @@
-/** Followers name what has changed, and their leader watches the rest. */
+/** Followers send only the partitions that changed, and the leader watches the rest. */
 
 import { describe, expect, test } from 'vitest';
 import type { FetchRequest, FetchResponse } from '../../src/protocol/messages/fetch.ts';
@@ -28,7 +28,7 @@ describe('a follower of many partitions', () => {
       ...answeredIn(each.response),
     ]);
     expect(mentioned).toEqual(expect.arrayContaining([7, 300, 1499]));
-    // A few quiet ones may be due to be named again.
+    // A few idle partitions may be due for a refresh.
     expect(new Set(mentioned).size).toBeLessThan(10);
   });
 
@@ -56,7 +56,7 @@ describe('a follower of many partitions', () => {
     expect(Math.max(...cluster.fetches.map(({ request }) => namedIn(request).length))).toBe(250);
   });
 
-  test('gets again what came with an answer that was lost', async () => {
+  test('gets again what came with a response that was lost', async () => {
     const cluster = await SimCluster.start({ partitions: 2000 });
     cluster.cut.add('1>2');
     const produced = cluster.produce(1, { partition: 5 });

@@ -67,7 +67,7 @@ async function rejoin(cluster: SimCluster, id: number): Promise<void> {
   expect(cluster.controllers[0]?.state.isr).toContain(id);
 }
 
-/** What the others never had is no duplicate when its producer sends it again. */
+/** A batch that the other replicas never received is not a duplicate when its producer retries it. */
 async function expectWritten(cluster: SimCluster, id: number): Promise<void> {
   cluster.elect(id);
   const { errorCode, baseOffset } = await cluster.world.settle(cluster.produce(id, { bytes: sent() }));

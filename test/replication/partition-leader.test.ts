@@ -88,7 +88,7 @@ describe('high watermark', () => {
 });
 
 describe('maximal ISR (KIP-497)', () => {
-  test('a proposed member counts from the proposal on, whatever becomes of the answer', () => {
+  test('a proposed member counts from the proposal on, whatever becomes of the response', () => {
     const { log, leader, fetch } = lead([1]);
     fetch(2, 10);
     const first = leader.takeProposal(0);
@@ -106,7 +106,7 @@ describe('maximal ISR (KIP-497)', () => {
     expect(leader.takeProposal(60_000)?.isr.map(({ brokerId }) => brokerId)).toEqual([1, 2]);
   });
 
-  test('a metadata update that overtakes the answer settles the change; the answer is dropped (KAFKA-12686)', () => {
+  test('a metadata update that overtakes the response settles the change; the response is dropped (KAFKA-12686)', () => {
     const { leader, assignment, fetch } = lead([1]);
     fetch(2, 10);
     const proposal = leader.takeProposal(0);
@@ -119,7 +119,7 @@ describe('maximal ISR (KIP-497)', () => {
     expect(leader.maximalIsr).toEqual(new Set([1, 2, 3]));
   });
 
-  test('the answer first, the metadata update after it: ignored as old news', () => {
+  test('the response first, the metadata update after it: ignored as old news', () => {
     const { leader, assignment, fetch } = lead([1]);
     fetch(2, 10);
     expect(leader.onAlterOutcome(leader.takeProposal(0)?.id ?? 0, ok(5, [1, 2], 8), 0)).toBe('committed');
@@ -160,7 +160,7 @@ describe('maximal ISR (KIP-497)', () => {
     expect(leader.takeProposal(10)?.isr).toContainEqual({ brokerId: 2, brokerEpoch: 101 });
   });
 
-  test('a refusal after a lost answer moves the partition epoch first: the lost attempt may still be accepted', () => {
+  test('a rejection after a lost response moves the partition epoch first: the lost attempt may still be accepted', () => {
     const { log, leader, fetch } = lead([1]);
     fetch(2, 10);
     const id = leader.takeProposal(0)?.id ?? 0;
@@ -185,7 +185,7 @@ describe('maximal ISR (KIP-497)', () => {
     expect(leader.takeProposal(100)?.isr).toContainEqual({ brokerId: 2, brokerEpoch: 100 });
   });
 
-  test('an answer of a later leader epoch does not shrink what counts', () => {
+  test('a response of a later leader epoch does not shrink what counts', () => {
     const { leader, fetch } = lead([1]);
     fetch(2, 10);
     expect(leader.onAlterOutcome(leader.takeProposal(0)?.id ?? 0, ok(6, [1], 9), 0)).toBe('retry');

@@ -21,7 +21,7 @@ describe('produce', () => {
     cluster.world.node('n3').disk.latency.readMs = 1;
   });
 
-  test('acks=all is answered once every member of the ISR has it on disk', async () => {
+  test('acks=all is acknowledged once every member of the ISR has it on disk', async () => {
     const cluster = await SimCluster.start({ minInSyncReplicas: 2 });
     const produced = await cluster.world.settle(cluster.produce(1));
     expect(errorOf(produced)).toBe('NONE');
@@ -107,7 +107,7 @@ describe('produce', () => {
     expect(errorOf(await cluster.world.settle(cluster.produce(1, { acks: 1 })))).toBe('NONE');
   });
 
-  test('a retry of an idempotent batch is answered with its first offset', async () => {
+  test('a retry of an idempotent batch returns its first offset', async () => {
     const cluster = await SimCluster.start();
     const bytes = () => batch(7, { id: 5, epoch: 0, sequence: 0 });
     const first = await cluster.world.settle(cluster.produce(1, { bytes: bytes() }));
@@ -141,7 +141,7 @@ describe('produce', () => {
     expect(errorOf(await cluster.world.settle(waiting))).toBe('NONE');
   });
 
-  test('a corrupt batch is refused and nothing is appended', async () => {
+  test('a corrupt batch is rejected and nothing is appended', async () => {
     const cluster = await SimCluster.start();
     const bytes = batch(1);
     bytes[bytes.length - 1] = (bytes.at(-1) ?? 0) ^ 1;
@@ -149,7 +149,7 @@ describe('produce', () => {
     expect(cluster.partition(1).log?.logEndOffset).toBe(0);
   });
 
-  test('a broker whose session lapsed refuses clients (KAFKA-14296), yet its followers go on', async () => {
+  test('a broker whose session lapsed rejects clients (KAFKA-14296), yet its followers continue', async () => {
     const cluster = await SimCluster.start();
     const parked = cluster.fetch(1, { offset: 0, maxWaitMs: 30_000 });
     await cluster.run(10);

@@ -1,4 +1,4 @@
-/** The fetcher alone: it never stops asking while it follows partitions that may be asked for. */
+/** Tests the fetcher in isolation. It must keep fetching as long as any partition is eligible. */
 
 import { expect, test } from 'vitest';
 import { SimWorld } from '../../chaos/sim/world.ts';
@@ -7,7 +7,7 @@ import type { PartitionFollower } from '../../src/replication/partition-follower
 import { ReplicaFetcher } from '../../src/replication/replica-fetcher.ts';
 import { DEFAULT_REPLICATION_LIMITS } from '../../src/replication/types.ts';
 
-/** A fetcher, and the partitions that each of its requests names. The first answer has a record of partition 0. */
+/** A fetcher, and the partitions that each of its requests names. The first response has a record of partition 0. */
 function setUp({ failures = 0, answerMs = 0, sessionId = 0 } = {}) {
   const world = new SimWorld({ seed: 1 });
   const { clock, timers, logger } = world.node('follower').platform;
@@ -82,7 +82,7 @@ test('a leader of a release without sessions is asked for all partitions each ti
   fetcher.stop();
 });
 
-test('a leader that did not answer is asked for few partitions, and for the rest once it has', async () => {
+test('a leader that did not respond is asked for few partitions, and for the rest once it has', async () => {
   const { world, fetcher, asked, follower } = setUp({ failures: 2, sessionId: -2 });
   for (let partition = 0; partition < 3000; partition++) fetcher.add(follower(partition));
   await world.run(world.nowMs + 500);

@@ -1,6 +1,6 @@
 import type { Entry, HardState, PersistEffect, ReplicaKey, SnapshotMeta } from '../../../src/raft/types.ts';
 
-/** What survives a crash: a deliberately dumb model of `RaftStorage`. */
+/** A minimal model of `RaftStorage` that holds the state which survives a crash. */
 export interface SimDurable {
   hardState: HardState;
   snapshot: SnapshotMeta;

@@ -50,7 +50,7 @@ export class NodeCluster {
   readonly voters: readonly number[];
   /** Directed pairs `from>to` that lose everything. */
   readonly cuts = new Set<string>();
-  /** Tell the others at once when a process is gone, as a refused connection does. */
+  /** Notifies the other nodes immediately when a process dies, as a refused connection would. */
   hints = true;
   readonly #directoryIds = new Map<number, string>();
   readonly #limits: Partial<RaftNodeLimits>;
@@ -163,7 +163,7 @@ export class NodeCluster {
       .join('\n');
   }
 
-  /** The data folder itself is the operator's: it is there before a node starts. */
+  /** The data directory is created by the operator before the node starts. */
   async #mount(disk: Disk, path: string): Promise<void> {
     await disk.mkdir(path);
     await disk.syncDir('');

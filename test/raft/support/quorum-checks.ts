@@ -3,7 +3,7 @@ import { keyOf } from '../../../src/raft/types.ts';
 import type { SimDurable } from './durable.ts';
 import type { QuorumSim, SimReplica } from './quorum-sim.ts';
 
-/** What must hold after every event (Raft figure 3, and that a promise is on the disk). */
+/** Invariants checked after every event: those of Raft figure 3, and that acknowledged state is on disk. */
 export class QuorumChecks {
   readonly #sim: QuorumSim;
   readonly leaderOfEpoch = new Map<number, string>();
@@ -16,17 +16,17 @@ export class QuorumChecks {
     string,
     { epoch: number; commitIndex: number; wasLeader: boolean; voterSetIndex: number }
   >();
-  /** By the token of a question whether a replica leads: the newest epoch that had a leader when it was asked. */
+  /** For each leadership confirmation, by token, the newest epoch that had a leader when it was requested. */
   readonly #newestWhenAsked = new Map<number, number>();
   confirmations = 0;
-  /** How often a truncation took a voter set back. */
+  /** The number of times a truncation reverted a voter set. */
   voterSetsTakenBack = 0;
 
   constructor(sim: QuorumSim) {
     this.#sim = sim;
   }
 
-  /** How many epochs had a leader. */
+  /** The number of epochs that had a leader. */
   get elections(): number {
     return this.leaderOfEpoch.size;
   }
@@ -47,7 +47,7 @@ export class QuorumChecks {
       if (leader !== undefined && leader !== who)
         this.#fail(`epoch ${s.epoch} has two leaders: ${leader} and ${who}`);
       this.leaderOfEpoch.set(s.epoch, who);
-      // One whose own vote took long to sync may lead an old epoch in vain, when a newer one has committed more.
+      // A candidate whose own vote was slow to sync may become leader of an epoch that is already superseded.
       const isNewest = [...this.leaderOfEpoch.keys()].every((epoch) => epoch <= s.epoch);
       const isNew = !before?.wasLeader || before.epoch !== s.epoch;
       if (isNew && isNewest) this.#checkLeaderCompleteness(replica);
@@ -77,8 +77,8 @@ export class QuorumChecks {
   }
 
   /**
-   * A leader of the newest epoch goes by the last committed voter set, or by one change more: majorities of the two share
-   * a voter. And by what its log says, uncommitted or not.
+   * The newest leader must use the last voter set in its log, which may differ from the committed set by at
+   * most one change.
    */
   #checkVoterSet(replica: SimReplica): void {
     const s = replica.core?.state;
@@ -110,7 +110,7 @@ export class QuorumChecks {
     }
   }
 
-  /** The voters are those of the log of whoever committed it first: the leader. */
+  /** The majority is computed from the voter set of the leader that committed the entry. */
   #checkDurable(entry: Entry, voters: readonly ReplicaKey[]): void {
     let holders = 0;
     for (const voter of voters) {
@@ -142,7 +142,7 @@ export class QuorumChecks {
     this.onRestored(replica);
   }
 
-  /** Whoever believes to lead takes what is applied for what it proposed itself. */
+  /** A state machine that considers itself leader assumes that applied entries are its own proposals. */
   onApplying(replica: SimReplica, epoch: number): void {
     if (replica.leading !== undefined && epoch > replica.leading)
       this.#fail(
@@ -154,7 +154,7 @@ export class QuorumChecks {
     this.#newestWhenAsked.set(token, Math.max(0, ...this.leaderOfEpoch.keys()));
   }
 
-  /** A leader that is sure of its place must know all that was committed when it was asked. */
+  /** A confirmed leader must have all entries that were committed when the confirmation was requested. */
   onConfirmed(replica: SimReplica, { token, isLeader }: { token: number; isLeader: boolean }): void {
     const newest = this.#newestWhenAsked.get(token);
     if (newest === undefined) this.#fail(`${keyOf(replica.key)} answered question ${token} twice`);
@@ -174,7 +174,7 @@ export class QuorumChecks {
     this.#hashes.set(index, hash);
   }
 
-  /** A reply leaves: what it promises must be on the disk. */
+  /** Checks that the state which a reply acknowledges is on disk. */
   onReply(voter: SimReplica, to: ReplicaKey, request: Request, response: Response): void {
     if (request.type === 'append' && response.type === 'append' && response.success) {
       const promised = request.entries.find((entry) => entry.index === response.matchIndex);

@@ -25,7 +25,7 @@ export interface SimReplica {
   core: RaftCore | undefined;
   incarnation: number;
   durable: SimDurable;
-  /** Writes under way, and what waits for those before it. */
+  /** In-flight writes, and the actions that wait for them. */
   diskQueue: (PersistEffect | (() => void))[];
   isSyncing: boolean;
   /** Syncs of this disk take this much longer. */
@@ -55,17 +55,17 @@ interface SimEvent {
 
 export class QuorumSim {
   readonly replicas = new Map<number, SimReplica>();
-  /** Who votes at first. */
+  /** The initial voters. */
   readonly voters: readonly ReplicaKey[];
   readonly checks: QuorumChecks;
   readonly notes: string[] = [];
   nowMs = 0;
-  /** Adversity; `heal` switches it off. */
+  /** Fault injection settings, which `heal` resets. */
   lossRatio: number;
   repeatRatio: number;
   delayMs: number;
   readonly cuts = new Set<string>();
-  /** Disks that were thrown away, by replica key: what they held was held when it was promised. */
+  /** Discarded disks by replica key, kept to verify earlier acknowledgements. */
   readonly lostDisks = new Map<string, SimDurable>();
   /** Looks at a message before it goes out; true drops it. For scripted scenarios. */
   intercept: ((from: number, to: number, request: Request) => boolean) | undefined;
@@ -151,7 +151,7 @@ export class QuorumSim {
     this.#armTick(replica);
   }
 
-  /** The process dies; of the writes under way a random prefix reached the disk. */
+  /** The process dies; of the writes in flight a random prefix reached the disk. */
   crash(id: number): void {
     const replica = this.replica(id);
     if (!replica.core) return;
@@ -168,7 +168,7 @@ export class QuorumSim {
     this.crash(id);
     const replica = this.replica(id);
     this.lostDisks.set(keyOf(replica.key), replica.durable);
-    // By hearsay: it joins with whatever set the peer that it asked first believes in.
+    // The node joins with the voter set reported by a random peer.
     const peers = [...this.replicas.values()].filter((peer) => peer.core && peer !== replica);
     const peer = peers[Math.floor(this.random() * peers.length)];
     replica.durable = blank(peer?.core?.state.voters ?? this.voters);
@@ -209,7 +209,7 @@ export class QuorumSim {
     }
   }
 
-  /** Proposes at whoever takes proposals; says whether somebody did. */
+  /** Proposes an entry to a leader that accepts proposals. Returns whether there was one. */
   propose(id: number, payload = `p${this.#proposals++}`): boolean {
     const replica = this.replica(id);
     if (!replica.core?.canPropose) return false;
@@ -218,14 +218,14 @@ export class QuorumSim {
     return true;
   }
 
-  /** Has a replica prove that it leads; resolved by the voters, and judged by the checks. */
+  /** Requests a leadership confirmation from a replica. The invariant checks verify the result. */
   confirm(id: number): void {
     const token = this.#nextId++;
     this.checks.onQuestion(token);
     this.input(this.replica(id), { kind: 'confirm', token });
   }
 
-  /** An operator asks the leader; says whether it had nothing against it. */
+  /** Requests a voter change from the leader. Returns whether it was accepted. */
   changeVoters(id: number, change: VoterChange): boolean {
     const replica = this.replica(id);
     if (!replica.core || replica.core.checkVoterChange(change, this.nowMs) !== undefined) return false;
@@ -258,7 +258,7 @@ export class QuorumSim {
     this.#events.splice(at, 0, event);
   }
 
-  /** Runs for so long, or until the condition holds. */
+  /** Runs for the given time, or until the condition holds. */
   run(forMs: number, until: () => boolean = () => false): boolean {
     const endMs = this.nowMs + forMs;
     for (;;) {
@@ -326,7 +326,7 @@ export class QuorumSim {
     else replica.diskQueue.push(run);
   }
 
-  /** Group commit: what is queued when a round begins is the round. */
+  /** Models group commit: a flush covers everything queued when it starts. */
   #sync(replica: SimReplica): void {
     if (replica.isSyncing || replica.diskQueue.length === 0) return;
     replica.isSyncing = true;
@@ -341,7 +341,7 @@ export class QuorumSim {
       const last = writes.at(-1);
       if (last) {
         const { epoch, index, generation } = last;
-        // The completion may be late: by then the log may have been cut and written anew.
+        // Delay the completion, so that the log may be truncated and rewritten before it arrives.
         this.schedule(this.random() * replica.syncDelayMs, () => {
           if (replica.incarnation === incarnation)
             this.input(replica, { kind: 'persisted', epoch, index, generation });
@@ -366,7 +366,7 @@ export class QuorumSim {
     }
     this.#transmit(from.id, to.id, fail, () => {
       const target = this.replicas.get(to.id);
-      // A hello is for the node, whatever its disk.
+      // A hello is addressed by node id only.
       const isMeant = target && (request.type === 'hello' || keyOf(target.key) === keyOf(to));
       if (!target?.core || !isMeant) {
         this.schedule(1, fail);
@@ -419,7 +419,7 @@ export class QuorumSim {
   #maybeSnapshot(replica: SimReplica): void {
     const { core } = replica;
     if (!core || core.state.appliedIndex - core.state.snapshot.index < this.#snapshotEvery) return;
-    // As the driver does: a transfer under way keeps its file.
+    // As the driver does: a transfer in flight keeps its file.
     if (!core.isSendingSnapshot(this.nowMs)) this.saveSnapshot(replica);
   }
 

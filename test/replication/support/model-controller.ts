@@ -113,7 +113,7 @@ export class ModelController {
     }
     const eligible = elr.find(live);
     if (eligible === undefined) return;
-    // What was in the ISR stays eligible: it has every committed record as well.
+    // Former ISR members stay eligible, because they have every committed record.
     const others = [...elr, ...isr].filter((id) => id !== eligible);
     this.#commit({ leader: eligible, isr: [eligible], elr: others }, true);
   }

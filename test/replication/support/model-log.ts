@@ -11,7 +11,7 @@ export class ModelLog implements LogView {
   highWatermark = 0;
   syncedOffset = 0;
   records: ModelRecord[] = [];
-  /** Of the last record below the log start; -1 if unknown. */
+  /** The epoch of the last record below the log start, or -1 if unknown. */
   epochBefore = -1;
 
   get logEndOffset(): number {

@@ -1,4 +1,4 @@
-/** What must hold after every event of the replication simulation. */
+/** Invariants checked after every event of the replication simulation. */
 
 import type { PartitionLeaderCore } from '../../../src/replication/partition-leader-core.ts';
 import type { PartitionState } from './model-controller.ts';

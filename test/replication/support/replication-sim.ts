@@ -26,7 +26,7 @@ export const LIMITS = {
 interface SimNode extends Replica {
   alive: boolean;
   brokerEpoch: number;
-  /** How much of the metadata log it has seen; its roles begin once that covers its registration. */
+  /** The node's position in the metadata log. It assumes roles once this includes its registration. */
   metadataIndex: number;
   registeredAt: number;
   leader: PartitionLeaderCore | undefined;
@@ -68,7 +68,7 @@ export class ReplicationSim {
     this.check();
   }
 
-  /** Among the nodes that the event can do something to, if there are any: most schedules would be idle otherwise. */
+  /** Picks a node that the event can affect, if any, because most schedules would otherwise do nothing. */
   #choose({ what, pick }: SimEvent): SimNode {
     const apt = this.nodes.filter((node) => {
       if (what === 'produce' || what === 'propose') return node.leader !== undefined;
@@ -203,7 +203,7 @@ export class ReplicationSim {
   /** The replication invariants. */
   check(): void {
     for (const { leader, log } of this.nodes) {
-      // Shells carry it over to the log after each step.
+      // Copy the high watermark to the log, as `PartitionLeader` does after each step.
       if (leader) log.highWatermark = Math.max(log.highWatermark, leader.highWatermark);
     }
     this.#invariants.check(this.nodes, this.controller.state);
@@ -237,7 +237,7 @@ export class ReplicationSim {
     });
   }
 
-  /** A fetch that nothing comes between, and the sync of what it brought. */
+  /** Runs one uninterrupted fetch and syncs its records. */
   #exchange(node: SimNode): void {
     this.#sync(node, node.log.logEndOffset);
     this.#fetch(node);

@@ -31,7 +31,7 @@ export interface Broker {
 }
 
 export interface SimClusterOptions {
-  /** The clock goes on while code runs, by fractions of a millisecond, as real ones do. */
+  /** The clock continues while code runs, by fractions of a millisecond, as real ones do. */
   readonly clockCreeps?: boolean;
   readonly seed?: number;
   readonly brokers?: number;
@@ -50,7 +50,7 @@ export class SimCluster {
   readonly brokers = new Map<number, Broker>();
   readonly fetches: { from: number; to: number; request: FetchRequest; response: FetchResponse }[] = [];
   readonly cannotLead: number[] = [];
-  /** Whether committed metadata tells which copies are damaged. */
+  /** Whether committed metadata tells which copies are corrupt. */
   isCorruptionKnown = true;
   /** Directed links, `from>to`, that lose everything. */
   readonly cut = new Set<string>();
@@ -216,7 +216,7 @@ export class SimCluster {
   }
 
   async #fetchFrom(from: number, to: number, request: FetchRequest): Promise<FetchResponse> {
-    encodeRequest(Fetch, 0, 0, null, request); // As on the wire: throws what could not be sent.
+    encodeRequest(Fetch, 0, 0, null, request); // Encode the request, so that one which is invalid on the wire throws.
     const response = await this.#call(from, to, () => this.broker(to).manager.fetch(request));
     this.fetches.push({ from, to, request, response });
     return response;
@@ -320,7 +320,7 @@ function creeping(clock: Clock): Clock {
 export const errorOf = ({ errorCode }: { readonly errorCode: number }): string =>
   errorDefinition(errorCode).name;
 
-/** The only partition in the answer to a fetch. */
+/** The only partition in the response to a fetch. */
 export function partitionIn({
   responses,
 }: FetchResponse): FetchResponse['responses'][number]['partitions'][number] {

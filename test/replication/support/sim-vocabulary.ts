@@ -1,4 +1,4 @@
-/** The replication simulation's vocabulary: what happens, and what its nodes say to each other. */
+/** The event and message types of the replication simulation. */
 
 import { ERROR_CODE } from '../../../src/protocol/errors.ts';
 import type { AlterOutcome } from '../../../src/replication/isr-state.ts';
@@ -6,7 +6,7 @@ import type { FetchedPartition, FetchPosition } from '../../../src/replication/p
 import type { LeaderProposal, PartitionLeaderCore } from '../../../src/replication/partition-leader-core.ts';
 import type { ModelRecord } from './model-log.ts';
 
-/** One thing that happens: a number picks what, another whom. */
+/** One simulation event: its kind and the node that it affects. */
 export interface SimEvent {
   readonly what:
     | 'produce'

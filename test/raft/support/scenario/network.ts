@@ -5,7 +5,7 @@ export interface Message {
   readonly from: number;
   readonly to: number;
   readonly arrive: () => void;
-  /** The sender of the request learns that it gets no answer. */
+  /** Reports to the sender that its request failed. */
   readonly fail: () => void;
 }
 
@@ -52,7 +52,7 @@ export class Network {
     return this.#inFlight.length === 0;
   }
 
-  /** What is in flight on these links is lost, and what is sent from now on. */
+  /** Drops in-flight and future messages on these links. */
   cut(links: Links): void {
     this.#cuts.push(links);
     if (this.#inFlight.some(({ from, to }) => links(from, to))) this.drop(links);

@@ -23,7 +23,7 @@ function entryText(entry: Entry, s: Readonly<RaftState>): string {
 
 export const entriesOf = (s: Readonly<RaftState>) => s.log.slice(s.log.baseIndex + 1, s.log.lastIndex);
 
-/** What a step can change, as it was before the step. */
+/** A node's state before a step, used to detect changes. */
 export interface Before {
   readonly standing: string;
   readonly entries: readonly { readonly index: number; readonly epoch: number; readonly text: string }[];
@@ -42,7 +42,7 @@ export function standingOf({ role, epoch, leaderId }: Readonly<RaftState>): stri
   return `${role}${leader} in epoch ${epoch}`;
 }
 
-/** What a step changed at a node, in the order in which the paper would tell it. */
+/** Describes the changes that a step made to a node, in the order used by the Raft paper. */
 export function changesOf(before: Before, s: Readonly<RaftState>, effects: readonly Effect[]): string[] {
   const changes: string[] = [];
   if (standingOf(s) !== before.standing) changes.push(standingOf(s));

@@ -30,7 +30,7 @@ interface Node {
   applied: string[];
 }
 
-/** One line of the trace. What is equal for several nodes, one after the other, is told once: `2,3 commits 4`. */
+/** One line of the trace. Consecutive identical events on several nodes are combined, as in `2,3 commits 4`. */
 interface Line {
   readonly sender?: number;
   readonly ids: number[];
@@ -220,7 +220,7 @@ export class ScenarioWorld {
     if (this.#up(id).core.state.role !== 'leader') throw new Error(`node ${id} was not elected`);
   }
 
-  /** Delivers every message, and those that they lead to. Only what changes at the nodes is told. */
+  /** Delivers messages until none is left. Only state changes are traced. */
   stabilize(): void {
     if (this.network.isQuiet) throw new Error('no message is in flight');
     this.#quietly(() => this.network.deliverAll());
@@ -336,7 +336,7 @@ export class ScenarioWorld {
     const fail = () => input({ kind: 'failed', to, request });
     const arrive = () => {
       const target = this.#nodes.get(to.id);
-      // A hello is for the node, whatever its disk.
+      // A hello is addressed by node id only.
       const isMeant = target && (request.type === 'hello' || keyOf(target.key) === keyOf(to));
       if (!target?.core || !isMeant) {
         fail();
