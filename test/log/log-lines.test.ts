@@ -73,7 +73,7 @@ describe('one line, with its ids, for', () => {
       await expect(node.read(log, 0)).rejects.toMatchObject({ code: 'KAFKA_STORAGE_ERROR' });
     }
     expect(lines(node, TORN, RECOVERED, CORRUPT)).toEqual([
-      ['error', CORRUPT, { ...IDS, validOffset: 0, reason: expect.any(String) }],
+      ['error', CORRUPT, { ...IDS, soundOffset: 0, reason: expect.any(String) }],
     ]);
   });
 
