@@ -7,10 +7,10 @@ const RESOURCES: Readonly<Record<Rule['on'], string>> = {
   group: 'group',
   cluster: 'cluster',
   transactionalId: 'transactional id',
-  config: 'topic or group; cluster for configs of brokers',
+  config: 'topic or group; cluster for broker configs',
 };
 
-/** The rights that each API takes, from the rules in their declarations. */
+/** Lists the permissions that each API requires, from the access rules in its declaration. */
 export function accessTable(): string {
   const served = Object.values(apis)
     .map(({ api }) => api)
@@ -18,17 +18,17 @@ export function accessTable(): string {
     .sort((left, right) => (left.name < right.name ? -1 : 1));
   const rows = served.map(({ name, access }) => [
     name,
-    access === 'everybody' ? 'nothing' : [...new Set(access.map(rightOf))].join('; '),
+    access === 'everybody' ? 'nothing' : [...new Set(access.map(permissionOf))].join('; '),
   ]);
-  return markdownTable(['API', 'the caller needs'], rows);
+  return markdownTable(['API', 'required permissions'], rows);
 }
 
-function rightOf({ operation, on, named, shown, orOnCluster, orOnAnyTopic }: Rule): string {
+function permissionOf({ operation, on, named, shown, orOnCluster, orOnAnyTopic }: Rule): string {
   const right = `\`${operation}\` ${RESOURCES[on]}`;
   const others = [
     ...(orOnCluster ? [`\`${orOnCluster}\` cluster`] : []),
     ...(orOnAnyTopic ? [`\`${orOnAnyTopic}\` any topic`] : []),
   ];
-  const left = shown && !named ? ' (others are left out)' : '';
+  const left = shown && !named ? ' (other resources are omitted)' : '';
   return [right, ...others].join(' or ') + left;
 }

@@ -6,7 +6,7 @@ import { markdownTable } from './markdown.ts';
 export function configTable(): string {
   const rows = Array.from(configKeys().values(), (key) => [
     `\`${key.name}\``,
-    key.required ? '(to be set)' : defaultOf(key),
+    key.required ? '(required)' : defaultOf(key),
     valuesOf(key),
     key.description,
   ]);

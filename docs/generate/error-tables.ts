@@ -5,32 +5,32 @@ import { adviceFor } from '../../src/protocol/error-advice.ts';
 import { ERRORS } from '../../src/protocol/errors.ts';
 import { markdownTable } from './markdown.ts';
 
-/** What each code of a `ClientError` means. */
+/** The meaning of each `ClientError` code. */
 const CLIENT_MEANING: Readonly<Record<ClientErrorCode, string>> = {
-  ABORTED: 'the AbortSignal of the call fired',
-  BUFFER_EXHAUSTED: "the producer's buffer, and the line of those who wait for it, are full",
-  CLOSED: 'the producer, consumer, admin or client was closed',
-  COMMIT_FAILED: 'the group has gone on without this member',
+  ABORTED: "The call's AbortSignal was aborted.",
+  BUFFER_EXHAUSTED: "The producer's buffer is full, and so is the queue of records waiting for buffer space.",
+  CLOSED: 'The producer, consumer, admin or client was closed.',
+  COMMIT_FAILED: 'The consumer is no longer a member of its group.',
   MAX_POLL_INTERVAL_EXCEEDED:
-    'the application asked for no records for too long, so its consumer left the group',
-  DELIVERY_FAILED: 'a broker refused the record for good, or the producer was closed',
-  DELIVERY_TIMEOUT: 'the record was not acknowledged within deliveryTimeoutMs',
-  END_OFFSET_CHANGED: 'the partition does not end at the expectedEndOffset of the record',
-  INVALID_CONFIG: 'an option is not valid',
-  INVALID_RECORD: 'the record names a partition that does not exist, or cannot be written as it is',
-  INVALID_STATE: 'the call does not fit the state of the object',
-  LOG_TRUNCATED: 'the log lost records that were read already',
-  NO_OFFSET: 'there is no committed offset, and no policy for that',
-  OFFSET_OUT_OF_RANGE: 'the position is not in the log any more, and there is no policy for that',
-  SERIALIZATION_FAILED: 'a serializer or deserializer threw',
-  TIMED_OUT: 'the call did not end within its time',
-  TRANSACTION_FAILED: 'a part of the transaction failed, so it cannot be committed',
+    'The application did not poll in time, so the consumer left its group.',
+  DELIVERY_FAILED: 'A broker rejected the record with a non-retriable error, or the producer was closed.',
+  DELIVERY_TIMEOUT: 'The record was not acknowledged within deliveryTimeoutMs.',
+  END_OFFSET_CHANGED: "The partition's end offset differs from the record's expectedEndOffset.",
+  INVALID_CONFIG: 'An option is invalid.',
+  INVALID_RECORD: 'The record is invalid or names a partition that does not exist.',
+  INVALID_STATE: "The call is not allowed in the object's current state.",
+  LOG_TRUNCATED: 'The log was truncated, and lost records that the consumer had already read.',
+  NO_OFFSET: 'The group has no committed offset, and the consumer has no offset reset policy.',
+  OFFSET_OUT_OF_RANGE: "The consumer's position is outside the log, and the consumer has no offset reset policy.",
+  SERIALIZATION_FAILED: 'A serializer or deserializer threw an error.',
+  TIMED_OUT: 'The call did not complete within its timeout.',
+  TRANSACTION_FAILED: 'An operation in the transaction failed, so the transaction cannot be committed.',
   TRANSACTION_FENCED:
-    'another producer took over this transactionalId, or the transaction was open for longer than transactionTimeoutMs',
-  TRANSACTION_UNFINISHED: 'the coordinator did not answer within maxBlockMs, and may or may not have done it',
+    'Another producer took over this transactionalId, or the transaction exceeded transactionTimeoutMs.',
+  TRANSACTION_UNFINISHED: 'The coordinator did not respond within maxBlockMs, so the outcome is unknown.',
 };
 
-/** Codes that only a client has. */
+/** Lists the error codes that the client raises itself. */
 export function clientErrorTable(): string {
   const codes = Object.keys(CLIENT_MEANING) as ClientErrorCode[];
   return markdownTable(
@@ -40,24 +40,24 @@ export function clientErrorTable(): string {
 }
 
 const SRC = join(import.meta.dirname, '../../src');
-/** Programs that are told of errors, and the table of all that Kafka has. */
-const ANSWERS_NOTHING = /^(cli|client|testing)\/|^protocol\/error-(table|advice)\.ts$/;
+/** Files that mention error codes without returning them: client code, and the tables of all Kafka errors. */
+const NOT_SERVER_CODE = /^(cli|client|testing)\/|^protocol\/error-(table|advice)\.ts$/;
 
-/** The codes that the code of a node names: what it does not name, it cannot answer. */
-function answeredCodes(): ReadonlySet<string> {
+/** Collects the error codes that appear in server code. A node cannot return any other code. */
+function returnedCodes(): ReadonlySet<string> {
   const files = readdirSync(SRC, { recursive: true, encoding: 'utf8' }).filter(
-    (file) => file.endsWith('.ts') && !ANSWERS_NOTHING.test(file),
+    (file) => file.endsWith('.ts') && !NOT_SERVER_CODE.test(file),
   );
   const texts = files.map((file) => readFileSync(join(SRC, file), 'utf8'));
   return new Set(texts.flatMap((text) => text.match(/(?<='|ERROR_CODE\.)[A-Z][A-Z_]+\b/g) ?? []));
 }
 
-/** Codes that come over the wire: those of Kafka's that a node answers today. */
+/** Lists the Kafka error codes that a node can return. */
 export function kafkaErrorTable(): string {
-  const answered = answeredCodes();
+  const returned = returnedCodes();
   return markdownTable(
     ['number', 'code', 'retriable', 'meaning', 'what to do'],
-    ERRORS.filter(({ name }) => name !== 'NONE' && answered.has(name)).map(
+    ERRORS.filter(({ name }) => name !== 'NONE' && returned.has(name)).map(
       ({ code, name, retriable, action, message }) => [
         String(code),
         `\`${name}\``,

@@ -2,7 +2,7 @@ import type { Metric } from '../../src/platform/ports.ts';
 import { metricCatalogue } from '../../src/server/metrics.ts';
 import { markdownTable } from './markdown.ts';
 
-/** By default, every metric of a node. */
+/** Lists the given metrics, by default all metrics of a node. */
 export function metricTable(metrics: readonly Metric[] = metricCatalogue()): string {
   const rows = metrics.map(({ name, type, labels, help, worry }) => [
     `\`${name}\``,
@@ -11,5 +11,5 @@ export function metricTable(metrics: readonly Metric[] = metricCatalogue()): str
     help,
     worry ?? '',
   ]);
-  return markdownTable(['metric', 'type', 'labels', 'meaning', 'look closer when'], rows);
+  return markdownTable(['metric', 'type', 'labels', 'meaning', 'investigate when'], rows);
 }

@@ -10,10 +10,10 @@ import { metricTable } from './metric-table.ts';
 import { sinkErrorTable, sinkKeyTable } from './sink-tables.ts';
 import { idleConfigTable, topicConfigTable } from './topic-config-table.ts';
 
-/** A store may have several names: its table is called by the last. */
+/** A sink can have several names. Its table uses the last one. */
 const stores = new Map(Object.entries(kinds).map(([name, load]) => [load, name]));
 
-/** What a page can have generated: the name in its marker, and the Markdown. */
+/** The Markdown generators, by the name used in a page's marker. */
 export const sections: Readonly<Record<string, () => string | Promise<string>>> = {
   configs: configTable,
   'broker-configs': brokerConfigTable,

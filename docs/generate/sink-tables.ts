@@ -3,7 +3,7 @@ import { SINK_ADVICE } from '../../src/sinks/errors.ts';
 import type { KindKeys } from '../../src/sinks/settings.ts';
 import { markdownTable } from './markdown.ts';
 
-/** Keys in the config of a sink, with what their schemas say. */
+/** Lists a sink's config keys, with the defaults and descriptions from their schemas. */
 export function sinkKeyTable(keys: KindKeys): string {
   const { properties = {}, required = [] } = z.toJSONSchema(z.object(keys), { io: 'input' });
   const rows = Object.entries(properties).map(([name, schema]) => {
@@ -11,7 +11,7 @@ export function sinkKeyTable(keys: KindKeys): string {
     const fallback = schema.default === undefined ? '' : `\`${schema.default}\``;
     return [
       `\`${name}\``,
-      required.includes(name) ? '(to be set)' : fallback,
+      required.includes(name) ? '(required)' : fallback,
       valuesOf(schema),
       schema.description ?? '',
     ];

@@ -8,7 +8,7 @@ export function topicConfigTable(): string {
   return markdownTable(['config', 'default', 'values', 'meaning'], rowsOf(false));
 }
 
-/** Those that change nothing, with the reason. */
+/** Lists the topic configs that are accepted for compatibility but have no effect. */
 export function idleConfigTable(): string {
   return markdownTable(['config', 'default', 'values', 'why it has no effect'], rowsOf(true));
 }

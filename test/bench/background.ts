@@ -1,7 +1,7 @@
 /**
- * `make bench-background`: what goes on beside the work of clients. How long the acknowledgement of a record takes while
- * the nodes compact their logs, against when they do not; and how long partitions move at a throttle, against the time
- * that their bytes take at that rate. Exits with 1 when a goal was missed.
+ * `make bench ONLY=background`: measures the cost of background work. Compares produce latency with and
+ * without compaction, and the duration of a throttled reassignment with its theoretical minimum. Exits with 1
+ * if a goal is missed.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { loadavg, tmpdir } from 'node:os';

@@ -1,6 +1,6 @@
 /**
- * What a page can produce: records of 100 bytes, acks=all, three replicas on three nodes, from Chromium. Run it with
- * `make bench-browser`.
+ * `make bench ONLY=browser`: measures produce throughput from Chromium, with 100-byte records, acks=all and
+ * three replicas.
  */
 import { existsSync } from 'node:fs';
 import { chromium } from 'playwright-core';

@@ -8,7 +8,9 @@ import { LocalCluster } from '../../src/cli/cluster/local-cluster.ts';
 import { Odradek } from '../../src/client/node.ts';
 
 export interface ColdStart {
-  /** From the start of `bin/cluster up` on empty folders to the first acknowledged write to a new topic. */
+  /**
+   * The time from running `bin/cluster up` on empty directories until a write to a new topic is acknowledged.
+   */
   readonly firstAckMs: number;
   /** Resident memory of each node, some time after that single write. */
   readonly idleBytes: readonly number[];

@@ -1,6 +1,6 @@
 /**
- * `make bench-compaction`: how fast one core compacts a log of small records, of which every key was written ten times, and
- * how much memory that takes beside what the process has anyway. It runs on a thread of its own, as in a node.
+ * `make bench ONLY=compaction`: measures the throughput and extra memory of compacting small records, with
+ * ten versions of each key. Compaction runs on a worker thread, as it does in a node.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,6 +1,6 @@
 /**
- * What the console costs and carries, in Chromium with three nodes on this machine: first paint, a list of 10,000 topics, a live
- * view of 5,000 records a second, a search, and an open page's share of a node. Run it with `make bench-console`.
+ * `make bench ONLY=console`: measures the console in Chromium against three local nodes: first paint, a list
+ * of 10,000 topics, a live view of 5,000 records/s, a search, and the load that an open page puts on a node.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -14,7 +14,7 @@ const VALUE_BYTES = 200;
 const TAIL_PER_SECOND = 5_000;
 const TAIL_SECONDS = 10;
 const IDLE_SECONDS = 20;
-/** The kernel counts the time of processes in these parts of a second. */
+/** /proc reports CPU time in hundredths of a second. */
 const TICKS_PER_SECOND = 100;
 const executablePath = ['/usr/bin/chromium', '/usr/bin/google-chrome'].find(existsSync);
 
@@ -46,7 +46,7 @@ function nodeSeconds(): number {
   return Math.max(...ticks) / TICKS_PER_SECOND;
 }
 
-// Once before, so that the nodes have the files in memory.
+// The first page load is not measured: it lets the nodes cache the files.
 for (const isMeasured of [false, true]) {
   const page = await browser.newPage();
   await page.goto(cluster.consoleUrl);

@@ -19,7 +19,7 @@ const FAULTS: readonly { readonly strike: Strike; readonly victim: Victim; reado
   { strike: 'cut', victim: 'leader', goals: { ledMs: 3000, followedMs: 3000 } },
   { strike: 'cut', victim: 'controller', goals: { ledMs: 3000, followedMs: 3000 } },
 ];
-/** No gap: what has nothing to do with the victim pauses as long as it does without a fault, give or take a collection. */
+/** The extra pause allowed for partitions with no replica on the failed node: about one garbage collection. */
 const SPARED_MS = 100;
 
 const rounds = Number(process.argv[2] ?? 20);

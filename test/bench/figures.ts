@@ -1,6 +1,5 @@
 /**
- * `make figures`: how fast clusters start, inside a process and of processes, how much memory these take when idle, how
- * long a scrape of the metrics takes and what recording them costs.
+ * `make figures`: measures cluster startup time, idle memory, and the cost of recording and scraping metrics.
  */
 import { coldStart } from './cold-start.ts';
 import { inProcessClusters } from './in-process.ts';

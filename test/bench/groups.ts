@@ -1,7 +1,7 @@
 /**
- * `make bench-groups`: what the group coordinator of three real nodes carries on this machine. Consumers commit the
- * offsets of 50 partitions in each request; then members of many groups say that they live, as often as Kafka's clients
- * do by default, while an administrator changes a config again and again.
+ * `make bench ONLY=groups`: measures the group coordinator's capacity on three nodes. First, consumers commit
+ * 50 offsets per request. Then many groups send heartbeats at Kafka's default interval while an admin client
+ * repeatedly changes a config.
  */
 import { readFileSync } from 'node:fs';
 import { RpcLink } from '../../src/client/cluster/node-links.ts';
@@ -84,8 +84,8 @@ async function commit(): Promise<{ perSecond: number; core: number }> {
     }));
     const ids = { groupId: `committing-${consumer}`, memberId: '', groupInstanceId: null };
     const topics = [{ topicId, partitions }];
-    const answer = await ask(consumer, OffsetCommit, { ...ids, generationIdOrMemberEpoch: -1, topics });
-    check(answer.topics[0]?.partitions[0]);
+    const response = await ask(consumer, OffsetCommit, { ...ids, generationIdOrMemberEpoch: -1, topics });
+    check(response.topics[0]?.partitions[0]);
   };
   await Promise.all(Array.from({ length: CONSUMERS }, (_, consumer) => round(consumer)));
   const startMs = performance.now();
@@ -160,7 +160,7 @@ async function settle(group: number) {
   );
 }
 
-/** Changes a config again and again, as any decision of the controller goes through the metadata log. */
+/** Measures the latency of the metadata log by changing a config repeatedly. */
 async function changes(forMs: number): Promise<{ core: number; p50Ms: number; p99Ms: number }> {
   const startMs = performance.now();
   const startSeconds = coordinatorSeconds();
@@ -177,8 +177,8 @@ async function changes(forMs: number): Promise<{ core: number; p50Ms: number; p9
   return { core, p50Ms: at(0.5), p99Ms: at(0.99) };
 }
 
-function check(answer: { readonly errorCode: number } | undefined): void {
-  if (answer?.errorCode !== ERROR_CODE.NONE) throw errorFor(answer?.errorCode ?? -1);
+function check(response: { readonly errorCode: number } | undefined): void {
+  if (response?.errorCode !== ERROR_CODE.NONE) throw errorFor(response?.errorCode ?? -1);
 }
 
 function pause(ms: number): Promise<void> {

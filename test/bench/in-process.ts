@@ -7,7 +7,10 @@ const LOAD = `const began = performance.now();
 await import(${JSON.stringify(ENTRY)});
 console.log(performance.now() - began);`;
 
-/** How fast `odradek/testing` loads (needs a built `dist/`), and its clusters start, serve and stop in this process. */
+/**
+ * Measures how long `odradek/testing` takes to load, and to start and stop a cluster. Requires a built
+ * `dist/`.
+ */
 export async function inProcessClusters(): Promise<string[]> {
   const load = Number(
     execFileSync(process.execPath, ['--input-type=module', '-e', LOAD], { encoding: 'utf8' }),

@@ -1,6 +1,6 @@
 /**
- * `make bench-logins`: how long it takes until a thousand clients have logged in by SCRAM, each with a password to salt and
- * a connection of its own. The node is in this process, too, so one core does the work of both sides.
+ * `make bench ONLY=logins`: measures how long 1,000 clients take to authenticate with SCRAM, each on its own
+ * connection. The node runs in this process, so clients and server share one core.
  */
 import { Odradek } from '../../src/client/node.ts';
 import { startCluster } from '../../src/testing/index.ts';

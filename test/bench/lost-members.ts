@@ -1,7 +1,7 @@
 /**
- * `make bench-members [ROUNDS=3]`: how long partitions are read by nobody after the process of their consumer was
- * killed, or stopped without a word, in Odradek and in Apache Kafka. The same Java consumers take part in both clusters
- * at the same time, in groups of two members, by both group protocols.
+ * `make bench ONLY=members [ROUNDS=3]`: measures how long partitions go unread after their consumer is killed
+ * or suspended. Groups of two Java consumers run against Odradek and Apache Kafka at the same time, with both
+ * group protocols.
  */
 import { spawn } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -16,12 +16,12 @@ import { OdradekCluster } from './compare/odradek-cluster.ts';
 
 const PARTITIONS = 4;
 const RECORD_INTERVAL_MS = 10;
-/** A partition that its reader has not read for this long belongs to another one by now. */
+/** A member that has not read a partition for this long is assumed to have lost it. */
 const RECENT_MS = 1000;
 const POLL_MS = 5;
 const ROUNDS = Number(process.argv[2] ?? 3);
 const STRIKES = ['kill', 'stop'] as const;
-/** The session of the newer protocol is the brokers' to say; both have 45 s. */
+/** With the consumer protocol the broker sets the session timeout, which is 45 s in both clusters. */
 const PROTOCOLS = {
   classic: { 'session.timeout.ms': '6000', 'heartbeat.interval.ms': '2000' },
   consumer: { 'group.protocol': 'consumer' },
@@ -67,7 +67,7 @@ try {
   rmSync(dir, { recursive: true, force: true, maxRetries: 20 });
 }
 
-/** Strikes one member of each group, and waits until the other one reads its partitions. */
+/** Kills or suspends one member of each group, and waits until the other member reads its partitions. */
 async function strike({ name, bootstrap }: Contender, round: number): Promise<void> {
   const reads = new Reads();
   const stopWriting = write(bootstrap);

@@ -12,8 +12,8 @@ interface Load {
 }
 
 /**
- * Sends GET requests at a fixed pace, however slow the answers are, and returns how long each took, in milliseconds and
- * in order of length. It writes to sockets itself: Node.js' client would need as much of the machine as the server.
+ * Sends GET requests at a fixed rate and returns their sorted latencies in milliseconds. It uses raw sockets,
+ * because the HTTP client of Node.js would use as much CPU as the server.
  */
 export async function requestsAtPace({ port, perSecond, seconds, path }: Load): Promise<Float64Array> {
   const took = new Float64Array(perSecond * seconds);
@@ -43,11 +43,11 @@ export async function requestsAtPace({ port, perSecond, seconds, path }: Load): 
   return took.sort();
 }
 
-/** A connection that is kept, with one request at a time. */
+/** A keep-alive connection with one request in flight at a time. */
 class Caller {
   readonly #socket: Socket;
-  #answer = '';
-  #done: { resolve: (isAnswered: boolean) => void; reject: (error: Error) => void } | undefined;
+  #response = '';
+  #done: { resolve: (hasResponse: boolean) => void; reject: (error: Error) => void } | undefined;
 
   private constructor(socket: Socket) {
     this.#socket = socket.setEncoding('latin1').setNoDelay(true);
@@ -64,7 +64,7 @@ class Caller {
   /** Resolves with false if the server had closed the connection, as it does when it was idle for long. */
   get(path: string): Promise<boolean> {
     if (this.#socket.destroyed) return Promise.resolve(false);
-    this.#answer = '';
+    this.#response = '';
     this.#socket.write(`GET ${path} HTTP/1.1\r\nhost: 127.0.0.1\r\n\r\n`);
     return new Promise((resolve, reject) => {
       this.#done = { resolve, reject };
@@ -77,13 +77,13 @@ class Caller {
   }
 
   #take(text: string): void {
-    this.#answer += text;
-    const end = this.#answer.indexOf('\r\n\r\n');
+    this.#response += text;
+    const end = this.#response.indexOf('\r\n\r\n');
     if (end < 0) return;
-    const length = Number(/content-length: (\d+)/i.exec(this.#answer)?.[1]);
-    if (this.#answer.length < end + 4 + length) return;
-    if (/^HTTP\/1.1 (200|408)/.test(this.#answer))
-      this.#done?.resolve(this.#answer.startsWith('HTTP/1.1 200'));
-    else this.#done?.reject(new Error(this.#answer));
+    const length = Number(/content-length: (\d+)/i.exec(this.#response)?.[1]);
+    if (this.#response.length < end + 4 + length) return;
+    if (/^HTTP\/1.1 (200|408)/.test(this.#response))
+      this.#done?.resolve(this.#response.startsWith('HTTP/1.1 200'));
+    else this.#done?.reject(new Error(this.#response));
   }
 }

@@ -1,7 +1,6 @@
 /**
- * `make bench-partitions [PARTITIONS=10000] [PROFILES=dir]`: how three nodes carry many partitions, each with three
- * replicas: until a cluster that was stopped serves all of them again, and until those that a killed node led are
- * written again. Each figure stands beside its goal; exits with 1 when one was missed.
+ * `make bench ONLY=partitions [PARTITIONS=10000] [PROFILES=dir]`: measures restart and failover times of
+ * three nodes with many partitions and replication factor 3. Exits with 1 if a goal is missed.
  */
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { loadavg, tmpdir } from 'node:os';
@@ -18,10 +17,10 @@ const POLL_MS = 50;
 const WRITTEN_AT_ONCE = 500;
 /** Far beyond the goal, so that a busy machine still gets a figure. */
 const START_TIMEOUT_MS = 300_000;
-/** In memory where that is possible: the figures are to tell of the nodes, and not of the syncs of a disk that they share. */
+/** Uses a RAM disk if available, so that the results reflect the nodes and not their shared disk. */
 const ROOT = existsSync('/dev/shm') ? '/dev/shm' : tmpdir();
 
-interface Place {
+interface PartitionState {
   readonly topic: string;
   readonly partition: number;
   readonly leader: number;
@@ -92,7 +91,7 @@ try {
 async function killAndRevive(by: Odradek, victim: number): Promise<number> {
   await until(by, ({ leader, isr, replicas }) => isr.length === NODES && leader === replicas[0]);
   const lost = (await places(by)).filter(({ leader }) => leader === victim);
-  // The nodes may still be taking their roles.
+  // The first write is not measured, because leader changes may still be in progress.
   await write(by, lost);
   const calm = await write(by, lost);
   const { leaderId } = await by.admin().describeQuorum();
@@ -112,7 +111,7 @@ async function killAndRevive(by: Odradek, victim: number): Promise<number> {
 }
 
 /** Sends a record to each of the partitions, some hundreds at a time. Returns how long that took. */
-async function writeInTurn(by: Odradek, to: readonly Place[]): Promise<number> {
+async function writeInTurn(by: Odradek, to: readonly PartitionState[]): Promise<number> {
   let ms = 0;
   for (let from = 0; from < to.length; from += WRITTEN_AT_ONCE)
     ms += (await write(by, to.slice(from, from + WRITTEN_AT_ONCE))).ms;
@@ -120,7 +119,7 @@ async function writeInTurn(by: Odradek, to: readonly Place[]): Promise<number> {
 }
 
 /** Sends a record to each of the partitions, all at once. */
-async function write(by: Odradek, to: readonly Place[]): Promise<{ ms: number; halfMs: number }> {
+async function write(by: Odradek, to: readonly PartitionState[]): Promise<{ ms: number; halfMs: number }> {
   const producer = by.producer({ lingerMs: 0 });
   const startedMs = performance.now();
   const ackedMs: number[] = [];
@@ -134,7 +133,7 @@ async function write(by: Odradek, to: readonly Place[]): Promise<{ ms: number; h
   return { ms: ackedMs.at(-1) ?? 0, halfMs: ackedMs[ackedMs.length >> 1] ?? 0 };
 }
 
-async function places(of: Odradek | undefined): Promise<Place[]> {
+async function places(of: Odradek | undefined): Promise<PartitionState[]> {
   const described = (await of?.admin().describeTopics(topics.map(({ name }) => name))) ?? [];
   return described.flatMap(({ name: topic, partitions }) =>
     partitions.map(({ partition, leader = -1, replicas, isr }) => ({
@@ -155,7 +154,7 @@ function untilWhole(of: Odradek | undefined): Promise<void> {
   return until(of, ({ isr }) => isr.length === NODES);
 }
 
-async function until(of: Odradek | undefined, holds: (place: Place) => boolean): Promise<void> {
+async function until(of: Odradek | undefined, holds: (place: PartitionState) => boolean): Promise<void> {
   for (;;) {
     const all = await places(of);
     if (all.length === count && all.every(holds)) return;

@@ -1,6 +1,6 @@
 /**
- * `make profile`: drives large record batches through three real nodes and prints where the CPU of the one that works
- * most goes. It is the proof that brokers pass bulk bytes on as they are: whatever copies or decodes would stand here.
+ * `make profile`: sends large record batches through three nodes and prints a CPU profile of the busiest one.
+ * Unnecessary copying or decoding of records shows up in this profile.
  */
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

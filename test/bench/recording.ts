@@ -13,9 +13,9 @@ import { REPLICATION_METRICS } from '../../src/replication/metrics.ts';
 import { RpcEvents } from '../../src/transport/rpc-events.ts';
 
 export interface RecordingFigures {
-  /** What a node spends on the metrics of one produce request. */
+  /** The CPU time spent recording the metrics of one produce request. */
   readonly recordingUs: number;
-  /** All the CPU time that a node spends on the smallest one: a single record, on the only replica. */
+  /** The total CPU time of the smallest produce request: one record, one replica. */
   readonly requestUs: number;
 }
 
@@ -23,7 +23,7 @@ const LOOPS = 1_000_000;
 const PRODUCERS = 32;
 const RECORDS_EACH = 300;
 
-/** What it costs to record metrics, against all that a request costs. Needs a built `dist/`. */
+/** Compares the cost of recording metrics with the total cost of a request. Requires a built `dist/`. */
 export async function measureRecording(): Promise<RecordingFigures> {
   for (let warmUp = 0; warmUp < LOOPS / 10; warmUp++) record();
   const before = process.cpuUsage();
@@ -38,7 +38,7 @@ const produceWait = meter.histogram(REPLICATION_METRICS.purgatorySeconds, 'produ
 const round = meter.histogram(LOG_METRICS.roundSeconds);
 const sync = meter.histogram(PROCESS_METRICS.sync, 'partitions');
 
-/** All that is recorded of a produce request with a group commit of its own: none shares the round and its sync. */
+/** Records the metrics of a produce request in the worst case, where no other request shares its flush. */
 function record(): void {
   const receivedAt = meter.now();
   events.bytesReceived.add(200);

@@ -1,6 +1,6 @@
 /**
- * `make bench-registry`: a schema registry with 10,000 schemas on three real nodes. How soon it answers after a start, how
- * long lookups take, what memory it costs, and what a serializer costs a producer.
+ * `make bench ONLY=registry`: measures startup time, lookup latency and memory of a registry with 10,000
+ * schemas on three nodes, and the overhead of a serializer in a producer.
  */
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -44,12 +44,12 @@ const lookUp = () =>
     seconds: LOOKUP_S,
     path: (n) => `${registryPath}/${1 + (n % SCHEMAS)}`,
   });
-// A server that has just started compiles its code first.
+// Warm up the JIT compiler.
 await lookUp();
 const beforeMs = cpuMs();
 const runs = [await lookUp(), await lookUp(), await lookUp()];
 const cpuUs = (1000 * (cpuMs() - beforeMs)) / (runs.length * LOOKUPS_PER_S * LOOKUP_S);
-/** That of the middle one of the runs. */
+/** Returns the median of a quantile across the runs. */
 const quantile = (share: number) => {
   const ofRuns = runs.map((took) => took[Math.floor(took.length * share)] ?? Number.NaN);
   return ofRuns.sort((a, b) => a - b)[1]?.toFixed(1);

@@ -7,13 +7,13 @@ export interface ScrapeFigures {
   readonly p90Ms: number;
   /** CPU time of one scrape, of node and scraper together. */
   readonly cpuMs: number;
-  /** The first one, which loads prom-client. */
+  /** The duration of the first scrape, before the code is warm. */
   readonly firstMs: number;
 }
 
 const SCRAPES = 50;
 
-/** How long `/metrics` takes on a node with so many partitions, and a group that has committed on each. */
+/** Measures `/metrics` on a node with the given number of partitions, each with a committed offset. */
 export async function measureScrape(partitions: number): Promise<ScrapeFigures> {
   await using cluster = await startCluster({ topics: [{ name: 'wide', partitions }] });
   const consumer = cluster.client().consumer({ group: 'group' });

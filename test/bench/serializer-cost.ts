@@ -7,16 +7,16 @@ const RECORDS = 50_000;
 const LISTS_AHEAD = 20;
 const ROUNDS = 200;
 
-/** The records of one turn. */
+/** The timings of one run. */
 interface Turn {
   readonly wallUs: number;
   readonly cpuUs: number;
 }
 
 /**
- * Produces the same values as bytes and by a serializer, in turns, since the speed of a machine changes from one second to
- * the next. Returns the median of what a record takes with the serializer more than without, as a share and in
- * microseconds of the client's CPU time.
+ * Produces the same values alternately as raw bytes and through a serializer, which cancels out drift in
+ * machine speed. Returns the serializer's median overhead per record, as a fraction and in microseconds of
+ * CPU time.
  */
 export async function serializerCost<V>(
   client: Odradek,
@@ -28,7 +28,7 @@ export async function serializerCost<V>(
   const bytes = values.map((value) => new Uint8Array(serde.serialize(value, TOPIC)));
   const [plain, serializing] = [client.producer(), client.producer({ value: serde })];
   const costs: { share: number; cpuUs: number }[] = [];
-  // The first turns compile the code.
+  // The first ten runs warm up the JIT compiler.
   for (let turn = -10; turn < TURNS; turn++) {
     const withBytes = () =>
       timed(values.length, () => plain.sendMany(bytes.map((value) => ({ topic: TOPIC, value }))));

@@ -1,7 +1,6 @@
 /**
- * `make bench-sinks`: how many records a second each kind of sink brings from three real nodes to a store on this machine, and the
- * most memory that it takes. `ONLY=postgres` measures one. Beside a sink stands a loop over the client library of its store, such as
- * people write by hand, in the same run.
+ * `make bench ONLY=sinks [STORE=postgres]`: measures the throughput and peak memory of each sink, from three
+ * nodes to a local store. The baseline is a simple consume loop that uses the store's client library.
  */
 import { spawn } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';

@@ -4,7 +4,10 @@ import { join } from 'node:path';
 import { freeBasePort } from '../../src/cli/cluster/free-ports.ts';
 import { LocalCluster } from '../../src/cli/cluster/local-cluster.ts';
 
-/** Creates three real nodes for a benchmark. Their processes and files go when it ends, however it does. */
+/**
+ * Creates a three-node cluster whose processes and files are removed when the benchmark exits, even on
+ * failure.
+ */
 export async function temporaryCluster(
   allowedOrigins: readonly string[] = [],
 ): Promise<{ readonly cluster: LocalCluster; readonly dir: string }> {

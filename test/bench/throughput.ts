@@ -1,8 +1,7 @@
 /**
- * `make bench [RECORDS=1000000]`: how many records of 100 bytes this client produces with acks=all to three replicas on
- * three real nodes, all on this machine, and how many it consumes. Beside each figure stands what one core of this
- * machine does, in the same run, when it builds, checksums and opens the same batches and nothing else. Other clients of
- * Node.js then do the same with the same cluster, as far as their packages can be installed; one needs a `node24` as well.
+ * `make bench [RECORDS=1000000]`: measures this client's produce and consume throughput against three local
+ * nodes, with 100-byte records and acks=all. The baseline is the rate at which one core can encode and decode
+ * the same batches. Other Node.js clients then run too, if they can be installed; one requires `node24`.
  */
 import { Odradek } from '../../src/client/node.ts';
 import { verifyBatch } from '../../src/protocol/record-batch.ts';
@@ -63,7 +62,7 @@ for (const line of await compareClients(cluster, client, records / 5)) console.l
 console.log(`goals: ${GOALS.produce} produced, ${GOALS.consume} consumed`);
 if (produced < GOALS.produce || consumed < GOALS.consume) process.exitCode = 1;
 
-/** Records that one core builds into batches, and opens again, in a second. */
+/** Measures how many records per second one core can encode into batches and decode. */
 function machineLimit(): { built: number; opened: number } {
   const batch = () => {
     const builder = new RecordBatchBuilder({ sizeBytesMax: BATCH_BYTES });

@@ -9,7 +9,7 @@ import { freeBasePort } from '../../src/cli/cluster/free-ports.ts';
 
 // The package as a user gets it: packed in a clone that was never built, or straight from git, and installed by npm.
 const root = resolve(import.meta.dirname, '../..');
-// For both, npm installs the tools of the build.
+// Both packing and installing from git make npm install the build tools, which is slow.
 vi.setConfig({ testTimeout: 15 * 60_000, hookTimeout: 15 * 60_000 });
 const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as {
   readonly version: string;
@@ -25,7 +25,7 @@ let repository = '';
 let project = '';
 let files: string[] = [];
 
-/** Without the marks by which a program would take itself for a part of this run. */
+/** The environment without the variables that would make a child process behave as part of this test run. */
 const env = Object.fromEntries(
   Object.entries(process.env).filter(
     ([name]) => !/^(VITEST|TEST$|TINYPOOL|NODE_ENV|NODE_OPTIONS|INIT_CWD|npm_(?!config_))/.test(name),
@@ -67,7 +67,7 @@ beforeAll(async () => {
 
 afterAll(() => rm(home, { recursive: true, force: true, maxRetries: 10 }));
 
-test('the package holds what runs and nothing of how it is made', async () => {
+test('the package contains the build and the manual, but no sources', async () => {
   const { main, types, typesVersions } = manifest;
   for (const file of [
     'LICENSE',
@@ -195,7 +195,7 @@ test.each([
   writeFileSync(join(project, 'main.ts'), source);
   writeFileSync(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions, files: ['main.ts'] }));
   const tsc = join(root, 'node_modules/typescript/bin/tsc');
-  // Its complaints are on standard output.
+  // tsc prints its errors to standard output.
   const output = await run(project, process.execPath, tsc).catch(({ stdout }) => stdout);
   expect(output).toBe('');
 });

@@ -6,7 +6,7 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 
-// The client in other runtimes than Node.js. `.ci/install` gets them.
+// Runs the client in Bun and Deno, which `.ci/install` installs.
 const CLIENT = `
   import { Odradek, string } from 'odradek';
   const client = new Odradek({ bootstrap: process.env.BOOTSTRAP });

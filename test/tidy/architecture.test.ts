@@ -9,18 +9,18 @@ const missingIn = (text: string) =>
     known.has(`src/${name}`) ? [] : [name],
   );
 
-test('every file that docs/architecture.md names is there', () => {
+test('every file that the architecture page names exists', () => {
   expect(missingIn(page)).toEqual([]);
 });
 
 test('the life of a record names the files from `send` to `poll`', () => {
   const [, life = ''] = /^## The life of a record\n([\s\S]*?)^## /m.exec(page) ?? [];
-  const way = [...life.matchAll(/^\| \d \| `(.*?)` \|/gm)].map(([, name]) => name);
-  expect(way.at(0)).toBe('client/producer/producer.ts');
-  expect(way.at(-1)).toBe('client/consumer/record-loop.ts');
-  expect(new Set(way).size).toBe(way.length);
+  const chain = [...life.matchAll(/^\| \d \| `(.*?)` \|/gm)].map(([, name]) => name);
+  expect(chain.at(0)).toBe('client/producer/producer.ts');
+  expect(chain.at(-1)).toBe('client/consumer/record-loop.ts');
+  expect(new Set(chain).size).toBe(chain.length);
 });
 
-test('a file that is gone is found', () => {
+test('a missing file is reported', () => {
   expect(missingIn('see `log/no-such-file.ts` and `log/rounds.ts`')).toEqual(['log/no-such-file.ts']);
 });

@@ -1,11 +1,11 @@
-/** Who imports whom, read from the text of the sources. */
+/** Extracts the import graph from source text. */
 
 import { posix } from 'node:path';
 
 export interface Import {
-  /** Of its last line, where the other file is named. */
+  /** The number of the line that contains the module path. */
   readonly line: number;
-  /** From the repository's root: `src/raft/core.ts`. */
+  /** The path relative to the repository root, such as `src/raft/core.ts`. */
   readonly target: string;
 }
 
@@ -18,17 +18,17 @@ export function importsOf(path: string, lines: readonly string[]): Import[] {
   });
 }
 
-/** A way by which a file imports itself, for each file that is on one and not on one told before. */
-export function circlesOf(imports: ReadonlyMap<string, readonly string[]>): string[][] {
-  const circles: string[][] = [];
+/** Returns the import cycles that a depth-first search finds. */
+export function cyclesOf(imports: ReadonlyMap<string, readonly string[]>): string[][] {
+  const cycles: string[][] = [];
   const done = new Set<string>();
-  const walk = (file: string, way: readonly string[]): void => {
-    const start = way.indexOf(file);
-    if (start >= 0) circles.push([...way.slice(start), file]);
+  const walk = (file: string, chain: readonly string[]): void => {
+    const start = chain.indexOf(file);
+    if (start >= 0) cycles.push([...chain.slice(start), file]);
     if (start >= 0 || done.has(file)) return;
-    for (const target of imports.get(file) ?? []) walk(target, [...way, file]);
+    for (const target of imports.get(file) ?? []) walk(target, [...chain, file]);
     done.add(file);
   };
   for (const file of imports.keys()) walk(file, []);
-  return circles;
+  return cycles;
 }

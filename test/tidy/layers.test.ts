@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { circlesOf, importsOf } from './imports.ts';
+import { cyclesOf, importsOf } from './imports.ts';
 import { sources } from './sources.ts';
 
-/** What each folder of src/ may import, besides itself (docs/architecture.md, "The layers"). */
+/** The directories of src/ that each directory may import (see docs/internals/architecture.md). */
 const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   cli: [
     'sinks',
@@ -42,37 +42,37 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   platform: [],
 };
 
-const folderOf = (path: string): string => path.split('/')[1] ?? '';
+const layerOf = (path: string): string => path.split('/')[1] ?? '';
 
 function layerViolations(path: string, lines: readonly string[]): string[] {
-  const from = folderOf(path);
+  const from = layerOf(path);
   return importsOf(path, lines).flatMap(({ line, target }) => {
-    const to = folderOf(target);
+    const to = layerOf(target);
     if (to === from || MAY_IMPORT[from]?.includes(to)) return [];
     return `${path}:${line}: ${from}/ may not import ${to}/. Move the shared piece down, or hand it in as a parameter from the layer that may know both.`;
   });
 }
 
-test('every folder of src/ has its place among the layers', () => {
-  const folders = new Set(sources().map((file) => file.layer));
-  expect([...folders].sort()).toEqual(Object.keys(MAY_IMPORT).sort());
+test('every directory of src/ is a declared layer', () => {
+  const directories = new Set(sources().map((file) => file.layer));
+  expect([...directories].sort()).toEqual(Object.keys(MAY_IMPORT).sort());
 });
 
-test('a folder imports what it may', () => {
+test('each layer imports only the layers that it may', () => {
   expect(sources().flatMap((file) => layerViolations(file.path, file.lines))).toEqual([]);
 });
 
-test('no file imports itself by way of others', () => {
+test('there are no import cycles', () => {
   const targets = ({ path, lines }: (typeof all)[number]) =>
     importsOf(path, lines).map(({ target }) => target);
-  const all = ['src', 'chaos', 'test/bench', 'docs/examples'].flatMap((folder) => sources(folder));
-  const circles = circlesOf(new Map(all.map((file) => [file.path, targets(file)])));
-  expect(circles.map((way) => `${way.join(' -> ')}: move what they share into a file of its own`)).toEqual(
+  const all = ['src', 'chaos', 'test/bench', 'docs/examples'].flatMap((directory) => sources(directory));
+  const cycles = cyclesOf(new Map(all.map((file) => [file.path, targets(file)])));
+  expect(cycles.map((chain) => `${chain.join(' -> ')}: move what they share into a file of its own`)).toEqual(
     [],
   );
 });
 
-test('the rules see imports on one line and on several, of types and at run time, and circles', () => {
+test('the rules detect multi-line, type-only and dynamic imports, and cycles', () => {
   expect(layerViolations('src/log/x.ts', ["import { a } from '../raft/core.ts';"])).toHaveLength(1);
   expect(
     layerViolations('src/log/x.ts', ['import type {', '  a,', "} from '../raft/core.ts';"]),
@@ -80,5 +80,5 @@ test('the rules see imports on one line and on several, of types and at run time
   expect(layerViolations('src/client/a/x.ts', ["await import('../../server/a.ts')"])).toHaveLength(1);
   expect(layerViolations('src/log/x.ts', ["import '../protocol/core.ts';"])).toEqual([]);
   const imports = { a: ['b'], b: ['c', 'd'], c: ['b'], d: [] };
-  expect(circlesOf(new Map(Object.entries(imports)))).toEqual([['b', 'c', 'b']]);
+  expect(cyclesOf(new Map(Object.entries(imports)))).toEqual([['b', 'c', 'b']]);
 });

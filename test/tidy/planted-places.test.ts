@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { PLANTED_BUGS } from '../../chaos/planted/bugs/index.ts';
 
-test('every planted bug has its one place in the source', () => {
+test('the text that each planted bug replaces occurs exactly once', () => {
   const missing = PLANTED_BUGS.filter(({ file, replace }) => {
     const places = readFileSync(file, 'utf8').split(replace).length - 1;
     return places !== 1;

@@ -4,13 +4,13 @@ import { codeOf, sources } from './sources.ts';
 interface Ban {
   readonly pattern: RegExp;
   readonly instead: string;
-  /** The folders of src/ that may use it. */
+  /** The directories of src/ that are exempt. */
   readonly allowed: readonly string[];
-  /** Look at the raw line, since the banned name stands in a string. */
+  /** Matches the line including its strings, for bans on module names. */
   readonly raw?: boolean;
 }
 
-/** Time, chance, files and sockets come from ports, so that the simulator can stand in for the world. */
+/** Time, randomness, files and sockets come from ports, so that the simulator can replace them. */
 const bans: readonly Ban[] = [
   {
     pattern: /\bDate\.now\b|\bnew Date\(\s*\)/,
@@ -60,7 +60,7 @@ function platformViolations(path: string, lines: readonly string[]): string[] {
   );
 }
 
-test('no ambient time, chance, file or socket outside platform/ and transport/', () => {
+test('time, randomness, files and sockets are accessed through ports', () => {
   expect(sources().flatMap((file) => platformViolations(file.path, file.lines))).toEqual([]);
 });
 

@@ -2,23 +2,23 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 export interface SourceFile {
-  /** From the repository's root, with `/`: `src/raft/core.ts`. */
+  /** The path relative to the repository root, such as `src/raft/core.ts`. */
   readonly path: string;
-  /** The folder in which it lies below `src/`, or below the one that was asked for: `raft`. */
+  /** The first path segment below the scanned directory, such as `raft`. */
   readonly layer: string;
   readonly lines: readonly string[];
 }
 
-/** Every TypeScript file below a folder, those with markup (`.tsx`) included. */
-export function sources(folder = 'src'): SourceFile[] {
+/** Reads every `.ts` and `.tsx` file below a directory. */
+export function sources(directory = 'src'): SourceFile[] {
   const root = join(import.meta.dirname, '../..');
-  return readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' })
+  return readdirSync(join(root, directory), { recursive: true, encoding: 'utf8' })
     .filter((name) => /\.tsx?$/.test(name))
     .sort()
     .map((name) => ({
-      path: `${folder}/${name}`,
+      path: `${directory}/${name}`,
       layer: name.split('/')[0] ?? '',
-      lines: readFileSync(join(root, folder, name), 'utf8').split('\n'),
+      lines: readFileSync(join(root, directory, name), 'utf8').split('\n'),
     }));
 }
 

@@ -6,7 +6,7 @@ import type { LocalCluster } from '../../../src/cli/cluster/local-cluster.ts';
 import type { Odradek } from '../../../src/client/node.ts';
 import { nodeSince, npmPackage } from '../../compat/client-packages.ts';
 
-/** What one client did. */
+/** The results of one client. */
 interface Measured {
   readonly produced: number;
   readonly consumed: number;
@@ -14,30 +14,31 @@ interface Measured {
 }
 
 interface Client {
-  /** The file beside this one that speaks for it. */
+  /** The name of the client's adapter file in this directory. */
   readonly program: string;
-  /** Undefined where the package can't be had. */
-  readonly folder: string | undefined;
-  /** The Node.js that runs it, if not the one that runs this. */
+  /** Undefined if the package cannot be installed. */
+  readonly directory: string | undefined;
+  /** The Node.js executable for this client. Defaults to the current one. */
   readonly node?: string | undefined;
   readonly isOurs?: boolean;
 }
 
-// Where Confluent's client cannot fetch its native part, it compiles that: with this, against the libraries of the system.
+// Confluent's client compiles its native addon if it cannot download it. This links it to the system
+// libraries.
 process.env.CKJS_LINKING ??= 'dynamic';
 
 const CLIENTS: readonly Client[] = [
-  { program: 'odradek', folder: resolve('.'), isOurs: true },
-  { program: 'kafkajs', folder: resolve('node_modules/kafkajs') },
+  { program: 'odradek', directory: resolve('.'), isOurs: true },
+  { program: 'kafkajs', directory: resolve('node_modules/kafkajs') },
   {
     program: 'platformatic',
-    folder: npmPackage('@platformatic/kafka', '2.15.0'),
+    directory: npmPackage('@platformatic/kafka', '2.15.0'),
     node: nodeSince(22),
   },
-  { program: 'confluent', folder: npmPackage('@confluentinc/kafka-javascript', '1.11.1', 'with scripts') },
+  { program: 'confluent', directory: npmPackage('@confluentinc/kafka-javascript', '1.11.1', 'with scripts') },
 ];
 
-/** Lets each client of Node.js do the same with the cluster, in a process of its own; returns a line for each. */
+/** Runs the same workload with each Node.js client in a separate process. Returns one result line per client. */
 export async function compareClients(
   cluster: LocalCluster,
   client: Odradek,
@@ -52,18 +53,18 @@ export async function compareClients(
 }
 
 async function measure(
-  { program, folder, node = process.execPath, isOurs }: Client,
+  { program, directory, node = process.execPath, isOurs }: Client,
   cluster: LocalCluster,
   client: Odradek,
   records: number,
 ): Promise<Measured | undefined> {
-  if (folder === undefined || !existsSync(folder)) return undefined;
+  if (directory === undefined || !existsSync(directory)) return undefined;
   const topic = `client-${program}`;
   for (const each of [topic, `${topic}-paced`])
     await client.admin().createTopic({ name: each, partitions: 6, replicationFactor: 3 });
   const script = resolve('test/bench/clients/measure.mjs');
   const bootstrap = isOurs ? cluster.bootstrap : cluster.kafkaBootstrap;
-  const args = [script, program, folder, bootstrap, topic, `${records}`];
+  const args = [script, program, directory, bootstrap, topic, `${records}`];
   const { stdout } = await promisify(execFile)(node, args);
   return JSON.parse(stdout.trimEnd().split('\n').at(-1) ?? '');
 }

@@ -1,9 +1,9 @@
 import { createRequire } from 'node:module';
 
-export async function open(folder, brokers) {
-  const { Kafka, logLevel } = createRequire(import.meta.url)(folder).KafkaJS;
+export async function open(directory, brokers) {
+  const { Kafka, logLevel } = createRequire(import.meta.url)(directory).KafkaJS;
   const kafka = new Kafka({ kafkaJS: { brokers, logLevel: logLevel.NOTHING } });
-  // It waits 5 ms for more records by default, which the others do not.
+  // This client lingers for 5 ms by default; the other clients do not.
   const producer = kafka.producer({ kafkaJS: { acks: -1 }, 'linger.ms': 0 });
   await producer.connect();
   return {

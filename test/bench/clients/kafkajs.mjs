@@ -1,7 +1,7 @@
 import { createRequire } from 'node:module';
 
-export async function open(folder, brokers) {
-  const { Kafka, logLevel } = createRequire(import.meta.url)(folder);
+export async function open(directory, brokers) {
+  const { Kafka, logLevel } = createRequire(import.meta.url)(directory);
   const kafka = new Kafka({ brokers, logLevel: logLevel.NOTHING });
   const producer = kafka.producer();
   await producer.connect();

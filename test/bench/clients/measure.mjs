@@ -1,15 +1,15 @@
 /**
- * One client produces, consumes, and carries records at an even pace: CLIENT PACKAGE BOOTSTRAP TOPIC RECORDS. Every client gets the
- * same values in the same batches. Prints one line of JSON.
+ * Measures one client's produce throughput, consume throughput and end-to-end latency, and prints them as
+ * JSON. Every client sends the same batches. Arguments: CLIENT PACKAGE BOOTSTRAP TOPIC RECORDS.
  */
 const RECORD_BYTES = 100;
 const BATCH_RECORDS = 500;
 const BATCHES_IN_FLIGHT = 10;
 const PACE = { perSecond: 1000, seconds: 5, warmUpSeconds: 1 };
 
-const [client, folder, bootstrap, topic, recordsText] = process.argv.slice(2);
+const [client, directory, bootstrap, topic, recordsText] = process.argv.slice(2);
 const { open } = await import(`./${client}.mjs`);
-const { produce, consume } = await open(folder, bootstrap.split(','));
+const { produce, consume } = await open(directory, bootstrap.split(','));
 const records = Number(recordsText);
 
 const batch = Array.from({ length: BATCH_RECORDS }, () => Buffer.alloc(RECORD_BYTES, 'x'));
@@ -38,7 +38,7 @@ function consumeAll(count) {
   });
 }
 
-/** The p99 from the moment at which a record was due to that at which the consumer has it. */
+/** Returns the p99 latency from a record's scheduled send time until the consumer receives it. */
 async function sendToPollMs() {
   const paced = `${topic}-paced`;
   const count = PACE.perSecond * (PACE.seconds + PACE.warmUpSeconds);
@@ -81,5 +81,5 @@ const produced = await produceAll(records);
 const consumed = await consumeAll(records + records / 10);
 const p99Ms = await sendToPollMs();
 console.log(JSON.stringify({ produced, consumed, p99Ms }));
-// Some clients take seconds to leave their groups. The cluster ends soon as well.
+// Skip the graceful shutdown: some clients need seconds to leave their groups.
 process.exit();

@@ -1,6 +1,6 @@
 /** Odradek's own client, over WebSockets. */
-export async function open(folder, bootstrap) {
-  const { Odradek, bytes } = await import(`${folder}/dist/client/node.js`);
+export async function open(directory, bootstrap) {
+  const { Odradek, bytes } = await import(`${directory}/dist/client/node.js`);
   const client = new Odradek({ bootstrap: bootstrap.join(',') });
   const producer = client.producer();
   return {

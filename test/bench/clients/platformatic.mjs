@@ -1,5 +1,5 @@
-export async function open(folder, bootstrapBrokers) {
-  const { Consumer, Producer } = await import(`${folder}/dist/index.js`);
+export async function open(directory, bootstrapBrokers) {
+  const { Consumer, Producer } = await import(`${directory}/dist/index.js`);
   const producer = new Producer({ clientId: 'bench', bootstrapBrokers });
   return {
     produce: (topic, values) => producer.send({ acks: -1, messages: values.map((value) => ({ topic, value })) }),

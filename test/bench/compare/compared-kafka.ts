@@ -6,14 +6,14 @@ import { type Contender, NODES, type Stoppable, trusting } from './contender.ts'
 
 const LED_TIMEOUT_MS = 30_000;
 
-/** Starts three nodes of Apache Kafka, with its defaults but for replication, as a peer to measure against. */
+/** Starts a three-node Apache Kafka cluster as the peer, with default settings except for replication. */
 export async function comparedKafka(
   parent: string,
   jvm: ToolsJvm,
   certificate: Certificate,
 ): Promise<Contender & Stoppable> {
-  // A disk that frees a deleted topic holds up synced writes. By default that comes a minute later, in the turn of another.
-  // This is also how often a node looks for work of that kind: with 0, the three take a fifth of a core in everybody's turn.
+  // Deleting segments delays synced writes. With the default delay of a minute, the deletion would disturb a
+  // later measurement. The setting is also a polling interval: with 0, idle brokers use a fifth of a core.
   const settings = { 'log.segment.delete.delay.ms': '100' };
   const cluster = await ApacheKafka.start({
     parent,
@@ -49,8 +49,8 @@ export async function comparedKafka(
 }
 
 /**
- * Waits until every leader of a new topic knows its partition. One that refuses a producer's first batch and takes its second
- * never takes the first, and the producer waits for that until its delivery timeout.
+ * Waits until all partition leaders of a new topic are ready. A leader that rejects a producer's first batch
+ * but accepts the second never accepts the retry, and the producer stalls until its delivery timeout.
  */
 async function untilLed(tools: KafkaTools, topic: string): Promise<void> {
   const deadlineMs = performance.now() + LED_TIMEOUT_MS;
@@ -59,7 +59,7 @@ async function untilLed(tools: KafkaTools, topic: string): Promise<void> {
       await tools.run('org.apache.kafka.tools.GetOffsetShell', '--topic', topic);
       return;
     } catch (error) {
-      // The node that was asked may not have heard of the topic yet.
+      // The broker may not have the topic's metadata yet.
       if (performance.now() > deadlineMs) throw error;
     }
   }

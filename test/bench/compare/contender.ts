@@ -3,10 +3,10 @@ import { readFileSync } from 'node:fs';
 import type { Certificate } from '../../../src/cli/cluster/certificates.ts';
 import type { KafkaTools } from '../../compat/kafka-tools.ts';
 
-/** The nodes of every cluster, and the replicas of every partition. */
+/** The cluster size, which is also the replication factor. */
 export const NODES = 3;
 
-/** A cluster on this machine as one column of the table, with topics as that column has them. */
+/** A local cluster together with its topic settings. Each contender is one column of the result table. */
 export interface Contender {
   readonly name: string;
   /** The addresses for Kafka's clients. */
@@ -20,9 +20,9 @@ export interface Contender {
   deleteTopic(name: string): Promise<void>;
   /** Sends SIGKILL to a node. */
   kill(node: number): Promise<void>;
-  /** Starts a node that was killed, and waits until the cluster is whole. */
+  /** Restarts a killed node and waits until it has rejoined the cluster. */
   revive(node: number): Promise<void>;
-  /** Starts another cluster of the same kind on empty folders; its creator stops it. */
+  /** Starts a new, empty cluster of the same kind. The caller must stop it. */
   another(): Promise<Contender & Stoppable>;
 }
 
@@ -37,7 +37,7 @@ export interface Stoppable {
   stop(): Promise<void>;
 }
 
-/** Linux counts the CPU time of a process in ticks of a hundredth of a second, whatever its kernel's own are. */
+/** /proc reports CPU time in hundredths of a second, regardless of the kernel's tick rate. */
 const TICKS_PER_SECOND = 100;
 
 /** CPU seconds that the nodes of a cluster have taken so far. */
@@ -51,7 +51,7 @@ export function cpuSeconds({ pids }: Contender): number {
   }, 0);
 }
 
-/** Has the system forget the pages of the segments that the nodes have open. */
+/** Evicts the nodes' open segments from the page cache. */
 export function dropCachedSegments({ pids }: Contender): void {
   execFileSync('sync');
   const open = [...pids.map((pid) => `/proc/${pid}/fd`), '-ignore_readdir_race', '-lname', '*.log'];

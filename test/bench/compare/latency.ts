@@ -1,4 +1,4 @@
-/** Measurements of time: each is told what to do, and returns a function that does it to one cluster. */
+/** Latency benchmarks. Each takes a workload and returns a function that runs it against one cluster. */
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Contender } from './contender.ts';
@@ -8,7 +8,7 @@ interface Pace {
   readonly perSecond: number;
   readonly seconds: number;
   readonly recordBytes: number;
-  /** The moment up to which a record's time counts: it is acknowledged, or a consumer has polled it. */
+  /** Whether latency is measured until the acknowledgement or until a consumer polls the record. */
   readonly until?: 'ack' | 'poll';
 }
 
@@ -22,13 +22,13 @@ const WARM_UP_SECONDS = 1;
 const KILL_AFTER_MS = 3_000;
 const IDLE_MS = 10_000;
 
-/** A producer that sends at an even pace and does not wait for answers. */
+/** Measures latency with a producer that sends at a fixed rate without waiting for responses. */
 export function pacing(pace: Pace) {
   return (contender: Contender): Promise<Latency> =>
     withTopic(contender, PARTITIONS, (topic) => paced(contender, topic, pace));
 }
 
-/** The longest that a record waited while its partition's leader was killed. */
+/** Measures the highest produce latency while the partition leader is killed. */
 export function losingLeader(pace: Pace) {
   return (contender: Contender): Promise<{ pauseMs: number }> =>
     withTopic(contender, 1, async (topic) => {
@@ -46,7 +46,7 @@ export function losingLeader(pace: Pace) {
     });
 }
 
-/** Three nodes on empty folders, until they have acknowledged a write; then the memory that they take with nothing to do. */
+/** Measures the time until a new cluster acknowledges its first write, then its idle memory. */
 export async function starting(contender: Contender): Promise<{ seconds: number; idleMegabytes: number }> {
   const startedMs = performance.now();
   const cluster = await contender.another();

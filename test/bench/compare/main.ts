@@ -1,7 +1,7 @@
 /**
- * `make compare`: Odradek beside Apache Kafka, three nodes each, replication factor 3, acks=all, turn about in one run. Odradek syncs
- * every record to disk before it acknowledges it; with `flush=os` it gives Kafka's own promise (replicated, synced later), so that
- * column is the like-for-like one. `BEFORE=path` compares with another build of Odradek instead.
+ * `make compare`: benchmarks Odradek and Apache Kafka alternately, each with three nodes, replication factor
+ * 3 and acks=all. By default Odradek syncs records before it acknowledges them; the `flush=os` column has
+ * Kafka's durability. `BEFORE=path` compares with another build of Odradek instead.
  */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -36,11 +36,11 @@ const { values } = parseArgs({
 const QUICK_MINUTES = 5;
 const quietMsMax = values.quick ? 1_000 : 10_000;
 const IDLE_SHARE_MIN = 0.9;
-/** Apache Kafka's own producer sometimes waits for ever, when this machine was busy while the nodes started. */
+/** Kafka's producer sometimes hangs if the machine was busy while the nodes started. */
 const TOOL_SECONDS_MAX = 150;
 /**
- * Without the short one, whoever came first would wait for the compiler of the producer's own JVM. Without the long one, Apache Kafka
- * takes several times as long for a small request as it does in the end.
+ * The short warm-up lets the producer's JVM compile its code. The long one warms up Kafka's brokers, which
+ * handle small requests several times more slowly when cold.
  */
 const PACED_WARM_UP = { short: { perSecond: 2_000, seconds: 2 }, long: { perSecond: 5_000, seconds: 80 } };
 const rounds = Number(values.rounds ?? (values.quick ? 3 : 5));
@@ -60,7 +60,7 @@ if (trials.length === 0) {
   process.exit(2);
 }
 const dir = mkdtempSync(join(tmpdir(), 'odradek-compare-'));
-// Figures last only if nothing else needs the processors. Ask before the clusters start.
+// Results are saved only if the machine is otherwise idle, so check that before the clusters start.
 const isCalm = (await idleShare(2_000)) > IDLE_SHARE_MIN;
 const jvm = new ToolsJvm({
   classes: compiled('PacedProducer', 'Transactions'),
@@ -69,7 +69,7 @@ const jvm = new ToolsJvm({
 const certificate = makeCertificate(dir);
 const parts = { parent: dir, jvm, certificate };
 const clusters: Stoppable[] = [];
-// Nodes outlive the process that starts them, and would go on after Ctrl-C.
+// Nodes are detached processes and would keep running after Ctrl-C.
 for (const signal of ['SIGINT', 'SIGTERM'] as const)
   process.once(signal, () => stop().then(() => process.exit(130)));
 try {
@@ -100,14 +100,14 @@ async function stop(): Promise<void> {
 }
 
 async function startPeers(): Promise<Contender[]> {
-  // As in Apache Kafka here, a deleted topic is freed between the turns, not a minute later in that of another row.
+  // Remove deleted topics immediately, so that the removal does not disturb a later measurement.
   const env = { ODRADEK_LIMITS_TRASH_DELAY_MS: '0' };
   const odradek = await started('Odradek', OdradekCluster.start({ checkout: '.', env, ...parts }));
   const kafka = await started('Apache Kafka', comparedKafka(dir, jvm, certificate));
   return [odradek.withTopics('Odradek', 'sync'), odradek.withTopics('Odradek, flush=os', 'os'), kafka];
 }
 
-/** This build and another, whose folder has `bin/` and a built `dist/`. */
+/** Starts one cluster from this build and one from another built checkout. */
 async function startBuilds(checkout: string): Promise<Contender[]> {
   const after = await started('after', OdradekCluster.start({ checkout: '.', ...parts }));
   const before = await started('before', OdradekCluster.start({ checkout, ...parts }));

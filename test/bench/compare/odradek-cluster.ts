@@ -10,13 +10,13 @@ import { KafkaTools, type ToolsJvm } from '../../compat/kafka-tools.ts';
 import { type Contender, NODES, type Stoppable, trusting } from './contender.ts';
 
 interface Build {
-  /** The folder with `bin/` and a built `dist/`. */
+  /** The directory that contains `bin/` and a built `dist/`. */
   readonly checkout: string;
-  /** Gets a folder for each cluster. */
+  /** The parent of the clusters' data directories. */
   readonly parent: string;
   readonly jvm: ToolsJvm;
   readonly certificate: Certificate;
-  /** Settings of the nodes. An older build refuses those that it does not know. */
+  /** Node settings. An older build rejects settings that it does not know. */
   readonly env?: Readonly<Record<string, string>>;
 }
 
@@ -43,7 +43,7 @@ export class OdradekCluster implements Stoppable {
     return new OdradekCluster(build, dir, LocalCluster.open(dir, layout));
   }
 
-  /** The cluster with topics that sync records before they acknowledge them, or leave that to the system as Kafka does. */
+  /** Returns this cluster as a contender whose topics use the given `flush` config. */
   withTopics(name: string, flush: 'sync' | 'os'): Contender & Stoppable {
     const admin = this.#client.admin();
     const configs = { flush, 'min.insync.replicas': '2' };
@@ -55,7 +55,7 @@ export class OdradekCluster implements Stoppable {
         return cluster.nodes.flatMap(({ pid }) => pid ?? []);
       },
       tools: this.#tools,
-      // Its ports take both kinds of connections.
+      // The listeners accept both TLS and plaintext connections.
       encrypted: { tools: this.#tools, props: trusting(this.#build.certificate) },
       createTopic: async (topic, partitions) => {
         await admin.createTopic({ name: topic, partitions, replicationFactor: NODES, configs });

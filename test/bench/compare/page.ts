@@ -1,10 +1,10 @@
-/** The table of a page in docs/, between two marks. A page without them gets a section at its end. */
+/** Matches the result table of a page. If the page has none, a new section is appended. */
 const MEASURED = /<!-- measured: compare -->.*?<!-- \/measured -->/s;
 const TITLE = '## Beside Apache Kafka, by `make compare`';
 
 /**
- * Writes the rows of a table into a page. Rows of other runs stay, so that one row can be measured anew.
- * @param names the first cells of all rows that there are, in their order
+ * Merges result rows into a page. Other rows are kept, so a single row can be measured again.
+ * @param names the names of all possible rows, in table order
  */
 export function withTable(page: string, table: string, names: readonly string[]): string {
   const old = MEASURED.exec(page)?.[0];

@@ -4,10 +4,10 @@ import { cpus, tmpdir } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 const LOOK_MS = 150;
-/** Clusters that have nothing to do take less than the rest. */
+/** The machine counts as quiet above this idle share. Idle clusters use less than the remaining 30%. */
 const IDLE_SHARE_MIN = 0.7;
 
-/** Returns the share of the next milliseconds in which the processors had nothing to do. */
+/** Returns the fraction of the next `ms` milliseconds during which the CPUs were idle. */
 export async function idleShare(ms: number): Promise<number> {
   const idleMs = () => cpus().reduce((sum, { times }) => sum + times.idle, 0);
   const before = { idleMs: idleMs(), atMs: performance.now() };
@@ -16,8 +16,8 @@ export async function idleShare(ms: number): Promise<number> {
 }
 
 /**
- * Waits for what the last turn left behind, so that the next contender does not pay for it. Apache Kafka leaves its writes to the
- * system, and a cluster may still be deleting a topic after it has answered, which keeps the disk busy more than the processors.
+ * Waits for leftover disk work, so that it does not slow the next contender. Kafka leaves dirty pages for the
+ * operating system to write, and topic deletion is asynchronous.
  */
 export async function untilQuiet(waitMsMax: number): Promise<void> {
   execFileSync('sync');

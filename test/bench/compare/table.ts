@@ -8,7 +8,7 @@ export interface Result {
   readonly rounds: ReadonlyMap<Contender, readonly number[]>;
 }
 
-/** Three digits say all that such a measurement knows. */
+/** Formats a result with at least three significant digits. */
 export function figureText(figure: number): string {
   const digits = figure >= 100 ? 0 : figure >= 10 ? 1 : 2;
   return figure.toLocaleString('en', { maximumFractionDigits: digits, minimumFractionDigits: digits });

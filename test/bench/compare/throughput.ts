@@ -1,4 +1,4 @@
-/** Measurements of throughput: each is told what to do, and returns a function that does it to one cluster. */
+/** Throughput benchmarks. Each takes a workload and returns a function that runs it against one cluster. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { rm, writeFile } from 'node:fs/promises';
@@ -7,15 +7,15 @@ import { join } from 'node:path';
 import { type Contender, cpuSeconds, dropCachedSegments } from './contender.ts';
 import { newTopic, PARTITIONS, withTopic } from './topics.ts';
 
-/** Just-in-time compilers, those of Apache Kafka more than ours, need many small requests before they are done. */
+/** Many small requests trigger JIT compilation, which matters more for Kafka than for Odradek. */
 const WARM_UP = { records: 30_000, recordBytes: 1024, props: ['linger.ms=0'] };
-/** The code for large ones comes next. While it is compiled, a gigabyte takes twice the CPU time that it takes from then on. */
+/** Warms up the code for large requests, which uses twice the CPU time per gigabyte until it is compiled. */
 const BULK = { records: 500_000, recordBytes: 1024, props: ['batch.size=65536', 'linger.ms=5'] };
-/** With less than this in the warm-up, everything is made shorter in proportion, or a run would take too long. */
+/** If the warm-up is slower than this, all workloads shrink in proportion to keep the run short. */
 const FULL_RECORDS_PER_SECOND = { quick: 5_000, whole: 2_000 };
 const SHARE_MIN = 0.1;
 
-/** The share of the records that this machine can carry now. It is the same for every contender of a run. */
+/** The factor by which workloads are scaled down on a slow machine. It is the same for all contenders. */
 let share = 1;
 
 interface Throughput {
@@ -37,7 +37,7 @@ interface Production extends Load {
   readonly props: readonly string[];
 }
 
-/** Writes to every contender for the first time. */
+/** Warms up every contender with small requests and then with large ones. */
 export async function warmUp(
   contenders: readonly Contender[],
   kind: keyof typeof FULL_RECORDS_PER_SECOND,
@@ -49,7 +49,7 @@ export async function warmUp(
     share = Math.max(SHARE_MIN, Math.min(share, recordsPerSecond / FULL_RECORDS_PER_SECOND[kind]));
   }
   for (const contender of contenders) {
-    // This topic stays: while a disk frees so many bytes, other writes wait for it.
+    // Keep this topic: deleting that much data would delay other writes.
     const topic = await newTopic(contender, PARTITIONS);
     const { cpuSecondsPerGb } = await metered(contender, BULK, () => produce(contender, topic, BULK));
     say(`warm-up  ${contender.name.padEnd(20)} ${cpuSecondsPerGb.toFixed(1)} s/GB`);
@@ -70,8 +70,8 @@ export function producing({ partitions = PARTITIONS, ...production }: Production
 }
 
 /**
- * kcat reads a topic from its start to its end. The topic is written once for each contender. The system may drop any part of it
- * from its page cache between two turns, so each turn begins with all of it there, or with none.
+ * Measures kcat reading a whole topic. The topic is written once per contender. The page cache can change
+ * between runs, so each run first loads the whole topic into it or evicts all of it.
  */
 export function reading(load: Load, from: 'memory' | 'disk', props: readonly string[] = []) {
   const written = new Map<Contender, Promise<string>>();
@@ -137,7 +137,7 @@ async function metered(
   };
 }
 
-/** Returns the records a second that the tool tells: the start of the producer is no part of them. */
+/** Returns the records per second that the tool reports, which excludes the producer's startup. */
 async function produce(
   contender: Contender,
   topic: string,

@@ -12,7 +12,7 @@ export async function newTopic(contender: Contender, partitions: number): Promis
   return topic;
 }
 
-/** Gives a topic of its own to `use`, and deletes it afterwards. */
+/** Calls `use` with a new topic, and deletes the topic afterwards. */
 export async function withTopic<T>(
   contender: Contender,
   partitions: number,

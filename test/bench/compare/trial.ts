@@ -9,18 +9,21 @@ export interface Row {
   readonly goal: number;
 }
 
-/** One measurement of one cluster, and the rows that its figures make. */
+/** A benchmark that runs against one cluster and yields one or more table rows. */
 export interface Trial {
   readonly rows: readonly Row[];
   /** Belongs to `QUICK=1`. */
   readonly quick: boolean;
-  /** Takes long, and the contenders differ by far more than two rounds would. */
+  /**
+   * Runs in the first round only, because the trial is slow and the contenders differ by far more than the
+   * noise.
+   */
   readonly once: boolean;
   /** Returns one figure for each row. */
   measure(contender: Contender): Promise<readonly number[]>;
 }
 
-/** Names a measurement's figures. The rows stand in the order of `rows`. */
+/** Creates a trial that maps each named result to a table row, in the order of `rows`. */
 export function trial<Figure extends string>(
   rows: Readonly<Record<Figure, Row>>,
   measure: (contender: Contender) => Promise<Readonly<Record<NoInfer<Figure>, number>>>,

@@ -5,7 +5,10 @@ import { type Row, type Trial, trial } from './trial.ts';
 
 const KIB = 1024;
 const BATCHES = ['batch.size=65536', 'linger.ms=5'];
-/** By default kcat stops fetching until its next full second once 64 MB wait in its queue, which is partly chance. */
+/**
+ * By default kcat pauses for up to a second whenever 64 MB are queued, which adds noise. These settings avoid
+ * that.
+ */
 const LONG_QUEUE = ['queued.max.messages.kbytes=1048576', 'queued.min.messages=1000000'];
 const quick = true;
 const once = true;
@@ -28,7 +31,7 @@ const latency = (name: string, goal = 1) => ({
   p99Ms: time(`${name}, p99`, goal),
 });
 
-/** kcat writes so many records of 100 bytes. */
+/** Creates a trial in which kcat produces the given number of 100-byte records. */
 export const linesTrial = (records: number): Trial =>
   trial(throughput('kcat writes 100 B'), writingLines({ records, recordBytes: 100 }));
 

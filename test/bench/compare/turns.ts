@@ -3,23 +3,23 @@ import { untilQuiet } from './quiet.ts';
 import { figureText, type Result } from './table.ts';
 import type { Trial } from './trial.ts';
 
-interface Turns {
+interface Schedule {
   readonly rounds: number;
-  /** No round begins that would probably end later than this, but for the first. */
+  /** The time budget. After the first round, no round starts if it would probably exceed the budget. */
   readonly minutesMax: number;
-  /** The longest wait for a quiet machine before a turn. One that does other work as well never gets there. */
+  /** The maximum wait for the machine to become idle before each measurement. */
   readonly quietMsMax: number;
   say(line: string): void;
 }
 
 /**
- * Takes every trial with every contender once a round. Whoever went last in one round goes first in the next, so that a machine which
- * slows down or recovers meanwhile favours nobody.
+ * Runs every trial against every contender once per round. The order of the contenders reverses each round,
+ * so that a drift in machine speed favors none of them.
  */
 export async function takeTurns(
   trials: readonly Trial[],
   contenders: readonly Contender[],
-  { rounds, minutesMax, quietMsMax, say }: Turns,
+  { rounds, minutesMax, quietMsMax, say }: Schedule,
 ): Promise<Result[]> {
   const results = trials.map(({ rows }) =>
     rows.map((row) => ({ row, rounds: new Map(contenders.map((each) => [each, [] as number[]])) })),
@@ -32,7 +32,7 @@ export async function takeTurns(
       if (trial.once && round > 1) continue;
       for (const contender of round % 2 === 1 ? contenders : contenders.toReversed()) {
         await untilQuiet(quietMsMax);
-        // One that fails, as when a busy machine starts a node too late, must not cost the figures of all others.
+        // A failed measurement is skipped, so that the other results are not lost.
         const figures = await trial.measure(contender).catch((error: Error) => {
           say(`round ${round}  ${contender.name.padEnd(20)} ${trial.rows[0]?.name} failed: ${error.message}`);
         });

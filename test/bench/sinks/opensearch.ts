@@ -27,7 +27,7 @@ export async function benchOpenSearch(): Promise<SinkBench> {
 const valueAt = (id: number): string =>
   `{"id":${id},"customer":"customer ${id % 1000}","cents":${id * 7},"at":"2026-12-24T09:00:00.000Z","note":"${'a spool of thread '.repeat(10)}"}`;
 
-/** The JVM compiles what runs often, for which the first to write would pay. */
+/** Warms up the JVM of OpenSearch, so that the first contender is not at a disadvantage. */
 async function warmUp(url: string): Promise<void> {
   const openSearch = new Client({ node: url, requestTimeout: 90_000 });
   await openSearch.helpers.bulk({
@@ -42,7 +42,7 @@ interface Stats {
   readonly _all: { readonly primaries: { readonly indexing: { readonly index_total: number } } };
 }
 
-/** The bulk helper of the library, over all that a consumer reads. */
+/** The baseline: feeds consumed records to the client library's bulk helper. */
 async function copyByHand(url: string, client: Odradek, topic: string, records: number): Promise<void> {
   const openSearch = new Client({ node: url, requestTimeout: 90_000 });
   const consumer = client.consumer({ group: 'search-by-hand', value: json(), autoOffsetReset: 'earliest' });

@@ -32,7 +32,7 @@ export async function benchPostgres(): Promise<SinkBench> {
   };
 }
 
-/** Polls, inserts all that came with one statement of many values, and commits: at least once. */
+/** The baseline, which delivers at least once: poll, run one multi-row INSERT, commit. */
 async function copyByHand(url: string, client: Odradek, topic: string, records: number): Promise<void> {
   const database = new pg.Client(url);
   await database.connect();

@@ -8,11 +8,10 @@ const RECORD_BYTES = 1_000;
 const FILE_BYTES = 33_554_432;
 const GROUP = 'to-s3';
 
-/** Its goal is 40 MB/s. */
 export async function benchS3(client: Odradek): Promise<SinkBench> {
   const server = await S3.start();
   const { endpoint, bucket, region } = server;
-  // The process of the sink finds them there.
+  // The sink process inherits the credentials from the environment.
   process.env.AWS_ACCESS_KEY_ID = server.accessKeyId;
   process.env.AWS_SECRET_ACCESS_KEY = server.secretAccessKey;
   return {
@@ -24,7 +23,7 @@ export async function benchS3(client: Odradek): Promise<SinkBench> {
       bucket,
       region,
       forcePathStyle: true,
-      // The last files are stored by their age.
+      // The last files never fill up, so `fileMs` triggers their upload.
       compression: 'none',
       fileBytes: FILE_BYTES,
       fileMs: 3_000,
@@ -39,7 +38,7 @@ export async function benchS3(client: Odradek): Promise<SinkBench> {
   };
 }
 
-/** The same bytes in files of the same size, from memory, a few at a time. */
+/** The baseline: uploads the same volume from memory, in files of the same size, a few at a time. */
 async function upload({ client, bucket }: S3, bytes: number): Promise<void> {
   const Body = new Uint8Array(FILE_BYTES).fill(97);
   const files = Array.from({ length: Math.ceil(bytes / FILE_BYTES) }, (_, n) => `by-hand/${n}`);
