@@ -1,18 +1,14 @@
 /**
- * Bundles each entry point for Node.js, with the packages that it uses, into a few files of dist/: Node.js takes longer
- * to find and load a thousand small modules than a node takes to start. Packages with native code stay outside.
+ * Bundles the package: `node esbuild.config.mjs [node] [browser] [console]`, by default all three.
+ * With a single target, `--outdir=DIR` and `--metafile=FILE` let a test inspect the bundle.
  */
-import { readFileSync } from 'node:fs';
+import { copyFileSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { isBuiltin } from 'node:module';
 import { join } from 'node:path';
+import { parseArgs } from 'node:util';
 import { build } from 'esbuild';
-import { writeLicenses } from './esbuild.shared.mjs';
 
-const OUT = 'dist';
-/** The client libraries of the stores that sinks write to: only those install them who need them. */
-const peers = Object.keys(JSON.parse(readFileSync('package.json', 'utf8')).peerDependencies);
-
-/** An ES module has no `require`, so where a CommonJS package requires a module of Node.js, this imports it. */
+/** ES modules have no `require`, so a CommonJS package's `require` of a built-in module becomes an import. */
 const requiredBuiltins = {
   name: 'required-builtins',
   setup({ onResolve, onLoad }) {
@@ -26,8 +22,8 @@ const requiredBuiltins = {
 };
 
 /**
- * yargs measures the texts of its help with this package, whose tables of emoji take longer to set up than all the rest
- * of a command. Our texts are ASCII.
+ * Stubs `string-width`, which yargs uses to lay out help. Its emoji tables take longer to load than the rest
+ * of a command, and our help is ASCII.
  */
 const plainStringWidth = {
   name: 'plain-string-width',
@@ -39,56 +35,168 @@ const plainStringWidth = {
   },
 };
 
-const options = {
+/**
+ * Stubs msgpackr's unpacker, which would be a fifth of the browser bundle. The packer inherits from it, but
+ * the client decodes messages with its own bounded reader.
+ */
+const packerOnly = {
+  name: 'packer-only',
+  setup({ onLoad }) {
+    onLoad({ filter: /[\\/]msgpackr[\\/]unpack\.js$/ }, () => ({
+      contents: `
+        export class Unpackr {
+          constructor(options) { Object.assign(this, options); }
+        }
+        export class C1Type {}
+        export const typedArrays = [];
+        export const mult10 = [];
+        export const addExtension = () => {};
+        export const FLOAT32_OPTIONS = { NEVER: 0, ALWAYS: 1, DECIMAL_ROUND: 3, DECIMAL_FIT: 4 };
+      `,
+    }));
+  },
+};
+
+/** Uses `NAME.browser.ts` instead of `NAME.ts` if it exists: a page may forbid what Node.js allows. */
+const browserFiles = {
+  name: 'browser-files',
+  setup({ onLoad }) {
+    onLoad({ filter: /[\\/]src[\\/].*\.ts$/ }, async ({ path }) => {
+      const own = path.replace(/(\.browser)?\.ts$/, '.browser.ts');
+      return own !== path && existsSync(own) ? { contents: readFileSync(own), loader: 'ts' } : undefined;
+    });
+  },
+};
+
+/** Collects the license texts of the bundled packages, which must be distributed with them. */
+function writeLicenses({ inputs }, file) {
+  const directories = Object.keys(inputs).map((path) => /^.*node_modules\/(@[^/]+\/)?[^/]+/.exec(path)?.[0]);
+  const licenses = [...new Set(directories)]
+    .filter(Boolean)
+    .sort()
+    .map((directory) => {
+      const { name, version, license } = JSON.parse(readFileSync(join(directory, 'package.json'), 'utf8'));
+      const file = readdirSync(directory).find((each) => /^licen[cs]e/i.test(each));
+      return `${name} ${version} (${license})\n\n${file ? readFileSync(join(directory, file), 'utf8').trim() : ''}\n`;
+    });
+  writeFileSync(file, licenses.join(`\n${'-'.repeat(80)}\n\n`));
+}
+
+/**
+ * Bundles the Node.js entry points, because loading a thousand small modules takes longer than starting a
+ * node. Native packages and the sinks' optional peers stay external.
+ */
+async function bundleNode(outdir = 'dist') {
+  const options = {
+    bundle: true,
+    platform: 'node',
+    target: 'node20',
+    // The package's entry for Node.js is a UMD module, whose imports a bundler cannot follow.
+    alias: { 'jsonc-parser': 'jsonc-parser/lib/esm/main.js' },
+    plugins: [requiredBuiltins, plainStringWidth],
+    metafile: true,
+    logLevel: 'warning',
+  };
+  const peers = Object.keys(JSON.parse(readFileSync('package.json', 'utf8')).peerDependencies);
+  const native = ['@node-rs/crc32', 'lz4-napi', 'pino-pretty', 'snappy', ...peers];
+
+  const modules = await build({
+    ...options,
+    entryPoints: [
+      'src/client/node.ts',
+      'src/schema/index.ts',
+      'src/sinks/index.ts',
+      'src/testing/index.ts',
+      'src/log/compaction/thread.ts',
+    ],
+    outdir,
+    chunkNames: 'chunks/[name]-[hash]',
+    splitting: true,
+    format: 'esm',
+    external: ['@hpcc-js/wasm-zstd', ...native],
+  });
+  // V8's code cache works only for scripts, so each command is one CommonJS function without dynamic imports.
+  // `src/cli/compiled.ts` loads it.
+  const programs = await build({
+    ...options,
+    entryPoints: ['src/cli/odradek.ts', 'src/cli/cluster.ts', 'src/cli/node.ts'],
+    outdir: join(outdir, 'programs'),
+    outExtension: { '.js': '.cjs' },
+    format: 'cjs',
+    legalComments: 'none',
+    external: native,
+    supported: { 'dynamic-import': false },
+    define: { 'import.meta.dirname': '__dirname', 'import.meta.url': 'programUrl' },
+    banner: {
+      js: `(function (exports, require, module, __filename, __dirname) {
+const programUrl = require('node:url').pathToFileURL(__filename).href;`,
+    },
+    footer: { js: '})' },
+  });
+  await build({
+    ...options,
+    entryPoints: ['src/cli/launch.ts'],
+    outfile: join(outdir, 'programs/launch.cjs'),
+    format: 'cjs',
+    define: { 'import.meta.dirname': '__dirname' },
+  });
+
+  const metafile = { inputs: { ...modules.metafile.inputs, ...programs.metafile.inputs } };
+  writeLicenses(metafile, join(outdir, 'licenses.txt'));
+  return metafile;
+}
+
+const browserOptions = {
   bundle: true,
-  platform: 'node',
-  target: 'node20',
-  // The package's entry for Node.js is a UMD module, whose imports a bundler cannot follow.
-  alias: { 'jsonc-parser': 'jsonc-parser/lib/esm/main.js' },
-  plugins: [requiredBuiltins, plainStringWidth],
+  minify: true,
+  splitting: true,
+  format: 'esm',
+  platform: 'browser',
+  target: 'es2022',
+  legalComments: 'none',
+  plugins: [browserFiles, packerOnly],
   metafile: true,
   logLevel: 'warning',
 };
-const native = ['@node-rs/crc32', 'lz4-napi', 'pino-pretty', 'snappy', ...peers];
 
-const modules = await build({
-  ...options,
-  entryPoints: [
-    ...['src/client/node.ts', 'src/schema/index.ts', 'src/sinks/index.ts', 'src/testing/index.ts'],
-    'src/log/compaction/thread.ts',
-  ],
-  outdir: OUT,
-  chunkNames: 'chunks/[name]-[hash]',
-  splitting: true,
-  format: 'esm',
-  external: ['@hpcc-js/wasm-zstd', ...native],
-});
-/**
- * The commands start from compiled code, which V8 only makes of scripts. Each program is a function of what Node.js hands to a
- * CommonJS module, and imports nothing while it runs. `src/cli/compiled.ts` calls it.
- */
-const programs = await build({
-  ...options,
-  entryPoints: ['src/cli/odradek.ts', 'src/cli/cluster.ts', 'src/cli/node.ts'],
-  outdir: join(OUT, 'programs'),
-  outExtension: { '.js': '.cjs' },
-  format: 'cjs',
-  legalComments: 'none',
-  external: native,
-  supported: { 'dynamic-import': false },
-  define: { 'import.meta.dirname': '__dirname', 'import.meta.url': 'programUrl' },
-  banner: {
-    js: `(function (exports, require, module, __filename, __dirname) {
-const programUrl = require('node:url').pathToFileURL(__filename).href;`,
-  },
-  footer: { js: '})' },
-});
-await build({
-  ...options,
-  entryPoints: ['src/cli/launch.ts'],
-  outfile: join(OUT, 'programs/launch.cjs'),
-  format: 'cjs',
-  define: { 'import.meta.dirname': '__dirname' },
-});
+async function bundleBrowser(outdir = 'dist/browser') {
+  const { metafile } = await build({
+    ...browserOptions,
+    entryPoints: { odradek: 'src/client/browser.ts', schema: 'src/schema/index.ts' },
+    chunkNames: 'chunks/[name]-[hash]',
+    outdir,
+  });
+  return metafile;
+}
 
-writeLicenses({ inputs: { ...modules.metafile.inputs, ...programs.metafile.inputs } }, join(OUT, 'licenses.txt'));
+async function bundleConsole(outdir = 'dist/console') {
+  const { metafile } = await build({
+    ...browserOptions,
+    entryPoints: { main: 'src/console/main.tsx', style: 'src/console/styles/main.css' },
+    // A node serves one flat directory.
+    chunkNames: '[name]-[hash]',
+    outdir,
+    // The Docker image is built without the root tsconfig.json.
+    tsconfigRaw: {},
+    jsx: 'automatic',
+    jsxImportSource: 'preact',
+  });
+  copyFileSync('src/console/index.html', join(outdir, 'index.html'));
+  writeLicenses(metafile, join(outdir, 'licenses.txt'));
+  return metafile;
+}
+
+const targets = { node: bundleNode, browser: bundleBrowser, console: bundleConsole };
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: { outdir: { type: 'string' }, metafile: { type: 'string' } },
+});
+for (const name of positionals.length > 0 ? positionals : Object.keys(targets)) {
+  if (!Object.hasOwn(targets, name))
+    throw new Error(`unknown target "${name}"; use node, browser or console`);
+  // Chunk names contain a hash, so the chunks of earlier builds would accumulate.
+  if (!values.outdir)
+    rmSync(join('dist', name === 'node' ? 'chunks' : name), { recursive: true, force: true });
+  const metafile = await targets[name](values.outdir);
+  if (values.metafile) writeFileSync(values.metafile, JSON.stringify(metafile));
+}

@@ -18,10 +18,10 @@ FROM ${NODE_IMAGE} AS build
 WORKDIR /build
 COPY package.json package-lock.json ./
 RUN npm ci --ignore-scripts --no-audit --no-fund --loglevel=error
-COPY esbuild.config.mjs esbuild.console.mjs esbuild.shared.mjs ./
+COPY esbuild.config.mjs ./
 COPY src ./src
 # npm prune would remove the sinks' client libraries, which are optional peers. Making them dependencies keeps their locked versions.
-RUN node esbuild.config.mjs && node esbuild.console.mjs \
+RUN node esbuild.config.mjs node console \
  && node -e "const p = require('./package.json'); \
       for (const name of Object.keys(p.peerDependencies)) { p.dependencies[name] = p.devDependencies[name]; delete p.devDependencies[name]; } \
       fs.writeFileSync('package.json', JSON.stringify({ ...p, peerDependencies: {}, peerDependenciesMeta: {} }));" \

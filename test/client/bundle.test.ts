@@ -21,7 +21,7 @@ beforeAll(async () => {
   dir = mkdtempSync(join(tmpdir(), 'odradek-bundle-'));
   const meta = join(dir, 'meta.json');
   const options = [`--outdir=${join(dir, 'out')}`, `--metafile=${meta}`];
-  await promisify(execFile)(process.execPath, ['esbuild.browser.mjs', ...options], { cwd: root });
+  await promisify(execFile)(process.execPath, ['esbuild.config.mjs', 'browser', ...options], { cwd: root });
   metafile = JSON.parse(readFileSync(meta, 'utf8'));
 });
 afterAll(() => rmSync(dir, { recursive: true, force: true }));
