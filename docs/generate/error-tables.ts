@@ -11,8 +11,7 @@ const CLIENT_MEANING: Readonly<Record<ClientErrorCode, string>> = {
   BUFFER_EXHAUSTED: "The producer's buffer is full, and so is the queue of records waiting for buffer space.",
   CLOSED: 'The producer, consumer, admin or client was closed.',
   COMMIT_FAILED: 'The consumer is no longer a member of its group.',
-  MAX_POLL_INTERVAL_EXCEEDED:
-    'The application did not poll in time, so the consumer left its group.',
+  MAX_POLL_INTERVAL_EXCEEDED: 'The application did not poll in time, so the consumer left its group.',
   DELIVERY_FAILED: 'A broker rejected the record with a non-retriable error, or the producer was closed.',
   DELIVERY_TIMEOUT: 'The record was not acknowledged within deliveryTimeoutMs.',
   END_OFFSET_CHANGED: "The partition's end offset differs from the record's expectedEndOffset.",
@@ -21,7 +20,8 @@ const CLIENT_MEANING: Readonly<Record<ClientErrorCode, string>> = {
   INVALID_STATE: "The call is not allowed in the object's current state.",
   LOG_TRUNCATED: 'The log was truncated, and lost records that the consumer had already read.',
   NO_OFFSET: 'The group has no committed offset, and the consumer has no offset reset policy.',
-  OFFSET_OUT_OF_RANGE: "The consumer's position is outside the log, and the consumer has no offset reset policy.",
+  OFFSET_OUT_OF_RANGE:
+    "The consumer's position is outside the log, and the consumer has no offset reset policy.",
   SERIALIZATION_FAILED: 'A serializer or deserializer threw an error.',
   TIMED_OUT: 'The call did not complete within its timeout.',
   TRANSACTION_FAILED: 'An operation in the transaction failed, so the transaction cannot be committed.',

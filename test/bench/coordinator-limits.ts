@@ -1,5 +1,5 @@
 /**
- * `make bench-limits`: the memory and the periodic work of a controller that is at the default limits of groups and
+ * `make bench ONLY=limits`: the memory and the periodic work of a controller that is at the default limits of groups and
  * transactional ids. The longest step matters most: a controller that blocks for a second loses its leadership.
  * Times are the CPU time of this process, including the threads of its garbage collector.
  */

@@ -1,5 +1,5 @@
 /**
- * `make bench-validation`: the CPU time that a leader spends on validating produced records, per GB of uncompressed
+ * `make bench ONLY=validation`: the CPU time that a leader spends on validating produced records, per GB of uncompressed
  * records. The values are JSON, in batches of 16 KiB (the default of Java's producer) and 256 KiB.
  */
 

@@ -1,6 +1,6 @@
 /** Matches the result table of a page. If the page has none, a new section is appended. */
 const MEASURED = /<!-- measured: compare -->.*?<!-- \/measured -->/s;
-const TITLE = '## Beside Apache Kafka, by `make compare`';
+const TITLE = '## Comparison with Apache Kafka';
 
 /**
  * Merges result rows into a page. Other rows are kept, so a single row can be measured again.

@@ -18,13 +18,17 @@ export function figureText(figure: number): string {
 export function resultTable(results: readonly Result[], contenders: readonly Contender[]): string {
   const peer = contenders.at(-1);
   const others = contenders.slice(0, -1);
-  const titles = ['', 'unit', ...contenders.map(({ name }) => name), ...others.map(() => 'ratio'), 'goal'];
+  const titles = [
+    '',
+    'unit',
+    ...contenders.map(({ name }) => name),
+    ...others.map(({ name }) => `ratio (${name})`),
+  ];
   const rows = results.map(({ row, rounds }) => {
     const medians = new Map(contenders.map((each) => [each, median(rounds.get(each) ?? [])]));
     const ratios = others.map((each) => (medians.get(each) ?? 0) / ((peer && medians.get(peer)) ?? 0));
-    const goal = `${row.better === 'higher' ? '≥' : '≤'} ${row.goal}`;
     const cells = [...medians.values()].map(figureText);
-    return [row.name, row.unit, ...cells, ...ratios.map((ratio) => ratio.toFixed(2)), goal];
+    return [row.name, row.unit, ...cells, ...ratios.map((ratio) => ratio.toFixed(2))];
   });
   return markdownTable(titles, rows);
 }

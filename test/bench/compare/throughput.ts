@@ -11,6 +11,8 @@ import { newTopic, PARTITIONS, withTopic } from './topics.ts';
 const WARM_UP = { records: 30_000, recordBytes: 1024, props: ['linger.ms=0'] };
 /** Warms up the code for large requests, which uses twice the CPU time per gigabyte until it is compiled. */
 const BULK = { records: 500_000, recordBytes: 1024, props: ['batch.size=65536', 'linger.ms=5'] };
+/** Kafka's throughput keeps rising for several gigabytes, so a shorter warm-up overstates Odradek's lead. */
+const BULK_PASSES = 10;
 /** If the warm-up is slower than this, all workloads shrink in proportion to keep the run short. */
 const FULL_RECORDS_PER_SECOND = { quick: 5_000, whole: 2_000 };
 const SHARE_MIN = 0.1;
@@ -53,6 +55,12 @@ export async function warmUp(
     const topic = await newTopic(contender, PARTITIONS);
     const { cpuSecondsPerGb } = await metered(contender, BULK, () => produce(contender, topic, BULK));
     say(`warm-up  ${contender.name.padEnd(20)} ${cpuSecondsPerGb.toFixed(1)} s/GB`);
+  }
+  for (let pass = 0; kind === 'whole' && pass < BULK_PASSES; pass++) {
+    for (const contender of contenders) {
+      const { recordsPerSecond } = await producing(BULK)(contender);
+      say(`warm-up  ${contender.name.padEnd(20)} ${Math.round(recordsPerSecond)} records/s`);
+    }
   }
   if (share < 1) say(`to end in time, ${Math.round(100 * share)} % of the records are sent`);
 }

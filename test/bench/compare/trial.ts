@@ -4,9 +4,6 @@ import type { Contender } from './contender.ts';
 export interface Row {
   readonly name: string;
   readonly unit: string;
-  readonly better: 'higher' | 'lower';
-  /** How many times the peer's figure ours shall be: at least this where higher is better, else at most. */
-  readonly goal: number;
 }
 
 /** A benchmark that runs against one cluster and yields one or more table rows. */

@@ -13,22 +13,20 @@ const LONG_QUEUE = ['queued.max.messages.kbytes=1048576', 'queued.min.messages=1
 const quick = true;
 const once = true;
 
-const rate = (name: string, goal = 1): Row => ({ name, unit: 'records/s', better: 'higher', goal });
-const cpu = (name: string, goal = 1): Row => ({
+const rate = (name: string): Row => ({ name, unit: 'records/s' });
+const cpu = (name: string): Row => ({
   name: `${name}: CPU of the nodes`,
   unit: 's/GB',
-  better: 'lower',
-  goal,
 });
-const time = (name: string, goal = 1): Row => ({ name, unit: 'ms', better: 'lower', goal });
+const time = (name: string): Row => ({ name, unit: 'ms' });
 
-const throughput = (name: string, goal = 1, cpuGoal = 1) => ({
-  recordsPerSecond: rate(name, goal),
-  cpuSecondsPerGb: cpu(name, cpuGoal),
+const throughput = (name: string) => ({
+  recordsPerSecond: rate(name),
+  cpuSecondsPerGb: cpu(name),
 });
-const latency = (name: string, goal = 1) => ({
-  p50Ms: time(`${name}, p50`, goal),
-  p99Ms: time(`${name}, p99`, goal),
+const latency = (name: string) => ({
+  p50Ms: time(`${name}, p50`),
+  p99Ms: time(`${name}, p99`),
 });
 
 /** Creates a trial in which kcat produces the given number of 100-byte records. */
@@ -37,22 +35,14 @@ export const linesTrial = (records: number): Trial =>
 
 /** Every trial of `make compare`, in the order of the table. */
 export const TRIALS: readonly Trial[] = [
+  trial(throughput('produce 100 B'), producing({ records: 1_000_000, recordBytes: 100, props: BATCHES }), {
+    quick,
+  }),
+  trial(throughput('produce 1 KiB'), producing({ records: 300_000, recordBytes: KIB, props: BATCHES }), {
+    quick,
+  }),
   trial(
-    throughput('produce 100 B', 1.5),
-    producing({ records: 1_000_000, recordBytes: 100, props: BATCHES }),
-    {
-      quick,
-    },
-  ),
-  trial(
-    throughput('produce 1 KiB', 1.5, 0.33),
-    producing({ records: 300_000, recordBytes: KIB, props: BATCHES }),
-    {
-      quick,
-    },
-  ),
-  trial(
-    throughput('produce 16 KiB', 1.5),
+    throughput('produce 16 KiB'),
     producing({ records: 20_000, recordBytes: 16 * KIB, props: ['batch.size=131072'] }),
     { quick },
   ),
@@ -68,17 +58,17 @@ export const TRIALS: readonly Trial[] = [
     throughput('produce 1 KiB, 600 partitions'),
     producing({ records: 300_000, recordBytes: KIB, props: BATCHES, partitions: 600 }),
   ),
-  trial(latency('send to ack, 1,000/s', 0.5), pacing({ perSecond: 1_000, seconds: 4, recordBytes: KIB }), {
+  trial(latency('send to ack, 1,000/s'), pacing({ perSecond: 1_000, seconds: 4, recordBytes: KIB }), {
     quick,
   }),
-  trial(latency('send to ack, 5,000/s', 0.5), pacing({ perSecond: 5_000, seconds: 4, recordBytes: KIB }), {
+  trial(latency('send to ack, 5,000/s'), pacing({ perSecond: 5_000, seconds: 4, recordBytes: KIB }), {
     quick,
   }),
   trial(
     latency('send to poll, 1,000/s'),
     pacing({ perSecond: 1_000, seconds: 4, recordBytes: KIB, until: 'poll' }),
   ),
-  trial(throughput('kcat reads 1 KiB', 1.3), reading({ records: 400_000, recordBytes: KIB }, 'memory'), {
+  trial(throughput('kcat reads 1 KiB'), reading({ records: 400_000, recordBytes: KIB }, 'memory'), {
     quick,
   }),
   trial(
@@ -96,14 +86,10 @@ export const TRIALS: readonly Trial[] = [
       transactionsPerSecond: {
         name: 'transactions of 100 records',
         unit: 'transactions/s',
-        better: 'higher',
-        goal: 1.5,
       },
       cpuMsPerTransaction: {
         name: 'transactions: CPU of the nodes',
         unit: 'ms each',
-        better: 'lower',
-        goal: 1,
       },
       committedPerSecond: rate('transactions, read_committed'),
       uncommittedPerSecond: rate('transactions, read_uncommitted'),
@@ -117,8 +103,8 @@ export const TRIALS: readonly Trial[] = [
   ),
   trial(
     {
-      seconds: { name: 'start of three nodes to the first ack', unit: 's', better: 'lower', goal: 1 },
-      idleMegabytes: { name: 'idle memory of a node', unit: 'MB', better: 'lower', goal: 1 },
+      seconds: { name: 'start of three nodes to the first ack', unit: 's' },
+      idleMegabytes: { name: 'idle memory of a node', unit: 'MB' },
     },
     starting,
     { once },
