@@ -56,7 +56,7 @@ format: node_modules/.installed ## Format the code and apply safe lint fixes
 
 docs: build ## Regenerate the reference pages and tables in docs/
 	@$(call bundle,docs/generate/main,dist/docs/generate.js)
-	@node dist/docs/generate.js docs
+	@node dist/docs/generate.js
 
 clean: ## Remove dist/ and node_modules/
 	rm -rf dist node_modules coverage

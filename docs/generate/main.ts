@@ -1,14 +1,15 @@
-/** `make docs`: writes the generated parts of every page in `docs/` anew. */
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+/** `make docs`: regenerates the client reference and the generated sections of all other pages. */
+import { readFileSync, writeFileSync } from 'node:fs';
+import { CLIENT_REFERENCE, writeClientReference } from './client-reference.ts';
 import { fill } from './fill.ts';
+import { manualPages } from './markdown.ts';
 
-const [docs = 'docs'] = process.argv.slice(2);
-for (const name of readdirSync(docs).filter((each) => each.endsWith('.md'))) {
-  const file = join(docs, name);
+for (const name of await writeClientReference(CLIENT_REFERENCE)) console.warn(`${name} has no docstring`);
+
+for (const file of manualPages()) {
   const page = readFileSync(file, 'utf8');
   const filled = await fill(page);
   if (filled === page) continue;
   writeFileSync(file, filled);
-  console.log(`${file} is written anew`);
+  console.log(`updated ${file}`);
 }

@@ -6,6 +6,7 @@ import { brokerConfigTable } from './broker-config-table.ts';
 import { commandHelp } from './command-help.ts';
 import { configTable } from './config-table.ts';
 import { clientErrorTable, kafkaErrorTable } from './error-tables.ts';
+import { featureLevelTable } from './feature-level-table.ts';
 import { metricTable } from './metric-table.ts';
 import { sinkErrorTable, sinkKeyTable } from './sink-tables.ts';
 import { idleConfigTable, topicConfigTable } from './topic-config-table.ts';
@@ -21,6 +22,7 @@ export const sections: Readonly<Record<string, () => string | Promise<string>>> 
   'idle-topic-configs': idleConfigTable,
   commands: commandHelp,
   access: accessTable,
+  'feature-levels': featureLevelTable,
   metrics: () => metricTable(),
   'client-errors': clientErrorTable,
   'kafka-errors': kafkaErrorTable,

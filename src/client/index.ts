@@ -37,16 +37,19 @@ import { unknownOptions } from './unknown-options.ts';
 import { atMostUntil } from './waiting.ts';
 
 export { type ErrorName, KafkaError } from '../protocol/errors.ts';
+export type { RecordHeader } from '../protocol/record-batch-builder.ts';
 export { BatchLimitError } from '../protocol/record-decoder.ts';
 export type { Admin } from './admin/admin.ts';
 export type * from './admin/operation-types.ts';
 export type * from './admin/types.ts';
 export type { ClientEvents } from './client-events.ts';
 export type { Consumer, PollOptions } from './consumer/consumer.ts';
+export type { OffsetAndTimestamp } from './consumer/offset-lookups.ts';
 export type {
   ConsumerLimits,
   ConsumerOptions,
   ConsumerRecord,
+  DeserializationPolicy,
   GroupMetadata,
   OffsetReset,
   PartitionOffset,
@@ -70,7 +73,17 @@ export { type Partitioner, type PartitionerInput, roundRobin } from './producer/
 export type { Producer } from './producer/producer.ts';
 export type { HeadersInput, ProducerRecord, RecordMetadata } from './producer/record.ts';
 export type { Transaction, TransactionalProducer } from './producer/transactional-producer.ts';
-export { bytes, type Deserializer, json, type Serde, type Serializer, string, text } from './serde.ts';
+export {
+  bytes,
+  type Deserializer,
+  json,
+  type Serde,
+  type Serializer,
+  string,
+  type TextOrBytes,
+  text,
+} from './serde.ts';
+export type { Abortable } from './waiting.ts';
 
 /** The services that the client needs from its platform, which is Node.js or a browser. */
 export interface ClientPorts {

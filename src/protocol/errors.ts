@@ -28,6 +28,7 @@ const BY_CODE: ReadonlyMap<number, ErrorDefinition> = new Map(ERRORS.map((error)
  * and `cause` is the underlying error, if any.
  */
 export class KafkaError extends Error {
+  /** The name of the error class. */
   override readonly name = 'KafkaError';
   /** The Kafka error name, such as `NOT_CONTROLLER`. Match on this rather than on the message. */
   readonly code: ErrorName;
@@ -35,6 +36,7 @@ export class KafkaError extends Error {
   readonly errorCode: number;
   /** True if the same request may succeed later. */
   readonly retriable: boolean;
+  /** The client's recovery strategy for this code, such as a retry or a metadata refresh. */
   readonly action: ErrorAction;
   /**
    * A suggested remedy, in a sentence or two. It is an own property, so Node.js prints it for uncaught

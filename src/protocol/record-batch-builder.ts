@@ -16,8 +16,11 @@ import {
 import { utf8Bytes, writeUtf8 } from './utf8.ts';
 import { varintBytes, varlongBytes, writeVarint, writeVarlong } from './varint.ts';
 
+/** A record header. */
 export interface RecordHeader {
+  /** The header name, which need not be unique within a record. */
   readonly key: string;
+  /** The header value. */
   readonly value: Uint8Array | null;
 }
 

@@ -29,8 +29,11 @@ export const DEFAULT_DECODE_LIMITS: DecodeLimits = { batchRecordsMax: 1_000_000,
 
 /** A batch exceeds the reader's limit on records or headers. Fetching it again does not help. */
 export class BatchLimitError extends KafkaError {
+  /** The exceeded limit: `batchRecordsMax` or `batchHeadersMax`. */
   readonly limit: keyof DecodeLimits;
+  /** The first offset of the batch. */
   readonly baseOffset: number;
+  /** The last offset of the batch. */
   readonly lastOffset: number;
   override readonly advice: string;
 

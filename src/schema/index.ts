@@ -4,7 +4,7 @@
  */
 
 export { Decimal } from '../values/numbers.ts';
-export { Interval, TimeValue } from '../values/times.ts';
+export { Interval, type TimeKind, type TimeUnit, TimeValue } from '../values/times.ts';
 export { anySchema } from './any.ts';
 export { avroBranch } from './avro/branches.ts';
 export type { AvroValue } from './avro/value-type.ts';
@@ -16,6 +16,14 @@ export {
   type SchemaReference,
   SchemaRegistry,
   SchemaRegistryError,
+  type SchemaText,
+  type SchemaVersion,
 } from './registry-client.ts';
 export type { SchemaOptions } from './serde.ts';
-export { byRecord, byTopic, byTopicAndRecord, type SubjectStrategy } from './subjects.ts';
+export {
+  byRecord,
+  byTopic,
+  byTopicAndRecord,
+  type SubjectNameInput,
+  type SubjectStrategy,
+} from './subjects.ts';

@@ -1,7 +1,7 @@
 /** Confluent's three subject name strategies. */
 
 /** The input of a subject name strategy. */
-interface SubjectNameInput {
+export interface SubjectNameInput {
   /** The topic that is being written or read. */
   readonly topic: string;
   /** The Avro full name, JSON Schema `title` or Protobuf `message` option. Empty if it is not known. */

@@ -38,7 +38,7 @@ export interface RunningSink {
 }
 
 /** Logging and metrics options for `sink`. */
-interface SinkOptions {
+export interface SinkOptions {
   /** Receives the sink's log messages. By default nothing is logged. */
   readonly logger?: Logger;
   /** Receives the sink's metrics, which `metricsPort` serves. Defaults to a new Prometheus meter. */

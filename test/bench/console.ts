@@ -85,7 +85,7 @@ await page.goto(
   `${cluster.consoleUrl}#/topics/searched/records?from=earliest&q=${encodeURIComponent('"n":999999,')}`,
 );
 const searchedMs = performance.now();
-await page.getByText('Read to the end').waitFor({ timeout: 300_000 });
+await page.getByText('Reached the end').waitFor({ timeout: 300_000 });
 report(
   'records a second that a search reads',
   SEARCHED_RECORDS / ((performance.now() - searchedMs) / 1000),

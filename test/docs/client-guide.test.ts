@@ -10,13 +10,21 @@ const root = resolve(import.meta.dirname, '../..');
 
 /** The programs of the guides, in their order: the second reads what the first wrote. */
 function programs(): string[] {
-  const guide = ['client', 'schemas']
-    .map((name) => readFileSync(join(root, `docs/${name}.md`), 'utf8'))
+  const guide = [
+    'produce',
+    'consume',
+    'consumer-groups',
+    'transactions',
+    'error-handling',
+    'schemas',
+    'admin',
+  ]
+    .map((name) => readFileSync(join(root, `docs/guides/${name}.md`), 'utf8'))
     .join();
   return Array.from(guide.matchAll(/^```js\n(.*?)^```$/gms), ([, program = '']) => program);
 }
 
-test('the programs of the client guide run as they stand there', async () => {
+test('the programs of the client guide run as written', async () => {
   const dir = mkdtempSync(join(tmpdir(), 'odradek-guide-'));
   const cluster = await startCluster();
   const output: string[] = [];
@@ -33,7 +41,8 @@ test('the programs of the client guide run as they stand there', async () => {
   }
   await cluster.stop();
   rmSync(dir, { recursive: true });
-  const [produced, consumed, skipped, loaded, shared, invoiced, failed, withSchema] = output;
+  const [produced, consumed, skipped, loaded, shared, invoiced, failed, withSchema, admin] = output;
+  expect(admin).toContain('offline partitions: 0');
   expect(withSchema).toBe('Ada owes 4000\n');
   expect(produced).toMatch(/^order at \d:0\n$/);
   expect(consumed?.trim().split('\n').sort()).toEqual([
@@ -47,5 +56,5 @@ test('the programs of the client guide run as they stand there', async () => {
   expect(shared).toBe('reads 3 partitions\n');
   expect(invoiced).toMatch(/^4 invoices$/m);
   expect(failed).toContain('UNKNOWN_TOPIC_OR_PARTITION is surely not in the log\n');
-  expect(output).toHaveLength(8);
+  expect(output).toHaveLength(9);
 });

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join, normalize, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import { manualPages } from '../../docs/generate/markdown.ts';
 import { freeBasePort } from '../../src/cli/cluster/free-ports.ts';
 
 // The package as a user gets it: packed in a clone that was never built, or straight from git, and installed by npm.
@@ -71,9 +72,9 @@ test('the package contains the build and the manual, but no sources', async () =
   const { main, types, typesVersions } = manifest;
   for (const file of [
     'LICENSE',
-    'README.md',
     'config/node-1.yaml',
-    'docs/operations.md',
+    ...manualPages(),
+    ...(readFileSync(join(root, 'README.md'), 'utf8').match(/(?<=\]\()docs\/[^)#]+/g) ?? []),
     'dist/browser/odradek.js',
     'dist/client/browser.d.ts',
     'dist/console/index.html',
@@ -194,7 +195,7 @@ test.each([
   const compilerOptions = { ...options, target: 'es2022', strict: true, skipLibCheck: false, noEmit: true };
   writeFileSync(join(project, 'main.ts'), source);
   writeFileSync(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions, files: ['main.ts'] }));
-  const tsc = join(root, 'node_modules/typescript/bin/tsc');
+  const tsc = join(root, 'node_modules/@typescript/native/bin/tsc');
   // tsc prints its errors to standard output.
   const output = await run(project, process.execPath, tsc).catch(({ stdout }) => stdout);
   expect(output).toBe('');

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { sources } from './sources.ts';
 
-const page = readFileSync(new URL('../../docs/architecture.md', import.meta.url), 'utf8');
+const page = readFileSync(new URL('../../docs/internals/architecture.md', import.meta.url), 'utf8');
 const known = new Set(sources().map(({ path }) => path));
 const missingIn = (text: string) =>
   [...text.matchAll(/`([a-z-]+\/[a-z/-]+\.ts)`/g)].flatMap(([, name]) =>
@@ -22,5 +22,5 @@ test('the life of a record names the files from `send` to `poll`', () => {
 });
 
 test('a missing file is reported', () => {
-  expect(missingIn('see `log/no-such-file.ts` and `log/rounds.ts`')).toEqual(['log/no-such-file.ts']);
+  expect(missingIn('see `log/no-such-file.ts` and `log/segment.ts`')).toEqual(['log/no-such-file.ts']);
 });

@@ -19,7 +19,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'platform',
   ],
   sinks: ['schema', 'values', 'client', 'protocol', 'platform'],
-  console: ['cli', 'schema', 'values', 'client', 'protocol', 'platform'],
+  console: ['schema', 'values', 'client', 'protocol', 'platform'],
   testing: ['registry', 'client', 'server', 'transport', 'metadata', 'protocol', 'platform'],
   registry: ['client', 'transport', 'security', 'protocol', 'platform'],
   client: ['transport', 'security', 'protocol', 'platform'],

@@ -3,9 +3,9 @@ import { join } from 'node:path';
 import { root } from './bin.ts';
 
 const readme = readFileSync(join(root, 'README.md'), 'utf8');
-const tour = readFileSync(join(root, 'docs/tour.md'), 'utf8');
+const tour = readFileSync(join(root, 'docs/getting-started/tour.md'), 'utf8');
 
-/** The commands of the README and of the tour behind it: what follows `$ ` in their console blocks. */
+/** Returns the commands in the `console` blocks of the README and the tour, in order. */
 export function tourCommands(): string[] {
   return blocks(readme + tour, 'console').flatMap((block) =>
     block.split('\n').flatMap((line) => (line.startsWith('$ ') ? [line.slice(2)] : [])),

@@ -1,0 +1,73 @@
+/**
+ * Generates docs/reference/client/ with TypeDoc, from the declarations in dist/. TypeDoc requires the compiler
+ * API of TypeScript 6, so package.json installs that as `typescript`, and `tsc` 7 as `@typescript/native`.
+ */
+import {
+  Application,
+  Converter,
+  DeclarationReflection,
+  type Reflection,
+  ReflectionKind,
+  TSConfigReader,
+  type TypeDocOptions,
+} from 'typedoc';
+import type { PluginOptions } from 'typedoc-plugin-markdown';
+
+export const CLIENT_REFERENCE = 'docs/reference/client';
+
+const OPTIONS: TypeDocOptions & PluginOptions = {
+  name: 'Client API reference',
+  entryPoints: ['client/node', 'schema/index', 'sinks/index', 'testing/index'].map(
+    (name) => `dist/${name}.d.ts`,
+  ),
+  tsconfig: 'docs/generate/tsconfig.reference.json',
+  plugin: ['typedoc-plugin-markdown'],
+  router: 'module',
+  readme: 'none',
+  logLevel: 'Warn',
+  skipErrorChecking: true,
+  disableSources: true,
+  excludeExternals: true,
+  excludeInternal: true,
+  excludeProtected: true,
+  hidePageHeader: true,
+  useCodeBlocks: true,
+  expandParameters: true,
+  expandObjects: true,
+  parametersFormat: 'table',
+  propertiesFormat: 'table',
+  typeDeclarationFormat: 'table',
+  tableColumnSettings: { hideInherited: true, hideModifiers: true, hideOverrides: true, hideSources: true },
+};
+
+/** Writes the reference to a directory, and returns the names of the public declarations without a docstring. */
+export async function writeClientReference(out: string): Promise<string[]> {
+  const app = await Application.bootstrapWithPlugins({ ...OPTIONS, out }, [new TSConfigReader()]);
+  app.converter.on(Converter.EVENT_RESOLVE_END, ({ project }) => {
+    for (const module of project.children ?? [])
+      module.name = module.name === 'client/node' ? 'odradek' : `odradek/${module.name}`;
+  });
+  const project = await app.convert();
+  if (project) await app.generateOutputs(project);
+  if (!project || app.logger.hasErrors()) throw new Error('TypeDoc failed; run "make build" first');
+  return Object.values(project.reflections)
+    .filter(lacksDocstring)
+    .map((each) => each.getFriendlyFullName());
+}
+
+function lacksDocstring(reflection: Reflection): boolean {
+  if (!(reflection instanceof DeclarationReflection)) return false;
+  if (reflection.kindOf([ReflectionKind.Constructor, ReflectionKind.TypeLiteral])) return false;
+  // Inline fields need docstrings in a type alias such as `ProducerOptions`, but not in a method's signature or in
+  // the patterns of a conditional type.
+  const { parent } = reflection;
+  const owner = parent?.kindOf(ReflectionKind.TypeLiteral) ? parent.parent : parent;
+  if (!(owner instanceof DeclarationReflection) || owner.type?.type === 'conditional') return false;
+  if (!owner.kindOf([ReflectionKind.Module, ReflectionKind.ClassOrInterface, ReflectionKind.TypeAlias]))
+    return false;
+  const signatures =
+    reflection.type?.type === 'reflection'
+      ? reflection.type.declaration.getAllSignatures()
+      : reflection.getAllSignatures();
+  return ![reflection, ...signatures].some((each) => each.hasComment());
+}

@@ -1,0 +1,36 @@
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { CLIENT_REFERENCE, writeClientReference } from '../../docs/generate/client-reference.ts';
+import { pagesIn } from '../../docs/generate/markdown.ts';
+import { Admin } from '../../src/client/admin/admin.ts';
+
+const fresh = mkdtempSync(join(tmpdir(), 'odradek-reference-'));
+const read = (directory: string, page: string) => readFileSync(join(directory, page), 'utf8');
+let undocumented: string[];
+
+beforeAll(async () => {
+  undocumented = await writeClientReference(fresh);
+}, 180_000);
+afterAll(() => rmSync(fresh, { recursive: true, force: true }));
+
+test('every public class, method, option and field has a docstring', () => {
+  expect(undocumented).toEqual([]);
+});
+
+test('the client reference is up to date (run "make docs")', () => {
+  expect(pagesIn(CLIENT_REFERENCE)).toEqual(pagesIn(fresh));
+  for (const page of pagesIn(fresh)) expect(read(CLIENT_REFERENCE, page), page).toBe(read(fresh, page));
+});
+
+test('the generator reaches all admin methods, and options that are inherited through mapped types', () => {
+  const page = read(fresh, 'odradek.md');
+  const methods = Object.entries(Object.getOwnPropertyDescriptors(Admin.prototype))
+    .filter(([name, { value }]) => !['constructor', 'bestEffort'].includes(name) && value?.name === name)
+    .map(([name]) => name);
+  expect(methods).toContain('createTopic');
+  expect(methods.filter((name) => !page.includes(`# ${name}()`))).toEqual([]);
+  for (const option of ['lingerMs', 'batchBytes', 'compressionLevel', 'requestTimeoutMs', 'fetchBytesMax'])
+    expect(page).toMatch(new RegExp(`\`${option}\\??\` \\|`));
+});

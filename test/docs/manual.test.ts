@@ -1,0 +1,54 @@
+import { existsSync, readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { expect, test } from 'vitest';
+import { manualPages } from '../../docs/generate/markdown.ts';
+
+const prose = new Map(
+  manualPages().map((page) => [page, readFileSync(page, 'utf8').replace(/^ *```.*?^ *```$/gms, '')]),
+);
+const headingsOf = (text: string) =>
+  Array.from(text.matchAll(/^#+ (.*)/gm), ([, title = '']) => title.toLowerCase());
+const anchorOf = (heading: string) => heading.replace(/[^\w -]/g, '').replaceAll(' ', '-');
+const isGenerated = (page: string) => page.startsWith('docs/reference/client/');
+
+function linksOf(page: string) {
+  const links = (prose.get(page) ?? '').matchAll(/\]\((?!\w+:)([^)#\s]*)(?:#([^)]+))?\)/g);
+  return Array.from(links, ([, path, anchor]) => ({
+    page,
+    file: path ? join(dirname(page), path) : page,
+    anchor,
+  }));
+}
+
+test('every relative link leads to an existing file and heading', () => {
+  const broken = manualPages()
+    .filter((page) => !isGenerated(page))
+    .flatMap(linksOf)
+    .filter(
+      ({ file, anchor }) =>
+        !existsSync(file) ||
+        (anchor &&
+          !headingsOf(prose.get(file) ?? '')
+            .map(anchorOf)
+            .includes(anchor)),
+    );
+  expect(broken).toEqual([]);
+});
+
+test('the index lists every page', () => {
+  const listed = ['README.md', 'docs/README.md', ...linksOf('docs/README.md').map(({ file }) => file)];
+  expect(manualPages().filter((page) => !isGenerated(page) && !listed.includes(page))).toEqual([]);
+});
+
+test.each([
+  'authentication',
+  'mtls',
+  'rolling upgrade',
+  'backup',
+  'restore',
+  'exactly once',
+  'dead letter',
+  'consumer lag',
+])('a search for "%s" finds a heading', (term) => {
+  expect([...prose.values()].flatMap(headingsOf)).toContainEqual(expect.stringContaining(term));
+});
