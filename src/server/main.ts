@@ -1,5 +1,4 @@
 import { installNativeCrc32c } from '../platform/crypto/crc32c.ts';
-import { sse42Crc32c } from '../platform/crypto/sse42-crc32c.ts';
 import { lockDirectory } from '../platform/disk/directory-lock.ts';
 import { createLogger, prettyStream } from '../platform/logging/logger.ts';
 import { measureDisk, measureProcess } from '../platform/metrics/process-metrics.ts';
@@ -24,7 +23,7 @@ export async function createNode(config: NodeConfig): Promise<OdradekNode> {
     fields: { nodeId: config.nodeId },
     ...(stream && { stream }),
   });
-  await installNativeCrc32c({ js: crc32cJs, install: setCrc32c }, logger, sse42Crc32c());
+  await installNativeCrc32c({ js: crc32cJs, install: setCrc32c }, logger);
   setCodecLoader(nodeCodecs(logger));
   const meter = new PrometheusMeter(nodeClock);
   const platform = nodePlatform({ logger, ...createNetworks(config, { logger, meter }) });

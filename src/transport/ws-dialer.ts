@@ -1,8 +1,7 @@
-import type { connect, Socket } from 'node:net';
+import type { Socket } from 'node:net';
 import { WebSocket } from 'ws';
 import type { Connection, ConnectionHandlers, Dialer, Timers } from '../platform/ports.ts';
 import { nodeTimers } from '../platform/time/timers.ts';
-import { connectWithLargeReads } from './large-reads.ts';
 import { type Sockets, systemSockets } from './sockets.ts';
 import type { Pem } from './tls.ts';
 import { WsConnection } from './ws-connection.ts';
@@ -28,29 +27,17 @@ export interface WsDialerOptions {
   readonly timers?: Timers;
   /** The client certificate and trusted CAs for `wss:`. By default the system's CAs are trusted. */
   readonly identity?: { readonly pem: Pem } | undefined;
-  /**
-   * Uses large socket reads for `ws:` connections. Off by default because it requires Node.js, and clients
-   * also run in Bun and Deno.
-   */
-  readonly hasLargeReads?: boolean;
 }
 
 /** Opens WebSocket connections from Node.js. */
 export class WsDialer implements Dialer {
   protected readonly sockets: Sockets;
   protected readonly timers: Timers;
-  readonly #hasLargeReads: boolean;
   readonly #heartbeat: Heartbeat;
   readonly #identity: { readonly pem: Pem } | undefined;
 
-  constructor({
-    sockets = systemSockets,
-    timers = nodeTimers,
-    identity,
-    hasLargeReads = false,
-  }: WsDialerOptions = {}) {
+  constructor({ sockets = systemSockets, timers = nodeTimers, identity }: WsDialerOptions = {}) {
     this.#identity = identity;
-    this.#hasLargeReads = hasLargeReads;
     this.sockets = sockets;
     this.timers = timers;
     this.#heartbeat = new Heartbeat(timers);
@@ -65,8 +52,6 @@ export class WsDialer implements Dialer {
     const ws = new WebSocket(url, {
       ...webSocketOptions(options.messageBytesMax),
       ...this.#identity?.pem,
-      ...(this.#hasLargeReads &&
-        url.startsWith('ws:') && { createConnection: connectWithLargeReads as typeof connect }),
       handshakeTimeout: options.connectTimeoutMs,
       // Masking protects proxies from bytes chosen by browser scripts (RFC 6455 section 10.3), which does not
       // apply here. An all-zero mask lets both sides avoid copying and XORing record batches.

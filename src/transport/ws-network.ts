@@ -65,7 +65,7 @@ export class WsNetwork extends WsDialer implements Network {
   readonly #options: WsNetworkOptions;
 
   constructor(options: WsNetworkOptions) {
-    super({ ...options, hasLargeReads: true });
+    super(options);
     this.#options = options;
   }
 

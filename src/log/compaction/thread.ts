@@ -1,7 +1,6 @@
 /** Entry point of the compaction worker thread. */
 
 import { installNativeCrc32c } from '../../platform/crypto/crc32c.ts';
-import { sse42Crc32c } from '../../platform/crypto/sse42-crc32c.ts';
 import { blockingDisk } from '../../platform/disk/blocking-disk.ts';
 import { consoleLogger as logger } from '../../platform/logging/console-logger.ts';
 import { answerQuestions } from '../../platform/process/background-thread.ts';
@@ -10,6 +9,6 @@ import { setCodecLoader } from '../../protocol/compression.ts';
 import { crc32cJs, setCrc32c } from '../../protocol/crc32c.ts';
 import { createWorkHandler } from './work-thread.ts';
 
-await installNativeCrc32c({ js: crc32cJs, install: setCrc32c }, logger, sse42Crc32c());
+await installNativeCrc32c({ js: crc32cJs, install: setCrc32c }, logger);
 setCodecLoader(nodeCodecs(logger));
 answerQuestions(createWorkHandler(blockingDisk));

@@ -2,7 +2,6 @@ import type { Logger } from '../ports.ts';
 
 /** Computes the CRC-32C of `bytes[start, end)`, continuing from the checksum `before`. */
 type Crc32c = (bytes: Uint8Array, start: number, end: number, before: number) => number;
-export type NativeCrc32c = (bytes: Uint8Array | string, before?: number) => number;
 
 /** Below this size (the measured break-even point), JavaScript is faster than a call into native code. */
 const NATIVE_BYTES_MIN = 256;
@@ -12,15 +11,14 @@ const CHECK_SUM = 0xe3069283;
 
 /**
  * Installs the native CRC-32C, which is several times faster on whole batches. `js` stays in use if the addon
- * is unavailable or fails its self-test. If `faster` is given, it is used instead of the portable addon.
+ * is unavailable or fails its self-test.
  */
 export async function installNativeCrc32c(
   { js, install }: { readonly js: Crc32c; readonly install: (crc32c: Crc32c) => void },
   logger: Logger,
-  faster?: NativeCrc32c,
 ): Promise<void> {
   try {
-    const crc32c = faster ?? (await import('@node-rs/crc32')).crc32c;
+    const { crc32c } = await import('@node-rs/crc32');
     if (crc32c(CHECK_TEXT) !== CHECK_SUM) throw new Error('the native CRC-32C failed its self-test');
     install((bytes, start, end, before) =>
       end - start < NATIVE_BYTES_MIN
