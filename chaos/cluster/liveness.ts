@@ -28,18 +28,18 @@ export function waitingFor(cluster: SimCluster, image: MetadataImage, workloads:
 function votersMissing(cluster: SimCluster): string[] {
   const leader = cluster.controller;
   if (!leader?.node?.raft.isVoter) return ['the quorum waits for a leader with a vote'];
-  const { voters, vacantSeats } = leader.node.raft;
+  const { voters, vacantSlots } = leader.node.raft;
   const missing = voters.filter(({ id, directoryId }) => {
     const { node } = cluster.member(id);
     return !(node?.raft.isVoter && node.directoryId === directoryId);
   });
-  return [...missing, ...vacantSeats].map(
+  return [...missing, ...vacantSlots].map(
     ({ id, directoryId }) => `the quorum waits for its voter ${id}, whose disk was ${directoryId}`,
   );
 }
 
 /** With all nodes running, the feature level must reach the highest version that they all support. */
-function levelBehind(cluster: SimCluster, { catalogueLevel: level }: MetadataImage): string[] {
+function levelBehind(cluster: SimCluster, { featureLevel: level }: MetadataImage): string[] {
   const reads = Math.min(...cluster.nodes.map(({ node }) => node?.config.catalogueVersion ?? level));
   return level < reads ? [`the feature level is ${level}, although all nodes support ${reads}`] : [];
 }

@@ -13,7 +13,7 @@ export function isHealthy({ cluster }: FaultContext): boolean {
   const { node: leader } = cluster.controller ?? {};
   if (!leader?.raft.canPropose) return false;
   // Below this feature level, a voter that lost its disk cannot be replaced.
-  if (leader.store.image.catalogueLevel < FEATURE_LEVEL.voterSets) return false;
+  if (leader.store.image.featureLevel < FEATURE_LEVEL.voterSets) return false;
   const { voters } = leader.raft;
   const decided = leader.controller.speculativeImage();
   // A wiped replica stays in the ISR until its node registers with the new directory id.

@@ -184,7 +184,7 @@ export const corruptNetwork = faultKind({
   weight: 1,
   params: fc.record({ corruptRate: fc.constantFrom<number[]>(0.001, 0.01, 0.1) }),
   inject: (conditions, on) =>
-    on.image().catalogueLevel < CHECKED_SINCE ? SKIPPED : on.world.network.disturb(conditions),
+    on.image().featureLevel < CHECKED_SINCE ? SKIPPED : on.world.network.disturb(conditions),
 });
 
 /**

@@ -94,7 +94,7 @@ function brokenStep(
   if (after.leaderEpoch < before.leaderEpoch) return 'leader epoch goes back';
   if (after.leader === before.leader) return undefined;
   if (after.leaderEpoch === before.leaderEpoch) return 'new leader without a new epoch';
-  const complete = [...before.isr, ...before.elr].filter((id) => !image.isDamaged(id, after));
+  const complete = [...before.isr, ...before.elr].filter((id) => !image.isCorrupt(id, after));
   // With flush=os every replica can lose data. An operator may then accept the loss and elect any replica.
   const trusted = complete.includes(after.leader) || (complete.length === 0 && topic.config.flush === 'os');
   // The last target replica of a reassignment joins the ISR and may lead in one step.

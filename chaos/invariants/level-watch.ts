@@ -12,9 +12,9 @@ export class LevelWatch implements Invariant {
     this.#reads.set(id, config.catalogueVersion);
   }
 
-  onCommitted(before: MetadataImage, { catalogueLevel: level }: MetadataImage): void {
-    if (level < before.catalogueLevel)
-      throw new InvariantViolation('feature level decreased', `from ${before.catalogueLevel} to ${level}`);
+  onCommitted(before: MetadataImage, { featureLevel: level }: MetadataImage): void {
+    if (level < before.featureLevel)
+      throw new InvariantViolation('feature level decreased', `from ${before.featureLevel} to ${level}`);
     for (const [id, reads] of this.#reads) {
       if (reads < level)
         throw new InvariantViolation(

@@ -110,7 +110,7 @@ export class SimDisk {
   /** Returns the durable entries of a directory. */
   peekDurableNames(path: string): string[] {
     const entry = this.#tree.findDurable(path);
-    return entry?.kind === 'folder' ? [...entry.durable.keys()].sort() : [];
+    return entry?.kind === 'directory' ? [...entry.durable.keys()].sort() : [];
   }
 
   /** Changes the latency until the returned function is called. Changes may overlap. */
@@ -239,7 +239,7 @@ export class SimDisk {
       remove: (path) => run('remove', path, () => this.#remove(path)),
       syncDir: (path) =>
         this.#run(owner, 'syncDir', path, this.latency.syncMs, () => {
-          this.#tree.syncFolder(path);
+          this.#tree.syncDirectory(path);
         }),
       space: (path) =>
         run('space', path, () => {
@@ -307,7 +307,7 @@ export class SimDisk {
   /** Removes a directory's children first, as a real process would, so a crash can leave a partial removal. */
   #remove(path: string): void {
     const entry = this.#tree.find(path);
-    if (entry?.kind === 'folder')
+    if (entry?.kind === 'directory')
       for (const name of [...entry.entries.keys()]) this.#remove(`${path}/${name}`);
     this.#tree.remove(path);
   }

@@ -158,7 +158,7 @@ export class SimNode implements Machine {
       random: { float: () => random.float(), bytes: (length) => random.bytes(length) },
       network: this.#network.portFor(owner),
       disk: this.disk.portFor(owner),
-      slabs: new Slabs({ isSpoiling: true }),
+      slabs: new Slabs({ poisonsReleased: true }),
       logger,
       crash: (error) => {
         if (owner.alive) {

@@ -1,7 +1,7 @@
 import { type ClientEvents, OdradekClient, type SaslOptions } from '../../src/client/index.ts';
 import { nodeDigests } from '../../src/platform/crypto/digests.ts';
 import { ScramClient } from '../../src/security/scram-client.ts';
-import { type Login, saslLogin } from '../../src/transport/login.ts';
+import { type ClientAuthenticator, saslAuthenticator } from '../../src/transport/sasl-client.ts';
 import type { SimNode } from '../sim/node.ts';
 import type { SimWorld } from '../sim/world.ts';
 
@@ -46,10 +46,10 @@ export class ClientMachine {
   }
 
   /** Returns a SASL handshake with this machine's credentials, for raw connections. */
-  login(): Login | undefined {
+  login(): ClientAuthenticator | undefined {
     if (!this.#sasl) return undefined;
     const scram = new ScramClient(this.#sasl, nodeDigests, this.machine.platform.random);
-    return saslLogin({ mechanism: 'SCRAM-SHA-256', messages: () => scram.messages() });
+    return saslAuthenticator({ mechanism: 'SCRAM-SHA-256', messages: () => scram.messages() });
   }
 
   sleep(delayMs: number): Promise<void> {

@@ -1,8 +1,8 @@
 import { nodeDigests } from '../../src/platform/crypto/digests.ts';
 import { DescribeUserScramCredentials } from '../../src/protocol/messages/describe-user-scram-credentials.ts';
 import { ScramClient } from '../../src/security/scram-client.ts';
-import { type Login, saslLogin } from '../../src/transport/login.ts';
 import { RpcClient } from '../../src/transport/rpc-client.ts';
+import { type ClientAuthenticator, saslAuthenticator } from '../../src/transport/sasl-client.ts';
 import { CLIENT } from '../cluster/logins.ts';
 import { ActionLoop } from './action-loop.ts';
 import type { ClientMachine } from './client-machine.ts';
@@ -57,14 +57,14 @@ class Intruder implements Workload {
   }
 
   /** Authenticates with bad credentials and ignores the failure. */
-  #failedLogin(trick: 'wrong password' | 'unknown user'): Login {
+  #failedLogin(trick: 'wrong password' | 'unknown user'): ClientAuthenticator {
     const username = trick === 'unknown user' ? 'somebody' : CLIENT.username;
     const scram = new ScramClient(
       { username, password: 'a guess' },
       nodeDigests,
       this.#machine.machine.platform.random,
     );
-    const login = saslLogin({ mechanism: 'SCRAM-SHA-256', messages: () => scram.messages() });
+    const login = saslAuthenticator({ mechanism: 'SCRAM-SHA-256', messages: () => scram.messages() });
     return (ask, serves) => login(ask, serves).catch(() => 0);
   }
 

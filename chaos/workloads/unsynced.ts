@@ -70,7 +70,7 @@ function operator(context: WorkloadContext): Part {
 function isLost({ image, mayHaveLost }: WorkloadContext, index: number): boolean {
   const partition = image().topicByName(NAME)?.partitions[index];
   if (partition === undefined || partition.leader >= 0 || !mayHaveLost(NAME, index)) return false;
-  return partition.isr.every((id) => image().isDamaged(id, partition));
+  return partition.isr.every((id) => image().isCorrupt(id, partition));
 }
 
 /**

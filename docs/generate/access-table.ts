@@ -1,4 +1,4 @@
-import * as apis from '../../src/broker/apis.ts';
+import * as apis from '../../src/broker/apis/index.ts';
 import { NODES_ONLY, type Rule } from '../../src/protocol/access.ts';
 import { markdownTable } from './markdown.ts';
 

@@ -1,15 +1,15 @@
 import type { Metric } from '../../src/platform/ports.ts';
-import { metricCatalogue } from '../../src/server/metrics.ts';
+import { allMetrics } from '../../src/server/metrics.ts';
 import { markdownTable } from './markdown.ts';
 
 /** Lists the given metrics, by default all metrics of a node. */
-export function metricTable(metrics: readonly Metric[] = metricCatalogue()): string {
-  const rows = metrics.map(({ name, type, labels, help, worry }) => [
+export function metricTable(metrics: readonly Metric[] = allMetrics()): string {
+  const rows = metrics.map(({ name, type, labels, help, alertWhen }) => [
     `\`${name}\``,
     type,
     labels?.map((label) => `\`${label}\``).join(', ') ?? '',
     help,
-    worry ?? '',
+    alertWhen ?? '',
   ]);
   return markdownTable(['metric', 'type', 'labels', 'meaning', 'investigate when'], rows);
 }

@@ -1,4 +1,4 @@
-import { IDLE_CONFIGS } from '../../src/metadata/idle-configs.ts';
+import { NO_EFFECT_CONFIGS } from '../../src/metadata/no-effect-configs.ts';
 import { TOPIC_CONFIGS } from '../../src/metadata/topic-config.ts';
 import { LONG_MAX, type TopicConfigDefinition } from '../../src/metadata/topic-config-definition.ts';
 import { markdownTable } from './markdown.ts';
@@ -15,7 +15,7 @@ export function idleConfigTable(): string {
 
 function rowsOf(isIdle: boolean): string[][] {
   return [...TOPIC_CONFIGS.values()]
-    .filter(({ name }) => name in IDLE_CONFIGS === isIdle)
+    .filter(({ name }) => name in NO_EFFECT_CONFIGS === isIdle)
     .map((definition) => {
       const { name, default: fallback, doc } = definition;
       return [`\`${name}\``, fallback === '' ? 'none' : `\`${fallback}\``, valuesOf(definition), doc];

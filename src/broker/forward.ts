@@ -1,4 +1,4 @@
-import { UndecidedChange } from '../controller/pending-replies.ts';
+import { UnknownOutcomeError } from '../controller/pending-replies.ts';
 import type { AnyApi, Api } from '../protocol/api.ts';
 import { ERROR_CODE, KafkaError } from '../protocol/errors.ts';
 import type { Complete } from '../protocol/schema.ts';
@@ -106,7 +106,7 @@ function isNotController(response: unknown): boolean {
 
 /** True if the request was definitely not executed: it was explicitly rejected or never sent. */
 function isDefinitelyRejected(error: unknown): boolean {
-  if (error instanceof UndecidedChange) return false;
+  if (error instanceof UnknownOutcomeError) return false;
   if (error instanceof KafkaError)
     return error.code === 'NOT_CONTROLLER' || error.code === 'BROKER_NOT_AVAILABLE';
   return (error as { readonly maybeExecuted?: boolean } | null)?.maybeExecuted === false;
@@ -115,7 +115,7 @@ function isDefinitelyRejected(error: unknown): boolean {
 /** True when the request was sent and its outcome is unknown. */
 function isLost(error: unknown): boolean {
   return (
-    error instanceof UndecidedChange ||
+    error instanceof UnknownOutcomeError ||
     (error as { readonly maybeExecuted?: boolean } | null)?.maybeExecuted === true
   );
 }

@@ -40,7 +40,7 @@ export function ownerOf({ access }: BrokerContext, { caller }: RequestContext): 
 export function clientOf(context: BrokerContext, from: RequestContext): ClientInfo {
   const { access, image } = context;
   const { caller, clientId } = from;
-  const storesPrincipal = access.isEnabled && image().catalogueLevel >= FEATURE_LEVEL.memberPrincipals;
+  const storesPrincipal = access.isEnabled && image().featureLevel >= FEATURE_LEVEL.memberPrincipals;
   return {
     clientId: clientId ?? '',
     // The port is left out, because it changes with each connection while the member stays the same.
@@ -48,7 +48,7 @@ export function clientOf(context: BrokerContext, from: RequestContext): ClientIn
     ...(storesPrincipal && { principal: principalText(caller.principal) }),
     owner: ownerOf(context, from),
     connectionId: caller.connectionId,
-    heedsTimeouts: caller.encoding === 'websocket',
+    usesServerTimeouts: caller.encoding === 'websocket',
   };
 }
 

@@ -6,7 +6,7 @@
 
 import type { MetadataImage } from '../metadata/image.ts';
 import { OFFSETS_TOPIC_ID, OFFSETS_TOPIC_NAME } from '../metadata/offsets-topic.ts';
-import { topicAsked } from '../metadata/topic-asked.ts';
+import { resolveTopic } from '../metadata/resolve-topic.ts';
 import type { Clock, Timers } from '../platform/ports.ts';
 import { Pause } from '../platform/time/pause.ts';
 
@@ -30,7 +30,7 @@ export function hasPartition(
 ): boolean {
   // `__consumer_offsets` never gains partitions, and looking it up would build an image of each one.
   if (topicId === OFFSETS_TOPIC_ID || name === OFFSETS_TOPIC_NAME) return true;
-  return partition < (topicAsked(image, topicId, name)?.partitions.length ?? 0);
+  return partition < (resolveTopic(image, topicId, name)?.partitions.length ?? 0);
 }
 
 interface Waiter {

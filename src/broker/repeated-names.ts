@@ -81,7 +81,7 @@ function identityOf(item: unknown): unknown {
   if (partition !== undefined) return partition;
   if (fields.resourceType !== undefined) return `${fields.resourceType} ${fields.resourceName}`;
   if (fields.entity !== undefined) return JSON.stringify(fields.entity);
-  // As in `topicAsked`, an id takes precedence over a name. The space prevents collisions with topic names.
+  // As in `resolveTopic`, an id takes precedence over a name. The space prevents collisions with topic names.
   if (typeof fields.topicId === 'string' && fields.topicId !== ZERO_UUID) return `id ${fields.topicId}`;
   return fields.name ?? fields.topic ?? fields.topicName ?? fields.groupId ?? fields.user ?? fields.feature;
 }

@@ -6,7 +6,7 @@ import { SaslAuthenticate } from '../protocol/messages/sasl-authenticate.ts';
 import { SaslHandshake, type SaslHandshakeRequest } from '../protocol/messages/sasl-handshake.ts';
 import type { Fields } from '../security/admission.ts';
 import { CLUSTER_SECRET } from '../security/principal.ts';
-import * as apis from './apis.ts';
+import * as apis from './apis/index.ts';
 import { authenticated, guarded } from './auth/access-control.ts';
 import type { BrokerContext } from './context.ts';
 import { administrativeRuleOf, changesIn } from './logging/administrative-changes.ts';

@@ -8,7 +8,7 @@ import { ERROR_CODE } from '../protocol/errors.ts';
 import type { FetchRequest, FetchResponse } from '../protocol/messages/fetch.ts';
 import type { ReserveResponse } from '../replication/fetch-purgatory.ts';
 import type { ListedOffset } from '../replication/partition-reader.ts';
-import { fetchRejection } from '../replication/refusals.ts';
+import { fetchRejection } from '../replication/rejections.ts';
 import type { ReplicaManager } from '../replication/replica-manager.ts';
 import { mustReport } from './fetch-sessions/session.ts';
 

@@ -1,7 +1,7 @@
 /** The main program of a node. `odradek start` loads it through `start-node.ts`. */
 import { resolve } from 'node:path';
 import { DiskError } from '../platform/ports.ts';
-import { crashOnUncaught, endAtOnce, exitProcess } from '../platform/process/crash.ts';
+import { crashOnUncaught, exitImmediately, exitProcess } from '../platform/process/crash.ts';
 import { inline } from '../platform/process/v8-flags.ts';
 import type { NodeConfig } from '../server/config.ts';
 import type { OdradekNode } from '../server/odradek-node.ts';
@@ -71,7 +71,7 @@ function stopOnSignals(stop: () => Promise<void>): Promise<void> {
   return new Promise((resolve, reject) => {
     let stopping = false;
     const onSignal = (signal: keyof typeof EXIT_SIGNALLED) => {
-      if (stopping) endAtOnce(EXIT_SIGNALLED[signal]);
+      if (stopping) exitImmediately(EXIT_SIGNALLED[signal]);
       stopping = true;
       stop().then(resolve, reject);
     };

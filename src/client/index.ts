@@ -14,7 +14,7 @@ import { consoleLogger } from '../platform/logging/console-logger.ts';
 import type { Clock, Dialer, Digests, Logger, Random, Timers } from '../platform/ports.ts';
 import { nodeIn } from '../platform/text/address.ts';
 import { type CodecLoader, setCodecLoader } from '../protocol/compression.ts';
-import type { Login } from '../transport/login.ts';
+import type { ClientAuthenticator } from '../transport/sasl-client.ts';
 import { Admin } from './admin/admin.ts';
 import type { AdminOptions } from './admin/types.ts';
 import type { ClientEvents } from './client-events.ts';
@@ -24,10 +24,10 @@ import { silentLogger } from './cluster/rpc.ts';
 import { Consumer } from './consumer/consumer.ts';
 import type { ConsumerOptions } from './consumer/options.ts';
 import { ClientError, closedError } from './errors.ts';
+import { addKafkaJsStubs } from './kafkajs-hints.ts';
 import { withLimits } from './limits.ts';
 import type { ClientMetrics } from './metrics.ts';
 import type { ClientOptions } from './options.ts';
-import { answerOtherMethods } from './other-names.ts';
 import type { ProducerOptions } from './producer/options.ts';
 import { Producer } from './producer/producer.ts';
 import { TransactionalProducer } from './producer/transactional-producer.ts';
@@ -146,7 +146,7 @@ export class OdradekClient {
         dialer,
         timers,
         clock,
-        loginClock: realTime.clock,
+        authenticationClock: realTime.clock,
         url,
         clientId,
         login,
@@ -265,9 +265,9 @@ export class OdradekClient {
   }
 }
 
-answerOtherMethods('producer', Producer);
-answerOtherMethods('consumer', Consumer);
-answerOtherMethods('admin', Admin);
+addKafkaJsStubs('producer', Producer);
+addKafkaJsStubs('consumer', Consumer);
+addKafkaJsStubs('admin', Admin);
 
 /**
  * Disables the dialer's connect timeout. The link enforces its own, which excludes time when the event loop
@@ -283,7 +283,10 @@ function withoutTimeout(dialer: Dialer): Dialer {
 }
 
 /** Returns the SASL authenticator. All connections share it, so the salted password is computed only once. */
-function authenticatorOf(sasl: ClientOptions['sasl'], { random, digests }: ClientPorts): Login | undefined {
+function authenticatorOf(
+  sasl: ClientOptions['sasl'],
+  { random, digests }: ClientPorts,
+): ClientAuthenticator | undefined {
   if (sasl === undefined) return undefined;
   const isToken = 'token' in sasl;
   const needed = isToken ? [typeof sasl.token === 'function'] : [sasl.username, sasl.password].map(isText);
@@ -292,15 +295,15 @@ function authenticatorOf(sasl: ClientOptions['sasl'], { random, digests }: Clien
       'INVALID_CONFIG',
       'client: sasl must be { username, password } or { token: () => ... }',
     );
-  let login: Promise<Login> | undefined;
+  let login: Promise<ClientAuthenticator> | undefined;
   const load = async () => {
-    const { BEARER, ScramClient, javascriptDigests, saslLogin, tokenMessages } = await import(
+    const { BEARER, ScramClient, javascriptDigests, saslAuthenticator, tokenMessages } = await import(
       './security.ts'
     );
-    if (isToken) return saslLogin({ mechanism: BEARER, messages: () => tokenMessages(sasl.token) });
+    if (isToken) return saslAuthenticator({ mechanism: BEARER, messages: () => tokenMessages(sasl.token) });
     const { mechanism = 'SCRAM-SHA-256', ...user } = sasl;
     const scram = new ScramClient(user, digests ?? javascriptDigests, random);
-    return saslLogin({ mechanism, messages: () => scram.messages() });
+    return saslAuthenticator({ mechanism, messages: () => scram.messages() });
   };
   return async (send, serves) => {
     login ??= load();

@@ -6,6 +6,6 @@
 export { javascriptDigests } from '../platform/crypto/sha256.ts';
 export { ScramClient } from '../security/scram-client.ts';
 export { BEARER, tokenMessages } from '../security/token-client.ts';
-export { saslLogin } from '../transport/login.ts';
+export { saslAuthenticator } from '../transport/sasl-client.ts';
 export { createAcls, deleteAcls, listAcls } from './admin/acls.ts';
 export { deleteUser, listUsers, setPassword } from './admin/users.ts';

@@ -39,7 +39,7 @@ export interface Serde<T> extends Serializer<T>, Deserializer<T> {}
  * that variant because it copies each value before serializing the next. The key is the function because an
  * application may copy a serializer object and override `serialize`.
  */
-export const reusing = new WeakMap<object, () => Serializer<never>['serialize']>();
+export const bufferReusingVariants = new WeakMap<object, () => Serializer<never>['serialize']>();
 
 const encoder = new TextEncoder();
 

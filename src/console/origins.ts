@@ -1,11 +1,11 @@
 import type { ClusterDescription } from '../client/index.ts';
-import { addressText, leadsTo } from '../platform/text/address.ts';
+import { addressText, pointsTo } from '../platform/text/address.ts';
 
 type Broker = ClusterDescription['brokers'][number];
 
 /** Returns the node that served the page, or undefined if the page was loaded through a proxy. */
 export const servingNode = (page: string, brokers: readonly Broker[]): Broker | undefined =>
-  brokers.find(({ host, port }) => leadsTo(page, host, port));
+  brokers.find(({ host, port }) => pointsTo(page, host, port));
 
 /**
  * Returns the origins for HTTP requests: the page's own or, while that node is down, those of the other

@@ -1,6 +1,6 @@
 /** Handles CreateAcls and DeleteAcls. */
 
-import { type AclFilter, type AclImage, aclProblem, filterProblem, isWanted } from '../metadata/acls.ts';
+import { type AclFilter, type AclImage, aclProblem, filterProblem, matchesFilter } from '../metadata/acls.ts';
 import type { MetadataImage } from '../metadata/image.ts';
 import { aclKey } from '../metadata/sections/acls.ts';
 import { PATTERN } from '../protocol/access.ts';
@@ -49,7 +49,7 @@ export function deleteAcls(
       const problem = filterProblem(filter);
       if (problem) throw new KafkaError('INVALID_REQUEST', problem);
       for (const acl of candidatesFor(filter))
-        if (!removed.has(acl) && isWanted(acl, filter)) matching.push(acl);
+        if (!removed.has(acl) && matchesFilter(acl, filter)) matching.push(acl);
     });
     for (const acl of matching) removed.add(acl);
     return {

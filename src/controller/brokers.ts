@@ -47,7 +47,7 @@ const ELECTIONS_MAX = 1_000;
 
 export class Brokers {
   readonly #sessions: BrokerSessions;
-  readonly #catalogue: FeatureLevels;
+  readonly #featureLevels: FeatureLevels;
   readonly #clusterId: string;
   /**
    * A metadata log index per broker id. A fenced broker must apply that entry before it is unfenced. In a
@@ -70,12 +70,12 @@ export class Brokers {
 
   constructor(options: {
     sessions: BrokerSessions;
-    catalogue: FeatureLevels;
+    featureLevels: FeatureLevels;
     clusterId: string;
     image: MetadataImage;
   }) {
     this.#sessions = options.sessions;
-    this.#catalogue = options.catalogue;
+    this.#featureLevels = options.featureLevels;
     this.#clusterId = options.clusterId;
     this.#beganAt = options.image.index;
     this.#awaitingHeartbeat = new Set(options.image.brokers.keys());
@@ -90,7 +90,7 @@ export class Brokers {
         `broker ${brokerId} belongs to cluster ${clusterId}, this is ${this.#clusterId}`,
       );
     if (brokerId < 0) throw new KafkaError('INVALID_REGISTRATION', `${brokerId} is not a broker id`);
-    this.#catalogue.recordVersion(image, brokerId, request.catalogueVersion);
+    this.#featureLevels.recordVersion(image, brokerId, request.catalogueVersion);
     const before = image.brokers.get(brokerId);
     const draft = new Draft(image);
     // This incarnation is already registered. The broker is retrying because the response was lost.
@@ -115,7 +115,7 @@ export class Brokers {
     if (before) leaveRestarted(draft, brokerId, lossOf(before, request));
     draft.note({ brokerId, incarnationId, directoryId, cleanShutdown }, 'Registered a broker');
     this.#sessions.touch(brokerId, draft.base.index + 1);
-    this.#catalogue.raise(draft);
+    this.#featureLevels.raise(draft);
     return { draft, reply: (index) => registered(index) };
   }
 
@@ -142,7 +142,7 @@ export class Brokers {
     const broker = brokerOfEpoch(image, request.brokerId, request.brokerEpoch);
     this.#sessions.touch(broker.id, broker.epoch, request.currentMetadataOffset);
     this.#awaitingHeartbeat.delete(broker.id);
-    this.#catalogue.recordVersion(image, broker.id, request.catalogueVersion);
+    this.#featureLevels.recordVersion(image, broker.id, request.catalogueVersion);
     const draft = new Draft(image);
     const isCaughtUp = request.currentMetadataOffset >= this.#unfenceIndex(broker);
     const shouldShutDown = request.wantShutDown && this.#stop(draft, broker);
@@ -153,7 +153,7 @@ export class Brokers {
     recordCorruptReplicas(draft, broker, request.offlineReplicas);
     if (isCaughtUp && mayUnfence(broker, request)) this.#unfence(draft, broker);
     this.#machines.set(broker.id, request.machine ?? null);
-    this.#catalogue.raise(draft);
+    this.#featureLevels.raise(draft);
     this.#recordMachines(draft);
     const isFenced = draft.image.brokers.get(broker.id)?.fenced ?? true;
     const response = { throttleTimeMs: 0, errorCode: 0, isCaughtUp, isFenced, shouldShutDown };
@@ -179,7 +179,7 @@ export class Brokers {
    * raised.
    */
   #recordMachines(draft: Draft): void {
-    if (draft.image.catalogueLevel < FEATURE_LEVEL.machines) return;
+    if (draft.image.featureLevel < FEATURE_LEVEL.machines) return;
     for (const [brokerId, machine] of this.#machines) {
       const { epoch: brokerEpoch, machine: before } = draft.image.brokers.get(brokerId) ?? {};
       if (brokerEpoch === undefined || machine === before) continue;
@@ -288,7 +288,7 @@ function recordCorruptReplicas(draft: Draft, broker: BrokerImage, replicas: Offl
   const { id: brokerId, epoch: brokerEpoch, offlineReplicas: before } = broker;
   const replaced = without(before, replicas);
   const isSame = replaced.length === 0 && without(replicas, before).length === 0;
-  if (isSame || draft.image.catalogueLevel < FEATURE_LEVEL.offlineReplicas) return;
+  if (isSame || draft.image.featureLevel < FEATURE_LEVEL.offlineReplicas) return;
   draft.push({ type: 'OfflineReplicas', brokerId, brokerEpoch, replicas });
   // Fetches from the corrupt replica may still be in flight. Bump the epochs so that the leader does not
   // treat them as evidence that the empty replacement is in sync.

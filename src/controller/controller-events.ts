@@ -1,5 +1,5 @@
 import { isLost, type MetadataImage, NO_LEADER } from '../metadata/image.ts';
-import { SharedLines } from '../platform/logging/shared-lines.ts';
+import { PartitionLogAggregator } from '../platform/logging/partition-log-aggregator.ts';
 import { silentMeter } from '../platform/metrics/silent-meter.ts';
 import type { Counter, Logger, Meter, Sample } from '../platform/ports.ts';
 import type { Draft } from './draft.ts';
@@ -33,13 +33,13 @@ export class ControllerEvents {
       const isFence = record.type === 'BrokerChange' && record.fenced;
       if (isFence && !draft.base.brokers.get(record.brokerId)?.fenced) this.#fences.add();
     }
-    const lines = new SharedLines(this.#logger);
+    const lines = new PartitionLogAggregator(this.#logger);
     for (const change of partitionChanges(draft.base, draft.records))
       this.#onChange(draft.image, change, lines);
     lines.end();
   }
 
-  #onChange(image: MetadataImage, change: PartitionChange, lines: SharedLines): void {
+  #onChange(image: MetadataImage, change: PartitionChange, lines: PartitionLogAggregator): void {
     const { election, isrShrank, isrGrew, reassignment, before, after } = change;
     const { topicId, partition, leader, leaderEpoch, isr, elr, partitionEpoch } = after;
     if (election) this.#elections.get(election)?.add();
@@ -107,5 +107,5 @@ export function sampleCluster(image: MetadataImage, pendingRequests: number, sam
   sample(M.lost, lost);
   sample(M.reassigning, reassigning);
   sample(M.pending, pendingRequests);
-  sample(M.catalogueLevel, image.catalogueLevel);
+  sample(M.featureLevel, image.featureLevel);
 }

@@ -19,7 +19,7 @@ import { ControllerEvents, sampleCluster } from './controller-events.ts';
 import { ControllerCore } from './core.ts';
 import { type Decision, Draft } from './draft.ts';
 import { CONTROLLER_METRICS } from './metrics.ts';
-import { PendingReplies, UndecidedChange } from './pending-replies.ts';
+import { PendingReplies, UnknownOutcomeError } from './pending-replies.ts';
 import type { Entropy } from './topics.ts';
 
 const TOPIC_ID_BYTES = 16;
@@ -186,11 +186,11 @@ export class Controller {
    * Returns the feature level and the nodes that prevent raising it. Undefined unless this controller is
    * active.
    */
-  catalogue(): { readonly level: number; readonly heldBackBy: readonly number[] } | undefined {
+  featureLevels(): { readonly level: number; readonly heldBackBy: readonly number[] } | undefined {
     const { term } = this.#leadership;
     if (!term) return undefined;
     const { core, applied } = term;
-    return { level: applied.catalogueLevel, heldBackBy: core.catalogue.heldBackBy(applied) };
+    return { level: applied.featureLevel, heldBackBy: core.featureLevels.heldBackBy(applied) };
   }
 
   #tick({ pending }: Term): void {
@@ -245,8 +245,8 @@ export class Controller {
 
   /** Proposes the records of a draft as one entry; returns its index. */
   #append(term: Term, draft: Draft): number {
-    const index = this.#proposeEntry(encodeRecords(draft.records, draft.image.catalogueLevel));
-    if (!this.#leadership.isCurrent(term)) throw new UndecidedChange();
+    const index = this.#proposeEntry(encodeRecords(draft.records, draft.image.featureLevel));
+    if (!this.#leadership.isCurrent(term)) throw new UnknownOutcomeError();
     if (index <= draft.base.index)
       throw new Error(
         `entry ${index} was proposed after entry ${draft.base.index}: the log index did not advance`,

@@ -64,7 +64,7 @@ interface ControllerStart {
 const REBALANCE_PAUSE_MS = 500;
 
 export class ControllerCore {
-  readonly catalogue: FeatureLevels;
+  readonly featureLevels: FeatureLevels;
   readonly #config: ControllerConfig;
   readonly #sessions: BrokerSessions;
   readonly #brokers: Brokers;
@@ -75,8 +75,13 @@ export class ControllerCore {
     const { brokerSessionTimeoutMs: sessionTimeoutMs, tickMs, producerIdBlockLength } = config;
     this.#config = config;
     this.#sessions = new BrokerSessions({ sessionTimeoutMs, tickMs, nowMs });
-    this.catalogue = new FeatureLevels(voterIds);
-    this.#brokers = new Brokers({ sessions: this.#sessions, catalogue: this.catalogue, clusterId, image });
+    this.featureLevels = new FeatureLevels(voterIds);
+    this.#brokers = new Brokers({
+      sessions: this.#sessions,
+      featureLevels: this.featureLevels,
+      clusterId,
+      image,
+    });
     if (before) this.#sessions.wasSilent(before.id, nowMs - before.contactMs);
     const topics = new Topics(config);
     this.#deciders = new Map([

@@ -22,7 +22,7 @@ export class FeatureLevels {
    * @throws KafkaError UNSUPPORTED_VERSION if it is below the feature level
    */
   recordVersion(image: MetadataImage, brokerId: number, version: number): void {
-    const { catalogueLevel: level } = image;
+    const { featureLevel: level } = image;
     if (version < level) {
       const message =
         `broker ${brokerId} supports protocol version ${version} at most, but the cluster is at feature level ${level}; ` +
@@ -34,7 +34,7 @@ export class FeatureLevels {
 
   /** Raises the feature level to the highest version that all nodes support. */
   raise(draft: Draft): void {
-    const { catalogueLevel: before } = draft.image;
+    const { featureLevel: before } = draft.image;
     // Fast path: this runs on every heartbeat, and usually no node supports a newer version.
     if (Math.max(...this.#versions.values()) <= before) return;
     const level = Math.min(...this.#nodes(draft.image).map((id) => this.#versions.get(id) ?? before));
@@ -48,8 +48,8 @@ export class FeatureLevels {
    * version.
    */
   heldBackBy(image: MetadataImage): number[] {
-    const { catalogueLevel } = image;
-    const isAhead = (id: number) => (this.#versions.get(id) ?? catalogueLevel) > catalogueLevel;
+    const { featureLevel } = image;
+    const isAhead = (id: number) => (this.#versions.get(id) ?? featureLevel) > featureLevel;
     const nodes = this.#nodes(image);
     return nodes.some(isAhead) ? nodes.filter((id) => !isAhead(id)) : [];
   }

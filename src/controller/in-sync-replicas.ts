@@ -81,7 +81,7 @@ function isEligible(
   partition: PartitionImage,
   member: WantedPartition['newIsrWithEpochs'][number],
 ): boolean {
-  if (!image.isActive(member.brokerId) || image.isDamaged(member.brokerId, partition)) return false;
+  if (!image.isActive(member.brokerId) || image.isCorrupt(member.brokerId, partition)) return false;
   return member.brokerEpoch === -1 || image.brokers.get(member.brokerId)?.epoch === member.brokerEpoch;
 }
 

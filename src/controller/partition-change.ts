@@ -148,7 +148,7 @@ function partitionRecord(before: PartitionImage, after: PartitionImage): Partiti
  * corrupt.
  */
 function trustedReplicas(before: PartitionImage, goal: PartitionGoal): number[] {
-  const isIntact = (id: number) => id !== goal.lost && !goal.image.isDamaged(id, before);
+  const isIntact = (id: number) => id !== goal.lost && !goal.image.isCorrupt(id, before);
   return [...before.isr, ...before.elr].filter(isIntact).sort((a, b) => a - b);
 }
 

@@ -6,7 +6,7 @@ import { KafkaError } from '../protocol/errors.ts';
  * Leadership was lost before the change committed, so its outcome is unknown: the next controller may still
  * commit it. Every other NOT_CONTROLLER error means that the change was not made.
  */
-export class UndecidedChange extends KafkaError {
+export class UnknownOutcomeError extends KafkaError {
   constructor() {
     super('NOT_CONTROLLER', 'leadership was lost before the change was committed; it may still take effect');
   }
@@ -56,6 +56,6 @@ export class PendingReplies {
   /** Rejects all requests: without the leadership, this node cannot know whether their entries commit. */
   rejectAll(): void {
     for (const { isChange, reject } of this.#replies.splice(0))
-      reject(isChange ? new UndecidedChange() : new KafkaError('NOT_CONTROLLER'));
+      reject(isChange ? new UnknownOutcomeError() : new KafkaError('NOT_CONTROLLER'));
   }
 }

@@ -11,7 +11,7 @@ import {
   type TopicImage,
 } from '../metadata/image.ts';
 import type { RecordOf } from '../metadata/records.ts';
-import { partitionsByTopic } from '../metadata/topic-asked.ts';
+import { partitionsByTopic } from '../metadata/resolve-topic.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
 import type {
@@ -33,7 +33,7 @@ export function alterReassignments(
   image: MetadataImage,
   request: AlterPartitionReassignmentsRequest,
 ): Decision<AlterPartitionReassignmentsResponse> {
-  if (image.catalogueLevel < FEATURE_LEVEL.reassignment)
+  if (image.featureLevel < FEATURE_LEVEL.reassignment)
     throw new KafkaError(
       'UNSUPPORTED_VERSION',
       `partition reassignment requires feature level ${FEATURE_LEVEL.reassignment}. Upgrade the nodes that ` +

@@ -45,14 +45,14 @@ export function withDefaults(
  * @throws KafkaError if the value is invalid or requires a higher feature level
  */
 export function configRecord(
-  { catalogueLevel }: MetadataImage,
+  { featureLevel }: MetadataImage,
   topicId: string,
   { name, value }: NewConfig,
 ): RecordOf<'Config'> {
   const problem = topicConfigProblem(name, value);
   if (problem) throw new KafkaError('INVALID_CONFIG', problem);
   const isKept = name === 'cleanup.policy' && value !== 'delete';
-  if (isKept && catalogueLevel < FEATURE_LEVEL.cleanupPolicy)
+  if (isKept && featureLevel < FEATURE_LEVEL.cleanupPolicy)
     throw new KafkaError(
       'UNSUPPORTED_VERSION',
       `cleanup.policy=${value} requires feature level ${FEATURE_LEVEL.cleanupPolicy}. Upgrade the nodes ` +
@@ -61,7 +61,7 @@ export function configRecord(
   if (
     name.endsWith('.schema.validation') &&
     value === 'true' &&
-    catalogueLevel < FEATURE_LEVEL.schemaValidation
+    featureLevel < FEATURE_LEVEL.schemaValidation
   )
     throw new KafkaError(
       'UNSUPPORTED_VERSION',

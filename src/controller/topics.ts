@@ -2,7 +2,7 @@
 
 import { type MetadataImage, type TopicImage, targetReplicasOf } from '../metadata/image.ts';
 import { OFFSETS_TOPIC_ID, OFFSETS_TOPIC_NAME } from '../metadata/offsets-topic.ts';
-import { type TopicConfigInForce, topicConfigsInForce } from '../metadata/topic-config.ts';
+import { type EffectiveTopicConfig, effectiveTopicConfigs } from '../metadata/topic-config.ts';
 import { topicNameProblem } from '../metadata/topic-name.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import type {
@@ -251,11 +251,11 @@ function created({ topicDefaults }: MetadataImage, topic: TopicImage | undefined
     topicId: topic && !validateOnly ? topic.id : ZERO_UUID,
     numPartitions: topic?.partitions.length ?? -1,
     replicationFactor: topic?.partitions[0]?.replicas.length ?? -1,
-    configs: topic ? topicConfigsInForce(topic.configs, topicDefaults).map(shown) : null,
+    configs: topic ? effectiveTopicConfigs(topic.configs, topicDefaults).map(shown) : null,
   };
 }
 
 /** Formats a config for the CreateTopics response, which includes the topic's effective configs (KIP-525). */
-function shown({ definition: { name }, value, source }: TopicConfigInForce) {
+function shown({ definition: { name }, value, source }: EffectiveTopicConfig) {
   return { name, value, readOnly: false, configSource: source, isSensitive: false };
 }

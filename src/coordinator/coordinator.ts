@@ -65,7 +65,7 @@ export interface GroupCoordinatorOptions {
   readonly meter?: Meter | undefined;
   readonly limits?: Partial<GroupLimits>;
   /** Restricts pattern subscriptions to the topics that a member is authorized to describe. */
-  readonly mayKnow?: CanDescribe;
+  readonly canDescribeTopic?: CanDescribe;
 }
 
 /** The group coordinator's state for one Raft term. It is discarded when leadership is lost. */
@@ -99,7 +99,7 @@ export class GroupCoordinator {
     this.#random = options.random;
     this.#logger = options.logger;
     this.#limits = { ...GROUP_LIMITS, ...options.limits };
-    this.#core = new GroupCoordinatorCore(this.#limits, options.mayKnow);
+    this.#core = new GroupCoordinatorCore(this.#limits, options.canDescribeTopic);
     const meter = options.meter ?? silentMeter;
     this.#rebalances = meter.counter(COORDINATOR_METRICS.rebalances);
     this.#evictions = meter.counter(COORDINATOR_METRICS.evictions);

@@ -69,9 +69,9 @@ export class GroupCoordinatorCore {
   readonly #classic: ClassicGroups;
   readonly #streams: StreamsGroups;
 
-  constructor(limits: GroupLimits, mayKnow?: CanDescribe) {
+  constructor(limits: GroupLimits, canDescribeTopic?: CanDescribe) {
     this.#limits = limits;
-    this.#consumer = new ConsumerGroups(limits, mayKnow);
+    this.#consumer = new ConsumerGroups(limits, canDescribeTopic);
     this.#classicMembers = new ClassicMembers(this.#consumer);
     this.#classic = new ClassicGroups(limits);
     this.#streams = new StreamsGroups(limits, this.#consumer);
@@ -94,7 +94,7 @@ export class GroupCoordinatorCore {
     now: Now,
   ): Decision<ConsumerGroupHeartbeatResponse> & { readonly responses: readonly DelayedResponse[] } {
     const { groupId } = request;
-    if (!client.heedsTimeouts) checkLevel(image);
+    if (!client.usesServerTimeouts) checkLevel(image);
     checkMemberProtocol(image.groups.get(groupId), 'consumer');
     const classic = this.#classic.get(groupId);
     if (!classic || classic.phase === 'Empty') {
@@ -349,8 +349,8 @@ export class GroupCoordinatorCore {
 }
 
 /** Rejects Kafka clients with a retriable error until the feature level allows their members to be stored. */
-function checkLevel({ catalogueLevel }: MetadataImage, since = FEATURE_LEVEL.classicGroups): void {
-  if (catalogueLevel >= since) return;
+function checkLevel({ featureLevel }: MetadataImage, since = FEATURE_LEVEL.classicGroups): void {
+  if (featureLevel >= since) return;
   const message = `this group protocol requires feature level ${since}; upgrade all nodes`;
   throw new KafkaError('COORDINATOR_NOT_AVAILABLE', message);
 }

@@ -14,7 +14,7 @@ export interface ClientInfo {
    * True for Odradek's client, which applies the timeouts in heartbeat responses. Kafka's clients do not know
    * those fields and assume Apache Kafka's defaults.
    */
-  readonly heedsTimeouts: boolean;
+  readonly usesServerTimeouts: boolean;
 }
 
 /** The current time: monotonic for sessions, wall-clock for times that are stored. */

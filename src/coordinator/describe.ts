@@ -1,8 +1,8 @@
 /** Lists and describes groups for admin clients, as pure functions of the image. */
 
 import type { GroupImage, MetadataImage, TopicPartitions } from '../metadata/image.ts';
+import { resolveTopic } from '../metadata/resolve-topic.ts';
 import type { GroupMemberImage } from '../metadata/sections/groups.ts';
-import { topicAsked } from '../metadata/topic-asked.ts';
 import { ERROR_CODE } from '../protocol/errors.ts';
 import type { ConsumerGroupDescribeResponse } from '../protocol/messages/consumer-group-describe.ts';
 import type { DescribeGroupsResponse } from '../protocol/messages/describe-groups.ts';
@@ -72,7 +72,7 @@ export function describeGroup(
   const named = (topics: TopicPartitions) => ({
     topicPartitions: topics.map(({ topicId, partitions }) => ({
       topicId,
-      topicName: topicAsked(image, topicId, '')?.name ?? '',
+      topicName: resolveTopic(image, topicId, '')?.name ?? '',
       partitions: [...partitions],
     })),
   });
@@ -131,13 +131,17 @@ export function describeClassicGroup(
       groupInstanceId: member.instanceId,
       clientId: member.clientId,
       clientHost: member.clientHost,
-      ...wordsOf(member, group, image),
+      ...encodeMember(member, group, image),
     })),
   };
 }
 
 /** Returns a member's subscription and assignment in the classic protocol's encoding. */
-export function wordsOf(member: GroupMemberImage, group: GroupImage, image: MetadataImage): EncodedMember {
+export function encodeMember(
+  member: GroupMemberImage,
+  group: GroupImage,
+  image: MetadataImage,
+): EncodedMember {
   return rulesOf(group).encodeMember(member, group, image);
 }
 

@@ -5,8 +5,8 @@
  */
 
 import type { GroupImage, GroupKind, MetadataImage, TopicPartitions } from '../metadata/image.ts';
+import { resolveTopic } from '../metadata/resolve-topic.ts';
 import type { GroupMemberImage } from '../metadata/sections/groups.ts';
-import { topicAsked } from '../metadata/topic-asked.ts';
 import {
   CONSUMER_PROTOCOL_TYPE,
   readAssignment,
@@ -118,7 +118,7 @@ export function checkMemberProtocol(group: GroupImage | undefined, protocol: Gro
 function encodeAsConsumer(member: GroupMemberImage, image: MetadataImage): EncodedMember {
   const { subscribedTopicNames, rackId, memberEpoch, assignedPartitions } = member;
   const assigned = assignedPartitions.flatMap(({ topicId, partitions }) => {
-    const topic = topicAsked(image, topicId, '')?.name;
+    const topic = resolveTopic(image, topicId, '')?.name;
     return topic === undefined ? [] : [{ topic, partitions: [...partitions] }];
   });
   const memberMetadata = writeSubscription({
@@ -144,7 +144,7 @@ function assignedByLeader(
   if (!classic || group.classic?.protocolType !== CONSUMER_PROTOCOL_TYPE) return [];
   try {
     return readAssignment(classic.assignment).assignedPartitions.flatMap(({ topic, partitions }) => {
-      const topicId = topicAsked(image, ZERO_UUID, topic)?.id;
+      const topicId = resolveTopic(image, ZERO_UUID, topic)?.id;
       return topicId === undefined ? [] : [{ topicId, partitions }];
     });
   } catch (error) {

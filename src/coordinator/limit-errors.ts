@@ -1,6 +1,6 @@
 /** Logs and counts the failures of coordinator requests, including those that exceed a configured limit. */
 
-import { LineLimit } from '../platform/logging/line-limit.ts';
+import { LogRateLimiter } from '../platform/logging/log-rate-limiter.ts';
 import { silentMeter } from '../platform/metrics/silent-meter.ts';
 import type { Clock, Logger, Meter } from '../platform/ports.ts';
 import { type ErrorName, KafkaError } from '../protocol/errors.ts';
@@ -28,7 +28,7 @@ interface Ports {
 
 export class FailureReporter {
   readonly #ports: Ports;
-  readonly #lines = new LineLimit();
+  readonly #lines = new LogRateLimiter();
 
   constructor(ports: Ports) {
     this.#ports = ports;

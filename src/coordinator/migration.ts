@@ -6,8 +6,8 @@
 
 import type { MetadataImage } from '../metadata/image.ts';
 import type { MetadataRecord } from '../metadata/records.ts';
+import { resolveTopic } from '../metadata/resolve-topic.ts';
 import type { GroupImage, TopicPartitions } from '../metadata/sections/groups.ts';
-import { topicAsked } from '../metadata/topic-asked.ts';
 import { CONSUMER_PROTOCOL_TYPE, readAssignment, writeAssignment } from '../protocol/consumer-protocol.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import { ProtocolError } from '../protocol/protocol-error.ts';
@@ -49,7 +49,7 @@ function assignedIn(assignment: Uint8Array, groupId: string, image: MetadataImag
     const { assignedPartitions, userData } = readAssignment(assignment);
     if (userData && userData.length > 0) throw rejection(groupId, 'its assignor uses custom user data');
     return assignedPartitions.flatMap(({ topic, partitions }) => {
-      const topicId = topicAsked(image, ZERO_UUID, topic)?.id;
+      const topicId = resolveTopic(image, ZERO_UUID, topic)?.id;
       return topicId === undefined ? [] : [{ topicId, partitions }];
     });
   } catch (error) {
@@ -102,7 +102,7 @@ export function toClassicGroup(
     if (!member.classic) continue;
     const { protocols } = member.classic;
     const assignedPartitions = member.assignedPartitions.flatMap(({ topicId, partitions }) => {
-      const topic = topicAsked(image, topicId, '')?.name;
+      const topic = resolveTopic(image, topicId, '')?.name;
       return topic === undefined ? [] : [{ topic, partitions: [...partitions] }];
     });
     const subscribedBy = metadataOf({ protocols }, protocolName ?? '');

@@ -2,7 +2,7 @@
 
 import type { GroupImage, GroupMemberImage, MetadataImage, TopicImage } from '../metadata/image.ts';
 import type { MetadataRecord, RecordOf } from '../metadata/records.ts';
-import { topicAsked, unknownTopic } from '../metadata/topic-asked.ts';
+import { resolveTopic, unknownTopic } from '../metadata/resolve-topic.ts';
 import { ERROR_CODE, type ErrorName, KafkaError } from '../protocol/errors.ts';
 import type { OffsetCommitRequest, OffsetCommitResponse } from '../protocol/messages/offset-commit.ts';
 import type { OffsetFetchRequest, OffsetFetchResponse } from '../protocol/messages/offset-fetch.ts';
@@ -33,7 +33,7 @@ export function decideCommit(
   checkGroupId(request.groupId, limits);
   const commits: Commit[] = [];
   const topics = request.topics.map(({ name = '', topicId, partitions }) => {
-    const topic = topicAsked(image, topicId, name);
+    const topic = resolveTopic(image, topicId, name);
     const responses = partitions.map((asked) => {
       const problem = topic ? commitProblem(asked, topic, limits) : unknownTopic(topicId);
       const errorCode = ERROR_CODE[problem];
@@ -83,7 +83,7 @@ function isValidInPreviousEpoch(
   if (!member || epoch <= JOIN_EPOCH || epoch !== member.previousMemberEpoch) return false;
   const kept = toKeys([...member.assignedPartitions, ...member.partitionsPendingRevocation]);
   return topics.every(({ name = '', topicId, partitions }) => {
-    const id = topicAsked(image, topicId, name)?.id ?? topicId;
+    const id = resolveTopic(image, topicId, name)?.id ?? topicId;
     return partitions.every(({ partitionIndex }) => kept.has(partitionKey(id, partitionIndex)));
   });
 }
@@ -137,7 +137,7 @@ export function fetchOffsets(image: MetadataImage, asked: RequestedGroup, requir
   }
   const wanted = asked.topics ?? allPartitions(group);
   const topics = wanted.map(({ name, topicId, partitionIndexes }) => {
-    const topic = topicAsked(image, topicId, name ?? '');
+    const topic = resolveTopic(image, topicId, name ?? '');
     // An unknown topic id is an error. An unknown name is not, because the topic may be created later.
     const isGone = !topic && topicId !== ZERO_UUID;
     const id = topic?.id ?? topicId;
@@ -209,13 +209,13 @@ export function expiredOffsets(
   const records: MetadataRecord[] = [];
   for (const group of groups) {
     const committed = new Set(
-      [...group.offsets.keys()].flatMap((id) => topicAsked(image, id, '')?.name ?? []),
+      [...group.offsets.keys()].flatMap((id) => resolveTopic(image, id, '')?.name ?? []),
     );
     const subscribed = subscribedTopics(group, phaseOf, committed);
     const expired: MetadataRecord[] = [];
     let kept = group.pendingOffsets.size;
     for (const { topicId, partitionIndexes } of allPartitions(group)) {
-      const topic = topicAsked(image, topicId, '')?.name;
+      const topic = resolveTopic(image, topicId, '')?.name;
       for (const partition of partitionIndexes) {
         const committedAtMs = group.offsets.get(topicId)?.get(partition)?.commitTimestampMs ?? 0;
         const idleMs = wallMs - Math.max(committedAtMs, group.emptySinceMs);

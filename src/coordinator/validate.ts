@@ -36,7 +36,7 @@ export function checkGroupId(groupId: string, limits: GroupLimits): void {
  * @throws LimitError if the cluster or the owner has reached its group limit
  */
 export function admitGroup(
-  { groups, groupShares, catalogueLevel }: MetadataImage,
+  { groups, groupShares, featureLevel }: MetadataImage,
   groupId: string,
   owner: string | null,
   limits: GroupLimits,
@@ -55,7 +55,7 @@ export function admitGroup(
       'groupsMax',
       `the cluster may have ${groupsMax} groups: ${remedy}`,
     );
-  return catalogueLevel >= FEATURE_LEVEL.owners ? [{ type: 'CreateGroup', groupId, owner }] : [];
+  return featureLevel >= FEATURE_LEVEL.owners ? [{ type: 'CreateGroup', groupId, owner }] : [];
 }
 
 export const groupIsFull = ({ groupMembersMax }: GroupLimits): LimitError =>

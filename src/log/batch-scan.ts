@@ -115,7 +115,7 @@ export interface Corruption {
   readonly offset: number;
   readonly recoveryPoint: number;
   /** A valid batch of a later offset follows, in this segment or a later one. */
-  readonly validBehind: boolean;
+  readonly validAfter: boolean;
   /** The file ends within the batch. */
   readonly isCutShort: boolean;
   /** The rest of the file is the padding that a direct (`O_DIRECT`) write adds after its last batch. */
@@ -140,14 +140,14 @@ export function classifyCorruption(corruption: Corruption): Verdict {
   if (corruption.offset < corruption.recoveryPoint) {
     return { verdict: 'corrupt', reason: 'below the synced checkpoint' };
   }
-  if (!corruption.validBehind && corruption.isPadding)
+  if (!corruption.validAfter && corruption.isPadding)
     return { verdict: 'padding', reason: 'it fills the last block' };
-  if (!corruption.validBehind && corruption.pageCacheLost) {
+  if (!corruption.validAfter && corruption.pageCacheLost) {
     // Truncating is safe: a replica that lost its page cache must catch up before it rejoins the ISR
     // (KIP-966).
     return { verdict: 'torn', reason: 'nothing valid follows' };
   }
-  if (!corruption.validBehind && corruption.isCutShort)
+  if (!corruption.validAfter && corruption.isCutShort)
     return { verdict: 'torn', reason: 'the last write is incomplete' };
   if (corruption.pageCacheLost && corruption.flush === 'os') {
     // With `flush=os`, unsynced writes can reach the disk in any order. Such a replica is not eligible for
@@ -159,7 +159,7 @@ export function classifyCorruption(corruption: Corruption): Verdict {
     return { verdict: 'torn', reason: 'a sector of the last write is missing' };
   }
   // A killed process leaves a prefix of its last write, never different bytes, so this is corruption.
-  const reason = corruption.validBehind
+  const reason = corruption.validAfter
     ? 'a valid batch follows the invalid one'
     : 'the last batch is complete but invalid';
   return { verdict: 'corrupt', reason };

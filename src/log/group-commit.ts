@@ -118,7 +118,7 @@ export class GroupCommit {
     const startedAt = this.#events.meter.now();
     const flush = log.flush().then(
       (outcome) => {
-        this.#events.roundSeconds.observe(this.#events.meter.now() - startedAt);
+        this.#events.flushSeconds.observe(this.#events.meter.now() - startedAt);
         this.#running.delete(log);
         const [next] = this.#waiting;
         if (next) this.#start(next);

@@ -1,6 +1,6 @@
 /** Finds the logs in a directory at startup and recovers them concurrently. */
 
-import { SharedLines } from '../platform/logging/shared-lines.ts';
+import { PartitionLogAggregator } from '../platform/logging/partition-log-aggregator.ts';
 import type { OffsetsCheckpoint } from './checkpoint-format.ts';
 import { forEachConcurrently } from './file-helpers.ts';
 import type { LogConfig } from './log-config.ts';
@@ -42,7 +42,7 @@ export async function loadLogs(
   }
   await disk.syncDir(dir);
   const { isClean, pageCacheLost, isUnknown: mustRewrite } = marks;
-  const lines = new SharedLines(logger);
+  const lines = new PartitionLogAggregator(logger);
   await forEachConcurrently([...names], limits.recoveriesMax, async (name) => {
     const files = new LogFiles(disk, pool, `${dir}/${name}`);
     const checkpoint = checkpoints.get(name);

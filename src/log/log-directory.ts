@@ -294,7 +294,7 @@ export class LogDirectory {
   }
 
   /** Call this once the controller has durably recorded the value of `cleanShutdown`. */
-  async lossTold(): Promise<void> {
+  async markLossReported(): Promise<void> {
     if (this.#isClosing) return;
     try {
       await this.#marks.told();

@@ -8,7 +8,7 @@ export class LogEvents {
   readonly corruptions: Counter;
   readonly recoveries: Counter;
   readonly deletedSegments: Counter;
-  readonly roundSeconds: Histogram;
+  readonly flushSeconds: Histogram;
   readonly meter: Meter;
   readonly #logger: Logger;
   readonly #full = new Set<string>();
@@ -20,7 +20,7 @@ export class LogEvents {
     this.corruptions = meter.counter(LOG_METRICS.corruptions);
     this.recoveries = meter.counter(LOG_METRICS.recoveries);
     this.deletedSegments = meter.counter(LOG_METRICS.deletedSegments);
-    this.roundSeconds = meter.histogram(LOG_METRICS.roundSeconds);
+    this.flushSeconds = meter.histogram(LOG_METRICS.flushSeconds);
   }
 
   /** The number of logs and periodic jobs that are blocked by a full disk. */

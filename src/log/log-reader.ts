@@ -257,7 +257,7 @@ export class LogReader {
       // Cap the read at the end of the segment, so that a 50 MB fetch of a small segment does not allocate 50
       // MB.
       const wantedBytes = Math.min(chunkBytes, segment.sizeBytes - from.position);
-      const slab = this.#context.slabs.lend(wantedBytes);
+      const slab = this.#context.slabs.acquire(wantedBytes);
       const bytes = await this.#files.read(segment.baseOffset, from.position, wantedBytes, slab);
       const batches = new Collector(offset, bytesMax, stopOffset);
       const scan = scanBatches(bytes, from.offset, (header, at) => {

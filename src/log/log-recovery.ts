@@ -4,7 +4,7 @@
  * batches. A torn tail is truncated. Corruption is left on disk and marks the log as `failed`.
  */
 
-import type { SharedLines } from '../platform/logging/shared-lines.ts';
+import type { PartitionLogAggregator } from '../platform/logging/partition-log-aggregator.ts';
 import { classifyCorruption, type Verdict } from './batch-scan.ts';
 import type { OffsetsCheckpoint, ProducerSnapshot } from './checkpoint-format.ts';
 import { SegmentSwap } from './compaction/segment-swap.ts';
@@ -34,7 +34,7 @@ export interface RecoveryOptions {
   readonly pageCacheLost: boolean;
   /** An fsync failed in the last run. Data in the page cache may not be on disk, so recovery writes it again. */
   readonly mustRewrite: boolean;
-  readonly lines: SharedLines;
+  readonly lines: PartitionLogAggregator;
 }
 
 export async function recoverLog(options: RecoveryOptions): Promise<LogState> {
@@ -294,12 +294,12 @@ class Recovery {
     });
     // An interrupted write leaves readable sectors, so a read error cannot be a torn tail.
     if (corruption === undefined) return { verdict: 'corrupt', reason: 'the disk cannot read it' };
-    const { validBehind, unwrittenSector, isCutShort, isPadding } = corruption;
+    const { validAfter, unwrittenSector, isCutShort, isPadding } = corruption;
     return classifyCorruption({
       offset: endOffset,
       recoveryPoint: this.#requiredOffset,
       // A segment is created only after the previous one is durable, so a later segment counts as valid data.
-      validBehind: validBehind || hasNext,
+      validAfter: validAfter || hasNext,
       unwrittenSector: unwrittenSector && !hasNext,
       isCutShort,
       isPadding,

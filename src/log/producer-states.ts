@@ -51,7 +51,7 @@ export interface Verification {
 
 export interface CheckOptions {
   /** If true, an unknown producer may start at any sequence number, as in Kafka. */
-  readonly mayGoOn?: boolean;
+  readonly allowAnySequence?: boolean;
   readonly verification?: Verification | undefined;
   /** Rejects the batch unless the log ends at this offset or the batch is a duplicate. -1 disables the check. */
   readonly expectedEndOffset?: number | undefined;
@@ -137,7 +137,7 @@ export class ProducerStates {
    */
   check(
     header: RecordBatchHeader,
-    { mayGoOn = false, verification }: CheckOptions = {},
+    { allowAnySequence = false, verification }: CheckOptions = {},
   ): ProducerBatch | undefined {
     const { producerId, producerEpoch, baseSequence } = header;
     const entry = this.#producers.get(producerId);
@@ -148,7 +148,7 @@ export class ProducerStates {
       // An unknown producer must start at sequence 0. Otherwise its second batch could be accepted before its
       // first, and the first would appear to have been written. A producer whose state has expired recovers
       // from this error by bumping its epoch (KIP-360).
-      if (baseSequence === 0 || mayGoOn) return undefined;
+      if (baseSequence === 0 || allowAnySequence) return undefined;
       throw new KafkaError(
         'UNKNOWN_PRODUCER_ID',
         `producer ${producerId} is unknown to this partition and must start at sequence 0, not ${baseSequence}`,

@@ -98,7 +98,7 @@ export async function inspectCorruption(
   baseOffset: number,
   at: { readonly position: number; readonly offset: number; readonly endPosition: number },
 ): Promise<
-  Pick<Corruption, 'validBehind' | 'unwrittenSector' | 'isCutShort' | 'isPadding'> & { validAt: number }
+  Pick<Corruption, 'validAfter' | 'unwrittenSector' | 'isCutShort' | 'isPadding'> & { validAt: number }
 > {
   let unwrittenSector = false;
   let cutShort = at.position >= at.endPosition;
@@ -117,12 +117,12 @@ export async function inspectCorruption(
     unwrittenSector ||= hasUnwrittenSector(next < 0 ? bytes : bytes.subarray(0, next), position);
     if (next >= 0)
       return {
-        validBehind: true,
+        validAfter: true,
         validAt: position + next,
         unwrittenSector,
         isCutShort: cutShort,
         isPadding: false,
       };
   }
-  return { validBehind: false, validAt: -1, unwrittenSector, isCutShort: cutShort, isPadding: padding };
+  return { validAfter: false, validAt: -1, unwrittenSector, isCutShort: cutShort, isPadding: padding };
 }

@@ -17,7 +17,7 @@ export interface AclFilter {
 }
 
 /** Returns whether an ACL matches a filter, like Kafka's AclBindingFilter. */
-export function isWanted(acl: AclImage, filter: AclFilter): boolean {
+export function matchesFilter(acl: AclImage, filter: AclFilter): boolean {
   return (
     fits(filter.resourceTypeFilter, acl.resourceType, RESOURCE.any) &&
     hasWantedPattern(acl, filter) &&

@@ -76,11 +76,11 @@ export class MetadataImage extends WithFields {
 
   /** True if the broker is unfenced and its replica of the partition is not corrupt. */
   serves(brokerId: number, partition: PartitionImage): boolean {
-    return this.broker(brokerId)?.fenced === false && !this.isDamaged(brokerId, partition);
+    return this.broker(brokerId)?.fenced === false && !this.isCorrupt(brokerId, partition);
   }
 
   /** True if the broker has reported its replica of the partition as corrupt. */
-  isDamaged(
+  isCorrupt(
     brokerId: number,
     { topicId, partition }: Pick<PartitionImage, 'topicId' | 'partition'>,
   ): boolean {

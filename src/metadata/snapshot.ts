@@ -30,11 +30,11 @@ export function* encodeSnapshot(image: MetadataImage): Generator<Uint8Array> {
   const body: Uint8Array[] = [];
   for (const chunk of chunksFor(image)) {
     recordCount += chunk.length;
-    body.push(...framed(chunk, image.catalogueLevel));
+    body.push(...framed(chunk, image.featureLevel));
     yield NOTHING;
   }
   const header: MetadataRecord = { type: 'SnapshotHeader', version: SNAPSHOT_VERSION, recordCount };
-  yield* framed([header, ...level], image.catalogueLevel);
+  yield* framed([header, ...level], image.featureLevel);
   yield* body;
 }
 

@@ -4,7 +4,7 @@
  */
 import { nearest } from '../platform/text/nearest.ts';
 
-import { IDLE_CONFIGS } from './idle-configs.ts';
+import { NO_EFFECT_CONFIGS } from './no-effect-configs.ts';
 import {
   BOOLEANS,
   INT_MAX,
@@ -196,7 +196,7 @@ type TopicConfigName = keyof typeof TABLE;
 
 /** All topic config definitions by name, with the configs that have no effect last. */
 export const TOPIC_CONFIGS: ReadonlyMap<string, TopicConfigDefinition> = new Map(
-  Object.entries<TopicConfigRow>({ ...TABLE, ...IDLE_CONFIGS }).map(([name, row]) => [
+  Object.entries<TopicConfigRow>({ ...TABLE, ...NO_EFFECT_CONFIGS }).map(([name, row]) => [
     name,
     { name, ...row },
   ]),
@@ -248,7 +248,7 @@ export const CONFIG_SOURCE = {
 } as const;
 
 /** A topic config with its effective value. */
-export interface TopicConfigInForce {
+export interface EffectiveTopicConfig {
   readonly definition: TopicConfigDefinition;
   readonly value: string;
   /** `topic` when the topic sets the config itself, `dynamicDefault` when the cluster does. */
@@ -261,7 +261,7 @@ interface Configs {
 }
 
 /** Returns every config of a topic, including those that it does not set. `defaults` are those of the cluster. */
-export function topicConfigsInForce(configs: Configs, defaults: Configs): TopicConfigInForce[] {
+export function effectiveTopicConfigs(configs: Configs, defaults: Configs): EffectiveTopicConfig[] {
   return Array.from(TOPIC_CONFIGS.values(), (definition) => {
     const own = configs.get(definition.name);
     if (own !== undefined) return { definition, value: own, source: CONFIG_SOURCE.topic };

@@ -85,7 +85,7 @@ export interface Connection {
   /** Undefined on a connection without TLS. */
   readonly tls?: ConnectionTls | undefined;
   /** The node that the client requested in its URL (`?node=`), or undefined for any node. */
-  readonly askedNodeId?: number | undefined;
+  readonly targetNodeId?: number | undefined;
   /** Bytes queued by `send` and not yet written to the kernel. */
   readonly bufferedBytes: number;
   /**
@@ -164,7 +164,7 @@ export interface ListenOptions {
    * Returns the addresses (`host:port`) of all nodes. Browser pages served from one of them pass the origin
    * check.
    */
-  pagesAt?(): Iterable<string>;
+  clusterAddresses?(): Iterable<string>;
   /** Handles plain HTTP requests. If omitted, every path returns 404. */
   onHttp?(request: HttpRequest): Promise<HttpResponse>;
   /**
@@ -309,7 +309,7 @@ export interface Metric {
   /** The meaning of the metric, in one line. */
   readonly help: string;
   /** The condition under which an operator should investigate. */
-  readonly worry?: string;
+  readonly alertWhen?: string;
   /** Label names; values are given in this order. */
   readonly labels?: readonly string[];
   /** Upper bounds of a histogram's buckets, ascending. */

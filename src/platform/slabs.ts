@@ -14,13 +14,13 @@ const POISON_BYTE = 0xdb;
 
 interface SlabOptions {
   /** Overwrites released slabs, so that tests detect use after release. */
-  readonly isSpoiling?: boolean;
+  readonly poisonsReleased?: boolean;
   readonly allocate?: (bytes: number) => ArrayBuffer;
 }
 
 export class Slabs {
   readonly #allocate: (bytes: number) => ArrayBuffer;
-  readonly #isSpoiling: boolean;
+  readonly #poisonsReleased: boolean;
   readonly #lent = new WeakSet<ArrayBufferLike>();
   /**
    * Free slabs, with power-of-two sizes. They are reused in LIFO order, since the latest may still be in the
@@ -29,13 +29,13 @@ export class Slabs {
   readonly #free: ArrayBufferLike[] = [];
   #freeBytes = 0;
 
-  constructor({ isSpoiling = false, allocate = (bytes) => new ArrayBuffer(bytes) }: SlabOptions = {}) {
+  constructor({ poisonsReleased = false, allocate = (bytes) => new ArrayBuffer(bytes) }: SlabOptions = {}) {
     this.#allocate = allocate;
-    this.#isSpoiling = isSpoiling;
+    this.#poisonsReleased = poisonsReleased;
   }
 
   /** Returns an uninitialized buffer of the given size. */
-  lend(bytes: number): Uint8Array {
+  acquire(bytes: number): Uint8Array {
     const slabBytes = 2 ** Math.ceil(Math.log2(Math.max(bytes, 1)));
     const slab = this.#take(this.#free.findLastIndex(({ byteLength }) => byteLength === slabBytes));
     const lent = slab ?? this.#allocate(slabBytes);
@@ -44,9 +44,9 @@ export class Slabs {
   }
 
   /** Releases the slab that backs the given view, if any. No view of that slab may be used afterwards. */
-  giveBack({ buffer }: Uint8Array): void {
+  release({ buffer }: Uint8Array): void {
     if (!this.#lent.delete(buffer)) return;
-    if (this.#isSpoiling) new Uint8Array(buffer).fill(POISON_BYTE);
+    if (this.#poisonsReleased) new Uint8Array(buffer).fill(POISON_BYTE);
     this.#free.push(buffer);
     this.#freeBytes += buffer.byteLength;
     while (this.#freeBytes > FREE_BYTES_MAX || this.#free.length > FREE_SLABS_MAX) this.#take(0);

@@ -68,10 +68,10 @@ export function encodeRequest<Request>(
   correlationId: number,
   clientId: string | null,
   body: Request,
-  catalogueVersion = PROTOCOL_VERSION,
+  protocolVersion = PROTOCOL_VERSION,
 ): Uint8Array[] {
   const header = { apiKey: api.key, apiVersion, correlationId, clientId };
-  return encodeMessage(requestHeaderCodec, header, api.msgpack.request, body, catalogueVersion);
+  return encodeMessage(requestHeaderCodec, header, api.msgpack.request, body, protocolVersion);
 }
 
 /**
@@ -83,7 +83,7 @@ export function encodeResponse<Response>(
   api: Api<unknown, Response>,
   correlationId: number,
   body: Response,
-  catalogueVersion = PROTOCOL_VERSION,
+  protocolVersion = PROTOCOL_VERSION,
   bytesMax = Number.POSITIVE_INFINITY,
 ): Uint8Array[] {
   const parts = encodeMessage(
@@ -91,7 +91,7 @@ export function encodeResponse<Response>(
     { correlationId },
     api.msgpack.response,
     body,
-    catalogueVersion,
+    protocolVersion,
   );
   if ((parts[0]?.length ?? 0) > bytesMax) throw new MessageLimitError('responseBytesMax', bytesMax);
   return parts;

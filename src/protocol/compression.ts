@@ -11,7 +11,7 @@ export type CompressionName = keyof typeof COMPRESSION;
 export type CompressionId = (typeof COMPRESSION)[CompressionName];
 
 /** The maximum decompressed size of a batch. */
-export const OPENED_BYTES_MAX = 64 * 1024 * 1024;
+export const DECOMPRESSED_BYTES_MAX = 64 * 1024 * 1024;
 
 /**
  * Charges the fixed cost of a frame or block, expressed as the number of output bytes that take as long to

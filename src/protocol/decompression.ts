@@ -1,7 +1,7 @@
 /** Decompresses the records of a batch within a limit on both the output and the work. */
 
 import { tooLarge } from './codecs/corrupt.ts';
-import { codecOf, OPENED_BYTES_MAX } from './compression.ts';
+import { codecOf, DECOMPRESSED_BYTES_MAX } from './compression.ts';
 import { RecordBatchError } from './record-batch-error.ts';
 
 /** Returns the decompressed records of a batch. `compression` is an id of `COMPRESSION`. */
@@ -19,7 +19,7 @@ const SMALL_OUTPUT_BYTES = 4 * 2 ** 20;
 
 /** Decompresses a batch up to the maximum decompressed size. */
 export const decompress: Decompressor = (compression, body) =>
-  decompressWithin(compression, body, OPENED_BYTES_MAX).records;
+  decompressWithin(compression, body, DECOMPRESSED_BYTES_MAX).records;
 
 /**
  * Throws if a batch is unusually expensive to decompress. For code on a broker's event loop that prefers an
@@ -27,7 +27,7 @@ export const decompress: Decompressor = (compression, body) =>
  */
 export const decompressIfCheap: Decompressor = (compression, body) => {
   const bytesMax = Math.max(SMALL_OUTPUT_BYTES, ORDINARY_RATIO_MAX * body.length);
-  return decompressWithin(compression, body, Math.min(bytesMax, OPENED_BYTES_MAX)).records;
+  return decompressWithin(compression, body, Math.min(bytesMax, DECOMPRESSED_BYTES_MAX)).records;
 };
 
 /**

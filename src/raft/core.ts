@@ -105,8 +105,8 @@ export class RaftCore {
       case 'changeVoters':
         changeVoters(s, input.change, input.askedMs);
         break;
-      case 'catalogueLevel':
-        s.catalogueLevel = input.level;
+      case 'featureLevel':
+        s.featureLevel = input.level;
         break;
       case 'confirm':
         requestRead(s, input.token, nowMs);

@@ -17,7 +17,7 @@ export interface StateMachine {
   snapshot(): Iterable<Uint8Array>;
   restore(index: number, bytes: Uint8Array): void;
   /** Returns the cluster's feature level according to the entries applied so far. */
-  catalogueLevel(): number;
+  featureLevel(): number;
   /** Checks that this node can read entries that may be committed. @throws RaftError CATALOGUE_TOO_OLD */
   check(entries: readonly Entry[]): void;
   /** Called when this node is leader and has applied all entries up to its epoch's no-op at `lastIndex`. */
@@ -255,9 +255,9 @@ export class RaftDriver {
 
   #learnLevel(): void {
     const { core, stateMachine, platform } = this.#options;
-    const level = stateMachine.catalogueLevel();
-    if (level === core.state.catalogueLevel) return;
-    this.#effects.push(...core.step({ kind: 'catalogueLevel', level }, platform.clock.monotonicMs()));
+    const level = stateMachine.featureLevel();
+    if (level === core.state.featureLevel) return;
+    this.#effects.push(...core.step({ kind: 'featureLevel', level }, platform.clock.monotonicMs()));
   }
 
   #reply(token: number, response: Response): void {

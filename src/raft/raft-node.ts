@@ -88,7 +88,7 @@ export interface RaftNodeOptions {
    * Called with the voters and addresses from a peer's hello response, which may include a leader unknown to
    * this node.
    */
-  readonly onVotersTold?: (voters: readonly Voter[]) => void;
+  readonly onVotersReported?: (voters: readonly Voter[]) => void;
   /** Called with the log that was found on disk. The node applies and sends nothing before the promise resolves. */
   readonly onRecovered?: (log: {
     readonly voters: readonly Voter[];
@@ -167,7 +167,7 @@ export class RaftNode {
     return this.#core?.state.voters ?? [];
   }
   /** Voter slots reserved for nodes whose disks were wiped, until they rejoin with their new directory ids. */
-  get vacantSeats(): readonly Voter[] {
+  get vacantSlots(): readonly Voter[] {
     return this.#core?.state.log.voterSet.vacant ?? [];
   }
   /** True if this node is a voter. False until it has joined a cluster. */
@@ -178,12 +178,12 @@ export class RaftNode {
   get awaitsVote(): boolean {
     return this.#core?.state.awaitsVote ?? false;
   }
-  get #catalogueVersion(): number {
+  get #protocolVersion(): number {
     return this.#options.catalogueVersion ?? PROTOCOL_VERSION;
   }
   /** The cluster's feature level according to the entries applied on this node. */
-  get #catalogueLevel(): number {
-    return this.#core?.state.catalogueLevel ?? OLDEST_PROTOCOL_VERSION;
+  get #featureLevel(): number {
+    return this.#core?.state.featureLevel ?? OLDEST_PROTOCOL_VERSION;
   }
   /** True while `propose` is allowed. */
   get canPropose(): boolean {
@@ -244,7 +244,7 @@ export class RaftNode {
       self: this.#self,
       voters,
       alone: bootstrapAlone,
-      catalogueVersion: this.#catalogueVersion,
+      catalogueVersion: this.#protocolVersion,
       timers,
       random,
       logger,
@@ -273,7 +273,7 @@ export class RaftNode {
       snapshot: header,
       entries,
       limits: this.#limits,
-      catalogueLevel: stateMachine.catalogueLevel(),
+      featureLevel: stateMachine.featureLevel(),
       randomSeed: Math.floor(platform.random.float() * 2 ** 32),
       isCreator: this.#isCreator,
     };
@@ -423,8 +423,8 @@ export class RaftNode {
     else if (clusterId !== null && this.clusterId !== undefined && clusterId !== this.clusterId) {
       this.#refused.foreign(this.clusterId, clusterId);
       error = 'INCONSISTENT_CLUSTER_ID';
-    } else if (this.#catalogueLevel > catalogueVersion) {
-      this.#refused.tooOld(nodeId, catalogueVersion, this.#catalogueLevel);
+    } else if (this.#featureLevel > catalogueVersion) {
+      this.#refused.tooOld(nodeId, catalogueVersion, this.#featureLevel);
       error = 'UNSUPPORTED_VERSION';
     } else if (observe && clusterId !== null) {
       if (port > 0) this.#options.onAnnounced?.(nodeId, { host, port });
@@ -445,17 +445,17 @@ export class RaftNode {
     const { api, body } = toWire(request, to, {
       clusterId: this.clusterId ?? '',
       self: { ...this.#self, endpoint: this.#options.endpoint?.() },
-      catalogueVersion: this.#catalogueVersion,
-      catalogueLevel: this.#catalogueLevel,
+      catalogueVersion: this.#protocolVersion,
+      featureLevel: this.#featureLevel,
     });
     const wire = await this.#options.send(to.id, api, body);
     const { errorCode } = wire as { readonly errorCode: number };
     if (errorCode === ERROR_CODE.UNSUPPORTED_VERSION)
-      this.#options.platform.crash(tooOld(this.#catalogueVersion));
+      this.#options.platform.crash(tooOld(this.#protocolVersion));
     if (errorCode === ERROR_CODE.INCONSISTENT_CLUSTER_ID)
       this.#refused.foreign(this.clusterId, `that of node ${to.id}`);
     if (errorCode !== ERROR_CODE.NONE) return undefined;
-    if (request.type === 'hello') this.#options.onVotersTold?.(reportedVoters(wire));
+    if (request.type === 'hello') this.#options.onVotersReported?.(reportedVoters(wire));
     return responseFromWire(request, wire);
   }
 

@@ -27,7 +27,7 @@ export interface RaftStart {
   readonly entries: readonly Entry[];
   readonly limits: RaftLimits;
   /** The cluster's feature level. Defaults to the highest supported level. */
-  readonly catalogueLevel?: number;
+  readonly featureLevel?: number;
   /** A 32-bit seed for the election timeouts. It must differ between nodes to avoid repeated split votes. */
   readonly randomSeed: number;
   /** True for the node that has just created the cluster. */
@@ -58,7 +58,7 @@ export class RaftState {
   commitIndex: number;
   appliedIndex: number;
   snapshot: SnapshotMeta;
-  catalogueLevel: number;
+  featureLevel: number;
 
   /** The highest epoch whose hard state is known to be durable. */
   syncedEpoch: number;
@@ -109,7 +109,7 @@ export class RaftState {
     this.syncedEpoch = this.epoch;
     this.votedFor = start.hardState.votedFor;
     this.snapshot = start.snapshot;
-    this.catalogueLevel = start.catalogueLevel ?? PROTOCOL_VERSION;
+    this.featureLevel = start.featureLevel ?? PROTOCOL_VERSION;
     this.commitIndex = start.snapshot.index;
     this.appliedIndex = start.snapshot.index;
     this.#random = start.randomSeed >>> 0;
@@ -168,7 +168,7 @@ export class RaftState {
 
   /** True if the feature level allows voter sets in log entries. Older releases would drop them. */
   get mayNameVoters(): boolean {
-    return this.catalogueLevel >= FEATURE_LEVEL.voterSets;
+    return this.featureLevel >= FEATURE_LEVEL.voterSets;
   }
 
   get quorumSize(): number {

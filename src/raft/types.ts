@@ -202,7 +202,7 @@ export type Input =
   /** An operator changes the voters. `checkVoterChange` must have allowed the change as of `askedMs`. */
   | { readonly kind: 'changeVoters'; readonly change: VoterChange; readonly askedMs: number }
   /** The applied entries have changed the cluster's feature level. */
-  | { readonly kind: 'catalogueLevel'; readonly level: number }
+  | { readonly kind: 'featureLevel'; readonly level: number }
   /** Requests a leadership confirmation. The result is a `confirmed` effect with the same token. */
   | { readonly kind: 'confirm'; readonly token: number }
   /** Replicates the pending proposals. Those from one event loop iteration are batched. */

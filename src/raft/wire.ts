@@ -28,14 +28,14 @@ export interface WireRequest {
 export interface Sender {
   readonly clusterId: string;
   readonly self: Voter;
-  /** The highest protocol version that this node supports. `catalogueLevel` is the cluster's feature level. */
+  /** The highest protocol version that this node supports. `featureLevel` is the cluster's feature level. */
   readonly catalogueVersion: number;
-  readonly catalogueLevel: number;
+  readonly featureLevel: number;
 }
 
 /** Converts a core request to a protocol message. A snapshot request must already contain its chunk. */
 export function toWire(request: Request, to: ReplicaKey, sender: Sender): WireRequest {
-  const { clusterId, self, catalogueVersion, catalogueLevel } = sender;
+  const { clusterId, self, catalogueVersion, featureLevel } = sender;
   const target = { clusterId, voterId: to.id, voterDirectoryId: to.directoryId };
   switch (request.type) {
     case 'vote': {
@@ -81,7 +81,7 @@ export function toWire(request: Request, to: ReplicaKey, sender: Sender): WireRe
         totalBytes: snapshot.sizeBytes,
         crc: snapshot.crc,
         chunk,
-        voterSet: catalogueLevel >= FEATURE_LEVEL.voterSets ? encodeVoterSet(snapshot.voterSet) : NONE,
+        voterSet: featureLevel >= FEATURE_LEVEL.voterSets ? encodeVoterSet(snapshot.voterSet) : NONE,
       };
       return { api: InstallSnapshot, body };
     }

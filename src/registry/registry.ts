@@ -14,7 +14,7 @@
  */
 
 import type { OdradekClient } from '../client/index.ts';
-import { LineLimit } from '../platform/logging/line-limit.ts';
+import { LogRateLimiter } from '../platform/logging/log-rate-limiter.ts';
 import { silentMeter } from '../platform/metrics/silent-meter.ts';
 import type { HttpRequest, HttpResponse, Platform } from '../platform/ports.ts';
 import { HttpRouter } from '../transport/http-router.ts';
@@ -40,7 +40,7 @@ export class Registry {
   readonly #admin: ReturnType<OdradekClient['admin']>;
   readonly #ports: Ports;
   readonly #defaultRouter: HttpRouter;
-  readonly #lines = new LineLimit();
+  readonly #lines = new LogRateLimiter();
 
   constructor(client: OdradekClient, ports: Ports, limits: SchemaLimits) {
     this.#topic = new SchemasTopic(client, ports, limits);
@@ -73,7 +73,7 @@ export class Registry {
     // Callers choose the names of contexts, so their routers are not cached.
     const router = context === DEFAULT_CONTEXT ? this.#defaultRouter : this.#routerFor(context);
     try {
-      const response = await router.answer({ ...request, url: rest ?? request.url });
+      const response = await router.handle({ ...request, url: rest ?? request.url });
       if (response.contentType !== undefined) return response;
       throw new RegistryError(response.status, `HTTP ${response.status} ${String(response.body).trim()}`);
     } catch (error) {
@@ -94,7 +94,7 @@ export class Registry {
     for (const route of registryRoutes(this.#topic, context, clusterId)) {
       const hasBody = route.method === 'POST' || route.method === 'PUT';
       const limit = hasBody ? { bodyBytesMax: BODY_BYTES_MAX } : {};
-      router.add({ ...route, ...limit, answer: (call) => runRoute(route, call) });
+      router.add({ ...route, ...limit, handle: (call) => runRoute(route, call) });
     }
     return router;
   }

@@ -42,7 +42,7 @@ export interface RegistryHost {
   listenForHttp(options: HttpListenOptions): Promise<Listener>;
   /** Authorizes callers by their ACLs on the `_schemas` topic. */
   readonly httpAccess: {
-    refusal(
+    rejection(
       request: HttpRequest,
       operation: 'read',
       resource: 'topic',
@@ -52,7 +52,7 @@ export interface RegistryHost {
       request: HttpRequest,
       action: typeof WRITE,
       execute: () => Promise<HttpResponse>,
-      reword: (refusal: HttpResponse) => HttpResponse,
+      reword: (rejection: HttpResponse) => HttpResponse,
     ): Promise<HttpResponse>;
   };
   /** The broker validates the schema ids of produced records against this. */
@@ -111,8 +111,8 @@ export async function serveRegistry(node: RegistryHost): Promise<number | undefi
     const request = { ...sent, url: withoutLastSlash(sent.url) };
     const execute = async () => (await registry()).handleRequest(request);
     if (!isRead(request)) return node.httpAccess.change(request, WRITE, execute, asRegistryError);
-    const refusal = await node.httpAccess.refusal(request, 'read', 'topic', TOPIC);
-    return refusal ? asRegistryError(refusal) : execute();
+    const rejection = await node.httpAccess.rejection(request, 'read', 'topic', TOPIC);
+    return rejection ? asRegistryError(rejection) : execute();
   };
   node.http.mount('registry', handleRequest);
   node.schemaValidator.directory = {

@@ -13,7 +13,7 @@ import type { Partition } from './partition.ts';
 import type { FetchedPartition } from './partition-follower-core.ts';
 import type { Fetcher, PartitionLeader } from './partition-leader.ts';
 import { consumerWith, type FetchEntry, type Reader } from './partition-reader.ts';
-import { fetchRejection } from './refusals.ts';
+import { fetchRejection } from './rejections.ts';
 import type { ReplicationEvents } from './replication-events.ts';
 import type { ReplicationLimits } from './types.ts';
 import type { ParkedFetch } from './waiters.ts';

@@ -4,7 +4,7 @@
  */
 
 import { asError } from '../platform/as-error.ts';
-import { SharedLines } from '../platform/logging/shared-lines.ts';
+import { PartitionLogAggregator } from '../platform/logging/partition-log-aggregator.ts';
 import type { Clock, Logger, Timers } from '../platform/ports.ts';
 import { ERROR_CODE, errorDefinition } from '../protocol/errors.ts';
 import type { AlterPartitionRequest, AlterPartitionResponse } from '../protocol/messages/alter-partition.ts';
@@ -92,7 +92,7 @@ export class IsrUpdater {
       );
     }
     const nowMs = clock.monotonicMs();
-    const lines = new SharedLines(logger);
+    const lines = new PartitionLogAggregator(logger);
     for (const { partition, proposal } of sent) {
       const outcome = outcomeFor(response, partition);
       const settled = partition.core.onAlterOutcome(proposal.id, outcome, nowMs);

@@ -28,7 +28,7 @@ import { Partition } from './partition.ts';
 import type { PartitionFollower } from './partition-follower.ts';
 import type { DeletedRecords, PartitionLeader, ProducedPartition } from './partition-leader.ts';
 import { consumerWith, type EpochEndOffset, type ListedOffset } from './partition-reader.ts';
-import { produceRejection } from './refusals.ts';
+import { produceRejection } from './rejections.ts';
 import { ReplicaFetcher } from './replica-fetcher.ts';
 import { ReplicationEvents } from './replication-events.ts';
 import {
@@ -81,7 +81,7 @@ export class ReplicaManager {
   readonly #isrUpdater: IsrUpdater;
   readonly #host: PartitionHost;
   readonly #events: ReplicationEvents;
-  readonly #damaged = new Set<PartitionId>();
+  readonly #corruptReplicas = new Set<PartitionId>();
   #brokerEpoch = -1;
   #fenced = false;
   #closed = false;
@@ -173,8 +173,8 @@ export class ReplicaManager {
   }
 
   /** Returns the local replicas that are corrupt and not yet rebuilt. */
-  damaged(): PartitionId[] {
-    return Array.from(this.#damaged, ({ topicId, partition }) => ({ topicId, partition }));
+  corruptReplicas(): PartitionId[] {
+    return Array.from(this.#corruptReplicas, ({ topicId, partition }) => ({ topicId, partition }));
   }
 
   partition(topicId: string, partition: number): Partition | undefined {
@@ -358,9 +358,9 @@ export class ReplicaManager {
   }
 
   #onCorruptionChanged(partition: PartitionId, isCorrupt: boolean): void {
-    if (isCorrupt === this.#damaged.has(partition)) return;
-    if (isCorrupt) this.#damaged.add(partition);
-    else this.#damaged.delete(partition);
+    if (isCorrupt === this.#corruptReplicas.has(partition)) return;
+    if (isCorrupt) this.#corruptReplicas.add(partition);
+    else this.#corruptReplicas.delete(partition);
     this.#options.onCorruptionChanged?.();
   }
 

@@ -1,7 +1,7 @@
 /** The part of the serdes that all formats share: registering, looking up and caching schemas. */
 
 import type { Serde } from '../client/index.ts';
-import { reusing } from '../client/serde.ts';
+import { bufferReusingVariants } from '../client/serde.ts';
 import { asError } from '../platform/as-error.ts';
 import type { RecordHeader } from '../protocol/record-batch-builder.ts';
 import { Input, Output, type Writer } from './bytes.ts';
@@ -162,7 +162,7 @@ export function schemaSerde<T>(format: SerdeFormat<T>, options: SchemaOptions): 
   };
   const write = intoBuffer();
   const serialize = (value: T, topic: string) => new Uint8Array(write(value, topic));
-  reusing.set(serialize, intoBuffer);
+  bufferReusingVariants.set(serialize, intoBuffer);
   return {
     prepare: (topic) => writers.load(topic),
     serialize,

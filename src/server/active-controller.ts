@@ -68,8 +68,8 @@ export class ActiveController {
     });
     this.coordinator = new GroupCoordinator({
       ...ports,
-      mayKnow: ({ principal, clientHost }, topic) =>
-        typeof principal !== 'string' || access.mayKnow(principal, clientHost, topic),
+      canDescribeTopic: ({ principal, clientHost }, topic) =>
+        typeof principal !== 'string' || access.canDescribeTopic(principal, clientHost, topic),
       log: this.controller,
       limits,
     });

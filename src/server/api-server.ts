@@ -60,8 +60,8 @@ export function apiServer(context: BrokerContext, { config, platform, raft, peer
     mustPeersAuthenticate: mustNodesAuthenticate(config),
     peerHandshakeMs: limits.electionTimeoutMs,
     principalOf: certificatePrincipal(config.security.tls),
-    isLoginRequired: requiresAuthentication(config),
-    passOn: (connection, id, listener) => proxy.connect(connection, id, listener),
+    requiresAuthentication: requiresAuthentication(config),
+    proxy: (connection, id, listener) => proxy.connect(connection, id, listener),
     routes: [
       ...brokerRoutes(context).map((each) => throttle.limited(each)),
       ...RAFT_APIS.map((api) => raftRoute(api as Api<unknown, unknown>)),

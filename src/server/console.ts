@@ -1,5 +1,5 @@
 import type { MetadataImage } from '../metadata/image.ts';
-import { leadsTo } from '../platform/text/address.ts';
+import { pointsTo } from '../platform/text/address.ts';
 import type { HttpCall, HttpRoute } from '../transport/http-router.ts';
 import { StaticFiles } from '../transport/static-files.ts';
 import { NODE_LISTENER } from './listener-config.ts';
@@ -34,8 +34,8 @@ export function consoleRoutes(directory: string, image: () => Pick<MetadataImage
     {
       method: 'GET',
       path: '/',
-      async answer(call) {
-        const page = await files.answer('index.html', call.headers);
+      async handle(call) {
+        const page = await files.handle('index.html', call.headers);
         const headers = { ...page.headers, 'content-security-policy': policy(...nodesFor(call, image())) };
         return { ...page, headers };
       },
@@ -43,7 +43,7 @@ export function consoleRoutes(directory: string, image: () => Pick<MetadataImage
     {
       method: 'GET',
       path: '/console/:file',
-      answer: ({ headers, params: { file = '' } }) => files.answer(file, headers),
+      handle: ({ headers, params: { file = '' } }) => files.handle(file, headers),
     },
   ];
 }
@@ -64,7 +64,7 @@ function nodesFor(
   const nodes = [...brokers.values()].flatMap(({ listeners }) =>
     listeners.filter(({ name }) => name === NODE_LISTENER),
   );
-  if (!URL.canParse(page) || !nodes.some((node) => leadsTo(page, node.host, node.port))) return [];
+  if (!URL.canParse(page) || !nodes.some((node) => pointsTo(page, node.host, node.port))) return [];
   return nodes
     .filter((node) => NAMEABLE.test(node.host))
     .flatMap((node) => [`${http}://${node.host}:${node.port}`, `${ws}://${node.host}:${node.port}`]);

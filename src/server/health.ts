@@ -25,9 +25,9 @@ export interface Health {
  */
 export function healthRoutes(health: () => Health): HttpRoute[] {
   return [
-    { method: 'GET', path: '/healthz', answer: () => ({ status: 200, body: 'ok\n' }) },
-    { method: 'GET', path: '/readyz', answer: () => probeResponse('ready', health().waitingFor) },
-    { method: 'GET', path: '/insyncz', answer: () => probeResponse('in sync', outOfSync(health())) },
+    { method: 'GET', path: '/healthz', handle: () => ({ status: 200, body: 'ok\n' }) },
+    { method: 'GET', path: '/readyz', handle: () => probeResponse('ready', health().waitingFor) },
+    { method: 'GET', path: '/insyncz', handle: () => probeResponse('in sync', outOfSync(health())) },
   ];
 }
 

@@ -8,7 +8,7 @@ import type { NodeConfig } from './config.ts';
 import { type ListenerConfig, listenerConfigs, NODE_LISTENER } from './listener-config.ts';
 import { openListeners } from './security-settings.ts';
 
-type HttpOptions = Pick<ListenOptions, 'onHttp' | 'pagesAt'>;
+type HttpOptions = Pick<ListenOptions, 'onHttp' | 'clusterAddresses'>;
 
 /** Opens and tracks a node's configured listeners. */
 export class Listeners {

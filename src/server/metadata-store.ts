@@ -16,7 +16,7 @@ interface Entry {
  * listeners in the order in which they subscribed.
  */
 export class MetadataStore {
-  readonly #catalogueVersion: number;
+  readonly #protocolVersion: number;
   #image = MetadataImage.EMPTY;
   readonly #listeners: ImageListener[] = [];
 
@@ -25,7 +25,7 @@ export class MetadataStore {
    * applying records of a higher level.
    */
   constructor(catalogueVersion: number) {
-    this.#catalogueVersion = catalogueVersion;
+    this.#protocolVersion = catalogueVersion;
   }
 
   get image(): MetadataImage {
@@ -41,13 +41,13 @@ export class MetadataStore {
     let image = this.#image;
     for (const { index, payload } of entries) {
       image = image.apply(decodeRecords(payload), index);
-      this.#mustRead(image.catalogueLevel);
+      this.#mustRead(image.featureLevel);
     }
     this.#publish(image);
   }
 
-  catalogueLevel(): number {
-    return this.#image.catalogueLevel;
+  featureLevel(): number {
+    return this.#image.featureLevel;
   }
 
   /**
@@ -68,7 +68,7 @@ export class MetadataStore {
   }
 
   #mustRead(level: number | undefined): void {
-    if (level !== undefined && level > this.#catalogueVersion) throw tooOld(this.#catalogueVersion);
+    if (level !== undefined && level > this.#protocolVersion) throw tooOld(this.#protocolVersion);
   }
 
   #publish(after: MetadataImage): void {

@@ -21,31 +21,31 @@ export const SERVER_METRICS = {
     name: 'odradek_ready',
     type: 'gauge',
     help: '1 if the node is ready to serve requests, otherwise 0; /readyz reports what it is waiting for',
-    worry: 'it stays 0',
+    alertWhen: 'it stays 0',
   },
   controllerId: {
     name: 'odradek_controller_id',
     type: 'gauge',
     help: 'The node id of the active controller as known to this node, or -1 if there is none',
-    worry: 'nodes disagree, or it stays -1',
+    alertWhen: 'nodes disagree, or it stays -1',
   },
   fenced: {
     name: 'odradek_broker_fenced',
     type: 'gauge',
     help: '1 if this broker is fenced and serves no partitions, because it is starting or its controller session has expired',
-    worry: 'it stays 1',
+    alertWhen: 'it stays 1',
   },
   groupLag: {
     name: 'odradek_group_lag_records',
     type: 'gauge',
     labels: ['group', 'topic', 'partition'],
     help: "Consumer lag: records between a group's committed offset and the high watermark. Each partition's leader reports it, and includes at most 10,000 empty groups",
-    worry: 'it keeps growing',
+    alertWhen: 'it keeps growing',
   },
 } satisfies Record<string, Metric>;
 
 /** Every metric of a node, beginning with those that an operator looks at first. */
-export function metricCatalogue(): Metric[] {
+export function allMetrics(): Metric[] {
   const layers: Record<string, Metric>[] = [
     SERVER_METRICS,
     CONTROLLER_METRICS,
@@ -87,9 +87,9 @@ export function sampleGroupLag(image: MetadataImage, replicas: ReplicaManager, s
  */
 export function metricsRoutes(meter: Meter | undefined, access: HttpAccess): HttpRoute[] {
   if (!meter) return [];
-  const answer = async (call: HttpCall): Promise<HttpResponse> => {
-    const rejection = await access.refusal(call, 'describe', 'cluster', CLUSTER_NAME);
+  const handle = async (call: HttpCall): Promise<HttpResponse> => {
+    const rejection = await access.rejection(call, 'describe', 'cluster', CLUSTER_NAME);
     return rejection ?? { status: 200, ...(await meter.scrape()) };
   };
-  return [{ method: 'GET', path: '/metrics', answer }];
+  return [{ method: 'GET', path: '/metrics', handle }];
 }

@@ -111,8 +111,8 @@ export class OdradekNode {
     this.config = config;
     this.logs = logs;
     this.store = new MetadataStore(config.catalogueVersion);
-    logs.mayCompact = () => this.store.catalogueLevel() >= FEATURE_LEVEL.compaction;
-    logs.mayPad = () => this.store.catalogueLevel() >= FEATURE_LEVEL.segmentPadding;
+    logs.mayCompact = () => this.store.featureLevel() >= FEATURE_LEVEL.compaction;
+    logs.mayPad = () => this.store.featureLevel() >= FEATURE_LEVEL.segmentPadding;
     this.#platform = platform;
     this.#logger = platform.logger;
     this.#identity = identity;
@@ -233,8 +233,8 @@ export class OdradekNode {
    */
   async start(): Promise<{ readonly joined: Promise<void> }> {
     await this.#listeners.open({
-      onHttp: (request) => this.http.answer(request),
-      pagesAt: () => addressesIn(this.store.image),
+      onHttp: (request) => this.http.handle(request),
+      clusterAddresses: () => addressesIn(this.store.image),
     });
     const { host, healthPort: port } = this.config;
     // An orchestrator's probes have no client certificate, and should not have to change when TLS is turned on.
@@ -244,7 +244,7 @@ export class OdradekNode {
         host,
         port,
         isPlain: true,
-        onHttp: (request) => this.#probes.answer(request),
+        onHttp: (request) => this.#probes.handle(request),
       });
     return { joined: this.#join() };
   }
@@ -348,13 +348,13 @@ export class OdradekNode {
       endpoint: () => this.#listeners.endpoint,
       onRecovered: (log) => this.#locate(log),
       onAnnounced: (id, endpoint) => this.#peers.announced(id, endpoint),
-      onVotersTold: (voters) => this.#peers.reported(voters),
+      onVotersReported: (voters) => this.#peers.reported(voters),
       onChange: () => this.#onQuorumChange(),
       stateMachine: {
         apply: (entries) => this.store.apply(entries),
         snapshot: () => this.store.snapshot(),
         restore: (index, bytes) => this.store.restore(index, bytes),
-        catalogueLevel: () => this.store.catalogueLevel(),
+        featureLevel: () => this.store.featureLevel(),
         check: (entries) => this.store.check(entries),
         onLeader: (epoch) => this.#active.onLeader(epoch),
         onNotLeader: () => this.#active.onNotLeader(),
@@ -374,7 +374,7 @@ export class OdradekNode {
       // case the first ends in a split vote.
       isolationTimeoutMs: limits.brokerSessionTimeoutMs + 2 * limits.electionTimeoutMs,
       metadataIndex: () => this.store.image.index,
-      corruptReplicas: () => this.replicas.damaged(),
+      corruptReplicas: () => this.replicas.corruptReplicas(),
       machine: machine ?? null,
       onFenced: (fenced) => this.replicas.setFenced(fenced),
       onTooOld: () => this.#platform.crash(tooOld(catalogueVersion)),
@@ -407,10 +407,10 @@ export class OdradekNode {
       fetchFrom: (brokerId, request, timeoutMs) =>
         this.#peers.call('fetch', brokerId, Fetch, request, timeoutMs),
       onCannotLead: () => this.#lifecycle.goOffline(),
-      canReportCorruption: () => this.store.catalogueLevel() >= FEATURE_LEVEL.offlineReplicas,
-      isCorruptionKnown: (partition) => this.store.image.isDamaged(nodeId, partition),
+      canReportCorruption: () => this.store.featureLevel() >= FEATURE_LEVEL.offlineReplicas,
+      isCorruptionKnown: (partition) => this.store.image.isCorrupt(nodeId, partition),
       rackOf: (brokerId) =>
-        this.store.catalogueLevel() >= FEATURE_LEVEL.fetchFromFollower
+        this.store.featureLevel() >= FEATURE_LEVEL.fetchFromFollower
           ? (this.store.image.brokers.get(brokerId)?.rack ?? null)
           : null,
       copyBytesPerSecMax: () => copyRateOf(this.store.image, nodeId),
@@ -460,7 +460,7 @@ export class OdradekNode {
       image: () => this.#storedAddresses.image,
       clusterId: () => this.raft.clusterId,
       brokerEpoch: () => this.#lifecycle.brokerEpoch,
-      describeQuorum: () => quorumResponse(this.raft.describe(), this.controller.catalogue()),
+      describeQuorum: () => quorumResponse(this.raft.describe(), this.controller.featureLevels()),
     };
   }
 
@@ -472,7 +472,7 @@ export class OdradekNode {
       this.replicas.setBrokerEpoch(registered.epoch);
       if (this.#wasMember)
         removeStrayLogs(this.store.image, this.config.nodeId, this.logs, this.replicas, this.#logger);
-      void this.logs.lossTold();
+      void this.logs.markLossReported();
     }
     if (this.#lifecycle.fenced) this.#lifecycle.poke();
   }

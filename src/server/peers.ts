@@ -12,8 +12,8 @@ import type { Api } from '../protocol/api.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import { type OriginalCaller, ProxyConnection } from '../protocol/messages/proxy-connection.ts';
 import type { Endpoint, Voter } from '../raft/types.ts';
-import type { Login } from '../transport/login.ts';
 import { RpcClient } from '../transport/rpc-client.ts';
+import type { ClientAuthenticator } from '../transport/sasl-client.ts';
 import type { NodeConfig } from './config.ts';
 import { type AddressSources, PeerAddresses } from './peer-addresses.ts';
 import { addressOf } from './voter-addresses.ts';
@@ -32,7 +32,7 @@ export interface PeersOptions {
   /** `wss` if connections to other nodes use TLS. */
   readonly scheme: 'ws' | 'wss';
   /** Returns this node's SASL client, or undefined if no cluster secret is configured. */
-  login(): Login | undefined;
+  login(): ClientAuthenticator | undefined;
   /** The voters that the configuration names. */
   readonly configured: readonly { readonly id: number; readonly host: string; readonly port: number }[];
   /** The current voters of the quorum. */

@@ -18,7 +18,7 @@ import { addressOf } from './voter-addresses.ts';
 /** Converts the Raft node's view of the quorum to a DescribeQuorum response. */
 export function quorumResponse(
   quorum: QuorumDescription | undefined,
-  catalogue: ReturnType<Controller['catalogue']>,
+  featureLevels: ReturnType<Controller['featureLevels']>,
 ): DescribeQuorumResponse {
   return {
     errorCode: 0,
@@ -27,8 +27,8 @@ export function quorumResponse(
     highWatermark: quorum?.commitIndex ?? 0,
     currentVoters: quorum?.voters.map(replica) ?? [],
     observers: quorum?.observers.map(replica) ?? [],
-    catalogueLevel: catalogue?.level ?? OLDEST_PROTOCOL_VERSION,
-    catalogueHeldBackBy: [...(catalogue?.heldBackBy ?? [])],
+    catalogueLevel: featureLevels?.level ?? OLDEST_PROTOCOL_VERSION,
+    catalogueHeldBackBy: [...(featureLevels?.heldBackBy ?? [])],
   };
 }
 

@@ -8,7 +8,7 @@ import { ScramClient } from '../security/scram-client.ts';
 import { escapedTwice } from '../security/subject-names.ts';
 import type { TokenCheck } from '../security/tokens.ts';
 import { issuerKeys } from '../transport/issuer-keys.ts';
-import { type Login, saslLogin } from '../transport/login.ts';
+import { type ClientAuthenticator, saslAuthenticator } from '../transport/sasl-client.ts';
 import type { NodeConfig } from './config.ts';
 import { type ListenerConfig, listenerConfigs, NODE_LISTENER } from './listener-config.ts';
 
@@ -17,11 +17,14 @@ import { type ListenerConfig, listenerConfigs, NODE_LISTENER } from './listener-
  * secret itself. With `acceptUnprovenNodes`, nodes that do not have the secret yet are contacted without
  * authentication.
  */
-export function nodeAuthentication({ nodeId, security }: NodeConfig, random: Random): Login | undefined {
+export function nodeAuthentication(
+  { nodeId, security }: NodeConfig,
+  random: Random,
+): ClientAuthenticator | undefined {
   const { clusterSecret: password, acceptUnprovenNodes: isOptional } = security;
   if (password === undefined) return undefined;
   const scram = new ScramClient({ username: `node-${nodeId}`, password }, nodeDigests, random);
-  return saslLogin({ mechanism: CLUSTER_SECRET, messages: () => scram.messages(), isOptional });
+  return saslAuthenticator({ mechanism: CLUSTER_SECRET, messages: () => scram.messages(), isOptional });
 }
 
 /**

@@ -17,7 +17,7 @@ export interface HttpRoute {
   /** The maximum body size. If omitted, the body is not read. */
   readonly bodyBytesMax?: number;
   /** Handles a request. If it throws, the listener logs the error and responds with 500. */
-  answer(call: HttpCall): HttpResponse | Promise<HttpResponse>;
+  handle(call: HttpCall): HttpResponse | Promise<HttpResponse>;
 }
 
 interface KnownRoute {
@@ -43,7 +43,7 @@ export class HttpRouter {
     this.#mounted.set(segment, handler);
   }
 
-  async answer(request: HttpRequest): Promise<HttpResponse> {
+  async handle(request: HttpRequest): Promise<HttpResponse> {
     const { method, url, headers, remote, isEncrypted, readBody } = request;
     const [, segment = '', rest = ''] = /^\/([^/?]*)(.*)$/s.exec(url) ?? [];
     const mounted = this.#mounted.get(segment);
@@ -63,7 +63,7 @@ export class HttpRouter {
     if (body === 413) return { status: 413, body: `the body is larger than ${bodyBytesMax} bytes\n` };
     if (body === 408) return { status: 408, body: 'the body did not arrive in time\n' };
     const query = new URLSearchParams(url.slice(path.length));
-    return route.answer({ params, query, headers, remote, isEncrypted, body });
+    return route.handle({ params, query, headers, remote, isEncrypted, body });
   }
 }
 

@@ -3,7 +3,7 @@ import type { Acceptor, ConnectionHandlers, Listener, ListenOptions, Logger } fr
 import type { BufferBudget } from './buffer-budget.ts';
 import { KafkaConnection } from './kafka-connection.ts';
 import { limitSockets, type Sockets, systemSockets } from './sockets.ts';
-import { behindTls, type ListenerTls } from './tls.ts';
+import { type ListenerTls, tlsFrontServer } from './tls.ts';
 
 const LISTEN_BACKLOG = 1024;
 /** Kafka's `connections.max.idle.ms`. */
@@ -50,7 +50,7 @@ class KafkaListener implements Listener {
     const server = createServer((socket) => this.#accept(socket));
     const { tlsOf, logger } = settings;
     const tls = tlsOf?.(options.name);
-    this.#server = tls ? behindTls(server, tls, logger) : server;
+    this.#server = tls ? tlsFrontServer(server, tls, logger) : server;
     limitSockets(this.#server, options);
   }
 

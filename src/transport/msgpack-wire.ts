@@ -40,17 +40,17 @@ class MsgpackRequest implements WireRequest {
     return decodeRequestBody(api, this.#frame, budget);
   }
 
-  encode(api: AnyApi, response: unknown, catalogueVersion: number, bytesMax?: number): Uint8Array[] {
-    return encodeResponse(api, this.correlationId, response, catalogueVersion, bytesMax);
+  encode(api: AnyApi, response: unknown, protocolVersion: number, bytesMax?: number): Uint8Array[] {
+    return encodeResponse(api, this.correlationId, response, protocolVersion, bytesMax);
   }
 
   encodeRejection(
     { code, message }: Rejection,
     _api: AnyApi | undefined,
-    catalogueVersion: number,
+    protocolVersion: number,
   ): Uint8Array[] {
     const failure = { errorCode: code, errorMessage: message };
-    return encodeResponse(RpcFailure, ~this.correlationId, failure, catalogueVersion);
+    return encodeResponse(RpcFailure, ~this.correlationId, failure, protocolVersion);
   }
 
   mayOverlap(): boolean {

@@ -15,13 +15,13 @@ const DEFAULT_PORTS: Readonly<Record<string, string>> = { 'http:': '80', 'https:
 export function mayConnect(
   { origin, host }: { readonly origin?: string | undefined; readonly host?: string | undefined },
   { allowedOrigins, ownNames }: OriginPolicy,
-  pagesAt: Iterable<string> = [],
+  clusterAddresses: Iterable<string> = [],
 ): boolean {
   if (origin === undefined || allowedOrigins.includes('*') || allowedOrigins.includes(origin)) return true;
   if (host === undefined || !URL.canParse(origin)) return false;
   const url = new URL(origin);
   const address = `${url.hostname}:${url.port || DEFAULT_PORTS[url.protocol]}`;
-  for (const own of pagesAt) if (own.toLowerCase() === address) return true;
+  for (const own of clusterAddresses) if (own.toLowerCase() === address) return true;
   // Parse the host with the origin's scheme, so that default ports are normalized in the same way.
   if (!URL.canParse(`${url.protocol}//${host}`) || new URL(`${url.protocol}//${host}`).host !== url.host)
     return false;

@@ -238,12 +238,12 @@ export class RpcClient {
   }
 
   #complete(call: Call, response: unknown): void {
-    this.#deadlines.lift(call.deadline);
+    this.#deadlines.cancel(call.deadline);
     call.resolve(response);
   }
 
   #fail(call: Call, error: Error): void {
-    this.#deadlines.lift(call.deadline);
+    this.#deadlines.cancel(call.deadline);
     call.reject(error);
   }
 }

@@ -14,7 +14,7 @@ import type { Slot } from './connection-gate.ts';
 import type { ConnectionLimit } from './connection-limiter.ts';
 import type { FairScheduler } from './fair-scheduler.ts';
 import type { RequestSizes } from './request-sizes.ts';
-import type { ApiMetrics, RpcEvents } from './rpc-events.ts';
+import type { ApiMetrics, RpcMetrics } from './rpc-metrics.ts';
 import type { Caller, Route } from './rpc-route.ts';
 import type { Wire, WireRequest } from './wire.ts';
 
@@ -67,7 +67,7 @@ export interface RpcConnectionOptions {
   /** Called after authentication. Returns the per-principal limit that the connection exceeds, if any. */
   readonly onIdentified: (principal: Principal, before: Principal) => ConnectionLimit | undefined;
   readonly limits: RpcLimits;
-  readonly metrics: RpcEvents;
+  readonly metrics: RpcMetrics;
   readonly logger: Logger;
   readonly scheduler: FairScheduler;
   /** Starts serving this connection as that of a proxied client, and returns the new handlers. */
@@ -131,7 +131,7 @@ export class RpcConnection implements Caller {
   #closed = false;
   /** The handlers that take over after a ProxyConnection request. */
   #successor: ConnectionHandlers | undefined;
-  #catalogueVersion: number;
+  #protocolVersion: number;
   #principal = ANONYMOUS;
 
   constructor(options: RpcConnectionOptions) {
@@ -143,7 +143,7 @@ export class RpcConnection implements Caller {
     this.encoding = options.wire.encoding;
     this.isEncrypted = options.connection.tls !== undefined;
     this.#logger = options.logger;
-    this.#catalogueVersion = options.catalogueVersion;
+    this.#protocolVersion = options.catalogueVersion;
     this.handlers = {
       onMessage: (parts) => (this.#successor ? this.#successor.onMessage(parts) : this.#receive(parts)),
       onOversized: (parts, reason) => this.#receive(parts, new KafkaError('MESSAGE_TOO_LARGE', reason)),
@@ -161,7 +161,7 @@ export class RpcConnection implements Caller {
   }
 
   get catalogueVersion(): number {
-    return this.#catalogueVersion;
+    return this.#protocolVersion;
   }
 
   get principal(): Principal {
@@ -191,7 +191,7 @@ export class RpcConnection implements Caller {
   }
 
   negotiateVersion(catalogueVersion: number): void {
-    this.#catalogueVersion = negotiatedVersion(this.#options.catalogueVersion, catalogueVersion);
+    this.#protocolVersion = negotiatedVersion(this.#options.catalogueVersion, catalogueVersion);
   }
 
   /** The number of requests that were received but not started, because of a limit. */
@@ -374,8 +374,8 @@ export class RpcConnection implements Caller {
       started.handledAt = meter.now();
       apiMetrics.handleSeconds.observe(started.handledAt - startedAt);
       if (response === undefined) return 'nothing';
-      metrics.answered(api, response);
-      return request.encode(api, response, this.#catalogueVersion, limits?.responseBytesMax);
+      metrics.responded(api, response);
+      return request.encode(api, response, this.#protocolVersion, limits?.responseBytesMax);
     } catch (error) {
       started.handledAt = meter.now();
       return this.#failure(request, error as Error, route?.api);
@@ -390,7 +390,7 @@ export class RpcConnection implements Caller {
     const response = request.encodeRejection(
       { code, message },
       api,
-      this.#catalogueVersion,
+      this.#protocolVersion,
       this.#options.limits,
     );
     const fields = { remote: this.remote, clientId, apiKey, apiVersion };

@@ -1,5 +1,5 @@
 import { boundedLogger } from '../platform/logging/bounded-logger.ts';
-import { LineLimit } from '../platform/logging/line-limit.ts';
+import { LogRateLimiter } from '../platform/logging/log-rate-limiter.ts';
 import { silentMeter } from '../platform/metrics/silent-meter.ts';
 import type {
   Acceptor,
@@ -33,7 +33,7 @@ import { msgpackWire } from './msgpack-wire.ts';
 import { limitedProxy, originalOf } from './proxied-connection.ts';
 import { RequestSizes } from './request-sizes.ts';
 import { type PeerRules, RpcConnection, type RpcLimits } from './rpc-connection.ts';
-import { RpcEvents } from './rpc-events.ts';
+import { RpcMetrics } from './rpc-metrics.ts';
 import { type Route, route } from './rpc-route.ts';
 import { CLIENT_SOFTWARE_NAME } from './rpc-session.ts';
 import type { Wire } from './wire.ts';
@@ -71,15 +71,16 @@ export interface RpcServerOptions {
   /** Maps the subject of a client certificate to a principal (mTLS). */
   readonly principalOf?: (subject: string) => Principal | undefined;
   /** Returns whether a listener requires authentication. */
-  readonly isLoginRequired?: (listener: string) => boolean;
+  readonly requiresAuthentication?: (listener: string) => boolean;
   /**
    * Proxies a connection to the node that the client requested. If omitted, all connections are served
    * locally.
    */
-  readonly passOn?: (connection: Connection, nodeId: number, listener: string) => ConnectionHandlers;
+  readonly proxy?: (connection: Connection, nodeId: number, listener: string) => ConnectionHandlers;
 }
 
-export interface RpcListenOptions extends Pick<ListenOptions, 'host' | 'port' | 'onHttp' | 'pagesAt'> {
+export interface RpcListenOptions
+  extends Pick<ListenOptions, 'host' | 'port' | 'onHttp' | 'clusterAddresses'> {
   /** The listener name, as seen by handlers and in metrics. Defaults to `ws`. */
   readonly name?: string;
   /** The listener's encoding. Defaults to msgpack. */
@@ -99,7 +100,7 @@ interface ListenerState {
   readonly routes: ReadonlyMap<number, Route>;
   readonly peers: PeerRules | undefined;
   readonly gate: ConnectionGate;
-  readonly metrics: RpcEvents;
+  readonly metrics: RpcMetrics;
 }
 
 /** The load that one connection puts on the server. */
@@ -144,14 +145,14 @@ export class RpcServer {
   readonly #options: RpcServerOptions;
   readonly #limits: typeof LIMITS;
   readonly #routes: readonly Route[];
-  readonly #catalogueVersion: number;
+  readonly #protocolVersion: number;
   readonly #connections = new Set<Load>();
   readonly #listeners: Listener[] = [];
   readonly #names = new Set<string>();
   readonly #scheduler: FairScheduler;
   readonly #callerLogger: Logger;
   readonly #limiter = new ConnectionLimiter();
-  readonly #refusalLines = new LineLimit();
+  readonly #refusalLines = new LogRateLimiter();
   #nextConnectionId = 1;
 
   constructor(options: RpcServerOptions) {
@@ -160,7 +161,7 @@ export class RpcServer {
     this.#callerLogger = boundedLogger(options.logger, options.clock);
     this.#scheduler = new FairScheduler(options.timers);
     const { catalogueVersion = PROTOCOL_VERSION } = options;
-    this.#catalogueVersion = catalogueVersion;
+    this.#protocolVersion = catalogueVersion;
     this.#routes = [...options.routes].filter(({ api }) => api.since <= catalogueVersion);
     options.meter?.onScrape((sample) => this.#sample(sample));
     const keys = new Set([ApiVersions.key]);
@@ -180,12 +181,12 @@ export class RpcServer {
     const {
       isPeer: isPeerId,
       mustPeersAuthenticate: mustAuthenticate = false,
-      passOn,
+      proxy,
       nodeId,
     } = this.#options;
     const peers =
       isPeerId && wire === msgpackWire && name === NODE_LISTENER ? { isPeerId, mustAuthenticate } : undefined;
-    const metrics = new RpcEvents(this.#options.meter ?? silentMeter, name);
+    const metrics = new RpcMetrics(this.#options.meter ?? silentMeter, name);
     // Kafka listeners close over-limit sockets immediately: nodes and health checks do not use them, and the
     // protocol cannot report a reason.
     const gate = this.#gateOf(metrics, wire === msgpackWire);
@@ -202,10 +203,10 @@ export class RpcServer {
       },
       onRefused: (reason) => metrics.refused(reason),
       onConnection: (connection) => {
-        const { askedNodeId } = connection;
+        const { targetNodeId } = connection;
         const slot = gate.slotOf(connection.remote);
-        if (passOn && askedNodeId !== undefined && askedNodeId !== nodeId)
-          return this.#passOn(connection, listenerState, slot, (caller) => passOn(caller, askedNodeId, name));
+        if (proxy && targetNodeId !== undefined && targetNodeId !== nodeId)
+          return this.#proxy(connection, listenerState, slot, (caller) => proxy(caller, targetNodeId, name));
         return this.#serve(connection, listenerState, slot);
       },
     });
@@ -215,7 +216,7 @@ export class RpcServer {
 
   /** Opens an HTTP-only listener, with the same connection limits and the inter-node TLS settings. */
   async listenForHttp({ name, host, port, onHttp, isPlain }: HttpListenOptions): Promise<Listener> {
-    const gate = this.#gateOf(new RpcEvents(this.#options.meter ?? silentMeter, name), true);
+    const gate = this.#gateOf(new RpcMetrics(this.#options.meter ?? silentMeter, name), true);
     const listener = await this.#options.network.listen({
       ...gated(gate, onHttp),
       // TLS settings are looked up by listener name, and no configured listener can have this name.
@@ -233,7 +234,7 @@ export class RpcServer {
     return listener;
   }
 
-  #gateOf(metrics: RpcEvents, hasProbation: boolean): ConnectionGate {
+  #gateOf(metrics: RpcMetrics, hasProbation: boolean): ConnectionGate {
     const { clock, timers, peerHandshakeMs = 0 } = this.#options;
     return new ConnectionGate({
       clock,
@@ -255,15 +256,15 @@ export class RpcServer {
     const { remote } = connection;
     metrics.opened.add();
     const slot = socketSlot ?? enter(listenerState.gate, connection);
-    const { clock, timers, isLoginRequired } = this.#options;
-    const mustAuthenticate = isLoginRequired?.(name) ?? false;
+    const { clock, timers, requiresAuthentication } = this.#options;
+    const mustAuthenticate = requiresAuthentication?.(name) ?? false;
     const rpc = new RpcConnection({
       id: this.#nextConnectionId++,
       connection,
       listener: name,
       wire: listenerState.wire,
       routes: listenerState.routes,
-      catalogueVersion: this.#catalogueVersion,
+      catalogueVersion: this.#protocolVersion,
       peers: listenerState.peers,
       slot,
       sizes: this.#sizesOf(connection, mustAuthenticate, metrics),
@@ -294,11 +295,11 @@ export class RpcServer {
   }
 
   /** Proxies a connection to another node, with the same accounting and limits as a local one. */
-  #passOn(
+  #proxy(
     connection: Connection,
     { name, metrics, gate }: ListenerState,
     socketSlot: Slot | undefined,
-    passOn: (caller: Connection) => ConnectionHandlers,
+    proxy: (caller: Connection) => ConnectionHandlers,
   ): ConnectionHandlers {
     metrics.opened.add();
     const load = {
@@ -316,9 +317,9 @@ export class RpcServer {
       connection.close(`exceeded the server's ${slot.exceeded}`);
     }
     const mustAuthenticate =
-      this.#options.isLoginRequired?.(name) === true && !this.#certifiedPrincipal(connection);
+      this.#options.requiresAuthentication?.(name) === true && !this.#certifiedPrincipal(connection);
     const sizes = this.#sizesOf(connection, mustAuthenticate, metrics);
-    const handlers = slot.exceeded ? undefined : limitedProxy(connection, sizes, passOn);
+    const handlers = slot.exceeded ? undefined : limitedProxy(connection, sizes, proxy);
     return {
       onMessage: (parts) => handlers?.onMessage(parts),
       onDrain: () => handlers?.onDrain?.(),
@@ -334,7 +335,7 @@ export class RpcServer {
     return tls?.subject === undefined ? undefined : this.#options.principalOf?.(tls.subject);
   }
 
-  #sizesOf(connection: Connection, mustAuthenticate: boolean, metrics: RpcEvents): RequestSizes {
+  #sizesOf(connection: Connection, mustAuthenticate: boolean, metrics: RpcMetrics): RequestSizes {
     const onExceeded = (limit: ConnectionLimit) => this.#report(limit, connection.remote, metrics);
     return new RequestSizes({ connection, limits: this.#limits, mustAuthenticate, onExceeded });
   }
@@ -348,7 +349,7 @@ export class RpcServer {
     return { ...this.#limits, ...this.#options.connectionLimits?.(addressOf(remote)) };
   }
 
-  #report(limit: ConnectionLimit, remote: string, metrics: RpcEvents): void {
+  #report(limit: ConnectionLimit, remote: string, metrics: RpcMetrics): void {
     metrics.refused(limit);
     const suppressed = this.#refusalLines.admit(limit, this.#options.clock.monotonicMs());
     if (suppressed === undefined) return;
@@ -389,7 +390,7 @@ export class RpcServer {
     );
     const all = [...served, hello];
     const { features, nodeId } = this.#options;
-    const response = { ...features, ...apiVersions(wire, all, this.#catalogueVersion, nodeId) };
+    const response = { ...features, ...apiVersions(wire, all, this.#protocolVersion, nodeId) };
     return new Map(all.map((each) => [each.api.key, each]));
   }
 }

@@ -14,15 +14,15 @@ import {
   OLDEST_PROTOCOL_VERSION,
   PROTOCOL_VERSION,
 } from '../protocol/protocol-version.ts';
-import type { Login } from './login.ts';
 import { RpcError } from './rpc-error.ts';
+import type { ClientAuthenticator } from './sasl-client.ts';
 import { totalBytes } from './ws-fragments.ts';
 
 export interface RpcSessionOptions {
   readonly dialer: Dialer;
   readonly clock: Clock;
   /** The clock for the SASL session lifetime. Set it if `clock` can be paused. */
-  readonly loginClock?: Clock;
+  readonly authenticationClock?: Clock;
   readonly timers: Timers;
   /** `ws://host:port` */
   readonly url: string;
@@ -37,7 +37,7 @@ export interface RpcSessionOptions {
   /** The expected node id. If set, the connection is closed when a different node responds. */
   readonly serverId?: number;
   /** Authenticates each connection. If omitted, no SASL exchange takes place. */
-  readonly login?: Login | undefined;
+  readonly login?: ClientAuthenticator | undefined;
   /** Called when the handshake is complete. */
   readonly onOpen?: () => void;
 }
@@ -97,7 +97,7 @@ export class RpcSession {
    */
   #reauthenticateAtMs = Number.POSITIVE_INFINITY;
   /** The negotiated protocol version. The oldest is used until the ApiVersions response arrives. */
-  #catalogueVersion = OLDEST_PROTOCOL_VERSION;
+  #protocolVersion = OLDEST_PROTOCOL_VERSION;
   /** Something was received since the last check. */
   #hasReceived = false;
   /** The bytes that the connection buffered at the last check. */
@@ -153,7 +153,7 @@ export class RpcSession {
     const version = Math.min(api.maxVersion, range?.maxVersion ?? -1);
     if (range === undefined || version < Math.max(api.minVersion, range.minVersion))
       throw new RpcError('unsupported-version', `${url} serves no known version of ${api.name}`);
-    return encodeRequest(api, version, correlationId, clientId, request, this.#catalogueVersion);
+    return encodeRequest(api, version, correlationId, clientId, request, this.#protocolVersion);
   }
 
   send(correlationId: number, parts: readonly Uint8Array[]): void {
@@ -168,8 +168,8 @@ export class RpcSession {
   /** Starts re-authentication if it is due, and returns whether calls must wait for it. */
   awaitsAuthentication(): boolean {
     if (this.#reauthenticateAtMs === Number.POSITIVE_INFINITY) return false;
-    const { clock, loginClock = clock, login } = this.#options;
-    if (login === undefined || loginClock.monotonicMs() < this.#reauthenticateAtMs) return false;
+    const { clock, authenticationClock = clock, login } = this.#options;
+    if (login === undefined || authenticationClock.monotonicMs() < this.#reauthenticateAtMs) return false;
     if (this.#reauthenticateAtMs !== Number.NEGATIVE_INFINITY) this.#authenticate(login);
     return true;
   }
@@ -188,7 +188,7 @@ export class RpcSession {
     };
     const { maxVersion } = ApiVersions;
     this.#connection.send(
-      encodeRequest(ApiVersions, maxVersion, HELLO_CORRELATION_ID, clientId, hello, this.#catalogueVersion),
+      encodeRequest(ApiVersions, maxVersion, HELLO_CORRELATION_ID, clientId, hello, this.#protocolVersion),
     );
   }
 
@@ -214,10 +214,10 @@ export class RpcSession {
     if (response.errorCode !== 0) throw errorFor(response.errorCode);
     this.#checkServer(response.nodeId);
     this.#served = new Map(response.apiKeys.map((range) => [range.apiKey, range]));
-    this.#catalogueVersion = negotiatedVersion(this.#options.catalogueVersion, response.catalogueVersion);
+    this.#protocolVersion = negotiatedVersion(this.#options.catalogueVersion, response.catalogueVersion);
     // The first request has no checksum. If corruption lowered the version in it, the server would omit
     // checksums from all its responses.
-    if (frame.hasChecksum !== this.#catalogueVersion >= FEATURE_LEVEL.messageChecksums)
+    if (frame.hasChecksum !== this.#protocolVersion >= FEATURE_LEVEL.messageChecksums)
       throw new Error('the message was corrupted in transit');
     if (this.#options.login === undefined) this.#open();
     else this.#authenticate(this.#options.login);
@@ -230,8 +230,8 @@ export class RpcSession {
     throw new Error(`the address belongs to node ${nodeId}, not node ${serverId}`);
   }
 
-  #authenticate(login: Login): void {
-    const { clock, loginClock = clock, url } = this.#options;
+  #authenticate(login: ClientAuthenticator): void {
+    const { clock, authenticationClock = clock, url } = this.#options;
     this.#reauthenticateAtMs = Number.NEGATIVE_INFINITY;
     const call = <Q, R>(api: Api<Q, R>, request: Q): Promise<R> =>
       this.#ended
@@ -241,7 +241,9 @@ export class RpcSession {
       (lifetimeMs) => {
         if (this.#ended) return;
         this.#reauthenticateAtMs =
-          lifetimeMs > 0 ? loginClock.monotonicMs() + lifetimeMs * RENEWAL_AT : Number.POSITIVE_INFINITY;
+          lifetimeMs > 0
+            ? authenticationClock.monotonicMs() + lifetimeMs * RENEWAL_AT
+            : Number.POSITIVE_INFINITY;
         if (this.#isOpen) this.#handlers.onReady();
         else this.#open();
       },

@@ -32,7 +32,7 @@ export class StaticFiles {
     this.#headers = headers;
   }
 
-  async answer(name: string, requestHeaders: Readonly<Record<string, string>>): Promise<HttpResponse> {
+  async handle(name: string, requestHeaders: Readonly<Record<string, string>>): Promise<HttpResponse> {
     const contentType = TYPES[extname(name)];
     const file = contentType && NAME.test(name) ? await this.#file(name) : undefined;
     if (!contentType || !file) return { status: 404, body: 'not found\n' };

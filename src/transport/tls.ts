@@ -97,7 +97,7 @@ const HANDSHAKE = 22;
  * Returns a front server that detects and terminates TLS, then passes each connection to `server`. Listen on
  * the returned server.
  */
-export function behindTls(
+export function tlsFrontServer(
   server: Server,
   { identity, isRequired, clientCertificates }: ListenerTls,
   logger: Logger,

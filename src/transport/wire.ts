@@ -33,7 +33,7 @@ export interface WireRequest {
    * Encodes the response. Only msgpack uses the negotiated protocol version; Kafka's encoding uses
    * `apiVersion`.
    */
-  encode(api: AnyApi, response: unknown, catalogueVersion: number, bytesMax?: number): Uint8Array[];
+  encode(api: AnyApi, response: unknown, protocolVersion: number, bytesMax?: number): Uint8Array[];
   /**
    * Encodes an error response. `api` is set if any version of the API is supported. Returns undefined if the
    * encoding cannot express the error, in which case the connection is closed.
@@ -41,7 +41,7 @@ export interface WireRequest {
   encodeRejection(
     rejection: Rejection,
     api: AnyApi | undefined,
-    catalogueVersion: number,
+    protocolVersion: number,
     limits?: MessageLimits,
   ): Uint8Array[] | undefined;
   /** Returns whether the request may start while earlier ones are still in flight. */

@@ -29,7 +29,7 @@ import { nodeIn } from '../platform/text/address.ts';
 import type { BufferBudget } from './buffer-budget.ts';
 import { mayConnect, type OriginPolicy, OWN_PAGES_ONLY } from './origin-policy.ts';
 import { limitSockets, type Sockets } from './sockets.ts';
-import { behindTls, type ListenerTls, tlsOf } from './tls.ts';
+import { type ListenerTls, tlsFrontServer, tlsOf } from './tls.ts';
 import { LimitedWebSocket, WsConnection } from './ws-connection.ts';
 import { WsDialer, type WsDialerOptions, webSocketOptions } from './ws-dialer.ts';
 import { CALLER_SILENCE_MS_MAX, Heartbeat } from './ws-heartbeat.ts';
@@ -127,7 +127,7 @@ class WsListener implements Listener {
       clientTracking: false,
     });
     const { tls, logger } = parts;
-    this.#front = tls ? behindTls(this.#http, tls, logger) : this.#http;
+    this.#front = tls ? tlsFrontServer(this.#http, tls, logger) : this.#http;
     limitSockets(this.#front, options);
     // Node.js enforces the timeouts of an HTTP server only once it listens, which it never does behind TLS.
     if (tls) this.#front.once('listening', () => this.#http.emit('listening'));
@@ -185,13 +185,13 @@ class WsListener implements Listener {
   }
 
   #mayConnect({ headers: { origin, host } }: IncomingMessage): boolean {
-    return mayConnect({ origin, host }, this.#parts.origins, this.#options.pagesAt?.());
+    return mayConnect({ origin, host }, this.#parts.origins, this.#options.clusterAddresses?.());
   }
 
   #accept(ws: WebSocket, request: IncomingMessage, remote: string): void {
     const connection = new WsConnection(ws, remote, this.#parts.heartbeat, {
       tls: tlsOf(request.socket),
-      askedNodeId: nodeIn(request.url ?? ''),
+      targetNodeId: nodeIn(request.url ?? ''),
     });
     this.#connections.add(connection);
     if (this.#parts.budget) connection.charge(this.#parts.budget, request.socket);

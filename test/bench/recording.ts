@@ -10,7 +10,7 @@ import { PrometheusMeter } from '../../src/platform/metrics/prometheus.ts';
 import { nodeClock } from '../../src/platform/time/clock.ts';
 import { Produce } from '../../src/protocol/messages/produce.ts';
 import { REPLICATION_METRICS } from '../../src/replication/metrics.ts';
-import { RpcEvents } from '../../src/transport/rpc-events.ts';
+import { RpcMetrics } from '../../src/transport/rpc-metrics.ts';
 
 export interface RecordingFigures {
   /** The CPU time spent recording the metrics of one produce request. */
@@ -33,9 +33,9 @@ export async function measureRecording(): Promise<RecordingFigures> {
 }
 
 const meter = new PrometheusMeter(nodeClock);
-const events = new RpcEvents(meter, 'ws');
+const events = new RpcMetrics(meter, 'ws');
 const produceWait = meter.histogram(REPLICATION_METRICS.purgatorySeconds, 'produce');
-const round = meter.histogram(LOG_METRICS.roundSeconds);
+const round = meter.histogram(LOG_METRICS.flushSeconds);
 const sync = meter.histogram(PROCESS_METRICS.sync, 'partitions');
 
 /** Records the metrics of a produce request in the worst case, where no other request shares its flush. */
@@ -54,7 +54,7 @@ function record(): void {
   produceWait.observe(meter.now() - waitsFrom);
   const answeredAt = meter.now();
   api.handleSeconds.observe(answeredAt - startedAt);
-  events.answered(Produce, ANSWER);
+  events.responded(Produce, ANSWER);
   events.bytesSent.add(100);
   api.sendSeconds.observe(meter.now() - answeredAt);
 }

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { BROKER_DEFAULTS } from '../../src/broker/context.ts';
 import { brokerRoutes } from '../../src/broker/routes.ts';
-import { UndecidedChange } from '../../src/controller/pending-replies.ts';
+import { UnknownOutcomeError } from '../../src/controller/pending-replies.ts';
 import { ERROR_CODE, KafkaError } from '../../src/protocol/errors.ts';
 import { AllocateProducerIds } from '../../src/protocol/messages/allocate-producer-ids.ts';
 import { BrokerHeartbeat } from '../../src/protocol/messages/broker-heartbeat.ts';
@@ -66,7 +66,7 @@ describe('a controller request', () => {
 
   it('is not retried when the controller lost leadership with the change in flight', async () => {
     world.onController = async () => {
-      throw new UndecidedChange();
+      throw new UnknownOutcomeError();
     };
     await expect(ask(CreateTopics, create)).rejects.toEqual(failure('REQUEST_TIMED_OUT'));
     await expect(ask(CreateTopics, create, PEER)).rejects.toEqual(failure('REQUEST_TIMED_OUT'));

@@ -1,6 +1,6 @@
 /** Calls every API without permissions, with the required permissions, and with one of them denied. */
 import { beforeEach, describe, expect, test } from 'vitest';
-import * as apis from '../../src/broker/apis.ts';
+import * as apis from '../../src/broker/apis/index.ts';
 import { AccessControl } from '../../src/broker/auth/access-control.ts';
 import { brokerRoutes } from '../../src/broker/routes.ts';
 import type { MetadataRecord } from '../../src/metadata/records.ts';
@@ -18,7 +18,7 @@ import { type OriginalCaller, ProxyConnection } from '../../src/protocol/message
 import type { Schema } from '../../src/protocol/schema.ts';
 import { ZERO_UUID } from '../../src/protocol/uuid.ts';
 import { NODE } from '../../src/security/principal.ts';
-import { catalogue } from '../protocol/support/catalogue.ts';
+import { declaredApis } from '../protocol/support/declared-apis.ts';
 import { ask, CLIENT, OPEN_ACCESS, PEER, resetWorld, world } from './support/fake-broker.ts';
 
 const NAME = 'mine';
@@ -110,7 +110,7 @@ describe('permissions', () => {
   const ruled = served.filter(({ access }) => access !== 'everybody');
 
   test('only the bootstrap APIs require no permission', () => {
-    const open = [...catalogue.values()].filter(
+    const open = [...declaredApis.values()].filter(
       ({ access }) => access === 'everybody' || access.length === 0,
     );
     expect(open.map(({ name }) => name).sort()).toEqual(OPEN);

@@ -7,9 +7,9 @@ import { nodeDigests } from '../../src/platform/crypto/digests.ts';
 import { ListGroups } from '../../src/protocol/messages/list-groups.ts';
 import { scramCredential } from '../../src/protocol/scram.ts';
 import { ScramClient } from '../../src/security/scram-client.ts';
-import { type Login, saslLogin } from '../../src/transport/login.ts';
 import { RpcClient } from '../../src/transport/rpc-client.ts';
 import { RpcServer } from '../../src/transport/rpc-server.ts';
+import { type ClientAuthenticator, saslAuthenticator } from '../../src/transport/sasl-client.ts';
 import { resetWorld, world } from './support/fake-broker.ts';
 
 const LIFETIME_MS = 10_000;
@@ -46,14 +46,14 @@ beforeEach(async () => {
   await server.listen({ host: '0.0.0.0', port: 1 });
 });
 
-const logInAs = (username: string): Login => {
+const logInAs = (username: string): ClientAuthenticator => {
   const { random } = sim.node('client').platform;
   const scram = new ScramClient({ username, password: PASSWORDS[username] ?? '' }, nodeDigests, random);
-  return saslLogin({ mechanism: 'SCRAM-SHA-256', messages: () => scram.messages() });
+  return saslAuthenticator({ mechanism: 'SCRAM-SHA-256', messages: () => scram.messages() });
 };
 
 /** Sends one request per second, and returns the count of each outcome. */
-async function callsWith(login: Login) {
+async function callsWith(login: ClientAuthenticator) {
   const { network: dialer, clock, timers } = sim.node('client').platform;
   const seen = { answered: 0, failed: 0, connections: 0 };
   const client = new RpcClient({
@@ -84,7 +84,7 @@ async function callsWith(login: Login) {
 test('the Odradek client re-authenticates in time and keeps its connection', async () => {
   const login = logInAs('alice');
   let authenticator = 0;
-  const counted: Login = (ask, serves) => {
+  const counted: ClientAuthenticator = (ask, serves) => {
     authenticator += 1;
     return login(ask, serves);
   };
@@ -94,7 +94,7 @@ test('the Odradek client re-authenticates in time and keeps its connection', asy
 
 test('a client that does not re-authenticate is disconnected on its next request', async () => {
   const login = logInAs('alice');
-  const forgetful: Login = async (ask, serves) => (await login(ask, serves)) * 0;
+  const forgetful: ClientAuthenticator = async (ask, serves) => (await login(ask, serves)) * 0;
   expect(await callsWith(forgetful)).toEqual({ answered: 33, failed: 2, connections: 3 });
   const ends = world.logger.lines.filter(({ message }) => message === 'A SASL session has expired');
   expect(ends[0]?.fields).toMatchObject({ name: 'alice', clientId: 'client' });
@@ -102,7 +102,8 @@ test('a client that does not re-authenticate is disconnected on its next request
 
 test('a connection cannot re-authenticate as another user', async () => {
   const authenticator = ['alice', 'bob'].map(logInAs);
-  const changing: Login = (ask, serves) => authenticator.shift()?.(ask, serves) ?? Promise.resolve(0);
+  const changing: ClientAuthenticator = (ask, serves) =>
+    authenticator.shift()?.(ask, serves) ?? Promise.resolve(0);
   expect(await callsWith(changing)).toMatchObject({ failed: 1, connections: 2 });
   const failures = world.logger.lines.filter(({ message }) => message === 'Authentication failed');
   expect(failures).toMatchObject([

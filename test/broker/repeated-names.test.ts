@@ -1,6 +1,6 @@
 /** Every API responds to a name once, however often the request repeats it. */
 import { expect, test } from 'vitest';
-import * as apis from '../../src/broker/apis.ts';
+import * as apis from '../../src/broker/apis/index.ts';
 import { deduplicated } from '../../src/broker/repeated-names.ts';
 import type { AnyApi } from '../../src/protocol/api.ts';
 import { Fetch } from '../../src/protocol/messages/fetch.ts';

@@ -5,7 +5,7 @@ import type { AnyApi } from '../../src/protocol/api.ts';
 import { ApiVersions } from '../../src/protocol/messages/api-versions.ts';
 import { Metadata } from '../../src/protocol/messages/metadata.ts';
 import { RAFT_APIS } from '../../src/raft/wire.ts';
-import { catalogue } from '../protocol/support/catalogue.ts';
+import { declaredApis } from '../protocol/support/declared-apis.ts';
 import { ask, CLIENT, resetWorld, world } from './support/fake-broker.ts';
 
 beforeEach(resetWorld);
@@ -13,7 +13,7 @@ beforeEach(resetWorld);
 /** Served below the broker: by the RPC server itself and by the Raft node. */
 const ELSEWHERE: readonly AnyApi[] = [ApiVersions, ...RAFT_APIS];
 
-test.each([...catalogue.values()].filter((api) => !ELSEWHERE.includes(api)))('$name is served', (api) => {
+test.each([...declaredApis.values()].filter((api) => !ELSEWHERE.includes(api)))('$name is served', (api) => {
   const advice =
     `src/protocol/messages/ declares ${api.name}, but no broker serves it: ` +
     `write its handler as serves(${api.name}, ...) in src/broker/apis/, and export it from index.ts there`;

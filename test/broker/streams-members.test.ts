@@ -1,10 +1,10 @@
 import { beforeEach, expect, test, vi } from 'vitest';
 import { AccessControl } from '../../src/broker/auth/access-control.ts';
 import {
-  NOTHING_NEW,
   STREAMS_STATUS,
   StreamsGroupHeartbeat,
   type StreamsGroupHeartbeatRequest,
+  UNCHANGED_RESPONSE,
 } from '../../src/protocol/messages/streams-group-heartbeat.ts';
 import { ask, CLIENT, OPEN_ACCESS, resetWorld, world } from './support/fake-broker.ts';
 
@@ -53,7 +53,7 @@ const REQUEST: StreamsGroupHeartbeatRequest = {
 beforeEach(() => {
   resetWorld();
   vi.spyOn(world.context.coordinator, 'streamsHeartbeat').mockResolvedValue({
-    ...NOTHING_NEW,
+    ...UNCHANGED_RESPONSE,
     memberId: 'a',
     memberEpoch: 1,
     heartbeatIntervalMs: 100,

@@ -7,7 +7,7 @@ import { freeBasePort } from '../../src/cli/cluster/free-ports.ts';
 import { LocalCluster } from '../../src/cli/cluster/local-cluster.ts';
 import type * as BrowserClient from '../../src/client/browser.ts';
 import { type Consumer, type ConsumerRecord, Odradek, string } from '../../src/client/node.ts';
-import { chromium, complaintsOf, launch } from './support/chromium.ts';
+import { chromium, collectPageErrors, launch } from './support/chromium.ts';
 import { type PageServer, servePages } from './support/page-server.ts';
 import { TcpProxy } from './support/tcp-proxy.ts';
 
@@ -77,7 +77,7 @@ describe.skipIf(!chromium)('the client in a browser (needs chromium)', () => {
     const context = await browser.newContext();
     closing.push(() => context.close());
     const page = await context.newPage();
-    const errors = complaintsOf(page);
+    const errors = collectPageErrors(page);
     await page.goto(server.origin);
     await page.waitForFunction(() => globalThis.odradek !== undefined);
     await page.evaluate((bootstrap) => {

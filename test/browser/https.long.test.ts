@@ -133,7 +133,7 @@ describe.skipIf(!chromium || !hasOpenssl)('a page served over HTTPS (needs chrom
     const open = (route: string) => view.goto(`${own.url.replace('ws:', 'https:')}/#/${route}`);
     const button = (name: string) => view.getByRole('button', { name });
     const logIn = async (secret: string, user?: string) => {
-      if (user === undefined) await view.getByLabel('With').selectOption('Token of an issuer');
+      if (user === undefined) await view.getByLabel('Method').selectOption('OAuth token');
       else await view.getByLabel('User', { exact: true }).fill(user);
       await view.getByLabel(user === undefined ? 'Token' : 'Password', { exact: true }).fill(secret);
       await view.getByRole('dialog').getByRole('button', { name: 'Log in' }).click();

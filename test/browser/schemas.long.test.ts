@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type * as BrowserClient from '../../src/client/browser.ts';
 import type * as Schemas from '../../src/schema/index.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
-import { chromium, complaintsOf, launch } from './support/chromium.ts';
+import { chromium, collectPageErrors, launch } from './support/chromium.ts';
 import { type PageServer, servePages } from './support/page-server.ts';
 
 /** The globals available to functions that run in the page. */
@@ -32,7 +32,7 @@ describe.skipIf(!chromium)('serializers in a browser (needs chromium)', () => {
 
   test('write and read under a strict content security policy', async () => {
     const page = await browser.newPage();
-    const complaints = complaintsOf(page);
+    const complaints = collectPageErrors(page);
     await page.goto(`${server.origin}/strict`);
     await expect
       .poll(() => page.evaluate(() => typeof globalThis.schemas), { timeout: 10_000 })

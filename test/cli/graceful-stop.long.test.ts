@@ -164,7 +164,7 @@ test('under load, SIGTERM moves the leaders first, and no client sees an error',
     const again = new Node(node.id, 3);
     await again.untilReady();
   }
-  const handedOver = nodes.reduce((sum, node) => sum + node.logged('Ended the controlled shutdown'), 0);
+  const handedOver = nodes.reduce((sum, node) => sum + node.logged('Completed the controlled shutdown'), 0);
   expect(handedOver).toBe(order.length);
   enough.abort();
   expect(await consumed).toBe(await produced);

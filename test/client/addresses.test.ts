@@ -29,6 +29,6 @@ test('an IPv6 address gets brackets', () => {
 
 test('oneAddress requires exactly one bootstrap address', () => {
   expect(() => new Odradek({ bootstrap: 'ws://a:1,ws://b:1', oneAddress: true })).toThrow(
-    'takes one address',
+    'must be a single address',
   );
 });

@@ -7,8 +7,8 @@ import { string } from '../../src/client/serde.ts';
 import { nodeCodecs } from '../../src/protocol/codecs/native.ts';
 import {
   COMPRESSION,
+  DECOMPRESSED_BYTES_MAX,
   loadCompressor,
-  OPENED_BYTES_MAX,
   setCodecLoader,
 } from '../../src/protocol/compression.ts';
 import { ATTRIBUTE, readBatchHeader } from '../../src/protocol/record-batch.ts';
@@ -60,13 +60,15 @@ describe('compression', () => {
   test('data above the decompression limit of consumers is never compressed', async () => {
     const { fake, topic, cluster } = setUp(1, 1);
     const producer = new Producer(cluster, { compression: 'zstd' });
-    const sent = fake.world.settle(producer.send({ topic: 't', value: new Uint8Array(OPENED_BYTES_MAX) }));
+    const sent = fake.world.settle(
+      producer.send({ topic: 't', value: new Uint8Array(DECOMPRESSED_BYTES_MAX) }),
+    );
     await expect(sent).rejects.toMatchObject({ code: 'SERIALIZATION_FAILED' });
     expect(topic.partitions[0]?.batches).toEqual([]);
     await fake.world.settle(producer.close());
     const ratio = new CompressionRatio();
     for (let i = 0; i < 200; i++) ratio.observe('t', 0.01);
-    expect(ratio.uncompressedBytes('t', 16_777_216)).toBe(OPENED_BYTES_MAX);
+    expect(ratio.uncompressedBytes('t', 16_777_216)).toBe(DECOMPRESSED_BYTES_MAX);
   });
 
   test('an invalid codec or compression level is rejected immediately', () => {

@@ -8,7 +8,7 @@ import { silentLogger } from '../../src/client/cluster/rpc.ts';
 import type { ProducerOptions } from '../../src/client/producer/options.ts';
 import { Producer } from '../../src/client/producer/producer.ts';
 import type { HeadersInput } from '../../src/client/producer/record.ts';
-import { reusing } from '../../src/client/serde.ts';
+import { bufferReusingVariants } from '../../src/client/serde.ts';
 import { nodeCodecs } from '../../src/protocol/codecs/native.ts';
 import { setCodecLoader } from '../../src/protocol/compression.ts';
 import { decodeRecords } from '../../src/protocol/record-decoder.ts';
@@ -94,7 +94,7 @@ describe('a buffer that is reused immediately', () => {
   test('can hold successive values, even if a logger or partitioner sends more records', async () => {
     const { fake, topic, cluster } = setUp();
     const serialize = (value: string) => Buffer.from(value);
-    reusing.set(serialize, () => {
+    bufferReusingVariants.set(serialize, () => {
       const buffer = Buffer.alloc(1);
       return (value: string) => buffer.fill(value);
     });

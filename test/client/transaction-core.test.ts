@@ -3,8 +3,8 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { type ProducerIdentity, TransactionCore } from '../../src/client/producer/transaction-core.ts';
-import { complete, endTransaction } from '../../src/coordinator/transactions/ending.ts';
-import { addPartitions } from '../../src/coordinator/transactions/joining.ts';
+import { addPartitions } from '../../src/coordinator/transactions/add-to-transaction.ts';
+import { complete, endTransaction } from '../../src/coordinator/transactions/end-transaction.ts';
 import { TRANSACTION_LIMITS } from '../../src/coordinator/transactions/limits.ts';
 import { initProducer } from '../../src/coordinator/transactions/producers.ts';
 import { MetadataImage } from '../../src/metadata/image.ts';

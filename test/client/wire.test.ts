@@ -14,7 +14,7 @@ import { OffsetFetch } from '../../src/protocol/messages/offset-fetch.ts';
 import { Produce } from '../../src/protocol/messages/produce.ts';
 import { type Route, route } from '../../src/transport/rpc-route.ts';
 import { RpcServer } from '../../src/transport/rpc-server.ts';
-import { catalogue } from '../protocol/support/catalogue.ts';
+import { declaredApis } from '../protocol/support/declared-apis.ts';
 import { FakeCluster } from './support/fake-cluster.ts';
 
 const served = [
@@ -37,7 +37,7 @@ async function serve(
   const { network, clock, timers, logger } = fake.world.node('node').platform;
   for (const nodeId of [1, 2, 3]) {
     const routes = served.map((key): Route => {
-      const api = catalogue.get(key);
+      const api = declaredApis.get(key);
       if (api === undefined) throw new Error(`no API ${key}`);
       return route(api, (request) => fake.handle(nodeId, api.name, request));
     });

@@ -8,7 +8,7 @@ import { freeBasePort } from '../../src/cli/cluster/free-ports.ts';
 import { LocalCluster } from '../../src/cli/cluster/local-cluster.ts';
 import { Odradek } from '../../src/client/node.ts';
 import { protobuf, SchemaRegistry } from '../../src/schema/index.ts';
-import { chromium, complaintsOf, launch } from '../browser/support/chromium.ts';
+import { chromium, collectPageErrors, launch } from '../browser/support/chromium.ts';
 
 const NODES = 3;
 /** The timeouts are generous, to allow for busy machines. */
@@ -53,7 +53,7 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
   beforeEach(async () => {
     page = await browser.newPage();
     page.setDefaultTimeout(STEP_TIMEOUT_MS);
-    pageErrors = complaintsOf(page);
+    pageErrors = collectPageErrors(page);
     return () => page.close();
   });
 

@@ -10,25 +10,25 @@ describe('the feature level', () => {
     await h.register(1, { catalogueVersion: 3 });
     await h.register(2, { catalogueVersion: 3 });
     await h.register(4, { catalogueVersion: 2 });
-    expect(h.image.catalogueLevel).toBe(2);
-    expect(h.shell.catalogue()).toEqual({ level: 2, heldBackBy: [3, 4] });
+    expect(h.image.featureLevel).toBe(2);
+    expect(h.shell.featureLevels()).toEqual({ level: 2, heldBackBy: [3, 4] });
     await h.register(4, { catalogueVersion: 3 });
-    expect(h.shell.catalogue()).toEqual({ level: 2, heldBackBy: [3] });
+    expect(h.shell.featureLevels()).toEqual({ level: 2, heldBackBy: [3] });
     await h.register(3, { catalogueVersion: 3 });
-    expect(h.image.catalogueLevel).toBe(3);
-    expect(h.shell.catalogue()).toEqual({ level: 3, heldBackBy: [] });
+    expect(h.image.featureLevel).toBe(3);
+    expect(h.shell.featureLevels()).toEqual({ level: 3, heldBackBy: [] });
   });
 
   test('is that of a fresh cluster from the first registration on', async () => {
     const h = new Harness();
     await h.register(1);
-    expect(h.image.catalogueLevel).toBe(PROTOCOL_VERSION);
+    expect(h.image.featureLevel).toBe(PROTOCOL_VERSION);
   });
 
   test('may rise by more than one', async () => {
     const h = new Harness();
     await h.register(1, { catalogueVersion: 5 });
-    expect(h.image.catalogueLevel).toBe(5);
+    expect(h.image.featureLevel).toBe(5);
   });
 
   test('is raised by a new controller from the versions in heartbeats', async () => {
@@ -38,11 +38,11 @@ describe('the feature level', () => {
     const second = await h.start(2, { catalogueVersion: 2 });
     h.depose();
     h.elect();
-    expect(h.shell.catalogue()).toEqual({ level: 2, heldBackBy: [] });
+    expect(h.shell.featureLevels()).toEqual({ level: 2, heldBackBy: [] });
     await h.heartbeat({ ...first, catalogueVersion: 3 });
-    expect(h.shell.catalogue()).toEqual({ level: 2, heldBackBy: [2] });
+    expect(h.shell.featureLevels()).toEqual({ level: 2, heldBackBy: [2] });
     await h.heartbeat({ ...second, catalogueVersion: 3 });
-    expect(h.image.catalogueLevel).toBe(3);
+    expect(h.image.featureLevel).toBe(3);
     const records = h.log.flatMap((payload) => decodeRecords(payload));
     expect(records.filter(({ type }) => type === 'CatalogueLevel')).toEqual([
       { type: 'CatalogueLevel', level: 3 },
@@ -58,7 +58,7 @@ describe('the feature level', () => {
     };
     await expect(h.register(2, { catalogueVersion: 2 })).rejects.toMatchObject(refusal);
     await expect(h.heartbeat({ ...broker, catalogueVersion: 2 })).rejects.toMatchObject(refusal);
-    expect(h.image.catalogueLevel).toBe(3);
+    expect(h.image.featureLevel).toBe(3);
   });
 
   test('does not rise for a decision that was lost', async () => {
@@ -67,6 +67,6 @@ describe('the feature level', () => {
     h.register(1, { catalogueVersion: 3 }).catch(() => undefined);
     h.depose();
     h.elect();
-    expect(h.image.catalogueLevel).toBe(2);
+    expect(h.image.featureLevel).toBe(2);
   });
 });

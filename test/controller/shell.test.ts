@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { UndecidedChange } from '../../src/controller/pending-replies.ts';
+import { UnknownOutcomeError } from '../../src/controller/pending-replies.ts';
 import { KafkaError } from '../../src/protocol/errors.ts';
 import { AlterPartition } from '../../src/protocol/messages/alter-partition.ts';
 import { CreateTopics } from '../../src/protocol/messages/create-topics.ts';
@@ -34,7 +34,7 @@ describe('leadership', () => {
     expect(h.shell.speculativeImage().topicByName('t')).toBeDefined();
     h.depose();
     // The change may still commit, so the error must say that its outcome is unknown.
-    await expect(created).rejects.toBeInstanceOf(UndecidedChange);
+    await expect(created).rejects.toBeInstanceOf(UnknownOutcomeError);
     h.elect();
     expect(h.shell.speculativeImage().topicByName('t')).toBeUndefined();
     h.autoCommit = true;

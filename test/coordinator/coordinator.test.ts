@@ -7,7 +7,7 @@ import { PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts';
 import { FakeLog, FakeLogger, FakeTime, fakeRandom, settled, topicRecords } from './support/fakes.ts';
 
 const TOPIC = 'AQEBAQEBAQEBAQEBAQEBAQ';
-const CLIENT = { clientId: 'c', clientHost: 'h', connectionId: 1, heedsTimeouts: true };
+const CLIENT = { clientId: 'c', clientHost: 'h', connectionId: 1, usesServerTimeouts: true };
 
 let log: FakeLog;
 let time: FakeTime;

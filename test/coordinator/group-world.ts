@@ -228,7 +228,7 @@ export class GroupWorld {
       clientId: 'test',
       clientHost: 'here',
       connectionId: message.connectionId,
-      heedsTimeouts: true,
+      usesServerTimeouts: true,
     };
     if (message.coordinator !== this.#core) return;
     try {

@@ -41,7 +41,7 @@ async function beat(memberId: string, memberEpoch: number, owned: number[], conn
       serverAssignor: null,
       topicPartitions: owned.length > 0 ? [{ topicId: TOPIC, partitions: owned }] : [],
     },
-    { clientId: 'c', clientHost: 'h', connectionId, heedsTimeouts: true },
+    { clientId: 'c', clientHost: 'h', connectionId, usesServerTimeouts: true },
   );
   return errorCode === ERROR_CODE.NONE
     ? assignment?.topicPartitions.flatMap(({ partitions }) => partitions)
@@ -95,8 +95,13 @@ test('a late commit of a classic member does not undo a newer one, also when its
     rebalanceTimeoutMs: 60_000,
     protocols: [{ name: 'range', metadata: new Uint8Array(0) }],
   };
-  const client = { clientId: 'c', clientHost: 'h', connectionId: OLD, heedsTimeouts: false };
-  const joining = coordinator.join({ request, client, asksForId: false, canSkipAssignment: true });
+  const client = { clientId: 'c', clientHost: 'h', connectionId: OLD, usesServerTimeouts: false };
+  const joining = coordinator.join({
+    request,
+    client,
+    requiresKnownMemberId: false,
+    canSkipAssignment: true,
+  });
   await time.pass(5_000);
   const { memberId, generationId } = await joining;
   const ids = { groupId: 'g', memberId, groupInstanceId: null, generationId };

@@ -52,7 +52,7 @@ function coordinators(limits: Partial<GroupLimits & TransactionLimits>, level = 
     await transactions.addOffsets({ ...(await init(transactionalId, owner)), groupId: 'g' });
   }
 
-  const join = (groupId: string, owner: string | null, asksForId = true) =>
+  const join = (groupId: string, owner: string | null, requiresKnownMemberId = true) =>
     groups.join({
       request: {
         groupId,
@@ -64,7 +64,7 @@ function coordinators(limits: Partial<GroupLimits & TransactionLimits>, level = 
         protocols: [{ name: 'range', metadata: new Uint8Array(0) }],
       },
       client: { ...CLIENT, owner },
-      asksForId,
+      requiresKnownMemberId,
       canSkipAssignment: true,
     });
 

@@ -10,7 +10,7 @@ import { PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts';
 import { topicRecords } from './support/fakes.ts';
 
 const TOPIC = 'AQEBAQEBAQEBAQEBAQEBAQ';
-const CLIENT = { clientId: 'c', clientHost: 'h', connectionId: 1, heedsTimeouts: false };
+const CLIENT = { clientId: 'c', clientHost: 'h', connectionId: 1, usesServerTimeouts: false };
 const code = (name: keyof typeof ERROR_CODE) => expect.objectContaining({ code: name });
 
 let image: MetadataImage;
@@ -77,7 +77,7 @@ function join(
     request,
     client: CLIENT,
     newMemberId,
-    asksForId: false,
+    requiresKnownMemberId: false,
     canSkipAssignment: true,
   };
   const { records, responses } = core.join(image, joining, now());

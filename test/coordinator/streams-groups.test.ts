@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, it, test } from 'vitest';
 import { GroupCoordinatorCore } from '../../src/coordinator/core.ts';
 import { GROUP_LIMITS } from '../../src/coordinator/limits.ts';
-import { arrange } from '../../src/coordinator/streams/topology.ts';
+import { resolveTopology } from '../../src/coordinator/streams/topology.ts';
 import { MetadataImage } from '../../src/metadata/image.ts';
 import type { MetadataRecord } from '../../src/metadata/records.ts';
 import type { ERROR_CODE } from '../../src/protocol/errors.ts';
@@ -17,7 +17,7 @@ import { topicRecords } from './support/fakes.ts';
 
 type Subtopology = Topology['subtopologies'][number];
 
-const CLIENT = { clientId: 'c', clientHost: 'h', connectionId: 1, heedsTimeouts: false };
+const CLIENT = { clientId: 'c', clientHost: 'h', connectionId: 1, usesServerTimeouts: false };
 const NOW = { monotonicMs: 1_000, wallMs: 1_000 };
 const code = (name: keyof typeof ERROR_CODE) => expect.objectContaining({ code: name });
 const internal = (name: string, partitions = 0) => ({
@@ -67,7 +67,7 @@ function apply(records: readonly MetadataRecord[]): void {
 const create = (name: string, partitions: number) =>
   apply(topicRecords(name, uuidFromBytes(new Uint8Array(16).fill(++topics)), partitions));
 
-const arranged = (topology: Topology) => arrange(topology, image);
+const arranged = (topology: Topology) => resolveTopology(topology, image);
 
 function beat(memberId: string, memberEpoch: number, more: Partial<StreamsGroupHeartbeatRequest> = {}) {
   const joins = memberEpoch === 0;

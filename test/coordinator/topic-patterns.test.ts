@@ -13,7 +13,7 @@ import { uuidFromBytes } from '../../src/protocol/uuid.ts';
 import { topicRecords } from './support/fakes.ts';
 
 const NOW = { monotonicMs: 1_000, wallMs: 1_000 };
-const CLIENT = { clientId: 'c', clientHost: 'h', connectionId: 1, heedsTimeouts: true };
+const CLIENT = { clientId: 'c', clientHost: 'h', connectionId: 1, usesServerTimeouts: true };
 const idOf = (n: number) => uuidFromBytes(new Uint8Array(16).fill(n));
 
 describe('a member that subscribes by a pattern', () => {

@@ -1,5 +1,5 @@
 import { afterEach, expect, test } from 'vitest';
-import { chromium, complaintsOf, launch } from '../browser/support/chromium.ts';
+import { chromium, collectPageErrors, launch } from '../browser/support/chromium.ts';
 import { startBin } from '../cli/support/bin.ts';
 
 const eventually = <T>(read: () => T) => expect.poll(read, { timeout: 30_000, interval: 50 });
@@ -23,7 +23,7 @@ test.skipIf(!chromium)(
     const browser = await launch();
     closing.push(() => browser.close());
     const page = await browser.newPage();
-    const complaints = complaintsOf(page);
+    const complaints = collectPageErrors(page);
     await page.goto(url);
     const number = async (selector: string) =>
       Number((await page.textContent(selector))?.replaceAll(',', ''));

@@ -81,7 +81,7 @@ describe('corruption', () => {
   const none: Corruption = {
     offset: 50,
     recoveryPoint: 50,
-    validBehind: false,
+    validAfter: false,
     unwrittenSector: false,
     isCutShort: false,
     isPadding: false,
@@ -96,17 +96,17 @@ describe('corruption', () => {
     ['padding where a synced batch is due', { isPadding: true, recoveryPoint: 51 }, 'corrupt'],
     ['below the synced checkpoint', { recoveryPoint: 51 }, 'corrupt'],
     ['below it, whatever else', { recoveryPoint: 51, unwrittenSector: true, flush: 'os' }, 'corrupt'],
-    ['before a valid batch', { validBehind: true }, 'corrupt'],
-    ['before a valid batch, a sector missing', { validBehind: true, unwrittenSector: true }, 'torn'],
+    ['before a valid batch', { validAfter: true }, 'corrupt'],
+    ['before a valid batch, a sector missing', { validAfter: true, unwrittenSector: true }, 'torn'],
     [
       'the same, but the power never failed',
-      { validBehind: true, unwrittenSector: true, pageCacheLost: false },
+      { validAfter: true, unwrittenSector: true, pageCacheLost: false },
       'corrupt',
     ],
-    ['before a valid batch, unsynced by config', { validBehind: true, flush: 'os' }, 'torn'],
+    ['before a valid batch, unsynced by config', { validAfter: true, flush: 'os' }, 'torn'],
     [
       'the same, but the power never failed',
-      { validBehind: true, flush: 'os', pageCacheLost: false },
+      { validAfter: true, flush: 'os', pageCacheLost: false },
       'corrupt',
     ],
   ])('%s', (_, changes, verdict) => {

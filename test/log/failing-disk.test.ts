@@ -65,7 +65,7 @@ describe('a failing disk', () => {
       node.node.disk.survival = { kept: 0, torn: 0 };
       const directory = await node.open();
       const log = await node.settle(directory.create(TOPIC, 0, node.config));
-      await node.settle(directory.lossTold());
+      await node.settle(directory.markLossReported());
       for (let i = 0; i < 4; i++) {
         if (i === (crash ? 3 : 0)) node.node.disk.inject({ operation: 'sync', code, path: '.log' });
         log.appendAsLeader(batch([`value ${i} ${'x'.repeat(100)}`]), 1, 0);
@@ -103,7 +103,7 @@ describe('a failing disk', () => {
       node.node.disk.survival = { kept: 0, torn: 0.5 };
       const first = await node.open();
       const log = await node.settle(first.create(TOPIC, 0, node.config));
-      await node.settle(first.lossTold());
+      await node.settle(first.markLossReported());
       log.appendAsLeader(batch(['first']), 1, 0);
       await node.sync(log);
       const sizeBytes = node.node.disk.files().get(SEGMENT) ?? 0;

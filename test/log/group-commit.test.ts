@@ -43,7 +43,7 @@ describe('group commit', () => {
   test('a stop writes what was deferred, and is clean', async () => {
     const node = new TestNode(1);
     const directory = await node.open();
-    await node.settle(directory.lossTold());
+    await node.settle(directory.markLossReported());
     const log = await node.settle(directory.create(TOPIC, 0, node.config));
     log.appendAsLeader(batch(['a']), 1, 0, {}, 'deferred');
     await node.settle(directory.close());

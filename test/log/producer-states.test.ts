@@ -65,11 +65,11 @@ describe('the producer state', () => {
     for (const states of [new ProducerStates(10), new ProducerStates(10)]) {
       states.update(header(0, 41), NO_MARKER, 0);
       states.expire(1);
-      expect(states.check(header(41), { mayGoOn: true })).toBeUndefined();
+      expect(states.check(header(41), { allowAnySequence: true })).toBeUndefined();
       states.update(header(41), NO_MARKER, 2);
-      expect(states.check(header(41), { mayGoOn: true })).toMatchObject({ firstSequence: 41 });
+      expect(states.check(header(41), { allowAnySequence: true })).toMatchObject({ firstSequence: 41 });
       expect(states.check(header(42))).toBeUndefined();
-      expect(() => states.check(header(43), { mayGoOn: true })).toThrow(/expected 42/);
+      expect(() => states.check(header(43), { allowAnySequence: true })).toThrow(/expected 42/);
     }
   });
 

@@ -210,7 +210,7 @@ describe('recovery after an unclean stop', () => {
     node.crash('power');
     const { directory: second } = await reopen(node);
     expect(second.cleanShutdown).toBe(false);
-    await node.settle(second.lossTold());
+    await node.settle(second.markLossReported());
     await node.settle(second.close());
     node.crash('power');
     const { directory: third, log: thirdLog } = await reopen(node);
@@ -233,7 +233,7 @@ describe('recovery after an unclean stop', () => {
       node.crash(stop === 'power' ? 'power' : 'process');
       const { directory: third } = await reopen(node);
       expect(third.cleanShutdown).toBe(false);
-      await node.settle(third.lossTold());
+      await node.settle(third.markLossReported());
       node.crash('process');
       const { directory: fourth } = await reopen(node);
       expect(fourth.cleanShutdown).toBe(true);

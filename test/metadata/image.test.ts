@@ -191,7 +191,7 @@ describe('image', () => {
     const bytes = joined(encodeSnapshot(raised));
     expect(snapshotLevel(bytes)).toBe(7);
     expect(snapshotLevel(joined(encodeSnapshot(old)))).toBe(2);
-    expect(decodeSnapshot(bytes, 3).catalogueLevel).toBe(7);
+    expect(decodeSnapshot(bytes, 3).featureLevel).toBe(7);
     const [header, level] = decodeSnapshotRecords(bytes);
     expect([header?.type, level?.type]).toEqual(['SnapshotHeader', 'CatalogueLevel']);
     // Replace everything after the first chunk with unknown data.

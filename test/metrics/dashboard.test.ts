@@ -4,11 +4,11 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import type { Metric } from '../../src/platform/ports.ts';
-import { metricCatalogue } from '../../src/server/metrics.ts';
+import { allMetrics } from '../../src/server/metrics.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 import { dashboardQueries, hasPrometheus, lint, Prometheus } from './support.ts';
 
-const catalogue = new Map(metricCatalogue().map((metric) => [metric.name, metric]));
+const catalogue = new Map(allMetrics().map((metric) => [metric.name, metric]));
 
 /** Labels that Prometheus or histograms add. */
 const FOREIGN_LABELS = ['instance', 'le'];
@@ -20,7 +20,7 @@ function metricOf(name: string): Metric | undefined {
 }
 
 test('names follow the conventions of Prometheus, and none is declared twice', () => {
-  expect(catalogue.size).toBe(metricCatalogue().length);
+  expect(catalogue.size).toBe(allMetrics().length);
   for (const { name, type, labels = [], help } of catalogue.values()) {
     expect(name).toMatch(/^(odradek|process|nodejs)_[a-z_]+$/);
     expect(name.endsWith('_total'), name).toBe(type === 'counter');

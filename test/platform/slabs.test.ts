@@ -5,35 +5,35 @@ const MIB = 2 ** 20;
 
 test('a slab is reused only after it is released', () => {
   const slabs = new Slabs();
-  const first = slabs.lend(1000);
-  expect(slabs.lend(1000).buffer).not.toBe(first.buffer);
-  slabs.giveBack(first.subarray(10, 20));
-  expect(slabs.lend(2000).buffer).not.toBe(first.buffer);
-  const again = slabs.lend(900);
+  const first = slabs.acquire(1000);
+  expect(slabs.acquire(1000).buffer).not.toBe(first.buffer);
+  slabs.release(first.subarray(10, 20));
+  expect(slabs.acquire(2000).buffer).not.toBe(first.buffer);
+  const again = slabs.acquire(900);
   expect(again.buffer).toBe(first.buffer);
   expect(again).toHaveLength(900);
 });
 
 test('a slab that is released twice is reused only once', () => {
   const slabs = new Slabs();
-  const slab = slabs.lend(64);
-  slabs.giveBack(slab);
-  slabs.giveBack(slab);
-  expect(slabs.lend(64).buffer).not.toBe(slabs.lend(64).buffer);
+  const slab = slabs.acquire(64);
+  slabs.release(slab);
+  slabs.release(slab);
+  expect(slabs.acquire(64).buffer).not.toBe(slabs.acquire(64).buffer);
 });
 
 test('foreign buffers are neither pooled nor overwritten', () => {
-  const slabs = new Slabs({ isSpoiling: true });
+  const slabs = new Slabs({ poisonsReleased: true });
   const foreign = new Uint8Array(64);
-  slabs.giveBack(foreign);
+  slabs.release(foreign);
   expect(foreign).toEqual(new Uint8Array(64));
-  expect(slabs.lend(64).buffer).not.toBe(foreign.buffer);
+  expect(slabs.acquire(64).buffer).not.toBe(foreign.buffer);
 });
 
 test('poisoning overwrites a released slab completely', () => {
-  const slabs = new Slabs({ isSpoiling: true });
-  const slab = slabs.lend(64).fill(1);
-  slabs.giveBack(slab.subarray(0, 1));
+  const slabs = new Slabs({ poisonsReleased: true });
+  const slab = slabs.acquire(64).fill(1);
+  slabs.release(slab.subarray(0, 1));
   expect(slab).not.toContain(1);
 });
 
@@ -42,9 +42,9 @@ test.each([
   [1024, 64],
 ])('with slabs of %i bytes, the pool keeps %i', (bytes, kept) => {
   const slabs = new Slabs();
-  const lendAll = () => Array.from({ length: 100 }, () => slabs.lend(bytes));
+  const lendAll = () => Array.from({ length: 100 }, () => slabs.acquire(bytes));
   const first = lendAll();
-  for (const slab of first) slabs.giveBack(slab);
+  for (const slab of first) slabs.release(slab);
   const known = new Set(first.map(({ buffer }) => buffer));
   expect(lendAll().filter(({ buffer }) => known.has(buffer))).toHaveLength(kept);
 });

@@ -14,10 +14,13 @@ import {
 import { DEPTH_MAX, ELEMENTS_MAX, packArrays, readMsgpack } from '../../src/protocol/msgpack.ts';
 import { ProtocolError } from '../../src/protocol/protocol-error.ts';
 import { anyValue, join } from './support/arbitrary.ts';
-import { catalogue } from './support/catalogue.ts';
+import { declaredApis } from './support/declared-apis.ts';
 import { corrupt, corruptions, largestAllocation } from './support/fuzz.ts';
 
-const apis: readonly (readonly [string, AnyApi])[] = [...catalogue.values()].map((each) => [each.name, each]);
+const apis: readonly (readonly [string, AnyApi])[] = [...declaredApis.values()].map((each) => [
+  each.name,
+  each,
+]);
 
 /** Decodes the input and checks that any accepted message can be encoded again. */
 function checkDecoding(bytes: Uint8Array, each: AnyApi): void {
@@ -94,7 +97,7 @@ describe.each(apis)('%s', (_name, each) => {
 });
 
 test('random bytes', () => {
-  const [each] = catalogue.values();
+  const [each] = declaredApis.values();
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 100 }), (bytes) => {
       if (each) checkDecoding(bytes, each);

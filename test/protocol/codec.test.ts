@@ -25,7 +25,7 @@ import {
   uuid,
 } from '../../src/protocol/schema.ts';
 import { anyValue, join } from './support/arbitrary.ts';
-import { catalogue } from './support/catalogue.ts';
+import { declaredApis } from './support/declared-apis.ts';
 import { batchOf } from './support/records.ts';
 import { decodeValue, encodeValue } from './support/value.ts';
 
@@ -38,7 +38,10 @@ function resplit(parts: readonly Uint8Array[], cuts: readonly number[]): Uint8Ar
   return places.slice(1).map((end, i) => whole.subarray(places[i], end));
 }
 
-const apis: readonly (readonly [string, AnyApi])[] = [...catalogue.values()].map((each) => [each.name, each]);
+const apis: readonly (readonly [string, AnyApi])[] = [...declaredApis.values()].map((each) => [
+  each.name,
+  each,
+]);
 const cuts = fc.array(fc.nat(), { maxLength: 5 });
 
 describe.each(apis)('%s', (_name, each) => {

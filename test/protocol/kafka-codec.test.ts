@@ -24,14 +24,14 @@ import { ProtocolError } from '../../src/protocol/protocol-error.ts';
 import { array, bytes, int8, int32, string, struct } from '../../src/protocol/schema.ts';
 import { ZERO_UUID } from '../../src/protocol/uuid.ts';
 import { anyDraft, anyValue, join } from './support/arbitrary.ts';
-import { catalogue } from './support/catalogue.ts';
+import { declaredApis } from './support/declared-apis.ts';
 import { kafkaView } from './support/kafka-view.ts';
 
 const SIZE_BYTES = 4;
 
 /** Every version of every API that has Kafka's encoding. */
 const versions: readonly (readonly [name: string, version: number, each: AnyApi])[] = [
-  ...catalogue.values(),
+  ...declaredApis.values(),
 ].flatMap((each) => {
   const [min, max] = each.kafka?.versions ?? [0, -1];
   return Array.from({ length: max - min + 1 }, (_, i) => [each.name, min + i, each] as const);
@@ -70,7 +70,7 @@ describe.each(versions)('%s version %i', (_name, version, each) => {
   });
 });
 
-describe.each([...catalogue.values()].filter(({ kafka }) => kafka))('$name', (each) => {
+describe.each([...declaredApis.values()].filter(({ kafka }) => kafka))('$name', (each) => {
   const newest = each.kafka?.versions[1] ?? 0;
 
   test('both encodings decode to the same value when optional fields are omitted', () => {

@@ -15,14 +15,14 @@ import {
 } from '../../src/protocol/kafka-codec.ts';
 import { ProtocolError } from '../../src/protocol/protocol-error.ts';
 import { join } from './support/arbitrary.ts';
-import { catalogue } from './support/catalogue.ts';
+import { declaredApis } from './support/declared-apis.ts';
 import { corrupt, corruptions, largestAllocation } from './support/fuzz.ts';
 import { fromBase64, type GoldenMessage, goldenValue, readGolden } from './support/kafka-golden.ts';
 
 const SIZE_BYTES = 4;
 const { apis, messages, clientId, correlationId } = readGolden();
 
-const inKafka = [...catalogue.values()].filter(({ kafka }) => kafka);
+const inKafka = [...declaredApis.values()].filter(({ kafka }) => kafka);
 
 test.each(inKafka)('$name has a golden message for each version and side', ({ name, key, kafka }) => {
   const theirs = apis.find(({ api }) => api === name);

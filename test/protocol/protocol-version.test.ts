@@ -11,7 +11,7 @@ import {
 } from '../../src/protocol/codec.ts';
 import { OLDEST_PROTOCOL_VERSION, PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts';
 import { array, bytes, int32, type Schema, string, struct } from '../../src/protocol/schema.ts';
-import { catalogue } from './support/catalogue.ts';
+import { declaredApis } from './support/declared-apis.ts';
 
 const Grown = api({
   key: 20_000,
@@ -75,7 +75,7 @@ describe('a message for an older peer', () => {
 });
 
 describe('every declaration', () => {
-  const messages = [...catalogue.values()].flatMap(({ name, request: requested, response }) => [
+  const messages = [...declaredApis.values()].flatMap(({ name, request: requested, response }) => [
     [`${name} request`, requested] as const,
     [`${name} response`, response] as const,
   ]);
@@ -92,7 +92,7 @@ describe('every declaration', () => {
   );
 
   test('APIs and records have a valid protocol version, omitted if it is the oldest', () => {
-    for (const { since = 0 } of [...catalogue.values(), ...Object.values(RECORDS)]) {
+    for (const { since = 0 } of [...declaredApis.values(), ...Object.values(RECORDS)]) {
       expect(since === 0 || since > OLDEST_PROTOCOL_VERSION).toBe(true);
       expect(since).toBeLessThanOrEqual(PROTOCOL_VERSION);
     }

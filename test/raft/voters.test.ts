@@ -32,9 +32,9 @@ describe('adding a voter (thesis 4.1, KIP-853)', () => {
     const sim = settled(3, 1);
     const leader = leaderOf(sim);
     const before = sim.state(leader).log.lastIndex;
-    sim.replica(leader).core?.step({ kind: 'catalogueLevel', level: 2 }, sim.nowMs);
+    sim.replica(leader).core?.step({ kind: 'featureLevel', level: 2 }, sim.nowMs);
     expect(refusal(sim, add(sim, 4))).toBe('levelTooLow');
-    for (const id of [1, 2, 3]) sim.replica(id).core?.step({ kind: 'catalogueLevel', level: 2 }, sim.nowMs);
+    for (const id of [1, 2, 3]) sim.replica(id).core?.step({ kind: 'featureLevel', level: 2 }, sim.nowMs);
     sim.crash(leader);
     expect(sim.run(10_000, () => sim.leaders().some(({ core }) => core?.canPropose))).toBe(true);
     const { log } = sim.state(leaderOf(sim));

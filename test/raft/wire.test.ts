@@ -19,8 +19,8 @@ test.each([
   [3, changed],
 ])(
   'a snapshot sent at catalogue level %i says who votes, or leaves it at who did',
-  (catalogueLevel, expected) => {
-    const sender = { clusterId: 'c', self: VOTER, catalogueVersion: 3, catalogueLevel };
+  (featureLevel, expected) => {
+    const sender = { clusterId: 'c', self: VOTER, catalogueVersion: 3, featureLevel };
     const { body } = toWire(request, { ...VOTER, id: 3 }, sender);
     const received = requestFromWire(InstallSnapshot, body, known).request as SnapshotRequest;
     expect(received.snapshot.voterSet).toEqual(expected);

@@ -27,7 +27,7 @@ describe('a replica whose log is corrupt', () => {
     await cluster.run(5_000);
     expect(cluster.world.log.some(({ message }) => message === 'Rebuilding the replica')).toBe(true);
     expect(cluster.partition(2).state).toBe('follower');
-    expect(cluster.broker(2).manager.damaged()).toEqual([]);
+    expect(cluster.broker(2).manager.corruptReplicas()).toEqual([]);
     expect(cluster.controllers[0]?.state.isr).toEqual([1, 2, 3]);
     expect(await cluster.contents(2)).toEqual(await cluster.contents(1));
   });
@@ -38,9 +38,9 @@ describe('a replica whose log is corrupt', () => {
     damage(cluster, 2);
     const { manager } = await cluster.open(2);
     cluster.publish();
-    expect(manager.damaged()).toEqual([]);
+    expect(manager.corruptReplicas()).toEqual([]);
     manager.setBrokerEpoch(2);
-    expect(manager.damaged()).toEqual([{ topicId: TOPIC, partition: 0 }]);
+    expect(manager.corruptReplicas()).toEqual([{ topicId: TOPIC, partition: 0 }]);
   });
 
   test('is not replaced before the cluster knows: what it fetched would prove the new one to be in sync', async () => {
@@ -89,7 +89,7 @@ describe('a replica whose log is corrupt', () => {
     await cluster.run(1_000);
     expect(controller?.state.isr).toContain(2);
     expect(cluster.partition(2).state).toBe('corrupt');
-    expect(cluster.broker(2).manager.damaged()).toHaveLength(1);
+    expect(cluster.broker(2).manager.corruptReplicas()).toHaveLength(1);
   });
 
   test('is not followed for ever when its topic is removed while it is being replaced', async () => {
@@ -129,7 +129,7 @@ describe('a replica whose log is corrupt', () => {
     await cluster.run(1_000);
     expect(cluster.leaderId()).toBe(1);
     expect(cluster.partition(1).state).toBe('corrupt');
-    expect(cluster.broker(1).manager.damaged()).toEqual([{ topicId: TOPIC, partition: 0 }]);
+    expect(cluster.broker(1).manager.corruptReplicas()).toEqual([{ topicId: TOPIC, partition: 0 }]);
     const produced = await cluster.world.settle(cluster.produce(1));
     expect(errorDefinition(produced.errorCode).name).toBe('KAFKA_STORAGE_ERROR');
   });

@@ -27,7 +27,7 @@ router.add(...consoleRoutes(dir, () => ({ brokers }) as unknown as MetadataImage
 
 /** Returns the `connect-src` policy of the page when it is requested at this address. */
 async function connectable(host: string, isEncrypted = false, url = '/'): Promise<string | undefined> {
-  const { status, headers } = await router.answer({
+  const { status, headers } = await router.handle({
     method: 'GET',
     url,
     headers: { host },

@@ -3,7 +3,7 @@ import { type ClusterNode, SimCluster } from '../../chaos/cluster/sim-cluster.ts
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
 
-const FULL = 'The disk is full, appends are refused';
+const FULL = 'The disk is full; rejecting appends';
 const ROOM_BYTES = 500_000;
 
 /** Starts three nodes, each with 1 MB of a deletable topic and a few records of another topic. */

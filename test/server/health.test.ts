@@ -26,7 +26,7 @@ test('a node is in sync once it is ready and all of its replicas are in sync', a
       },
     };
     router.add(...healthRoutes(() => health));
-    return router.answer({
+    return router.handle({
       method: 'GET',
       url,
       headers: {},

@@ -28,7 +28,7 @@ test('a deposed coordinator that is unaware of its successor rejects its members
           serverAssignor: null,
           topicPartitions: [],
         },
-        { clientId: 'c', clientHost: 'h', connectionId: 1, heedsTimeouts: true },
+        { clientId: 'c', clientHost: 'h', connectionId: 1, usesServerTimeouts: true },
       ),
       5_000,
     );

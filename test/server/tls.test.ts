@@ -159,9 +159,9 @@ describe.skipIf(!hasOpenssl)('a certificate (needs openssl)', () => {
     take(first);
     const identity = new TlsIdentity(files, silentLogger);
     const { createServer } = await import('node:net');
-    const { behindTls } = await import('../../src/transport/tls.ts');
+    const { tlsFrontServer } = await import('../../src/transport/tls.ts');
     const acceptance = { identity, isRequired: true, clientCertificates: 'none' } as const;
-    const server = behindTls(
+    const server = tlsFrontServer(
       createServer((socket) => socket.resume()),
       acceptance,
       silentLogger,

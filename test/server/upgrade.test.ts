@@ -23,7 +23,7 @@ async function started(
   expect(await world.runUntil(() => cluster.isReady, 10_000)).toBe(true);
   const client = new ClientMachine(world, 'client', cluster.bootstrap);
   const admin = client.client().admin();
-  const levels = () => cluster.nodes.map(({ node }) => node?.store.image.catalogueLevel);
+  const levels = () => cluster.nodes.map(({ node }) => node?.store.image.featureLevel);
   const untilReady = async () => expect(await world.runUntil(() => cluster.isReady, 30_000)).toBe(true);
   /** Restarts a node with another protocol version. `how` is the way in which it is stopped. */
   const restart = async (id: number, version: number, how: 'stop' | 'process' | 'power') => {

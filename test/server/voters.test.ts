@@ -60,14 +60,14 @@ test('invalid voter changes are rejected with a remedy', async () => {
   const { world, admin } = await started(3);
   await expect(world.settle(admin.addVoter({ id: 1 }))).rejects.toMatchObject({
     code: 'DUPLICATE_VOTER',
-    message: expect.stringContaining('remove the voter with the old directory first'),
+    message: expect.stringContaining('first remove the voter with the old directory id'),
   });
   await expect(world.settle(admin.addVoter({ id: 9 }))).rejects.toMatchObject({ code: 'VOTER_NOT_FOUND' });
   await expect(world.settle(admin.removeVoter({ id: 9 }))).rejects.toMatchObject({ code: 'VOTER_NOT_FOUND' });
   const wrong = { id: 1, directoryId: 'AAAAAAAAAAAAAAAAAAAAAA' };
   await expect(world.settle(admin.removeVoter(wrong))).rejects.toMatchObject({
     code: 'VOTER_NOT_FOUND',
-    message: expect.stringContaining('votes with another directory'),
+    message: expect.stringContaining('does not have the directory id'),
   });
 });
 

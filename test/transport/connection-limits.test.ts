@@ -142,7 +142,7 @@ test('a client must authenticate within the time and byte limits', async () => {
     timers,
     logger,
     limits,
-    isLoginRequired: (listener) => listener === 'ws',
+    requiresAuthentication: (listener) => listener === 'ws',
     routes: [
       route(ListGroups, (_, { caller, clientId }) => {
         if (clientId === 'alice') caller.identify({ type: 'User', name: clientId });

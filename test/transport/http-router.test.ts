@@ -11,18 +11,18 @@ const record = (body: string) => (call: HttpCall) => {
   return { status: 200, body };
 };
 router.add(
-  { method: 'GET', path: '/healthz', answer: record('ok') },
-  { method: 'GET', path: '/subjects/:subject/versions/:version', answer: record('version') },
-  { method: 'GET', path: '/subjects/:subject', answer: record('subject') },
-  { method: 'PUT', path: '/subjects/:subject', bodyBytesMax: BYTES_MAX, answer: record('put') },
-  { method: 'DELETE', path: '/subjects/:subject', answer: record('deleted') },
+  { method: 'GET', path: '/healthz', handle: record('ok') },
+  { method: 'GET', path: '/subjects/:subject/versions/:version', handle: record('version') },
+  { method: 'GET', path: '/subjects/:subject', handle: record('subject') },
+  { method: 'PUT', path: '/subjects/:subject', bodyBytesMax: BYTES_MAX, handle: record('put') },
+  { method: 'DELETE', path: '/subjects/:subject', handle: record('deleted') },
 );
 
 function ask(method: string, url: string, body = '') {
   const bytes = new TextEncoder().encode(body);
   const readBody: HttpRequest['readBody'] = async (max) => (bytes.length > max ? 413 : bytes);
   calls.length = 0;
-  return router.answer({ method, url, headers: {}, remote: '', isEncrypted: false, readBody });
+  return router.handle({ method, url, headers: {}, remote: '', isEncrypted: false, readBody });
 }
 
 describe('a request', () => {

@@ -32,8 +32,8 @@ test.each([
   ['the same without TLS, which is another port', 'http://console.example.org', false],
   ['an IPv6 address', 'http://[fd00::1]:7001', true],
 ])('a page of the cluster: %s', (_, origin, allowed) => {
-  const pagesAt = ['10.0.0.2:7001', 'Console.example.org:443', '[fd00::1]:7001'];
-  expect(mayConnect({ origin, host: '127.0.0.1:7001' }, policy, pagesAt)).toBe(allowed);
+  const clusterAddresses = ['10.0.0.2:7001', 'Console.example.org:443', '[fd00::1]:7001'];
+  expect(mayConnect({ origin, host: '127.0.0.1:7001' }, policy, clusterAddresses)).toBe(allowed);
 });
 
 test('an asterisk allows every page', () => {

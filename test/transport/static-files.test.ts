@@ -15,20 +15,20 @@ const files = new StaticFiles(join(dir, 'public'), { 'x-content-type-options': '
 afterAll(() => rmSync(dir, { recursive: true }));
 
 test('files are served with gzip if accepted, and revalidated by ETag', async () => {
-  const plain = await files.answer('page.js', {});
+  const plain = await files.handle('page.js', {});
   expect(plain).toMatchObject({ status: 200, contentType: 'text/javascript; charset=utf-8' });
   expect(String(plain.body)).toBe('hello();');
-  const zipped = await files.answer('page.js', { 'accept-encoding': 'gzip, br' });
+  const zipped = await files.handle('page.js', { 'accept-encoding': 'gzip, br' });
   expect(zipped.headers).toMatchObject({
     'content-encoding': 'gzip',
     'x-content-type-options': 'nosniff',
   });
   expect(String(gunzipSync(zipped.body as Uint8Array))).toBe('hello();');
   const known = { 'if-none-match': String(plain.headers?.etag) };
-  expect(await files.answer('page.js', known)).toMatchObject({ status: 304, body: '' });
+  expect(await files.handle('page.js', known)).toMatchObject({ status: 304, body: '' });
 });
 
 test('no other path is served', async () => {
   for (const name of ['../secret.js', '..', '.hidden.js', '/etc/passwd', 'page.js\0', 'none.js', 'page', ''])
-    expect(await files.answer(name, {}), name).toMatchObject({ status: 404 });
+    expect(await files.handle(name, {}), name).toMatchObject({ status: 404 });
 });

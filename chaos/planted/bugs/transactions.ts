@@ -88,7 +88,7 @@ export const TRANSACTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'epoch not raised by a timeout',
     row: 'zombies are fenced (KIP-98, KIP-890)',
-    file: 'src/coordinator/transactions/ending.ts',
+    file: 'src/coordinator/transactions/end-transaction.ts',
     replace: `const marker = { producerId, producerEpoch: producerEpoch + 1 };
   const changes = { ...marker, marker, previous, transactionVersion: RAISES_EPOCH };`,
     by: `const marker = { producerId, producerEpoch };

@@ -25,8 +25,8 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
     name: 'removed leader stays',
     row: 'leader outside the voters (KAFKA-17608)',
     file: 'src/raft/core.ts',
-    replace: 'if (isRemovedForGood(s)) startResigning(s, nowMs);',
-    by: 'void isRemovedForGood;',
+    replace: 'if (isRemovalCommitted(s)) startResigning(s, nowMs);',
+    by: 'void isRemovalCommitted;',
     ...planted,
   },
   {

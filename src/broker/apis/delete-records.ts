@@ -1,4 +1,4 @@
-import { topicAsked } from '../../metadata/topic-asked.ts';
+import { resolveTopic } from '../../metadata/resolve-topic.ts';
 import { ERROR_CODE, type ErrorName } from '../../protocol/errors.ts';
 import { DeleteRecords, type DeleteRecordsRequest } from '../../protocol/messages/delete-records.ts';
 import { ZERO_UUID } from '../../protocol/uuid.ts';
@@ -28,7 +28,7 @@ async function deleteFrom(
   timeoutMs: number,
 ): Promise<DeletedRecords> {
   const rejected = (code: ErrorName) => ({ partitionIndex, lowWatermark: -1, errorCode: ERROR_CODE[code] });
-  const topic = topicAsked(context.image(), ZERO_UUID, name);
+  const topic = resolveTopic(context.image(), ZERO_UUID, name);
   if (!topic || partitionIndex < 0 || partitionIndex >= topic.partitions.length)
     return rejected('UNKNOWN_TOPIC_OR_PARTITION');
   if (context.virtualTopics.has(topic.id)) return rejected('INVALID_TOPIC_EXCEPTION');

@@ -1,4 +1,4 @@
-import { type AclImage, filterProblem, isWanted } from '../../metadata/acls.ts';
+import { type AclImage, filterProblem, matchesFilter } from '../../metadata/acls.ts';
 import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
 import { DescribeAcls, type DescribeAclsResponse } from '../../protocol/messages/describe-acls.ts';
 import { requiringAcls, serves } from '../serves.ts';
@@ -7,7 +7,7 @@ export const describeAcls = requiringAcls(
   serves(DescribeAcls, (context, filter) => {
     const problem = filterProblem(filter);
     if (problem) throw new KafkaError('INVALID_REQUEST', problem);
-    const found = [...context.image().acls.values()].filter((acl) => isWanted(acl, filter));
+    const found = [...context.image().acls.values()].filter((acl) => matchesFilter(acl, filter));
     return {
       throttleTimeMs: 0,
       errorCode: ERROR_CODE.NONE,

@@ -2,8 +2,8 @@ import { ALL_BROKERS, BROKER_CONFIGS } from '../../metadata/broker-configs.ts';
 import type { MetadataImage, TopicImage } from '../../metadata/image.ts';
 import { inOrder } from '../../metadata/in-order.ts';
 import { persistentMap } from '../../metadata/persistent-map.ts';
-import { topicAsked } from '../../metadata/topic-asked.ts';
-import { CONFIG_SOURCE, topicConfigsInForce } from '../../metadata/topic-config.ts';
+import { resolveTopic } from '../../metadata/resolve-topic.ts';
+import { CONFIG_SOURCE, effectiveTopicConfigs } from '../../metadata/topic-config.ts';
 import { ERROR_CODE, type ErrorName } from '../../protocol/errors.ts';
 import {
   DescribeConfigs,
@@ -52,7 +52,7 @@ function describe(context: BrokerContext, resource: Resource, request: DescribeC
   });
   switch (resourceType) {
     case TOPIC_RESOURCE: {
-      const topic = topicAsked(context.image(), ZERO_UUID, resourceName);
+      const topic = resolveTopic(context.image(), ZERO_UUID, resourceName);
       if (!topic)
         return respond('UNKNOWN_TOPIC_OR_PARTITION', `topic ${JSON.stringify(resourceName)} does not exist`);
       return respond('NONE', null, topicEntries(topic, context.image().topicDefaults));
@@ -78,7 +78,7 @@ function describe(context: BrokerContext, resource: Resource, request: DescribeC
 }
 
 function topicEntries(topic: TopicImage, defaults: MetadataImage['topicDefaults']): Entry[] {
-  return topicConfigsInForce(topic.configs, defaults).map(({ definition, value, source }) => {
+  return effectiveTopicConfigs(topic.configs, defaults).map(({ definition, value, source }) => {
     const { name, default: fallback, brokerConfig = name } = definition;
     const common = defaults.get(name);
     return {

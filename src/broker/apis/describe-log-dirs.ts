@@ -1,5 +1,5 @@
 import { isCordoned } from '../../metadata/broker-configs.ts';
-import { partitionsByTopic } from '../../metadata/topic-asked.ts';
+import { partitionsByTopic } from '../../metadata/resolve-topic.ts';
 import { ERROR_CODE } from '../../protocol/errors.ts';
 import { DescribeLogDirs, type DescribeLogDirsResponse } from '../../protocol/messages/describe-log-dirs.ts';
 import type { ReplicaLogDescription } from '../../replication/types.ts';

@@ -1,4 +1,4 @@
-import { topicAsked } from '../../metadata/topic-asked.ts';
+import { resolveTopic } from '../../metadata/resolve-topic.ts';
 import { ERROR_CODE, type ErrorName } from '../../protocol/errors.ts';
 import { DescribeProducers } from '../../protocol/messages/describe-producers.ts';
 import { ZERO_UUID } from '../../protocol/uuid.ts';
@@ -24,7 +24,7 @@ function describe(context: BrokerContext, name: string, partitionIndex: number) 
     errorMessage: null,
     activeProducers: [],
   });
-  const topic = topicAsked(context.image(), ZERO_UUID, name);
+  const topic = resolveTopic(context.image(), ZERO_UUID, name);
   if (!topic || partitionIndex < 0 || partitionIndex >= topic.partitions.length)
     return rejected('UNKNOWN_TOPIC_OR_PARTITION');
   const known = context.replicas.describeProducers(topic.id, partitionIndex);

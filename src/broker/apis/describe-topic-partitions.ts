@@ -1,5 +1,5 @@
 import { OFFSETS_TOPIC_ID } from '../../metadata/offsets-topic.ts';
-import { allTopics, topicAsked } from '../../metadata/topic-asked.ts';
+import { allTopics, resolveTopic } from '../../metadata/resolve-topic.ts';
 import { topicNameProblem } from '../../metadata/topic-name.ts';
 import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
 import {
@@ -34,7 +34,7 @@ export const describeTopicPartitions = serves(DescribeTopicPartitions, (context,
     requested.length > 0 || context.access.may(from, 'describe', 'topic', name);
   for (const topicName of namesFrom(view, request).filter(isShown)) {
     if (left === 0) return respond({ topicName, partitionIndex: 0 });
-    const topic = topicAsked(view.image, ZERO_UUID, topicName);
+    const topic = resolveTopic(view.image, ZERO_UUID, topicName);
     if (!topic) {
       if (requested.length > 0) topics.push(missing(topicName));
       continue;

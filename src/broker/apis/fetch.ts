@@ -1,5 +1,5 @@
 import type { MetadataImage } from '../../metadata/image.ts';
-import { topicAsked, unknownTopic } from '../../metadata/topic-asked.ts';
+import { resolveTopic, unknownTopic } from '../../metadata/resolve-topic.ts';
 import type { Slabs } from '../../platform/slabs.ts';
 import { COMPRESSION } from '../../protocol/compression.ts';
 import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
@@ -7,7 +7,7 @@ import { Fetch, type FetchRequest, type FetchResponse } from '../../protocol/mes
 import { compressionOf } from '../../protocol/record-batch.ts';
 import type { Complete } from '../../protocol/schema.ts';
 import { ZERO_UUID } from '../../protocol/uuid.ts';
-import { fetchRejection } from '../../replication/refusals.ts';
+import { fetchRejection } from '../../replication/rejections.ts';
 import { principalText } from '../../security/principal.ts';
 import { guarded } from '../auth/access-control.ts';
 import { type BrokerContext, currentLeaderOf, leaderEndpoints } from '../context.ts';
@@ -83,7 +83,7 @@ async function read(
   const fetched = await (hasVirtual
     ? fetchWithVirtualTopics(context, requested, reserve)
     : replicas.fetch(requested, reserve));
-  from.afterSent?.(() => giveBack(context.slabs, fetched));
+  from.afterSent?.(() => release(context.slabs, fetched));
   const found = isAtLeast(from, ZSTD_SINCE) ? fetched.responses : fetched.responses.map(upToZstd);
   const leaders = new Set<number>();
   const explained = found.map((topic): TopicResponse => {
@@ -107,11 +107,11 @@ async function read(
  * Returns read buffers to the pool. A partition's batches from disk share one slab, except possibly the first
  * batch.
  */
-function giveBack(slabs: Slabs, { responses }: FetchResponse): void {
+function release(slabs: Slabs, { responses }: FetchResponse): void {
   for (const { partitions } of responses) {
     for (const { records } of partitions) {
       const last = records.at(-1);
-      if (last) slabs.giveBack(last);
+      if (last) slabs.release(last);
     }
   }
 }
@@ -130,7 +130,7 @@ function byId(context: BrokerContext, request: Complete<FetchRequest>): Resolved
   const names = new Map<string, string>();
   const unknown: TopicResponse[] = [];
   const topics = request.topics.flatMap((requested) => {
-    const topicId = topicAsked(context.image(), requested.topicId, requested.topic)?.id;
+    const topicId = resolveTopic(context.image(), requested.topicId, requested.topic)?.id;
     if (topicId === undefined && requested.topicId === ZERO_UUID) {
       const partitions = requested.partitions.map((entry) =>
         fetchRejection(undefined, entry, 'UNKNOWN_TOPIC_OR_PARTITION'),
@@ -178,7 +178,7 @@ function explain(
     errorCode === ERROR_CODE.UNKNOWN_TOPIC_OR_PARTITION ||
     (errorCode === ERROR_CODE.KAFKA_STORAGE_ERROR && !isAtLeast(from, STORAGE_ERROR_SINCE));
   if (!isElsewhere) return fetched;
-  const topic = topicAsked(context.image(), topicId, '');
+  const topic = resolveTopic(context.image(), topicId, '');
   if (!topic)
     return { ...fetched, errorCode: ERROR_CODE[unknownTopic(name === undefined ? topicId : ZERO_UUID)] };
   if (partitionIndex < 0 || partitionIndex >= topic.partitions.length)

@@ -14,7 +14,7 @@ export const joinGroup = serves(JoinGroup, (context, request, from) => {
   const joining = {
     request,
     client: clientOf(context, from),
-    asksForId: isAtLeast(from, MEMBER_ID_REQUIRED_SINCE),
+    requiresKnownMemberId: isAtLeast(from, MEMBER_ID_REQUIRED_SINCE),
     canSkipAssignment: isAtLeast(from, SKIPS_ASSIGNMENT_SINCE),
   };
   return unlessAbandoned(from, () => coordinator.abandoned(request), coordinator.join(joining));

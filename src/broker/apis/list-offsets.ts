@@ -1,4 +1,4 @@
-import { topicAsked } from '../../metadata/topic-asked.ts';
+import { resolveTopic } from '../../metadata/resolve-topic.ts';
 import { ERROR_CODE, type ErrorName } from '../../protocol/errors.ts';
 import { ListOffsets, type ListOffsetsRequest } from '../../protocol/messages/list-offsets.ts';
 import { ZERO_UUID } from '../../protocol/uuid.ts';
@@ -56,7 +56,7 @@ async function find(
     offset: -1,
     leaderEpoch: -1,
   });
-  const topic = topicAsked(context.image(), ZERO_UUID, name);
+  const topic = resolveTopic(context.image(), ZERO_UUID, name);
   if (!topic || partitionIndex < 0 || partitionIndex >= topic.partitions.length)
     return rejected('UNKNOWN_TOPIC_OR_PARTITION');
   if (timestamp < 0 && !isKnownPosition(from, timestamp)) return rejected('UNSUPPORTED_VERSION');

@@ -1,6 +1,6 @@
 import type { TopicImage } from '../../metadata/image.ts';
 import { OFFSETS_TOPIC_ID } from '../../metadata/offsets-topic.ts';
-import { allTopics, topicAsked, unknownTopic } from '../../metadata/topic-asked.ts';
+import { allTopics, resolveTopic, unknownTopic } from '../../metadata/resolve-topic.ts';
 import { topicNameProblem } from '../../metadata/topic-name.ts';
 import { CLUSTER_NAME } from '../../protocol/access.ts';
 import { ERROR_CODE, type ErrorName } from '../../protocol/errors.ts';
@@ -97,7 +97,7 @@ function describeRequested(
   { topicId, name }: Requested,
   unreachable: ErrorName,
 ): TopicResponse | undefined {
-  const topic = topicAsked(view.image, topicId, name ?? '');
+  const topic = resolveTopic(view.image, topicId, name ?? '');
   return topic && describeTopic(view, topic, unreachable);
 }
 

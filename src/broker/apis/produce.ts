@@ -1,5 +1,5 @@
 import type { TopicImage } from '../../metadata/image.ts';
-import { topicAsked, unknownTopic } from '../../metadata/topic-asked.ts';
+import { resolveTopic, unknownTopic } from '../../metadata/resolve-topic.ts';
 import { readInt8, readInt16 } from '../../protocol/bytes.ts';
 import { COMPRESSION } from '../../protocol/compression.ts';
 import { ERROR_CODE, type ErrorName } from '../../protocol/errors.ts';
@@ -12,7 +12,7 @@ import {
   RECORD_BATCH_MAGIC,
 } from '../../protocol/record-batch.ts';
 import type { ProducedPartition } from '../../replication/partition-leader.ts';
-import { produceRejection } from '../../replication/refusals.ts';
+import { produceRejection } from '../../replication/rejections.ts';
 import type { Verification } from '../../replication/types.ts';
 import { type BrokerContext, currentLeaderOf, leaderEndpoints } from '../context.ts';
 import { hasPartition } from '../metadata-catch-up.ts';
@@ -42,18 +42,18 @@ export const produce = serves(Produce, async (context, request, from) => {
   const unchecked: ValidationResult = { decompressor };
   const responses = await Promise.all(
     request.topicData.map(async ({ topicId, name, partitionData }): Promise<TopicResponse> => {
-      let topic = topicAsked(context.image(), topicId, name);
+      let topic = resolveTopic(context.image(), topicId, name);
       const producePartition = (
         data: PartitionData,
         validation: ValidationResult,
-        mayGoOn: () => boolean,
+        allowAnySequence: () => boolean,
       ) => {
         if (requestError)
           return produceRejection(undefined, data.index, requestError.code, requestError.message);
         if (!topic) return produceRejection(undefined, data.index, unknownTopic(topicId));
         const problem = partitionProblem(context, topic, data, from);
         if (problem) return produceRejection(undefined, data.index, problem.code, problem.message);
-        return append(context, request, topic, data, from, mayGoOn, validation);
+        return append(context, request, topic, data, from, allowAnySequence, validation);
       };
       const inSequence = (data: PartitionData, validation: ValidationResult) => {
         // Odradek clients restart their sequence when the log does not know them, so they need no exception.
@@ -81,7 +81,7 @@ export const produce = serves(Produce, async (context, request, from) => {
           const catchingUp = context.catchUp.until((image) => hasPartition(image, topicId, name, data.index));
           if (!catchingUp) return validated(data);
           return catchingUp.then(() => {
-            topic = topicAsked(context.image(), topicId, name);
+            topic = resolveTopic(context.image(), topicId, name);
             return validated(data);
           });
         }),
@@ -167,7 +167,7 @@ function append(
   topic: TopicImage,
   data: PartitionData,
   from: RequestContext,
-  mayGoOn: () => boolean,
+  allowAnySequence: () => boolean,
   { decompressor, rejection }: ValidationResult,
 ): ProducedPartition | Promise<ProducedPartition> {
   const { acks, timeoutMs, transactionalId } = request;
@@ -177,7 +177,13 @@ function append(
       ? { ...produced, currentLeader: currentLeaderOf(context, topic.id, index) }
       : produced;
   const write = (verification?: Verification) => {
-    const options = { mayGoOn: mayGoOn(), verification, expectedEndOffset, decompressor, rejection };
+    const options = {
+      allowAnySequence: allowAnySequence(),
+      verification,
+      expectedEndOffset,
+      decompressor,
+      rejection,
+    };
     return context.replicas.produce(topic.id, index, records, acks, timeoutMs, options);
   };
   const [batch] = records;

@@ -1,8 +1,8 @@
 /** The group protocol of Kafka Streams (KIP-1071). The server creates the application's internal topics. */
 
 import {
-  arrange,
   type InternalTopic,
+  resolveTopology,
   statusDetailOf,
   topicNamesOf,
 } from '../../coordinator/streams/topology.ts';
@@ -39,7 +39,7 @@ export const streamsGroupHeartbeat = serves(StreamsGroupHeartbeat, async (contex
     statusCode === STREAMS_STATUS.missingInternalTopics;
   const topology = request.topology ?? context.image().groups.get(request.groupId)?.topology;
   if (!topology || !response.status?.some(isMissing)) return response;
-  const { missing } = arrange(topology, context.image());
+  const { missing } = resolveTopology(topology, context.image());
   const problems = await createTopics(context, missing, from);
   return problems.length === 0 ? response : withDetail(response, isMissing, statusDetailOf(problems, '; '));
 });

@@ -1,4 +1,4 @@
-import { topicAsked } from '../../metadata/topic-asked.ts';
+import { resolveTopic } from '../../metadata/resolve-topic.ts';
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts';
 import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
@@ -22,12 +22,12 @@ export async function writeMarkers(
   request: RequestOf<typeof WriteTxnMarkers>,
 ): Promise<ResponseOf<typeof WriteTxnMarkers>> {
   // A replica that runs an older release could not read the stored transaction state.
-  if (context.image().catalogueLevel < FEATURE_LEVEL.transactions)
+  if (context.image().featureLevel < FEATURE_LEVEL.transactions)
     throw new KafkaError('UNSUPPORTED_VERSION', 'transactions require all nodes to be upgraded');
   const markers = request.markers.map(async ({ topics, transactionResult, ...ids }) => {
     const marker = { ...ids, isCommit: transactionResult };
     const write = async (name: string, partitionIndex: number) => {
-      const topic = topicAsked(context.image(), ZERO_UUID, name);
+      const topic = resolveTopic(context.image(), ZERO_UUID, name);
       if (!topic || partitionIndex < 0 || partitionIndex >= topic.partitions.length)
         return { partitionIndex, errorCode: ERROR_CODE.UNKNOWN_TOPIC_OR_PARTITION };
       const written = context.replicas.writeMarker(topic.id, partitionIndex, marker, REPLICATION_MS_MAX);

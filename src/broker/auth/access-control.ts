@@ -1,7 +1,7 @@
 /** Authorization. `routes.ts` wraps every API handler with `authenticated` and `guarded`. */
 
 import type { MetadataImage } from '../../metadata/image.ts';
-import { topicAsked } from '../../metadata/topic-asked.ts';
+import { resolveTopic } from '../../metadata/resolve-topic.ts';
 import type { Logger } from '../../platform/ports.ts';
 import { canonicalAddress } from '../../platform/text/address.ts';
 import type { Operation, Resource, Rule } from '../../protocol/access.ts';
@@ -87,7 +87,7 @@ export class AccessControl {
   }
 
   /** Returns whether a stored principal, such as that of a group member, may describe a topic. */
-  mayKnow(principal: string, host: string, topic: string): boolean {
+  canDescribeTopic(principal: string, host: string, topic: string): boolean {
     const [type = '', name = ''] = principal.split(/:(.*)/s);
     if (!this.#options.acls || type === NODE) return true;
     return this.#current().may(
@@ -119,7 +119,7 @@ export class AccessControl {
     return {
       may: (operation, resource, name) => permissions.may(sender, operation, resource, name),
       mayOnAnyTopic: (operation) => permissions.mayOnAny(sender, operation, 'topic'),
-      topicName: (topicId) => topicAsked(this.#image(), topicId, '')?.name,
+      topicName: (topicId) => resolveTopic(this.#image(), topicId, '')?.name,
     };
   }
 

@@ -53,7 +53,7 @@ export class HttpAccess {
   }
 
   /** Returns an error response if the caller is unauthenticated or unauthorized, and undefined otherwise. */
-  refusal(
+  rejection(
     request: HttpCaller,
     operation: Operation,
     resourceType: Resource,

@@ -1,5 +1,5 @@
 import type { MetadataImage } from '../../metadata/image.ts';
-import { topicAsked } from '../../metadata/topic-asked.ts';
+import { resolveTopic } from '../../metadata/resolve-topic.ts';
 import type { AnyApi } from '../../protocol/api.ts';
 import { CreatePartitions, type CreatePartitionsRequest } from '../../protocol/messages/create-partitions.ts';
 import { CreateTopics, type CreateTopicsRequest } from '../../protocol/messages/create-topics.ts';
@@ -51,7 +51,7 @@ function deleted({ topics, topicNames = [] }: DeleteTopicsRequest, image: Metada
   const named = topicNames.map((name) => ({ name, topicId: ZERO_UUID }));
   return sum(
     [...topics, ...named].map(
-      ({ name, topicId }) => topicAsked(image, topicId, name ?? '')?.partitions.length ?? 0,
+      ({ name, topicId }) => resolveTopic(image, topicId, name ?? '')?.partitions.length ?? 0,
     ),
   );
 }

@@ -1,6 +1,6 @@
 /** The audit trail: one log line for each denied request and for each administrative change. */
 
-import { LineLimit } from '../../platform/logging/line-limit.ts';
+import { LogRateLimiter } from '../../platform/logging/log-rate-limiter.ts';
 import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import type { Clock, Logger, Meter } from '../../platform/ports.ts';
 import { canonicalAddress } from '../../platform/text/address.ts';
@@ -36,7 +36,7 @@ const DENIALS_LISTED_MAX = 10;
 export class Audit {
   readonly #options: AuditOptions;
   readonly #meter: Meter;
-  readonly #anonymousLines = new LineLimit();
+  readonly #anonymousLines = new LogRateLimiter();
 
   constructor(options: AuditOptions) {
     this.#options = options;

@@ -1,4 +1,4 @@
-import { LineLimit } from '../../platform/logging/line-limit.ts';
+import { LogRateLimiter } from '../../platform/logging/log-rate-limiter.ts';
 import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import type { Clock, Logger, Meter } from '../../platform/ports.ts';
 import { codeOf, ERROR_CODE, errorDefinition } from '../../protocol/errors.ts';
@@ -42,7 +42,7 @@ export interface RejectionsOptions {
 export class Rejections {
   readonly #options: RejectionsOptions;
   readonly #meter: Meter;
-  readonly #lines = new LineLimit();
+  readonly #lines = new LogRateLimiter();
 
   constructor(options: RejectionsOptions) {
     this.#options = options;

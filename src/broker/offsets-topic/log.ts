@@ -5,8 +5,8 @@
  */
 
 import type { GroupImage, MetadataImage } from '../../metadata/image.ts';
+import { resolveTopic } from '../../metadata/resolve-topic.ts';
 import { offsetsPartitionOf } from '../../metadata/sections/groups.ts';
-import { topicAsked } from '../../metadata/topic-asked.ts';
 import type { Clock } from '../../platform/ports.ts';
 import { ERROR_CODE } from '../../protocol/errors.ts';
 import { stampBatch } from '../../protocol/record-batch.ts';
@@ -100,7 +100,7 @@ export class OffsetsLog implements VirtualTopic {
     for (const { id: groupId, offsets } of this.#groups[partition] ?? []) {
       if (this.#lastOffsetOf(offsets) < offset) continue;
       for (const [topicId, ofTopic] of offsets) {
-        const topic = topicAsked(image, topicId, '')?.name;
+        const topic = resolveTopic(image, topicId, '')?.name;
         if (topic === undefined) continue;
         for (const [index, committed] of ofTopic)
           if (committed.logOffset >= offset)

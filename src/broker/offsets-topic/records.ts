@@ -1,6 +1,6 @@
 /** The records of `__consumer_offsets` as Apache Kafka writes them: committed offsets, and the state of groups. */
 
-import { wordsOf } from '../../coordinator/describe.ts';
+import { encodeMember } from '../../coordinator/describe.ts';
 import type { GroupImage, MetadataImage } from '../../metadata/image.ts';
 import type { CommittedOffset } from '../../metadata/sections/groups.ts';
 import { CONSUMER_PROTOCOL_TYPE } from '../../protocol/consumer-protocol.ts';
@@ -82,7 +82,7 @@ export function groupRecord(group: GroupImage, image: MetadataImage, timestamp: 
       leader: classic?.leaderId ?? null,
       currentStateTimestamp: emptySinceMs,
       members: [...members.values()].map((member) => {
-        const { memberMetadata, memberAssignment } = wordsOf(member, group, image);
+        const { memberMetadata, memberAssignment } = encodeMember(member, group, image);
         return {
           memberId: member.memberId,
           groupInstanceId: member.instanceId,

@@ -11,7 +11,7 @@ import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import type { Clock, Meter } from '../../platform/ports.ts';
 import { TokenBucket } from '../../platform/time/token-bucket.ts';
 import { DecompressionLimitError } from '../../protocol/codecs/corrupt.ts';
-import { hasCodec, loadCodec, OPENED_BYTES_MAX } from '../../protocol/compression.ts';
+import { DECOMPRESSED_BYTES_MAX, hasCodec, loadCodec } from '../../protocol/compression.ts';
 import { type Decompressor, decompressWithin, ORDINARY_RATIO_MAX } from '../../protocol/decompression.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import type { ProduceRequest } from '../../protocol/messages/produce.ts';
@@ -67,7 +67,7 @@ export class DecompressionLimiter {
     let requestBytesLeft = this.#bytesMax;
     return (compression, body) => {
       const freeBytes = ORDINARY_RATIO_MAX * (RECORD_BATCH_HEADER_BYTES + body.length);
-      const batchBytesMax = Math.min(this.#bytesMax, OPENED_BYTES_MAX);
+      const batchBytesMax = Math.min(this.#bytesMax, DECOMPRESSED_BYTES_MAX);
       const nodeBytesLeft = this.#chargeNode(0) > 0 ? freeBytes : batchBytesMax;
       const allowance = Math.min(batchBytesMax, requestBytesLeft, nodeBytesLeft);
       if (allowance <= 0) throw this.#rejection('request');
@@ -100,9 +100,9 @@ export class DecompressionLimiter {
     switch (scope) {
       case 'batch': {
         const exceeded =
-          this.#bytesMax <= OPENED_BYTES_MAX
+          this.#bytesMax <= DECOMPRESSED_BYTES_MAX
             ? limit
-            : `${OPENED_BYTES_MAX} bytes, the most that a batch can hold`;
+            : `${DECOMPRESSED_BYTES_MAX} bytes, the most that a batch can hold`;
         return new KafkaError(
           'MESSAGE_TOO_LARGE',
           `the batch decompresses to more than ${exceeded}; send smaller batches`,

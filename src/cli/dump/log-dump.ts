@@ -154,7 +154,7 @@ export class LogDump {
     const { verdict, reason } = classifyCorruption({
       offset,
       recoveryPoint: log.recoveryPoint,
-      validBehind: invalidRange.validBehind || hasNext,
+      validAfter: invalidRange.validAfter || hasNext,
       unwrittenSector: invalidRange.unwrittenSector && !hasNext,
       isCutShort: invalidRange.isCutShort,
       isPadding: invalidRange.isPadding,

@@ -26,7 +26,7 @@ export interface InvalidRange {
   /** The base offset expected at this position. */
   readonly offset: number;
   readonly problem: string;
-  readonly validBehind: boolean;
+  readonly validAfter: boolean;
   readonly unwrittenSector: boolean;
   readonly isCutShort: boolean;
   readonly isPadding: boolean;
@@ -63,10 +63,10 @@ export async function* walkSegment(
     const problem = scan.problem || `the file ends inside a batch, ${sizeBytes - position} bytes into it`;
     const at = { position, offset, endPosition: sizeBytes };
     const { validAt, ...found } = await inspectCorruption(files, baseOffset, at);
-    const { validBehind } = found;
-    const endPosition = validBehind ? validAt : sizeBytes;
+    const { validAfter } = found;
+    const endPosition = validAfter ? validAt : sizeBytes;
     yield { batches, invalidRange: { position, endPosition, offset, problem, ...found } };
-    if (!validBehind) return;
+    if (!validAfter) return;
     position = endPosition;
     offset = readBatchHeader(await files.read(baseOffset, position, RECORD_BATCH_HEADER_BYTES)).baseOffset;
   }

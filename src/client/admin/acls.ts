@@ -60,7 +60,7 @@ function filterOf(wanted: Partial<AclEntry>) {
 }
 
 export async function listAcls(cluster: Cluster, wanted: Partial<AclEntry>): Promise<AclEntry[]> {
-  const response = await cluster.askAny(DescribeAcls, filterOf(wanted));
+  const response = await cluster.sendHedged(DescribeAcls, filterOf(wanted));
   check(response);
   return response.resources.flatMap(({ acls, ...resource }) =>
     acls.map((acl) => entryOf({ ...resource, ...acl })),

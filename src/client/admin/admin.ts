@@ -195,7 +195,7 @@ export class Admin {
       ...(includeAuthorizedOperations && { includeClusterAuthorizedOperations: true }),
     };
     return this.#calls.retry(async () => {
-      const response = await this.#cluster.askAny(DescribeCluster, request);
+      const response = await this.#cluster.sendHedged(DescribeCluster, request);
       check(response);
       return clusterDescription(response);
     });

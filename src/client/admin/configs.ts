@@ -58,7 +58,7 @@ export async function describeConfigs(
   };
   const request = { resources: [resource], includeSynonyms: false, includeDocumentation: true };
   const response = await (isTopic || of.broker === 'all'
-    ? cluster.askAny(DescribeConfigs, request)
+    ? cluster.sendHedged(DescribeConfigs, request)
     : cluster.send(of.broker, DescribeConfigs, request));
   const result = only(response.results);
   check(result);

@@ -33,7 +33,7 @@ export async function alterQuotas(
 
 /** Describes all quotas, without retrying. */
 export async function describeQuotas(cluster: Cluster): Promise<QuotaDescription[]> {
-  const response = await cluster.askAny(DescribeClientQuotas, { components: [], strict: false });
+  const response = await cluster.sendHedged(DescribeClientQuotas, { components: [], strict: false });
   check(response);
   return (response.entries ?? []).map(({ entity, values }) => {
     const names = new Map(entity.map(({ entityType, entityName }) => [entityType, entityName]));

@@ -9,7 +9,7 @@ import { topicDescription, topicListing } from './responses.ts';
 import type { DescribeOptions, TopicDescription, TopicListing } from './types.ts';
 
 export async function listTopics(cluster: Cluster): Promise<TopicListing[]> {
-  const { topics } = await cluster.askAny(Metadata, { topics: null, allowAutoTopicCreation: false });
+  const { topics } = await cluster.sendHedged(Metadata, { topics: null, allowAutoTopicCreation: false });
   return topics
     .filter(({ errorCode, isInternal }) => errorCode === ERROR_CODE.NONE && !isInternal)
     .map(topicListing)
@@ -29,7 +29,7 @@ async function requestTopics(
     allowAutoTopicCreation: false,
     ...(includeAuthorizedOperations && { includeTopicAuthorizedOperations: true }),
   };
-  return (await cluster.askAny(Metadata, request)).topics;
+  return (await cluster.sendHedged(Metadata, request)).topics;
 }
 
 /** Describes the named topics, or all topics. @throws KafkaError if a topic does not exist */
@@ -59,7 +59,7 @@ export async function topicName(cluster: Cluster, topicId: string): Promise<stri
   const known = cluster.metadata.topicById(topicId);
   if (known !== undefined) return known.name;
   const request = { topics: [{ topicId, name: null }], allowAutoTopicCreation: false };
-  const { topics } = await cluster.askAny(Metadata, request);
+  const { topics } = await cluster.sendHedged(Metadata, request);
   const found = topics.find((topic) => topic.topicId === topicId && topic.errorCode === ERROR_CODE.NONE);
   return found?.name ?? undefined;
 }

@@ -14,7 +14,7 @@ const SALT_BYTES = 16;
 const { number: MECHANISM, hash: HASH } = SCRAM_MECHANISMS['SCRAM-SHA-256'];
 
 export async function listUsers(cluster: Cluster): Promise<UserListing[]> {
-  const response = await cluster.askAny(DescribeUserScramCredentials, { users: null });
+  const response = await cluster.sendHedged(DescribeUserScramCredentials, { users: null });
   check(response);
   const nameOf = (wanted: number) =>
     Object.entries(SCRAM_MECHANISMS).find(([, { number }]) => number === wanted)?.[0] ?? String(wanted);
@@ -40,7 +40,7 @@ export async function setPassword(
 }
 
 export async function deleteUser(cluster: Cluster, user: string, attempt: number): Promise<void> {
-  const { results } = await cluster.askAny(DescribeUserScramCredentials, { users: [{ name: user }] });
+  const { results } = await cluster.sendHedged(DescribeUserScramCredentials, { users: [{ name: user }] });
   const found = only(results);
   check(found);
   const deletions = found.credentialInfos.map(({ mechanism }) => ({ name: user, mechanism }));

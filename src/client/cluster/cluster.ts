@@ -275,7 +275,7 @@ export class Cluster {
    * response. Use it only for requests that are safe to execute twice. Rejects with the last error if all
    * nodes fail.
    */
-  askAny<Request, Response>(api: Api<Request, Response>, request: Request): Promise<Response> {
+  sendHedged<Request, Response>(api: Api<Request, Response>, request: Request): Promise<Response> {
     const candidates = this.#links.candidates(this.metadata.brokers);
     const { timers } = this.runtime;
     return new Promise<Response>((resolve, reject) => {

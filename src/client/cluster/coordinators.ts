@@ -13,7 +13,7 @@ interface Nodes {
   readonly runtime: ClientRuntime;
   readonly limits: { readonly slowRequestMs: number; readonly requestTimeoutMs: number };
   readonly metadata: MetadataCache;
-  askAny<Request, Response>(api: Api<Request, Response>, request: Request): Promise<Response>;
+  sendHedged<Request, Response>(api: Api<Request, Response>, request: Request): Promise<Response>;
   send<Request, Response>(
     nodeId: number,
     api: Api<Request, Response>,
@@ -69,7 +69,7 @@ export class Coordinators {
 
   async #find(groupId: string): Promise<number> {
     const { metadata } = this.#nodes;
-    const response = await this.#nodes.askAny(FindCoordinator, {
+    const response = await this.#nodes.sendHedged(FindCoordinator, {
       keyType: GROUP_KEY_TYPE,
       // One node coordinates all groups and transactions. Naming a specific one would require authorization
       // for it.

@@ -23,7 +23,7 @@ interface RefreshedCluster {
   readonly events: Emitter<ClientEvents>;
   readonly stats: ClientStats;
   readonly closed: boolean;
-  askAny<Request, Response>(api: Api<Request, Response>, request: Request): Promise<Response>;
+  sendHedged<Request, Response>(api: Api<Request, Response>, request: Request): Promise<Response>;
   noteRetry(what: 'metadata', error: unknown, attempts: number): void;
   announceReset(): void;
 }
@@ -138,7 +138,7 @@ export class MetadataRefresh {
     let isFresh = false;
     try {
       const known = metadata.history;
-      metadata.apply(await this.#cluster.askAny(Metadata, this.#metadataRequest()), known);
+      metadata.apply(await this.#cluster.sendHedged(Metadata, this.#metadataRequest()), known);
       this.#links.learn(metadata.brokers);
       this.#failures = 0;
       stats.metadataRefreshes++;

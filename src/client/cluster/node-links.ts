@@ -5,16 +5,16 @@
  */
 
 import type { Clock, Dialer, Timers } from '../../platform/ports.ts';
-import { addressOfNode, addressText, leadsTo } from '../../platform/text/address.ts';
+import { addressOfNode, addressText, pointsTo } from '../../platform/text/address.ts';
 import { type Deadline, Deadlines } from '../../platform/time/deadlines.ts';
 import { Pause } from '../../platform/time/pause.ts';
 import type { AnyApi, Api } from '../../protocol/api.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import { Fetch } from '../../protocol/messages/fetch.ts';
 import { Produce } from '../../protocol/messages/produce.ts';
-import type { Login } from '../../transport/login.ts';
 import { RpcClient } from '../../transport/rpc-client.ts';
 import { RpcError } from '../../transport/rpc-error.ts';
+import type { ClientAuthenticator } from '../../transport/sasl-client.ts';
 import type { ClientEvents } from '../client-events.ts';
 import type { Emitter } from '../emitter.ts';
 import { closedError } from '../errors.ts';
@@ -90,7 +90,7 @@ export class NodeLinks {
    */
   learn(brokers: readonly BrokerAddress[]): void {
     const [address = ''] = this.#bootstrap;
-    const same = brokers.filter(({ host, port }) => leadsTo(address, host, port)).length;
+    const same = brokers.filter(({ host, port }) => pointsTo(address, host, port)).length;
     this.#isBootstrapANode ||= same > 0 && same < brokers.length;
   }
 
@@ -149,7 +149,7 @@ export class NodeLinks {
       throw error;
     } finally {
       this.#stats.requestsInFlight--;
-      if (slow !== undefined) this.#deadlines.lift(slow);
+      if (slow !== undefined) this.#deadlines.cancel(slow);
     }
   }
 
@@ -204,12 +204,12 @@ interface RpcLinkOptions {
   readonly dialer: Dialer;
   readonly timers: Timers;
   readonly clock: Clock;
-  readonly loginClock?: Clock;
+  readonly authenticationClock?: Clock;
   readonly url: string;
   readonly clientId: string | null;
   readonly connectTimeoutMs: number;
   readonly responseBytesMax: number;
-  readonly login?: Login | undefined;
+  readonly login?: ClientAuthenticator | undefined;
   readonly serverId?: number;
   readonly onDisconnected: (reason: string) => void;
 }

@@ -42,7 +42,7 @@ export class NewPartitions {
     await this.#cluster
       .retry(Number.POSITIVE_INFINITY, async () => {
         if (this.#subscription !== subscription) return;
-        const response = await this.#cluster.askAny(Metadata, { topics, allowAutoTopicCreation: false });
+        const response = await this.#cluster.sendHedged(Metadata, { topics, allowAutoTopicCreation: false });
         check(response);
         if (!isCaughtUp(response)) throw new KafkaError('BROKER_NOT_AVAILABLE', 'the node is still starting');
         if (this.#subscription === subscription) this.#learn(response, topics === null);

@@ -3,7 +3,7 @@
  * and `sender-loop.ts` sends it.
  */
 
-import { COMPRESSION, OPENED_BYTES_MAX } from '../../protocol/compression.ts';
+import { COMPRESSION, DECOMPRESSED_BYTES_MAX } from '../../protocol/compression.ts';
 import { stampProducer } from '../../protocol/record-batch.ts';
 import {
   RecordBatchBuilder,
@@ -386,7 +386,7 @@ export class CompressionRatio {
   uncompressedBytes(topic: string, batchBytes: number): number {
     const ratio = this.#ratios.get(topic) ?? 1;
     const fill = Math.min(FILL_MAX, Math.max(1, 1 / (ratio * RATIO_MARGIN)));
-    return Math.min(OPENED_BYTES_MAX, Math.floor(batchBytes * fill));
+    return Math.min(DECOMPRESSED_BYTES_MAX, Math.floor(batchBytes * fill));
   }
 
   /** Updates the estimate. `ratio` is a batch's compressed size divided by its uncompressed size. */

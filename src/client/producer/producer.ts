@@ -7,7 +7,7 @@
  */
 
 import { asError } from '../../platform/as-error.ts';
-import { COMPRESSION, hasCompressor, OPENED_BYTES_MAX } from '../../protocol/compression.ts';
+import { COMPRESSION, DECOMPRESSED_BYTES_MAX, hasCompressor } from '../../protocol/compression.ts';
 import type { RecordInput } from '../../protocol/record-batch-builder.ts';
 import type { ClientEvents } from '../client-events.ts';
 import type { Cluster } from '../cluster/cluster.ts';
@@ -293,9 +293,9 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
     try {
       input = this.#serializer.serialize(record, timestamp);
       bufferBytes = bufferBytesOf(input);
-      if (bufferBytes > OPENED_BYTES_MAX && this.#settings.compression !== COMPRESSION.none)
+      if (bufferBytes > DECOMPRESSED_BYTES_MAX && this.#settings.compression !== COMPRESSION.none)
         throw new RangeError(
-          `a compressed record may have at most ${OPENED_BYTES_MAX} bytes; use compression 'none'`,
+          `a compressed record may have at most ${DECOMPRESSED_BYTES_MAX} bytes; use compression 'none'`,
         );
     } catch (cause) {
       const message = `a record for ${record.topic} cannot be serialized: ${asError(cause).message}`;

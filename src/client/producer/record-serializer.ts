@@ -3,7 +3,7 @@
 import type { RecordHeader, RecordInput } from '../../protocol/record-batch-builder.ts';
 import { ClientError } from '../errors.ts';
 import { shown } from '../limits.ts';
-import { reusing, type Serializer, tagOf, textOrBytes } from '../serde.ts';
+import { bufferReusingVariants, type Serializer, tagOf, textOrBytes } from '../serde.ts';
 import type { ProducerOptions } from './options.ts';
 import type { HeadersInput, ProducerRecord } from './record.ts';
 
@@ -57,7 +57,7 @@ export class RecordSerializer<K, V> {
     this.#value = value ?? (textOrBytes as Serializer<unknown> as Serializer<V>);
     // Do not reuse the buffer with a custom partitioner, which could call `send` before this record is copied
     // into a batch.
-    const reuse = partitioner === undefined ? reusing.get(this.#value.serialize) : undefined;
+    const reuse = partitioner === undefined ? bufferReusingVariants.get(this.#value.serialize) : undefined;
     this.#valueWriter = reuse === undefined ? this.#value : { serialize: reuse() };
   }
 

@@ -203,7 +203,7 @@ export class SenderLoop {
       const { producerId, producerEpoch } = await this.#cluster.retry(Number.POSITIVE_INFINITY, async () => {
         if (this.#isClosed) throw closedError('producer');
         try {
-          const response = await this.#cluster.askAny(InitProducerId, NEW_PRODUCER);
+          const response = await this.#cluster.sendHedged(InitProducerId, NEW_PRODUCER);
           if (response.errorCode !== ERROR_CODE.NONE) throw errorFor(response.errorCode);
           return response;
         } catch (error) {

@@ -119,7 +119,7 @@ export class ClassicGroup {
         this.#add(joining, memberId, nowMs);
       } else if (memberId !== '') {
         this.#joinAgain(this.#members.named(request), joining, nowMs);
-      } else if (joining.asksForId && groupInstanceId === null) {
+      } else if (joining.requiresKnownMemberId && groupInstanceId === null) {
         this.#promise(newMemberId, nowMs + request.sessionTimeoutMs);
         throw new JoinRejection('MEMBER_ID_REQUIRED', newMemberId);
       } else {

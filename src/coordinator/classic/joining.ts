@@ -15,7 +15,7 @@ export interface JoinContext {
    * The client handles MEMBER_ID_REQUIRED and rejoins with the issued id, so a lost response leaves no
    * orphaned member.
    */
-  readonly asksForId: boolean;
+  readonly requiresKnownMemberId: boolean;
   /** The client supports `skipAssignment` (KIP-814). */
   readonly canSkipAssignment: boolean;
 }

@@ -5,7 +5,7 @@
  */
 
 import type { MetadataImage } from '../../metadata/image.ts';
-import { topicAsked } from '../../metadata/topic-asked.ts';
+import { resolveTopic } from '../../metadata/resolve-topic.ts';
 import {
   CONSUMER_PROTOCOL_TYPE,
   type ConsumerSubscription,
@@ -39,11 +39,11 @@ export class ClassicMembers {
   }
 
   join(image: MetadataImage, joining: JoinContext, now: Now): Decision<JoinGroupResponse> {
-    const { request, client, newMemberId, asksForId } = joining;
+    const { request, client, newMemberId, requiresKnownMemberId } = joining;
     const { groupId, groupInstanceId, protocols, sessionTimeoutMs, rebalanceTimeoutMs } = request;
     const members = membersOf(image.groups.get(groupId));
     const subscription = subscriptionOf(request, members.values());
-    if (request.memberId === '' && groupInstanceId === null && asksForId)
+    if (request.memberId === '' && groupInstanceId === null && requiresKnownMemberId)
       throw new JoinRejection('MEMBER_ID_REQUIRED', newMemberId);
     // A static member that rejoins with a member id must still own its instance id. Otherwise this throws
     // (KIP-345).
@@ -95,7 +95,7 @@ export class ClassicMembers {
       (protocolName ?? preferred?.name) === preferred?.name;
     if (!preferred || !isConsistent) throw new KafkaError('INCONSISTENT_GROUP_PROTOCOL');
     const assignedPartitions = toTopics(member.assigned).flatMap(({ topicId, partitions }) => {
-      const topic = topicAsked(image, topicId, '');
+      const topic = resolveTopic(image, topicId, '');
       return topic ? [{ topic: topic.name, partitions }] : [];
     });
     const assignment = writeAssignment({ assignedPartitions, userData: null }, preferred.metadata);
@@ -153,7 +153,7 @@ function subscriptionOf(request: JoinGroupRequest, members: Iterable<Member>): C
 
 function ownedBy({ ownedPartitions }: ConsumerSubscription, image: MetadataImage) {
   return ownedPartitions.flatMap(({ topic, partitions }) => {
-    const topicId = topicAsked(image, ZERO_UUID, topic)?.id;
+    const topicId = resolveTopic(image, ZERO_UUID, topic)?.id;
     return topicId === undefined ? [] : [{ topicId, partitions }];
   });
 }

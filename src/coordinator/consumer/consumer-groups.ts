@@ -57,16 +57,16 @@ export class ConsumerGroups {
   readonly #limits: GroupLimits;
   readonly #sessions: Sessions;
   readonly #patterns: TopicPatterns;
-  readonly #mayKnow: CanDescribe | undefined;
+  readonly #canDescribeTopic: CanDescribe | undefined;
   /**
    * Caches, per group, the topics and targets at which its target assignment was last found up to date. The
    * key is the group's immutable `members` map.
    */
   readonly #fresh = new WeakMap<object, { topics: unknown; targets: unknown }>();
 
-  constructor(limits: GroupLimits, mayKnow?: CanDescribe) {
+  constructor(limits: GroupLimits, canDescribeTopic?: CanDescribe) {
     this.#limits = limits;
-    this.#mayKnow = mayKnow;
+    this.#canDescribeTopic = canDescribeTopic;
     this.#patterns = new TopicPatterns(limits.regexSizeMax);
     this.#sessions = new Sessions(limits);
   }
@@ -94,7 +94,7 @@ export class ConsumerGroups {
       request.groupId,
       image.groups.get(request.groupId),
       this.#patterns,
-      this.#mayKnow,
+      this.#canDescribeTopic,
     );
     const known = group.members.get(request.memberId);
     if (request.subscribedTopicRegex) this.#patterns.matches(request.subscribedTopicRegex, image.topicIds);
@@ -112,14 +112,14 @@ export class ConsumerGroups {
       checkMemberEpoch(known, request);
       this.#sessions.checkRevocation(request.groupId, request.memberId, now.monotonicMs);
     }
-    const heard = withHeartbeat(known, request, client, classic, this.#limits, image.catalogueLevel);
+    const heard = withHeartbeat(known, request, client, classic, this.#limits, image.featureLevel);
     const updated = known && request.memberEpoch === JOIN_EPOCH ? rejoined(group, heard) : heard;
     const session = this.#sessions.touch(
       group.groupId,
       updated,
       client.connectionId,
       now.monotonicMs,
-      client.heedsTimeouts && classic === null,
+      client.usesServerTimeouts && classic === null,
     );
     const owned = ownedPartitions(request, session.reported);
     // A rejoining classic member has released every partition that it does not list as owned.
@@ -175,7 +175,7 @@ export class ConsumerGroups {
     this.#sessions.checkOrder(groupId, memberId, 'heartbeat', client.connectionId);
     this.#sessions.checkRevocation(groupId, memberId, now.monotonicMs);
     const session = this.#sessions.touch(groupId, member, client.connectionId, now.monotonicMs);
-    const group = new Group(groupId, image.groups.get(groupId), this.#patterns, this.#mayKnow);
+    const group = new Group(groupId, image.groups.get(groupId), this.#patterns, this.#canDescribeTopic);
     if (this.#isStale(group, image)) group.rebalance(image, now.wallMs);
     const held = group.heldByOthers(memberId);
     const mustJoin =
@@ -215,7 +215,7 @@ export class ConsumerGroups {
 
   /** Removes the members named in a LeaveGroup request. */
   leave(image: MetadataImage, groupId: string, memberIds: readonly string[], now: Now): MetadataRecord[] {
-    const group = new Group(groupId, image.groups.get(groupId), this.#patterns, this.#mayKnow);
+    const group = new Group(groupId, image.groups.get(groupId), this.#patterns, this.#canDescribeTopic);
     for (const memberId of memberIds) group.remove(memberId);
     group.rebalance(image, now.wallMs);
     return group.records();
@@ -225,7 +225,7 @@ export class ConsumerGroups {
   tick(image: MetadataImage, now: Now): Removal[] {
     const removals: Removal[] = [];
     for (const { groupId, members } of this.#sessions.overdue(now.monotonicMs)) {
-      const group = new Group(groupId, image.groups.get(groupId), this.#patterns, this.#mayKnow);
+      const group = new Group(groupId, image.groups.get(groupId), this.#patterns, this.#canDescribeTopic);
       const evictions: Eviction[] = [];
       for (const member of members) {
         // Keep the session until the member is gone from the image, so that the removal is retried if its
@@ -241,9 +241,9 @@ export class ConsumerGroups {
     return removals;
   }
 
-  #heartbeatIntervalMs(isSettled: boolean, { heedsTimeouts }: ClientInfo): number {
+  #heartbeatIntervalMs(isSettled: boolean, { usesServerTimeouts }: ClientInfo): number {
     if (!isSettled) return this.#limits.groupRebalanceHeartbeatIntervalMs;
-    return heedsTimeouts
+    return usesServerTimeouts
       ? this.#limits.groupHeartbeatIntervalMs
       : this.#limits.groupConsumerHeartbeatIntervalMs;
   }
@@ -262,7 +262,7 @@ export class ConsumerGroups {
     now: Now,
   ): Decision<HeartbeatResponse> {
     const { groupId, memberId, memberEpoch } = request;
-    const group = new Group(groupId, image.groups.get(groupId), this.#patterns, this.#mayKnow);
+    const group = new Group(groupId, image.groups.get(groupId), this.#patterns, this.#canDescribeTopic);
     const member = group.members.get(memberId);
     if (!member) throw holderOf(group, request) ? fenced(request) : unknownMember(memberId);
     if (memberEpoch === STATIC_LEAVE_EPOCH) {

@@ -5,11 +5,11 @@
 
 import type { GroupImage, GroupMemberImage, MetadataImage } from '../../metadata/image.ts';
 import type { MetadataRecord, RecordOf } from '../../metadata/records.ts';
-import { topicAsked } from '../../metadata/topic-asked.ts';
+import { resolveTopic } from '../../metadata/resolve-topic.ts';
 import { ZERO_UUID } from '../../protocol/uuid.ts';
 import { NO_PARTITIONS, type PartitionKey, parseKey, sameKeys, toKeys, toTopics } from '../partitions.ts';
 import { assignTasks } from '../streams/tasks.ts';
-import { arrange, type TaskSource } from '../streams/topology.ts';
+import { resolveTopology, type TaskSource } from '../streams/topology.ts';
 import { ASSIGNORS, type AssignorMember, assignUniform, DEFAULT_ASSIGNOR } from './assignors.ts';
 import type { Member } from './member.ts';
 import type { CanDescribe, TopicPatterns } from './topic-patterns.ts';
@@ -29,16 +29,16 @@ export class Group {
   #targets: Targets;
   readonly #image: GroupImage | undefined;
   readonly #patterns: TopicPatterns;
-  readonly #mayKnow: CanDescribe;
+  readonly #canDescribeTopic: CanDescribe;
   readonly #before: { readonly members: Members; readonly targets: Targets };
 
   constructor(
     groupId: string,
     image: GroupImage | undefined,
     patterns: TopicPatterns,
-    mayKnow: CanDescribe = () => true,
+    canDescribeTopic: CanDescribe = () => true,
   ) {
-    this.#mayKnow = mayKnow;
+    this.#canDescribeTopic = canDescribeTopic;
     this.groupId = groupId;
     this.#image = image;
     this.#patterns = patterns;
@@ -103,7 +103,7 @@ export class Group {
     this.emptySinceMs = -1;
     this.assignorName = this.#electAssignor();
     const counts = this.#partitionCounts(topics);
-    const idOf = (name: string) => topicAsked(topics, ZERO_UUID, name)?.id;
+    const idOf = (name: string) => resolveTopic(topics, ZERO_UUID, name)?.id;
     const members = [...this.members.values()].map(
       (member): AssignorMember => ({
         memberId: member.memberId,
@@ -179,7 +179,7 @@ export class Group {
   /** Returns the source topics of a streams group's tasks. Empty until all of its topics are ready. */
   #taskSources(topics: MetadataImage): readonly TaskSource[] | undefined {
     if (!this.topology) return undefined;
-    const { sources, status } = arrange(this.topology, topics);
+    const { sources, status } = resolveTopology(this.topology, topics);
     return status.length === 0 ? sources : [];
   }
 
@@ -188,7 +188,7 @@ export class Group {
     if (tasks) return new Map(tasks.flatMap(({ counts }) => [...counts]));
     const counts = new Map<string, number>();
     for (const name of this.#subscribedTopics([...this.members.values()], topics)) {
-      const topic = topicAsked(topics, ZERO_UUID, name);
+      const topic = resolveTopic(topics, ZERO_UUID, name);
       if (topic) counts.set(topic.id, topic.partitions.length);
     }
     return counts;
@@ -210,7 +210,7 @@ export class Group {
         ? []
         : this.#patterns
             .matches(member.subscribedTopicRegex, topicIds)
-            .filter((topic) => this.#mayKnow(member, topic)),
+            .filter((topic) => this.#canDescribeTopic(member, topic)),
     );
     return [...new Set([...members.flatMap(({ subscribedTopicNames }) => subscribedTopicNames), ...matches])];
   }

@@ -40,9 +40,9 @@ export function withHeartbeat(
   client: ClientInfo,
   classic: ClassicPart | null,
   limits: GroupLimits,
-  catalogueLevel: number,
+  featureLevel: number,
 ): Member {
-  const sessionTimeoutMs = sessionTimeoutOf(request, client, limits, catalogueLevel);
+  const sessionTimeoutMs = sessionTimeoutOf(request, client, limits, featureLevel);
   const member: Member = {
     memberEpoch: 0,
     ...NOTHING_HELD,
@@ -56,7 +56,7 @@ export function withHeartbeat(
     rebalanceTimeoutMs: rebalanceTimeoutMs(
       known,
       request,
-      client.heedsTimeouts ? sessionTimeoutMs : -1,
+      client.usesServerTimeouts ? sessionTimeoutMs : -1,
       limits,
     ),
     serverAssignor: request.serverAssignor ?? known?.serverAssignor ?? null,
@@ -84,13 +84,13 @@ export function withOnly(member: Member, owned: ReadonlySet<string>): Member {
  */
 function sessionTimeoutOf(
   { sessionTimeoutMs: asked = -1 }: ConsumerGroupHeartbeatRequest,
-  { heedsTimeouts }: ClientInfo,
+  { usesServerTimeouts }: ClientInfo,
   limits: GroupLimits,
-  catalogueLevel: number,
+  featureLevel: number,
 ): number {
-  if (!heedsTimeouts) return limits.groupConsumerSessionTimeoutMs;
+  if (!usesServerTimeouts) return limits.groupConsumerSessionTimeoutMs;
   // The metadata log stores a member's session timeout only from this feature level on.
-  if (catalogueLevel < FEATURE_LEVEL.classicGroups) return -1;
+  if (featureLevel < FEATURE_LEVEL.classicGroups) return -1;
   const allowedMs = Math.min(asked, limits.groupMaxSessionTimeoutMs);
   return allowedMs > limits.groupSessionTimeoutMs ? allowedMs : -1;
 }

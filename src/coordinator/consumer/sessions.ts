@@ -93,20 +93,20 @@ export class Sessions {
     }
   }
 
-  /** Renews a member's session after a heartbeat. See `ClientInfo` for `heedsTimeouts`. */
+  /** Renews a member's session after a heartbeat. See `ClientInfo` for `usesServerTimeouts`. */
   touch(
     groupId: string,
     member: SessionMember,
     connectionId: number,
     nowMs: number,
-    heedsTimeouts = member.sessionTimeoutMs < 0,
+    usesServerTimeouts = member.sessionTimeoutMs < 0,
   ): Session {
     const session = this.#session(groupId, member.memberId);
     session.silentAtMs = nowMs + this.#silenceMs(member);
     session.expiresAtMs = nowMs + this.#timeoutMs(member);
     session.connectionIds.heartbeat = connectionId;
     session.lastConnectionId = connectionId;
-    session.endsWithConnection = heedsTimeouts && member.instanceId === null;
+    session.endsWithConnection = usesServerTimeouts && member.instanceId === null;
     return session;
   }
 

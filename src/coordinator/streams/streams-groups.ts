@@ -10,10 +10,10 @@ import type { GroupImage } from '../../metadata/sections/groups.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import type { ConsumerGroupHeartbeatRequest } from '../../protocol/messages/consumer-group-heartbeat.ts';
 import {
-  NOTHING_NEW,
   STREAMS_STATUS,
   type StreamsGroupHeartbeatRequest,
   type StreamsGroupHeartbeatResponse,
+  UNCHANGED_RESPONSE,
 } from '../../protocol/messages/streams-group-heartbeat.ts';
 import type { ConsumerGroups } from '../consumer/consumer-groups.ts';
 import type { ClientInfo, Decision, Now } from '../decision.ts';
@@ -21,7 +21,7 @@ import type { GroupLimits } from '../limits.ts';
 import { toKeys, toTopics } from '../partitions.ts';
 import { JOIN_EPOCH } from '../validate.ts';
 import { partitionsOf, tasksOf } from './tasks.ts';
-import { arrange, type ResolvedTopology, topologyProblem } from './topology.ts';
+import { type ResolvedTopology, resolveTopology, topologyProblem } from './topology.ts';
 
 /** Apache Kafka's settings for warm-up tasks, which its clients expect in the response. */
 const WARMUP = { acceptableRecoveryLag: 10_000, taskOffsetIntervalMs: 60_000 };
@@ -67,7 +67,7 @@ export class StreamsGroups {
     const { groupId, memberId, shutdownApplication } = request;
     const group = image.groups.get(groupId);
     if (!group?.topology) throw new KafkaError('UNKNOWN_MEMBER_ID', `${groupId} has no members`);
-    const arranged = arrange(group.topology, image);
+    const arranged = resolveTopology(group.topology, image);
     const { records, reply } = this.#consumer.heartbeat(
       image,
       asConsumer(request, group, arranged),
@@ -84,7 +84,7 @@ export class StreamsGroups {
     return {
       records,
       reply: {
-        ...NOTHING_NEW,
+        ...UNCHANGED_RESPONSE,
         ...WARMUP,
         ...tasks,
         errorCode,

@@ -70,7 +70,7 @@ export function topologyProblem(topology: StreamsTopology): string | undefined {
 }
 
 /** Resolves a topology against the existing topics. */
-export function arrange(topology: StreamsTopology, topics: Topics): ResolvedTopology {
+export function resolveTopology(topology: StreamsTopology, topics: Topics): ResolvedTopology {
   const partitions = new Partitions(topology, topics);
   const sources = topology.subtopologies.map((subtopology) => ({
     subtopologyId: subtopology.subtopologyId,

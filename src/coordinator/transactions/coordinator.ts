@@ -26,10 +26,10 @@ import { GroupLog, type MetadataLog } from '../group-log.ts';
 import { FailureReporter } from '../limit-errors.ts';
 import { SteppedJobs } from '../stepped-jobs.ts';
 import { sampleTransactions } from '../usage.ts';
+import { addGroup, addPartitions, checkGroup } from './add-to-transaction.ts';
 import { describeTransaction, listTransactions } from './describe.ts';
-import { abortByForce, complete, endTransaction, overdue } from './ending.ts';
+import { abortByForce, complete, endTransaction, overdue } from './end-transaction.ts';
 import { IdleIds } from './idle-ids.ts';
-import { addGroup, addPartitions, checkGroup } from './joining.ts';
 import { TRANSACTION_LIMITS, type TransactionLimits } from './limits.ts';
 import {
   type MarkerRequest,
@@ -257,7 +257,7 @@ export class TransactionCoordinator {
     run: (term: Term) => Promise<Response>,
   ): Promise<Response> {
     const runIfSupported = (term: Term) => {
-      if (term.log.image().catalogueLevel < FEATURE_LEVEL.transactions)
+      if (term.log.image().featureLevel < FEATURE_LEVEL.transactions)
         throw new KafkaError(
           'COORDINATOR_NOT_AVAILABLE',
           `transactions require feature level ${FEATURE_LEVEL.transactions}; upgrade all nodes`,

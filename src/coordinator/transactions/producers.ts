@@ -10,7 +10,7 @@ import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import type { InitProducerId } from '../../protocol/messages/init-producer-id.ts';
 import type { Decision } from '../decision.ts';
 import { LimitError } from '../limit-errors.ts';
-import { abortByForce } from './ending.ts';
+import { abortByForce } from './end-transaction.ts';
 import type { TransactionLimits } from './limits.ts';
 import {
   changed,
@@ -56,7 +56,7 @@ export function initProducer(
       ...fresh,
       ...none,
       changedMs: wallMs,
-      owner: image.catalogueLevel >= FEATURE_LEVEL.owners ? owner : null,
+      owner: image.featureLevel >= FEATURE_LEVEL.owners ? owner : null,
     } as const;
     return { records: [...allocation, first], reply: next };
   }

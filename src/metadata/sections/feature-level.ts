@@ -5,20 +5,20 @@ import { recordConflict, section } from '../section.ts';
 /**
  * The cluster's feature level: the newest protocol version that every node can read, and that may be written.
  */
-export const catalogueLevel = section({
+export const featureLevel = section({
   /** The level starts at the oldest protocol version and never decreases. */
-  empty: { catalogueLevel: OLDEST_PROTOCOL_VERSION },
+  empty: { featureLevel: OLDEST_PROTOCOL_VERSION },
 
   records: { CatalogueLevel: { id: 16, since: 3, fields: struct({ level: int16() }) } },
 
   apply: {
-    CatalogueLevel({ catalogueLevel: before }, record) {
+    CatalogueLevel({ featureLevel: before }, record) {
       if (record.level < before) throw recordConflict(record, before);
-      return { catalogueLevel: record.level };
+      return { featureLevel: record.level };
     },
   },
 
   /** The oldest level is implicit and needs no snapshot record. */
-  recordsOf: ({ catalogueLevel: level }) =>
+  recordsOf: ({ featureLevel: level }) =>
     level > OLDEST_PROTOCOL_VERSION ? [{ type: 'CatalogueLevel', level }] : [],
 });

@@ -13,7 +13,7 @@ import { inOrder, inStableOrder } from '../in-order.ts';
 import { type PersistentMap, persistentMap } from '../persistent-map.ts';
 import { type Entry, type FieldsOf, section } from '../section.ts';
 import { addShare, internedOwner, NO_SHARES, type Shares } from '../shares.ts';
-import { catalogueLevel } from './feature-level.ts';
+import { featureLevel } from './feature-level.ts';
 import { topics } from './topics.ts';
 
 /** `offsets.topic.num.partitions`: tools compute the partition of a group from Kafka's default. */
@@ -203,7 +203,7 @@ export const groups = section({
   records,
   otherRecords: {
     RemoveTopic: topics.records.RemoveTopic,
-    CatalogueLevel: catalogueLevel.records.CatalogueLevel,
+    CatalogueLevel: featureLevel.records.CatalogueLevel,
   },
 
   apply: {

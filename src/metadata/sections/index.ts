@@ -3,7 +3,7 @@ import { acls } from './acls.ts';
 import { brokerConfigs } from './broker-configs.ts';
 import { brokers } from './brokers.ts';
 import { clientQuotas } from './client-quotas.ts';
-import { catalogueLevel } from './feature-level.ts';
+import { featureLevel } from './feature-level.ts';
 import { groups } from './groups.ts';
 import { producerIds } from './producer-ids.ts';
 import { scramCredentials } from './scram-credentials.ts';
@@ -12,7 +12,7 @@ import { transactions } from './transactions.ts';
 
 /** All metadata sections, in snapshot order. */
 export const SECTIONS = [
-  catalogueLevel,
+  featureLevel,
   brokers,
   brokerConfigs,
   clientQuotas,

@@ -34,7 +34,7 @@ export class DirectAppends {
   async append(position: number, parts: readonly Uint8Array[]): Promise<void> {
     const start = blockStart(position);
     const endPosition = parts.reduce((end, part) => end + part.length, position);
-    const blocks = pages.lend(blockEnd(endPosition) - start);
+    const blocks = pages.acquire(blockEnd(endPosition) - start);
     if (position === this.#endPosition) blocks.set(this.#lastBlock.subarray(0, position - start));
     else if (position > start) await this.#file.read(start, BLOCK_BYTES, blocks.fill(0, 0, BLOCK_BYTES));
     let at = position - start;
@@ -47,7 +47,7 @@ export class DirectAppends {
     await this.#file.writeDurably(start, [blocks]);
     this.#lastBlock.set(blocks.subarray(blockStart(at), at));
     this.#endPosition = endPosition;
-    pages.giveBack(blocks);
+    pages.release(blocks);
   }
 
   /** Invalidates the cached last block. Call it whenever the file is modified other than by `append`. */

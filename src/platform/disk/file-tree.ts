@@ -9,7 +9,7 @@ const NAMES_MAX = 10_000;
  * loss.
  */
 class Directory<File extends TreeFile> {
-  readonly kind = 'folder';
+  readonly kind = 'directory';
   readonly entries = new Map<string, File | Directory<File>>();
   readonly durable = new Map<string, File | Directory<File>>();
 }
@@ -51,7 +51,7 @@ export class FileTree<File extends TreeFile> {
   find(path: string): Entry<File> | undefined {
     let entry: Entry<File> | undefined = this.#root;
     for (const name of namesOf(path)) {
-      if (entry?.kind !== 'folder') return undefined;
+      if (entry?.kind !== 'directory') return undefined;
       entry = entry.entries.get(name);
     }
     return entry;
@@ -61,7 +61,7 @@ export class FileTree<File extends TreeFile> {
   findDurable(path: string): Entry<File> | undefined {
     let entry: Entry<File> | undefined = this.#root;
     for (const name of namesOf(path)) {
-      if (entry?.kind !== 'folder') return undefined;
+      if (entry?.kind !== 'directory') return undefined;
       entry = entry.durable.get(name);
     }
     return entry;
@@ -78,7 +78,7 @@ export class FileTree<File extends TreeFile> {
     const visit = (directory: Directory<File>, path: string): void => {
       for (const name of [...directory.entries.keys()].sort()) {
         const entry = directory.entries.get(name);
-        if (entry?.kind === 'folder') visit(entry, `${path}/${name}`);
+        if (entry?.kind === 'directory') visit(entry, `${path}/${name}`);
         else if (entry !== undefined) found.set(`${path}/${name}`, entry);
       }
     };
@@ -89,7 +89,7 @@ export class FileTree<File extends TreeFile> {
   openFile(path: string, create: boolean): File {
     const location = this.#location(path);
     const entry = location.directory.entries.get(location.name);
-    if (entry?.kind === 'folder') throw new DiskError('EISDIR', path, `is a directory: ${path}`);
+    if (entry?.kind === 'directory') throw new DiskError('EISDIR', path, `is a directory: ${path}`);
     if (entry !== undefined) return entry;
     if (!create) throw new DiskError('ENOENT', path, `no such file: ${path}`);
     const file = this.#newFile();
@@ -106,7 +106,7 @@ export class FileTree<File extends TreeFile> {
         entry = new Directory<File>();
         this.#change({ entry, to: { directory, name } });
       }
-      if (entry.kind !== 'folder') {
+      if (entry.kind !== 'directory') {
         const code = index === names.length - 1 ? 'EEXIST' : 'ENOTDIR';
         throw new DiskError(code, path, `not a directory: ${path}`);
       }
@@ -126,10 +126,10 @@ export class FileTree<File extends TreeFile> {
     const target = to.directory.entries.get(to.name);
     if (target === entry) return;
     if (target !== undefined && target.kind !== entry.kind) {
-      const code = target.kind === 'folder' ? 'EISDIR' : 'ENOTDIR';
+      const code = target.kind === 'directory' ? 'EISDIR' : 'ENOTDIR';
       throw new DiskError(code, toPath, `${toPath} is a ${target.kind}, ${fromPath} is a ${entry.kind}`);
     }
-    if (target?.kind === 'folder' && target.entries.size > 0) {
+    if (target?.kind === 'directory' && target.entries.size > 0) {
       throw new DiskError('ENOTEMPTY', toPath, `directory is not empty: ${toPath}`);
     }
     this.#change({ entry, from, to });
@@ -142,7 +142,7 @@ export class FileTree<File extends TreeFile> {
     if (location !== undefined && entry !== undefined) this.#change({ entry, from: location });
   }
 
-  syncFolder(path: string): void {
+  syncDirectory(path: string): void {
     const directory = this.#directory(path);
     const left: NameChange<File>[] = [];
     for (const change of this.#unsynced) {
@@ -165,7 +165,7 @@ export class FileTree<File extends TreeFile> {
       directory.entries.clear();
       for (const [name, entry] of directory.durable) {
         directory.entries.set(name, entry);
-        if (entry.kind === 'folder') reload(entry);
+        if (entry.kind === 'directory') reload(entry);
         else files.add(entry);
       }
     };
@@ -178,7 +178,7 @@ export class FileTree<File extends TreeFile> {
     for (const name of namesOf(path)) {
       const entry = directory.entries.get(name);
       if (entry === undefined) throw new DiskError('ENOENT', path, `no such directory: ${path}`);
-      if (entry.kind !== 'folder') throw new DiskError('ENOTDIR', path, `not a directory: ${path}`);
+      if (entry.kind !== 'directory') throw new DiskError('ENOTDIR', path, `not a directory: ${path}`);
       directory = entry;
     }
     return directory;

@@ -36,7 +36,7 @@ export class MemoryDisk implements Disk {
   }
 
   async syncDir(path: string): Promise<void> {
-    this.#tree.syncFolder(path);
+    this.#tree.syncDirectory(path);
   }
 
   async space(): Promise<DiskSpace> {

@@ -1,5 +1,5 @@
 import type { Clock, Logger } from '../ports.ts';
-import { LineLimit } from './line-limit.ts';
+import { LogRateLimiter } from './log-rate-limiter.ts';
 
 const TEXT_LENGTH_MAX = 200;
 
@@ -8,7 +8,7 @@ const TEXT_LENGTH_MAX = 200;
  * strings, and suppresses and counts lines that repeat too often.
  */
 export function boundedLogger(logger: Logger, clock: Clock): Logger {
-  const lines = new LineLimit();
+  const lines = new LogRateLimiter();
   const write = (level: 'info' | 'warn' | 'error') => (fields: object, message: string) => {
     const suppressed = lines.admit(message, clock.monotonicMs());
     if (suppressed === undefined) return;

@@ -51,7 +51,7 @@ export function startBackgroundThread(path: string): BackgroundThread {
 }
 
 /** Installs the request handler. Call it in the worker thread. */
-export function answerQuestions(handler: (request: unknown) => Promise<unknown>): void {
+export function serveThreadRequests(handler: (request: unknown) => Promise<unknown>): void {
   parentPort?.on('message', async (request) => {
     const reply: Reply = await handler(request).then(
       (result) => ({ response: result }),

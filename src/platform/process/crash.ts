@@ -24,7 +24,7 @@ export function nodeCrash(logger: Logger): Platform['crash'] {
           : 'The node is exiting because of an invariant violation',
       );
     } finally {
-      endAtOnce(CRASH_EXIT_CODE);
+      exitImmediately(CRASH_EXIT_CODE);
     }
   };
 }
@@ -40,7 +40,7 @@ export function crashOnUncaught(): void {
     process.stderr.write(
       `odradek: uncaught exception: ${printableStack(String(error instanceof Error ? error.stack : error))}\n`,
     );
-    endAtOnce(CRASH_EXIT_CODE);
+    exitImmediately(CRASH_EXIT_CODE);
   });
 }
 
@@ -50,7 +50,7 @@ export function crashOnUncaught(): void {
  * itself the signal, which yields the same status in a shell. This is safe because durability is promised
  * only for synced data.
  */
-export function endAtOnce(status: number): never {
+export function exitImmediately(status: number): never {
   if (hasInFlightCalls()) {
     for (const signal of ['SIGINT', 'SIGTERM']) process.removeAllListeners(signal);
     process.kill(process.pid, status - SIGNALLED);
@@ -66,5 +66,5 @@ export async function exitProcess(status: number): Promise<never> {
   const call = hangingCall();
   if (!call) process.exit(status);
   process.stderr.write(`odradek: the disk has not responded for ${call.waitedMs} ms (${call.path})\n`);
-  endAtOnce(CRASH_EXIT_CODE);
+  exitImmediately(CRASH_EXIT_CODE);
 }

@@ -8,7 +8,7 @@ export const isLoopback = (host: string): boolean =>
   /^(localhost|\[?::1\]?|(::ffff:)?127\.[\d.]+)$/i.test(host);
 
 /** Returns whether a URL points to the given host and port. All loopback names are treated as equal. */
-export function leadsTo(url: string, host: string, port: number): boolean {
+export function pointsTo(url: string, host: string, port: number): boolean {
   const { protocol, hostname, port: named } = new URL(url);
   const plain = hostname.replace(/^\[|\]$/g, '');
   const usual = /s:$/.test(protocol) ? 443 : 80;

@@ -30,7 +30,7 @@ export class Deadlines {
     return deadline;
   }
 
-  lift(deadline: Deadline): void {
+  cancel(deadline: Deadline): void {
     this.#pending.delete(deadline);
   }
 

@@ -5,7 +5,7 @@ import { unfaked } from './unfaked.ts';
 
 // The real Node.js timer functions, even if a test installs fake timers.
 export const setTimeout = unfaked('setTimeout', timers.setTimeout);
-export const clearTimeout = unfaked('clearTimeout', timers.clearTimeout);
+const clearTimeout = unfaked('clearTimeout', timers.clearTimeout);
 export const setImmediate = unfaked('setImmediate', timers.setImmediate);
 export const nextTick = unfaked('nextTick', tick);
 

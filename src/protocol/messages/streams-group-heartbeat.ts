@@ -112,7 +112,7 @@ export const StreamsGroupHeartbeat = api({
     ).nullable(),
   }),
   errorResponse: ({ memberId, memberEpoch }, { code, message }) => ({
-    ...NOTHING_NEW,
+    ...UNCHANGED_RESPONSE,
     errorCode: code,
     errorMessage: message,
     memberId,
@@ -122,7 +122,7 @@ export const StreamsGroupHeartbeat = api({
 });
 
 /** Response fields that indicate no error and no change. */
-export const NOTHING_NEW = {
+export const UNCHANGED_RESPONSE = {
   throttleTimeMs: 0,
   errorCode: ERROR_CODE.NONE,
   errorMessage: null,

@@ -15,7 +15,7 @@ export function launch({ rules = [] as readonly string[] } = {}): Promise<Browse
 }
 
 /** Collects a page's uncaught exceptions and console errors. */
-export function complaintsOf(page: Page): string[] {
+export function collectPageErrors(page: Page): string[] {
   const complaints: string[] = [];
   page.on('pageerror', (error) => complaints.push(error.message));
   page.on('console', (message) => {

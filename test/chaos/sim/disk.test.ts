@@ -154,10 +154,10 @@ describe('SimDisk', () => {
     const { world, node, disk } = setup();
     const file = await world.settle(disk.open('/x', { create: true }));
     await world.settle(file.write(0, [Uint8Array.of(1, 2, 3)]));
-    const giveBack = node.disk.rot('/x', 1, 0x10);
+    const release = node.disk.rot('/x', 1, 0x10);
     expect(node.disk.peek('/x')).toEqual(Uint8Array.of(1, 0x12, 3));
     expect(node.disk.isRotten).toBe(true);
-    giveBack();
+    release();
     expect(node.disk.isRotten).toBe(false);
     expect(node.disk.peek('/x')).toEqual(Uint8Array.of(1, 2, 3));
     const tooLate = node.disk.rot('/x', 1, 0x10);

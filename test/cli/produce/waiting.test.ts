@@ -17,7 +17,7 @@ test('undeliverable records are reported with the reason, and do not block Ctrl-
     child.stderr.once('data', (bytes: Buffer) => resolve(bytes.toString()));
   });
   expect(shown).toMatch(
-    /2 records have waited for \d s .*2 of 3 in-sync replicas that min.insync.replicas asks for/,
+    /2 records have waited for \d s .*2 of 3 in-sync replicas required by min.insync.replicas/,
   );
   child.kill('SIGINT');
   const { status, stdout, stderr } = await ended;

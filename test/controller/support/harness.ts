@@ -318,7 +318,7 @@ export class Harness {
 
   /** Appends and commits records without going through the controller. */
   inject(...records: MetadataRecord[]): void {
-    this.log.push(encodeRecords(records, this.image.catalogueLevel));
+    this.log.push(encodeRecords(records, this.image.featureLevel));
     this.commit();
   }
 }

@@ -87,10 +87,10 @@ class World {
     };
     client.asked = request;
     client.assignment = undefined;
-    const who = { clientId: client.name, clientHost: 'h', connectionId: 1, heedsTimeouts: false };
+    const who = { clientId: client.name, clientHost: 'h', connectionId: 1, usesServerTimeouts: false };
     const newMemberId = `${client.name}-${++this.#ids}`;
     this.group.join(
-      { request, client: who, newMemberId, asksForId: true, canSkipAssignment: true },
+      { request, client: who, newMemberId, requiresKnownMemberId: true, canSkipAssignment: true },
       this.nowMs,
     );
     this.deliver();

@@ -43,14 +43,14 @@ describe('the first generation', () => {
   });
 
   test('a client that knows how first gets its id, and the others wait for it', () => {
-    const asked = it.enter('a', { asksForId: true });
+    const asked = it.enter('a', { requiresKnownMemberId: true });
     expect(asked.answer).toMatchObject({ errorCode: ERROR_CODE.MEMBER_ID_REQUIRED, memberId: 'a-1' });
     const joined = it.join('a', { memberId: 'a-1' });
     it.pass(3_000);
     expect(joined.answer).toMatchObject({ generationId: 1, leader: 'a-1' });
     it.sync('a-1', 1);
 
-    it.enter('late', { asksForId: true });
+    it.enter('late', { requiresKnownMemberId: true });
     const again = it.join('a', { memberId: 'a-1' });
     it.pass(9_000);
     expect(again.answer, 'late-2 was promised a place').toBeUndefined();

@@ -15,7 +15,7 @@ interface JoinOptions {
   readonly memberId?: string;
   readonly instanceId?: string;
   readonly protocols?: readonly string[];
-  readonly asksForId?: boolean;
+  readonly requiresKnownMemberId?: boolean;
   readonly canSkipAssignment?: boolean;
 }
 
@@ -29,7 +29,12 @@ export class GroupUnderTest {
 
   /** Sends JoinGroup. The result exposes the response once it is available. */
   join(name: string, options: JoinOptions = {}) {
-    const { memberId = name, instanceId = null, protocols = ['range'], asksForId = false } = options;
+    const {
+      memberId = name,
+      instanceId = null,
+      protocols = ['range'],
+      requiresKnownMemberId = false,
+    } = options;
     const request: JoinGroupRequest = {
       groupId: 'g',
       sessionTimeoutMs: 10_000,
@@ -42,9 +47,9 @@ export class GroupUnderTest {
     this.group.join(
       {
         request,
-        asksForId,
+        requiresKnownMemberId,
         canSkipAssignment: options.canSkipAssignment ?? true,
-        client: { clientId: name, clientHost: 'host', connectionId: 0, heedsTimeouts: true },
+        client: { clientId: name, clientHost: 'host', connectionId: 0, usesServerTimeouts: true },
         newMemberId: memberId === '' ? `${name}-${++this.#ids}` : memberId,
       },
       this.nowMs,

@@ -23,7 +23,7 @@ export const EMPTY: ConsumerGroupHeartbeatRequest = {
   topicPartitions: null,
 };
 
-export const CLIENT = { clientId: 'c', clientHost: 'h', connectionId: 1, heedsTimeouts: true };
+export const CLIENT = { clientId: 'c', clientHost: 'h', connectionId: 1, usesServerTimeouts: true };
 
 export const owning = (...partitions: number[]) => ({
   topicPartitions: partitions.length > 0 ? [{ topicId: TOPIC, partitions }] : [],

@@ -1,8 +1,12 @@
 import { beforeEach, describe, expect, it } from 'vitest';
+import {
+  addGroup,
+  addPartitions,
+  checkGroup,
+} from '../../../src/coordinator/transactions/add-to-transaction.ts';
 import { describeTransaction, listTransactions } from '../../../src/coordinator/transactions/describe.ts';
-import { complete, endTransaction, overdue } from '../../../src/coordinator/transactions/ending.ts';
+import { complete, endTransaction, overdue } from '../../../src/coordinator/transactions/end-transaction.ts';
 import { IdleIds } from '../../../src/coordinator/transactions/idle-ids.ts';
-import { addGroup, addPartitions, checkGroup } from '../../../src/coordinator/transactions/joining.ts';
 import { TRANSACTION_LIMITS } from '../../../src/coordinator/transactions/limits.ts';
 import { initProducer } from '../../../src/coordinator/transactions/producers.ts';
 import type { Producer } from '../../../src/coordinator/transactions/transaction.ts';

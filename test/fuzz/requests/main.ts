@@ -2,7 +2,7 @@
  * Sends expensive requests to a node in this process, and prints a line for each that costs more than its size allows.
  * Arguments: the first seed, the number of cases, and the minutes after which to stop early.
  */
-import * as apis from '../../../src/broker/apis.ts';
+import * as apis from '../../../src/broker/apis/index.ts';
 import type { AnyApi } from '../../../src/protocol/api.ts';
 import { ApiVersions } from '../../../src/protocol/messages/api-versions.ts';
 import { RecordBatchBuilder } from '../../../src/protocol/record-batch-builder.ts';

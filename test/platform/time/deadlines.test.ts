@@ -36,20 +36,20 @@ test('setting and cancelling a deadline needs no extra timer', async () => {
   for (let i = 0; i < 100; i++) {
     const deadline = set(500);
     await world.run(world.nowMs + 1);
-    deadlines.lift(deadline);
+    deadlines.cancel(deadline);
   }
   const last = set(450);
   await world.run(2000);
   expect(reached).toEqual(['450 at 550']);
   expect(timersSet()).toBe(2);
-  deadlines.lift(last);
+  deadlines.cancel(last);
 });
 
 test('a callback can cancel another deadline and set a new one', async () => {
   const { world, deadlines, set, reached } = start();
   let other: ReturnType<typeof set> | undefined;
   deadlines.set(100, () => {
-    if (other) deadlines.lift(other);
+    if (other) deadlines.cancel(other);
     set(50);
   });
   other = set(100);
@@ -77,7 +77,7 @@ test('a response that arrived during a process stall does not time out', async (
   const first = new Promise((resolve) => {
     const deadline = deadlines.set(5, () => resolve('the deadline'));
     reader.once('data', () => {
-      deadlines.lift(deadline);
+      deadlines.cancel(deadline);
       resolve('the answer');
     });
   });

@@ -13,7 +13,7 @@ class TextLog implements StateMachine {
   onLeader(epoch: number): void {
     this.leading = epoch;
   }
-  catalogueLevel(): number {
+  featureLevel(): number {
     return PROTOCOL_VERSION;
   }
   check(): void {}

@@ -14,7 +14,7 @@ export interface ApiMetrics {
 }
 
 /** Records the metrics of one listener. */
-export class RpcEvents {
+export class RpcMetrics {
   readonly meter: Meter;
   readonly bytesReceived: Counter;
   readonly bytesSent: Counter;
@@ -54,7 +54,7 @@ export class RpcEvents {
   }
 
   /** Counts a response's top-level error, if any. The broker counts per-item errors separately. */
-  answered(api: AnyApi, response: unknown): void {
+  responded(api: AnyApi, response: unknown): void {
     const { errorCode } = response as { readonly errorCode?: number };
     if (errorCode !== undefined && errorCode !== ERROR_CODE.NONE) this.failed(api, errorCode);
   }

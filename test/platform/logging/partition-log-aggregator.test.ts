@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest';
-import { SharedLines } from '../../../src/platform/logging/shared-lines.ts';
+import { PartitionLogAggregator } from '../../../src/platform/logging/partition-log-aggregator.ts';
 import type { Logger } from '../../../src/platform/ports.ts';
 
 test("an event on many partitions is logged once, with the first partition's fields and the count", () => {
   const lines: unknown[] = [];
   const write = (level: string) => (fields: object, message: string) => lines.push([level, message, fields]);
   const logger = { info: write('info'), warn: write('warn'), debug: () => {} } as unknown as Logger;
-  const shared = new SharedLines(logger);
+  const shared = new PartitionLogAggregator(logger);
   for (const partition of [4, 5, 6]) shared.add('info', { partition }, 'Elected a leader');
   shared.add('warn', { partition: 7 }, 'A partition lost its leader');
   expect(lines).toEqual([]);

@@ -8,7 +8,7 @@ interface Window {
 }
 
 /** Rate-limits log lines by kind, so that a misbehaving client cannot flood the log. */
-export class LineLimit {
+export class LogRateLimiter {
   readonly #windows = new Map<string, Window>();
 
   /**

@@ -3,7 +3,7 @@ import type { MetadataImage, TopicImage } from './image.ts';
 import { OFFSETS_TOPIC_ID, OFFSETS_TOPIC_NAME, offsetsTopicIn } from './offsets-topic.ts';
 
 /** Finds a topic by id, or by name if the id is zero. Includes the virtual topic `__consumer_offsets`. */
-export function topicAsked(image: MetadataImage, topicId: string, name: string): TopicImage | undefined {
+export function resolveTopic(image: MetadataImage, topicId: string, name: string): TopicImage | undefined {
   if (topicId === OFFSETS_TOPIC_ID || (topicId === ZERO_UUID && name === OFFSETS_TOPIC_NAME))
     return offsetsTopicIn(image);
   return topicId === ZERO_UUID ? image.topicByName(name) : image.topics.get(topicId);

@@ -10,7 +10,7 @@ const isApi = (value: unknown): value is AnyApi =>
   typeof value === 'object' && value !== null && 'msgpack' in value;
 
 /** Every API that a file of `src/protocol/messages/` declares, by key. */
-export const catalogue: ReadonlyMap<number, AnyApi> = new Map(
+export const declaredApis: ReadonlyMap<number, AnyApi> = new Map(
   files
     .flatMap((file) => Object.values(file).filter(isApi))
     .sort((left, right) => left.key - right.key)

@@ -13,7 +13,7 @@ interface SharedLine {
  * Aggregates an event that affects many partitions into one log line, with the fields of the first partition
  * and the total count. The other partitions are logged at `debug` level.
  */
-export class SharedLines {
+export class PartitionLogAggregator {
   readonly #logger: Logger;
   readonly #lines = new Map<string, SharedLine>();
 

@@ -32,7 +32,7 @@ const throttled: TopicConfigRow = {
   doc: NO_THROTTLE,
 };
 
-export const IDLE_CONFIGS: Readonly<Record<string, TopicConfigRow>> = {
+export const NO_EFFECT_CONFIGS: Readonly<Record<string, TopicConfigRow>> = {
   'compression.type': {
     type: 'enum',
     default: 'producer',

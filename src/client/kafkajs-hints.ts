@@ -58,7 +58,7 @@ const OTHER_METHODS = {
  * Adds stubs for KafkaJS methods to a class. Each throws an error that names the equivalent. The stubs help
  * JavaScript users and are not part of the class's type.
  */
-export function answerOtherMethods(
+export function addKafkaJsStubs(
   what: keyof typeof OTHER_METHODS,
   { prototype }: { readonly prototype: object },
 ): void {

@@ -9,7 +9,7 @@ type SendRequest = <Request, Response>(api: Api<Request, Response>, request: Req
  * Authenticates a connection before other requests are sent. `serves` reports whether the server supports an
  * API. Resolves to the session lifetime in milliseconds (KIP-368), or 0 if it is unlimited.
  */
-export type Login = (call: SendRequest, serves: (apiKey: number) => boolean) => Promise<number>;
+export type ClientAuthenticator = (call: SendRequest, serves: (apiKey: number) => boolean) => Promise<number>;
 
 interface SaslOptions {
   readonly mechanism: string;
@@ -23,7 +23,11 @@ interface SaslOptions {
  * Returns a function that authenticates with a SASL mechanism. It rejects with a KafkaError if the server
  * rejects the client, and with a ProtocolError if the server fails mutual authentication.
  */
-export function saslLogin({ mechanism, messages, isOptional = false }: SaslOptions): Login {
+export function saslAuthenticator({
+  mechanism,
+  messages,
+  isOptional = false,
+}: SaslOptions): ClientAuthenticator {
   return async (call, serves) => {
     if (isOptional && !serves(SaslHandshake.key)) return 0;
     const { errorCode, mechanisms } = await call(SaslHandshake, { mechanism });

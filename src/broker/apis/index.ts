@@ -1,0 +1,52 @@
+/**
+ * Every API that a broker serves, except ApiVersions (served by the RPC server) and those of the quorum. An
+ * API is served, and reported by `ApiVersions`, as soon as its handler is exported here.
+ */
+
+export { addOffsetsToTxn } from './add-offsets-to-txn.ts';
+export { addPartitionsToTxn } from './add-partitions-to-txn.ts';
+export { consumerGroupDescribe } from './consumer-group-describe.ts';
+export { consumerGroupHeartbeat } from './consumer-group-heartbeat.ts';
+export * from './controller-table.ts';
+export { createAcls } from './create-acls.ts';
+export { createTopics } from './create-topics.ts';
+export { deleteAcls } from './delete-acls.ts';
+export { deleteGroups } from './delete-groups.ts';
+export { deleteRecords } from './delete-records.ts';
+export { deleteTopics } from './delete-topics.ts';
+export { describeAcls } from './describe-acls.ts';
+export { describeClientQuotas } from './describe-client-quotas.ts';
+export { describeCluster } from './describe-cluster.ts';
+export { describeConfigs } from './describe-configs.ts';
+export { describeGroups } from './describe-groups.ts';
+export { describeLogDirs } from './describe-log-dirs.ts';
+export { describeProducers } from './describe-producers.ts';
+export { describeQuorum } from './describe-quorum.ts';
+export { describeTopicPartitions } from './describe-topic-partitions.ts';
+export { describeTransactions } from './describe-transactions.ts';
+export { describeUserScramCredentials } from './describe-user-scram-credentials.ts';
+export { endTxn } from './end-txn.ts';
+export { fetch } from './fetch.ts';
+export { findCoordinator } from './find-coordinator.ts';
+export { heartbeat } from './heartbeat.ts';
+export { initProducerId } from './init-producer-id.ts';
+export { joinGroup } from './join-group.ts';
+export { leaveGroup } from './leave-group.ts';
+export { listConfigResources } from './list-config-resources.ts';
+export { listGroups } from './list-groups.ts';
+export { listOffsets } from './list-offsets.ts';
+export { listTransactions } from './list-transactions.ts';
+export { metadata } from './metadata.ts';
+export { offsetCommit } from './offset-commit.ts';
+export { offsetDelete } from './offset-delete.ts';
+export { offsetFetch } from './offset-fetch.ts';
+export { offsetForLeaderEpoch } from './offset-for-leader-epoch.ts';
+export { produce } from './produce.ts';
+export { proxyConnection } from './proxy-connection.ts';
+export { saslAuthenticate } from './sasl-authenticate.ts';
+export { saslHandshake } from './sasl-handshake.ts';
+export { streamsGroupHeartbeat } from './streams-group-heartbeat.ts';
+export { syncGroup } from './sync-group.ts';
+export { txnOffsetCommit } from './txn-offset-commit.ts';
+export { updateFeatures } from './update-features.ts';
+export { writeTxnMarkers } from './write-txn-markers.ts';
