@@ -304,6 +304,6 @@ test('the metadata log: a torn tail, a flipped bit, a corrupt snapshot', async (
   const lost = await dump('metadata dump', snapshot);
   expect(lost.status).toBe(1);
   expect(ofType('damage', rows(lost))).toMatchObject([
-    { index: 0, reason: expect.stringContaining('damaged') },
+    { index: 0, reason: expect.stringContaining('is corrupt') },
   ]);
 });
